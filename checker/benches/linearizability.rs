@@ -39,7 +39,8 @@ fn main() {
     if let Some((model, files)) = parse_file_arguments(&filters) {
         return benchmark_files(model, files);
     }
-    let is_selected = |name: &str| filters.is_empty() || filters.iter().any(|part| name.contains(part));
+    let is_selected =
+        |name: &str| filters.is_empty() || filters.iter().any(|part| name.contains(part));
     println!(
         "{:<28} {:>10} {:>9} {:>11} {:>11} {:>9}",
         "case", "operations", "verdict", "min time", "mean CPU", "peak"

@@ -478,7 +478,8 @@ mod tests {
                 .unwrap();
             store.apply(&Op::Push { key, value }).unwrap();
         }
-        let mut apply_three_times = |op: Op| [(); 3].map(|()| describe(&mut store, op.clone())).join(" ");
+        let mut apply_three_times =
+            |op: Op| [(); 3].map(|()| describe(&mut store, op.clone())).join(" ");
         assert_eq!(apply_three_times(Op::Dequeue { key: key(1) }), "1 2 nil");
         assert_eq!(apply_three_times(Op::Pop { key: key(1) }), "2 1 nil");
         assert_eq!(apply_three_times(Op::Generate { key: key(1) }), "1 2 3");

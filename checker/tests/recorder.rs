@@ -53,7 +53,12 @@ fn a_lost_update_among_thousands_of_calls_is_explained_by_three() {
     }
     let result = recorder.check_linearizable(Sum(0));
     let explanation = Explanation::from_verdict(&result.verdicts()["linearizable"]).unwrap();
-    let labels = Vec::from_iter(explanation.operations.iter().map(|operation| &operation.label));
+    let labels = Vec::from_iter(
+        explanation
+            .operations
+            .iter()
+            .map(|operation| &operation.label),
+    );
     assert_eq!(labels, ["1 → 1999", "1 → 2000", "5 → 2000"], "{result}");
     assert!(explanation.witness.confirmed && explanation.witness.independent);
     let panic = std::panic::catch_unwind(|| result.assert()).unwrap_err();

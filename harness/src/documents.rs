@@ -122,7 +122,8 @@ fn arguments(command: &str) -> Option<Vec<String>> {
     };
     let is_shell_operator = |word: &String| [">", "&", "|"].contains(&word.as_str());
     Some(
-        prefix.into_iter()
+        prefix
+            .into_iter()
             .chain(args.take_while(|word| !is_shell_operator(word)))
             .collect(),
     )

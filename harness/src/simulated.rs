@@ -195,7 +195,9 @@ impl Load for Simulated {
             }
         });
         match exchange.on_response(response) {
-            ExchangeStep::Ask(next) => self.clients[client].pending = Some((exchange, Some(next), op)),
+            ExchangeStep::Ask(next) => {
+                self.clients[client].pending = Some((exchange, Some(next), op))
+            }
             ExchangeStep::End(outcome) => self.end(client, now_ms, outcome, op),
         }
     }

@@ -265,7 +265,10 @@ impl Nemesis for DiskNemesis {
 async fn ensure_responding(ctx: &Context, server: &Process) -> Result<String> {
     let current = ctx.process(&server.node);
     let is_running = ctx.node(&server.node)?.state(server).await? != ProcessState::Gone;
-    if current.as_ref() == Some(server) && is_running && await_response(ctx, &server.node).await.is_ok() {
+    if current.as_ref() == Some(server)
+        && is_running
+        && await_response(ctx, &server.node).await.is_ok()
+    {
         return Ok(format!("process {} responds", server.pid));
     }
     let new = restart(ctx, server).await?;

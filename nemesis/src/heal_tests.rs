@@ -53,7 +53,10 @@ fn a_leftover_process_is_killed_and_one_with_a_reused_pid_is_not() {
         unrelated.try_wait().unwrap().is_none(),
         "the unrelated process is alive"
     );
-    assert!(leftover.wait().unwrap().code().is_none(), "killed by a signal");
+    assert!(
+        leftover.wait().unwrap().code().is_none(),
+        "killed by a signal"
+    );
 
     let again = heal(dir.path()).unwrap();
     assert_eq!((again.ended.len(), again.gone), (0, 2));

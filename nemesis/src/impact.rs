@@ -19,7 +19,10 @@ pub(crate) fn compute(
 ) -> Impact {
     let quorum = nodes.len() / 2 + 1;
     let has_quorum = |(node, reachability): &(NodeId, Vec<NodeId>)| {
-        let alive = reachability.iter().filter(|peer| !down.contains(peer)).count();
+        let alive = reachability
+            .iter()
+            .filter(|peer| !down.contains(peer))
+            .count();
         !down.contains(node) && alive >= quorum
     };
     let reachability = links::reachable(nodes, cuts);

@@ -88,26 +88,31 @@ impl Impaired {
         self.changed = Some(Instant::now());
         let removed_impairment = ctx.impairments.entries.lock()[self.entry].impairment;
         let mut released = self.links.clone();
-        released.retain(|link| !self.other_impairments(ctx, link).contains(&removed_impairment));
+        released.retain(|link| {
+            !self
+                .other_impairments(ctx, link)
+                .contains(&removed_impairment)
+        });
         match removed_impairment {
             Impairment::Cut => network.mend_all(&released).await?,
             Impairment::Hold => {
                 try_join_all(
-                    released.iter()
+                    released
+                        .iter()
                         .map(|link| network.hold(&link.from, &link.to, false)),
                 )
                 .await?;
             }
             Impairment::Quality(_) => {
                 let shaping = self.links.iter().map(|link| {
-                    let newest =
-                        self.other_impairments(ctx, link)
-                            .into_iter()
-                            .rev()
-                            .find_map(|other| match other {
-                                Impairment::Quality(quality) => Some(quality),
-                                _ => None,
-                            });
+                    let newest = self
+                        .other_impairments(ctx, link)
+                        .into_iter()
+                        .rev()
+                        .find_map(|other| match other {
+                            Impairment::Quality(quality) => Some(quality),
+                            _ => None,
+                        });
                     network.shape(&link.from, &link.to, newest.unwrap_or_default())
                 });
                 try_join_all(shaping).await?;
@@ -130,6 +135,8 @@ impl Impaired {
                 && (entry.ended.is_none() || entry.ended > self.changed)
                 && entry.links.contains(link)
         });
-        other_impairments.map(|(_, entry)| entry.impairment).collect()
+        other_impairments
+            .map(|(_, entry)| entry.impairment)
+            .collect()
     }
 }

@@ -108,10 +108,14 @@ pub fn majority_ring(nodes: &[NodeId], stream: &mut Stream) -> Vec<Link> {
 pub fn reachable(nodes: &[NodeId], cuts: &[Link]) -> Vec<(NodeId, Vec<NodeId>)> {
     let cut: BTreeSet<_> = cuts.iter().map(|link| (&link.from, &link.to)).collect();
     let peers_reached = |a: &NodeId| {
-        let is_connected = |b: &&NodeId| *b == a || !(cut.contains(&(a, b)) || cut.contains(&(b, a)));
+        let is_connected =
+            |b: &&NodeId| *b == a || !(cut.contains(&(a, b)) || cut.contains(&(b, a)));
         nodes.iter().filter(is_connected).cloned().collect()
     };
-    nodes.iter().map(|a| (a.clone(), peers_reached(a))).collect()
+    nodes
+        .iter()
+        .map(|a| (a.clone(), peers_reached(a)))
+        .collect()
 }
 
 #[cfg(test)]

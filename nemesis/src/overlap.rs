@@ -77,7 +77,8 @@ impl Plan {
     pub(crate) fn groups(&self) -> Vec<&[PlannedFault]> {
         let (mut groups, mut rest) = (Vec::new(), &self.faults[..]);
         while !rest.is_empty() {
-            let starts_new_group = |at: &usize| !rest[..*at].iter().any(|earlier| rest[*at].joins(earlier));
+            let starts_new_group =
+                |at: &usize| !rest[..*at].iter().any(|earlier| rest[*at].joins(earlier));
             let (group, later) =
                 rest.split_at((1..rest.len()).find(starts_new_group).unwrap_or(rest.len()));
             groups.push(group);
@@ -128,11 +129,14 @@ impl Plan {
     pub fn overlap(&mut self, max_active: usize) {
         let mut stream = Stream::derive(self.seed, "nemesis/overlap");
         let fits = |fault: &PlannedFault, other: &PlannedFault| {
-            let is_wide = |candidate: &PlannedFault| matches!(candidate.target, Target::All | Target::Majority);
+            let is_wide = |candidate: &PlannedFault| {
+                matches!(candidate.target, Target::All | Target::Majority)
+            };
             let both = [fault, other];
-            let crowded =
-                both.into_iter().all(is_wide) || both.iter().any(|candidate| candidate.target == Target::All);
-            both.iter().all(|candidate| candidate.kind.overlap().in_random_plans)
+            let crowded = both.into_iter().all(is_wide)
+                || both.iter().any(|candidate| candidate.target == Target::All);
+            both.iter()
+                .all(|candidate| candidate.kind.overlap().in_random_plans)
                 && !(crowded && fault.kind.clashes_with(other.kind))
         };
         let mut first = 0;

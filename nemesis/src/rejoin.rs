@@ -256,7 +256,9 @@ pub(crate) async fn await_listed(
         Err(if is_member {
             Error::Failed(format!("{node} was added but is not a member: {observed}"))
         } else {
-            Error::NoEffect(format!("{node} was removed but is still a member: {observed}"))
+            Error::NoEffect(format!(
+                "{node} was removed but is still a member: {observed}"
+            ))
         })
     };
     crate::until(timeout, POLL_INTERVAL, query).await

@@ -196,7 +196,8 @@ fn spread_count(kind: Kind, every_ms: u64, available_ms: u64, is_only_kind: bool
     } else {
         available_ms / 2
     };
-    let possible = (budget_ms / reserved_ms(kind)).max(u64::from(available_ms >= reserved_ms(kind)));
+    let possible =
+        (budget_ms / reserved_ms(kind)).max(u64::from(available_ms >= reserved_ms(kind)));
     desired_count.min(possible)
 }
 

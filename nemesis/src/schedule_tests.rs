@@ -9,7 +9,10 @@ fn minute_plan(seed: u64) -> Plan {
 
 #[test]
 fn the_plan_of_seed_42_never_changes() {
-    assert_eq!(minute_plan(42).to_string(), include_str!("schedule_seed_42.txt"));
+    assert_eq!(
+        minute_plan(42).to_string(),
+        include_str!("schedule_seed_42.txt")
+    );
 }
 
 #[test]

@@ -186,7 +186,10 @@ pub(crate) mod tests {
         );
         let mut unresponsive = led_by(3, Some(2));
         unresponsive.servers[2].1 = Err("connection refused".into());
-        assert_eq!(unresponsive.why_unhealthy().unwrap(), "n3: connection refused");
+        assert_eq!(
+            unresponsive.why_unhealthy().unwrap(),
+            "n3: connection refused"
+        );
         let mut leaderless = led_by(3, Some(2));
         leaderless.servers[0].1.as_mut().unwrap().leader = None;
         assert_eq!(leaderless.why_unhealthy().unwrap(), "n1 knows no leader");

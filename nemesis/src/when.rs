@@ -184,7 +184,8 @@ impl ConditionWatcher {
                 Some(_) => continue,
                 None => bytes,
             };
-            self.received_before_transfer.insert(node.clone(), bytes_before);
+            self.received_before_transfer
+                .insert(node.clone(), bytes_before);
         }
     }
 

@@ -17,10 +17,7 @@ fn the_cursor_of_the_page_shows_the_first_fault_when_the_page_opens() {
     let Some(dom) = dump_dom(&page()) else {
         return;
     };
-    assert!(
-        !readout(&dom).contains(" hidden"),
-        "the script did not run"
-    );
+    assert!(!readout(&dom).contains(" hidden"), "the script did not run");
     let text = readout_text(&dom);
     assert!(text.starts_with("at 10."), "{text}");
     assert!(text.ends_with("fault 1 kill n1"), "{text}");

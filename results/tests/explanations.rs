@@ -66,7 +66,10 @@ fn every_violation_has_a_minimal_confirmed_explanation() {
         assert!(explanation.core.minimal, "{}", case.name);
         let shown = explanation.operations.len();
         assert!((1..=9).contains(&shown), "{}: {shown}", case.name);
-        let stuck = explanation.operations.iter().any(|operation| operation.stuck);
+        let stuck = explanation
+            .operations
+            .iter()
+            .any(|operation| operation.stuck);
         assert_eq!(stuck, explanation.anomalies.is_empty(), "{}", case.name);
     }
 }

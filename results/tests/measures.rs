@@ -568,7 +568,10 @@ fn a_burst_after_an_outage_does_not_mask_it() {
         .iter()
         .find(|m| m.moment == MilestoneKind::ThroughputBack);
     let recovered_ms = recovered_ms.and_then(|milestone| milestone.at_ms).unwrap();
-    assert!(recovered_ms >= outage_ms && recovered_ms < outage_ms + 150.0, "{recovered_ms}");
+    assert!(
+        recovered_ms >= outage_ms && recovered_ms < outage_ms + 150.0,
+        "{recovered_ms}"
+    );
     assert!(rto(&results, 1).steady_ms.unwrap() >= outage_ms);
 }
 
@@ -659,7 +662,10 @@ fn operations_per_second_are_those_of_the_load_alone() {
             event.time = recorded.marks.finale_start + event.time / 100;
             event
         });
-    recorded.history.events.extend(final_reads.collect::<Vec<_>>());
+    recorded
+        .history
+        .events
+        .extend(final_reads.collect::<Vec<_>>());
     let results = measure(&recorded);
     assert_eq!(recorded.history.events.len(), 2 * before);
     assert_eq!(results.ops.ok, 2 * clean().ops.ok);

@@ -314,7 +314,8 @@ impl World {
 
     /// Splits the servers into two sides, cuts random links, or isolates one server.
     fn partition(&mut self) {
-        let (kind, random_bits, isolated) = (self.random(3), self.rng.next_u64(), self.random_server());
+        let (kind, random_bits, isolated) =
+            (self.random(3), self.rng.next_u64(), self.random_server());
         let pairs = (1..=SERVERS).flat_map(|from| (1..=SERVERS).map(move |to| (from, to)));
         for (from, to) in pairs {
             let is_cut = match kind {
@@ -383,7 +384,8 @@ impl World {
 fn store(disk: &mut RecoveredLog, batch: Batch) -> bool {
     if let Some(base) = batch.mark {
         let log_matches = disk.entries.iter().any(|e| (e.index, e.term) == base);
-        disk.entries.retain(|entry| log_matches && entry.index > base.0);
+        disk.entries
+            .retain(|entry| log_matches && entry.index > base.0);
         disk.base = base;
     }
     let before = disk.entries.len();

@@ -71,9 +71,13 @@ pub fn cause(text: &str) -> String {
                 .filter(|line| !is_frame(line) && level(&line.to_lowercase()).is_none());
             let is_leveled_warning =
                 |line: &&&str| level(&line.to_lowercase()) == Some(Severity::Warning);
-            let most_severe = most_severe.filter(|line| final_message.is_none() || !is_leveled_warning(line));
+            let most_severe =
+                most_severe.filter(|line| final_message.is_none() || !is_leveled_warning(line));
             let root = root_cause_at_end(&lines);
-            root.or(most_severe).or(lines.last()).unwrap_or(&"").to_string()
+            root.or(most_severe)
+                .or(lines.last())
+                .unwrap_or(&"")
+                .to_string()
         }
     };
     let cause = cause.trim().trim_start_matches("Caused by: ");
@@ -244,7 +248,10 @@ mod tests {
     #[test]
     fn a_final_message_outranks_a_warning_but_not_an_error() {
         let final_message = "store: entries 7 to 9 are missing";
-        assert_eq!(super::cause(&format!("WARN slow disk\n{final_message}")), final_message);
+        assert_eq!(
+            super::cause(&format!("WARN slow disk\n{final_message}")),
+            final_message
+        );
         assert_eq!(super::cause("ERROR no port\nbye"), "ERROR no port");
         assert_eq!(super::cause("WARN no port\nINFO bye"), "WARN no port");
     }

@@ -96,7 +96,10 @@ mod tests {
             value: 1.into(),
         };
         assert_eq!(first.invoke(&write, limit).await, Outcome::Ok(Ret::Done));
-        assert_eq!(second.invoke(&cas(1, 2), limit).await, Outcome::Ok(Ret::Done));
+        assert_eq!(
+            second.invoke(&cas(1, 2), limit).await,
+            Outcome::Ok(Ret::Done)
+        );
         assert_eq!(
             first.invoke(&cas(1, 3), limit).await,
             Outcome::Fail(Reason::new("cas-mismatch: holds 2"))

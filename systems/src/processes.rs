@@ -175,7 +175,11 @@ impl Server {
         };
         let before_tail = length(&self.log).saturating_sub(tail.len() as u64);
         let since_start = tail.get(self.log_start.saturating_sub(before_tail) as usize..);
-        let text = String::from_utf8_lossy(since_start.filter(|since_start| !since_start.is_empty()).unwrap_or(&tail));
+        let text = String::from_utf8_lossy(
+            since_start
+                .filter(|since_start| !since_start.is_empty())
+                .unwrap_or(&tail),
+        );
         if text.trim().is_empty() {
             return format!("its log {log} is empty");
         }

@@ -265,7 +265,8 @@ fn open_namespaces(other: &Process) -> io::Result<Vec<File>> {
     let mut namespaces = Vec::new();
     for kind in ["user", "uts", "mnt"] {
         let namespace_file = File::open(format!("/proc/{}/ns/{kind}", other.pid))?;
-        if namespace_file.metadata()?.ino() != fs::metadata(format!("/proc/self/ns/{kind}"))?.ino() {
+        if namespace_file.metadata()?.ino() != fs::metadata(format!("/proc/self/ns/{kind}"))?.ino()
+        {
             namespaces.push(namespace_file);
         }
     }

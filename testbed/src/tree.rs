@@ -117,11 +117,13 @@ pub fn resolve(root: &Path, path: &Path) -> io::Result<PathBuf> {
             None => return Ok(root.join(resolved_prefix)),
             Some(Component::RootDir) => resolved_prefix.clear(),
             Some(Component::ParentDir) => drop(resolved_prefix.pop()),
-            Some(Component::Normal(name)) => match root.join(&resolved_prefix).join(name).read_link() {
-                Ok(_) if links == MAX_LINKS => return Err(nix::errno::Errno::ELOOP.into()),
-                Ok(target) => (link, links) = (target, links + 1),
-                Err(_) => resolved_prefix.push(name),
-            },
+            Some(Component::Normal(name)) => {
+                match root.join(&resolved_prefix).join(name).read_link() {
+                    Ok(_) if links == MAX_LINKS => return Err(nix::errno::Errno::ELOOP.into()),
+                    Ok(target) => (link, links) = (target, links + 1),
+                    Err(_) => resolved_prefix.push(name),
+                }
+            }
             Some(_) => {}
         }
         remaining = link.join(parts.as_path());

@@ -153,7 +153,9 @@ impl Checker for OneByOne {
         };
         let mut worst = Verdict::valid();
         for events in objects.into_values() {
-            let verdict = self.checker.check(&with_events(history, events), object_budget);
+            let verdict = self
+                .checker
+                .check(&with_events(history, events), object_budget);
             if verdict.valid > worst.valid {
                 worst = verdict;
             }

@@ -122,7 +122,10 @@ impl Simulation {
             }
             let Some(Reverse((at, step, flight))) = steps.pop() else {
                 let is_finished = done || time - start >= self.end;
-                assert!(is_finished, "a generator waits for an event that cannot happen");
+                assert!(
+                    is_finished,
+                    "a generator waits for an event that cannot happen"
+                );
                 return;
             };
             time = at;

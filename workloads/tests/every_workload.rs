@@ -48,7 +48,8 @@ fn keys_of_multi_key_operations_are_in_multi_key_blocks() {
         let (history, _) = run(workload.as_ref(), FailureModel::Perfect, 300);
         let ops: Vec<&Op> = invocations(&history).collect();
         // In `transfers`, a transfer may cross shards, so it is not atomic.
-        let uses_multi_key_ops = known.name != "transfers" && ops.iter().any(|op| op.key().is_none());
+        let uses_multi_key_ops =
+            known.name != "transfers" && ops.iter().any(|op| op.key().is_none());
         for op in ops {
             let keys: Vec<&Key> = match op {
                 Op::Transfer { from, to, .. } => vec![from, to],
@@ -58,7 +59,11 @@ fn keys_of_multi_key_operations_are_in_multi_key_blocks() {
             };
             for key in keys {
                 let is_marked_multi_key = checker::store::is_multi_key(key);
-                assert_eq!(is_marked_multi_key, uses_multi_key_ops, "{}: {op:?}", known.name);
+                assert_eq!(
+                    is_marked_multi_key, uses_multi_key_ops,
+                    "{}: {op:?}",
+                    known.name
+                );
             }
         }
     }
@@ -80,7 +85,9 @@ fn describe(op: &Op) -> String {
         }
         Op::Concat { suffix, .. } => suffix.to_string(),
         Op::Acquire { owner, .. } | Op::Release { owner, .. } => owner.to_string(),
-        Op::Transfer { from, to, amount } => format!("{} -> {} {amount}", format_key(from), format_key(to)),
+        Op::Transfer { from, to, amount } => {
+            format!("{} -> {} {amount}", format_key(from), format_key(to))
+        }
         Op::ReadAll { keys } => keys.iter().map(format_key).collect::<Vec<_>>().join(" "),
         Op::Txn { ops } => {
             let steps = ops.iter().map(|op| match op {
@@ -175,7 +182,11 @@ fn the_reference_store_serves_every_operation_and_most_succeed() {
             "mutex" | "fenced-lock" | "semaphore" => 5,
             _ => 2,
         };
-        assert!(ok * max_ops_per_success > 2_000, "{}: {ok} ok, {failed:?}", known.name);
+        assert!(
+            ok * max_ops_per_success > 2_000,
+            "{}: {ok} ok, {failed:?}",
+            known.name
+        );
         let expected = ["cas-mismatch", "held", "insufficient"];
         for code in failed.keys() {
             assert!(expected.contains(code), "{}: {failed:?}", known.name);

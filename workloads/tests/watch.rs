@@ -103,13 +103,14 @@ fn a_correct_store_is_valid_until_a_response_drops_an_event() {
         simulation.resume(&mut store, &mut history, &mut workload.finale(seed));
         let verdict = Subscriptions.check(&history, Budget::default());
         assert_eq!(verdict.valid, Validity::Valid, "seed {seed}: {verdict:?}");
-        let multi_event_response = history
-            .events
-            .iter_mut()
-            .find_map(|event| match &mut event.phase {
-                Phase::Ok(Ret::Map(events)) if events.len() > 1 => Some(events),
-                _ => None,
-            });
+        let multi_event_response =
+            history
+                .events
+                .iter_mut()
+                .find_map(|event| match &mut event.phase {
+                    Phase::Ok(Ret::Map(events)) if events.len() > 1 => Some(events),
+                    _ => None,
+                });
         let events = multi_event_response.unwrap();
         *events = events[1..].into();
         let verdict = Subscriptions.check(&history, Budget::default());

@@ -113,7 +113,11 @@ impl Bank {
             banks.entry(bank(operation)).or_default().push(*operation);
         }
         let count = banks.keys().flatten().count();
-        banks.retain(|_, operations| operations.iter().any(|operation| !observed(operation).is_empty()));
+        banks.retain(|_, operations| {
+            operations
+                .iter()
+                .any(|operation| !observed(operation).is_empty())
+        });
         let mut worst: Option<Verdict> = None;
         for (key, operations) in banks {
             let mut verdict = self.check_bank(&operations, meter)?;
@@ -202,7 +206,9 @@ impl Bank {
                     Case::new(text, [*operation])
                 });
             }
-            if let Some((account, raw_balance)) = balances.iter().find(|entry| number(entry).is_none()) {
+            if let Some((account, raw_balance)) =
+                balances.iter().find(|entry| number(entry).is_none())
+            {
                 if raw_balance.is_number() {
                     fraction.get_or_insert_with(|| {
                         format!(
@@ -322,7 +328,10 @@ fn wrong_total<'a>(operation: &'a Operation<'a>, sum: i128, total: Total<'a>) ->
     let witness = total.by.or(total.last_matching_read);
     let expected = match (total.by, witness) {
         (Some(first), _) => format!("the {amount} that {} read", who(first)),
-        (None, Some(last_matching_read)) => format!("the expected {amount}, which {} had read", who(last_matching_read)),
+        (None, Some(last_matching_read)) => format!(
+            "the expected {amount}, which {} had read",
+            who(last_matching_read)
+        ),
         (None, None) => format!("the expected {amount}"),
     };
     let text = format!(

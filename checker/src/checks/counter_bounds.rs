@@ -184,7 +184,10 @@ fn counters<'a>(operations: &[Operation<'a>]) -> HashSet<&'a Key> {
 /// Returns the keys of sets and registers. Failed operations and reads without a result do not determine a key's type.
 pub(crate) fn others<'a>(operations: &[Operation<'a>]) -> HashSet<&'a Key> {
     let mut others = HashSet::new();
-    for operation in operations.iter().filter(|operation| operation.failure().is_none()) {
+    for operation in operations
+        .iter()
+        .filter(|operation| operation.failure().is_none())
+    {
         match operation.op() {
             Op::List { .. } if !operation.is_ok() => {}
             Op::List { key } | Op::Remove { key, .. } | Op::Concat { key, .. } => {

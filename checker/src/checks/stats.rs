@@ -139,7 +139,10 @@ pub(crate) fn verdict(
             .collect();
         Verdict::unknown(format!("{ONLY_NIL_READS}{others}"))
     } else {
-        Verdict::unknown(format!("no {} ever succeeded", never_succeeded.join(", no ")))
+        Verdict::unknown(format!(
+            "no {} ever succeeded",
+            never_succeeded.join(", no ")
+        ))
     };
     let verdict = verdict
         .with("operations", operations)

@@ -194,7 +194,8 @@ impl Replay {
             committed: 0,
             unknown_reason: None,
             unexplained: None,
-            end: exhausted_at_start.map(|exhausted_at_start| Verdict::unknown(exhausted_at_start.to_string())),
+            end: exhausted_at_start
+                .map(|exhausted_at_start| Verdict::unknown(exhausted_at_start.to_string())),
         })
     }
 
@@ -233,13 +234,16 @@ impl Replay {
         completed: u64,
     ) -> Result<(), Verdict> {
         let is_pseudo_register = |key: &Key, name: &str| matches!(key, Key::Text(text) if text.strip_suffix(name).is_some_and(|scope| scope.is_empty() || scope.ends_with(SCOPE_SEPARATOR)));
-        let timestamp =
-            |name: &str| match ops.iter().zip(seen).find(|(step, _)| is_pseudo_register(step.key(), name)) {
-                Some((_, MopResult::Value(Value::Int(at)))) => Ok(*at),
-                _ => Err(Verdict::unknown(format!(
-                    "T{invoked} has no step [\"r\", \"{name}\", NUMBER]"
-                ))),
-            };
+        let timestamp = |name: &str| match ops
+            .iter()
+            .zip(seen)
+            .find(|(step, _)| is_pseudo_register(step.key(), name))
+        {
+            Some((_, MopResult::Value(Value::Int(at)))) => Ok(*at),
+            _ => Err(Verdict::unknown(format!(
+                "T{invoked} has no step [\"r\", \"{name}\", NUMBER]"
+            ))),
+        };
         let is_writer = ops.iter().any(|step| matches!(step, Mop::Write { .. }));
         let snapshot = match self.level {
             Timestamped::Serializable => timestamp(COMMIT)?.saturating_sub(is_writer.into()),
@@ -282,7 +286,8 @@ impl Replay {
                 "T{invoked} wrote, so its {COMMIT} must be greater than its {START}"
             )));
         }
-        own_writes.into_iter()
+        own_writes
+            .into_iter()
             .try_for_each(|(key, value)| self.install(key, value, invoked, snapshot, commit))
     }
 

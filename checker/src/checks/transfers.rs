@@ -63,11 +63,9 @@ impl<'a> Account<'a> {
     /// Returns the final balance. Only reads that began after the last transfer finished count.
     fn end(&self, last_transfer: usize) -> Option<FinalBalance<'a>> {
         let &(read, balance) = self.reads.last()?;
-        let same = self
-            .reads
-            .iter()
-            .rev()
-            .take_while(|(read, read_balance)| read.invoked_at > last_transfer && *read_balance == balance);
+        let same = self.reads.iter().rev().take_while(|(read, read_balance)| {
+            read.invoked_at > last_transfer && *read_balance == balance
+        });
         let since = same.filter_map(|(read, _)| read.completed_at).min()?;
         Some(FinalBalance {
             balance,
@@ -211,7 +209,9 @@ impl Transfers {
             .iter()
             .map(|(key, account)| Some((*key, account.end(last_transfer)?)))
             .collect();
-        let Some(final_balances) = final_balances.filter(|final_balances| !final_balances.is_empty() && transfers > 0) else {
+        let Some(final_balances) =
+            final_balances.filter(|final_balances| !final_balances.is_empty() && transfers > 0)
+        else {
             let verdict = findings
                 .verdict(|| Verdict::unknown("not all accounts were read after the last transfer"));
             return Ok(verdict
@@ -225,7 +225,9 @@ impl Transfers {
             .into_iter()
             .flat_map(|(from, to, amount)| [(from, to, amount), (to, from, -amount)]);
         let in_flight: Vec<i128> = in_flight
-            .filter(|(first, second, _)| final_balances[first].read.invoked_at < final_balances[second].since)
+            .filter(|(first, second, _)| {
+                final_balances[first].read.invoked_at < final_balances[second].since
+            })
             .map(|(.., amount)| amount)
             .collect();
         let mut unknown_reason = None;
@@ -239,7 +241,10 @@ impl Transfers {
             Some(total) if total == sum => {}
             Some(total) => {
                 let text = format!("the final balances add up to {sum} instead of {total}");
-                let operations = final_balances.values().map(|end| end.read.invocation.index).collect();
+                let operations = final_balances
+                    .values()
+                    .map(|end| end.read.invocation.index)
+                    .collect();
                 if may_add_up(&in_flight, sum - total, meter)? {
                     unknown_reason = Some(format!(
                         "{text}, but a transfer with an unknown outcome may have taken effect between the final reads"
@@ -264,7 +269,9 @@ impl Transfers {
             if !may_add_up(&account.uncertain, balance - known_balance, meter)? {
                 let expected = match bounds(&account.uncertain) {
                     (0, 0) => format!("its transfers result in {known_balance}"),
-                    (min_sum, max_sum) if (min_sum..=max_sum).contains(&(balance - known_balance)) => {
+                    (min_sum, max_sum)
+                        if (min_sum..=max_sum).contains(&(balance - known_balance)) =>
+                    {
                         "no subset of its transfers results in that".to_owned()
                     }
                     (min_sum, max_sum) => {

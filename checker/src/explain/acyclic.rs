@@ -35,7 +35,9 @@ pub(super) fn verify(operations: &[Operation<'_>], anomaly: &Anomaly) -> Result<
         "lost-update" => pairs().any(|(first, second)| is_lost_update(first, second)),
         "garbage-read" => steps.iter().any(|reader| is_garbage_read(context, reader)),
         "duplicate-elements" => steps.iter().any(|reader| has_duplicate_elements(reader)),
-        "internal" | "future-read" => steps.iter().any(|operation| is_internally_inconsistent(operation)),
+        "internal" | "future-read" => steps
+            .iter()
+            .any(|operation| is_internally_inconsistent(operation)),
         _ => return Err(Flaw::NoSecondLook(name.to_owned())),
     };
     if is_exhibited {
@@ -108,8 +110,10 @@ fn is_dirty_update(
                 }
                 _ => false,
             });
-            let read =
-                || reads(other).any(|(other_key, seen)| other_key == key && read_returned(seen, &dirty));
+            let read = || {
+                reads(other)
+                    .any(|(other_key, seen)| other_key == key && read_returned(seen, &dirty))
+            };
             context.only_writer(failed, key, &dirty)
                 && (listed || (read() && replaced().next().is_some()))
         })

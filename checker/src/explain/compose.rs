@@ -270,7 +270,10 @@ impl Verifier<'_, '_> {
             return self.verify_claim(operations, part, decide);
         };
         let mut objects: BTreeMap<Option<Key>, Vec<Operation<'_>>> = BTreeMap::new();
-        for operation in operations.iter().filter(|operation| object.owns(operation.op())) {
+        for operation in operations
+            .iter()
+            .filter(|operation| object.owns(operation.op()))
+        {
             let key = object.partition(operation.op());
             objects.entry(key).or_default().push(*operation);
         }
@@ -314,7 +317,9 @@ impl Verifier<'_, '_> {
         }
         // Without their sends, the polls of Jepsen's `kafka` workload are always invalid, so checking them in isolation
         // proves nothing.
-        let stands_alone = !operations.iter().any(|operation| is_request(operation.op()));
+        let stands_alone = !operations
+            .iter()
+            .any(|operation| is_request(operation.op()));
         let (confirmed, text) = match decide(part) {
             Validity::Invalid if stands_alone => (
                 true,
@@ -334,7 +339,9 @@ impl Verifier<'_, '_> {
 
     /// Returns the same operations with their event positions in the whole history.
     fn in_full_history(&self, operations: &[Operation<'_>]) -> Vec<Operation<'_>> {
-        let indices = operations.iter().map(|operation| operation.invocation.index);
+        let indices = operations
+            .iter()
+            .map(|operation| operation.invocation.index);
         let indices: HashSet<u64> = indices.collect();
         let own = self.all.iter();
         own.filter(|operation| indices.contains(&operation.invocation.index))

@@ -150,8 +150,13 @@ fn relevant_operations<'a>(
         .filter(is_named)
         .flat_map(|operation| keys_of(operation.op()));
     let expected: HashSet<&Key> = keys.collect();
-    let uses_relevant_key = |operation: &&Operation<'_>| keys_of(operation.op()).any(|key| expected.contains(key));
-    operations.iter().filter(uses_relevant_key).copied().collect()
+    let uses_relevant_key =
+        |operation: &&Operation<'_>| keys_of(operation.op()).any(|key| expected.contains(key));
+    operations
+        .iter()
+        .filter(uses_relevant_key)
+        .copied()
+        .collect()
 }
 
 fn keys_of(op: &Op) -> impl Iterator<Item = &Key> {

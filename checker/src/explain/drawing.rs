@@ -39,7 +39,11 @@ pub(super) fn choose(
         "the diagram omits the first {hidden} of these operations and starts from the resulting state"
     ));
     let hidden_steps = &located.frontier.order[..hidden];
-    let is_hidden = |at: &usize| hidden_steps.iter().any(|in_object| located.positions[*in_object] == *at);
+    let is_hidden = |at: &usize| {
+        hidden_steps
+            .iter()
+            .any(|in_object| located.positions[*in_object] == *at)
+    };
     (0..operations.len()).filter(|at| !is_hidden(at)).collect()
 }
 
@@ -236,7 +240,11 @@ impl StuckPoint {
 
     /// Converts the order to positions in `window`. Returns `None` if `window` omits more than a prefix of the order.
     pub fn longest_order(self, window: &[usize]) -> Option<LongestOrder> {
-        let drawn = |in_object: usize| window.iter().position(|at| *at == self.positions[in_object]);
+        let drawn = |in_object: usize| {
+            window
+                .iter()
+                .position(|at| *at == self.positions[in_object])
+        };
         let order = &self.frontier.order;
         let hidden = order
             .iter()

@@ -136,7 +136,10 @@ pub(super) fn observed_effects<'a>(
             // A missing element was either never added or removed.
             for removed_element in objects.removed.get(key).into_iter().flatten() {
                 if !shown.contains(removed_element) {
-                    into(Effect::Removed(key, *removed_element), Dependency::IfPossible);
+                    into(
+                        Effect::Removed(key, *removed_element),
+                        Dependency::IfPossible,
+                    );
                 }
             }
         }

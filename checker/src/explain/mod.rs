@@ -110,9 +110,9 @@ impl Explanation {
         let operations = self.operations.len();
         let is_in_range = |drawn: &DrawnOperation| {
             drawn.invoked_at < 2 * operations
-                && drawn
-                    .completed_at
-                    .is_none_or(|at| drawn.invoked_at < at && at < 2 * operations && drawn.to.is_some())
+                && drawn.completed_at.is_none_or(|at| {
+                    drawn.invoked_at < at && at < 2 * operations && drawn.to.is_some()
+                })
         };
         operations <= OPERATIONS_MAX
             && self.operations.iter().all(is_in_range)

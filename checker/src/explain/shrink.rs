@@ -72,7 +72,9 @@ pub(super) fn shrink_under(
     let search = CoreSearch {
         history,
         traces: match object.filter(|object| !object.is_traceable()) {
-            Some(object) => Traces::untraceable(&operations, |operation| object.partition(operation.op())),
+            Some(object) => {
+                Traces::untraceable(&operations, |operation| object.partition(operation.op()))
+            }
             None => Traces::new(&operations),
         },
         named: positions(&operations, &hints.operations),

@@ -152,7 +152,10 @@ fn operation(kind: Kind, process: u64, holds: bool, unique_value: i64, rng: &mut
             }
         }
         (Kind::Counter, _) => Op::Add { key, value: small },
-        (Kind::Set, 0..=2) => Op::Add { key, value: unique_value },
+        (Kind::Set, 0..=2) => Op::Add {
+            key,
+            value: unique_value,
+        },
         (Kind::Set, 3) => Op::Remove {
             key,
             value: rng.random_range(1..=unique_value),
@@ -259,8 +262,10 @@ fn subhistories_of_legal_histories_are_legal<const KIND: usize>(histories: u64) 
         assert!(is_legal::<KIND>(&operations), "seed {seed}");
         let traces = Traces::new(&operations);
         for keep_probability in [0.5, 0.8, 0.9, 0.95] {
-            let mut retained: Vec<bool> =
-                operations.iter().map(|_| rng.random_bool(keep_probability)).collect();
+            let mut retained: Vec<bool> = operations
+                .iter()
+                .map(|_| rng.random_bool(keep_probability))
+                .collect();
             traces.close(&mut retained);
             let part: Vec<Operation<'_>> = operations
                 .iter()

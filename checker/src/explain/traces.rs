@@ -274,7 +274,9 @@ impl<'o, 'a> Traces<'o, 'a> {
             Dependency::Possible | Dependency::IfPossible => {
                 let since = self.overwrites.last_before(own, &effect);
                 let before = needs.all.len();
-                needs.all.extend(producers.between(since.unwrap_or(0), own_end));
+                needs
+                    .all
+                    .extend(producers.between(since.unwrap_or(0), own_end));
                 if needs.all.len() == before && dependency == Dependency::Possible {
                     let sources = producers.latest(own_end);
                     let [source, ..] = sources[..] else { return };
@@ -416,7 +418,10 @@ impl Requirements {
         let is_retained = |other: &u32| retained[*other as usize];
         self.0[at].as_ref().is_some_and(|needs| {
             needs.all.iter().all(is_retained)
-                && needs.any_of.iter().all(|group| group.iter().any(is_retained))
+                && needs
+                    .any_of
+                    .iter()
+                    .all(|group| group.iter().any(is_retained))
         })
     }
 
@@ -429,7 +434,10 @@ impl Requirements {
             // If several members of a group are available, no particular one is required.
             let only = |group: &Vec<u32>| {
                 let mut available = group.iter().filter(|other| retained[**other as usize]);
-                available.next().copied().filter(|_| available.next().is_none())
+                available
+                    .next()
+                    .copied()
+                    .filter(|_| available.next().is_none())
             };
             let sole_members = needs.any_of.iter().filter_map(only);
             for other in needs.all.iter().copied().chain(sole_members) {

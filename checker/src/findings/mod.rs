@@ -164,7 +164,8 @@ pub(crate) fn quantiles(latencies_ms: &mut [f64]) -> Json {
     let Some(last) = latencies_ms.len().checked_sub(1) else {
         return Json::Null;
     };
-    let at = |quantile: f64| latencies_ms[((latencies_ms.len() as f64 * quantile) as usize).min(last)];
+    let at =
+        |quantile: f64| latencies_ms[((latencies_ms.len() as f64 * quantile) as usize).min(last)];
     serde_json::json!({
         "min": at(0.0), "p50": at(0.5), "p95": at(0.95), "p99": at(0.99), "max": latencies_ms[last],
     })

@@ -59,7 +59,8 @@ fn read_events(
         } else {
             tape.clear();
             if let Err(syntax_error) = tape.scan(text) {
-                let spans_lines = syntax_error.is_cut || syntax_error.problem.ends_with("trailing characters");
+                let spans_lines =
+                    syntax_error.is_cut || syntax_error.problem.ends_with("trailing characters");
                 if syntax_error.is_cut && is_last {
                     return Ok(true);
                 }

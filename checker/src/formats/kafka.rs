@@ -113,10 +113,15 @@ fn completed_step(invoked: &Step, step: Datum<'_>) -> Option<Step> {
         return Some(invoked.clone());
     }
     match invoked {
-        Step::Send { key: invoked_key, value, .. } => {
+        Step::Send {
+            key: invoked_key,
+            value,
+            ..
+        } => {
             let [f, raw_key, result] = step.exactly()?;
             let (offset, sent) = record(result)?;
-            let is_same = f.word() == Some("send") && key(raw_key).ok()? == *invoked_key && sent == *value;
+            let is_same =
+                f.word() == Some("send") && key(raw_key).ok()? == *invoked_key && sent == *value;
             is_same.then(|| Step::Send {
                 key: invoked_key.clone(),
                 value: sent,

@@ -115,9 +115,12 @@ pub fn read(
         if text.trim().is_empty() {
             continue;
         }
-        let start = is_history_txt.get_or_insert_with(|| is_history_txt_line(text)).then_some(0);
+        let start = is_history_txt
+            .get_or_insert_with(|| is_history_txt_line(text))
+            .then_some(0);
         let Some(start) = start.or_else(|| message_start(text)) else {
-            first_similar_line = first_similar_line.or_else(|| event_type_position(text).map(|_| source.line()));
+            first_similar_line =
+                first_similar_line.or_else(|| event_type_position(text).map(|_| source.line()));
             continue;
         };
         tape.clear();
@@ -179,7 +182,9 @@ fn line<'t>(
         .map_err(|error| invalid_value(&error.problem))?;
     let trailing_text = rest[length..].trim();
     // The value of a completion may be followed by an error, either as EDN or as a server's message.
-    let is_datum = tape.scan(trailing_text).is_ok_and(|length| length == trailing_text.len());
+    let is_datum = tape
+        .scan(trailing_text)
+        .is_ok_and(|length| length == trailing_text.len());
     let mut values = tape.values();
     let value = values
         .next()

@@ -162,7 +162,9 @@ impl Table {
             for (txn, op) in round.iter().zip(ops) {
                 push(
                     txn.session,
-                    Phase::Ok(Ret::Txn(self.transaction_steps(txn).iter().map(seen).collect())),
+                    Phase::Ok(Ret::Txn(
+                        self.transaction_steps(txn).iter().map(seen).collect(),
+                    )),
                     op,
                 );
             }

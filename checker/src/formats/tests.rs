@@ -686,7 +686,11 @@ fn events_of_jepsen_are_the_same_in_json_and_in_edn() {
                 .map(|event| (event.op.clone(), event.phase.clone()))
                 .collect()
         };
-        assert_eq!(ops_and_phases(&from_json), ops_and_phases(&from_edn), "{json}");
+        assert_eq!(
+            ops_and_phases(&from_json),
+            ops_and_phases(&from_edn),
+            "{json}"
+        );
         assert_eq!(from_json.events.len(), 2);
     }
 }

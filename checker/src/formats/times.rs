@@ -83,7 +83,12 @@ impl Times {
     }
 
     /// Returns an event's time, corrected for the clock being set back.
-    fn corrected_time(&mut self, line: &Line<'_>, number: u64, recorded_time: u64) -> Result<u64, BackwardJump> {
+    fn corrected_time(
+        &mut self,
+        line: &Line<'_>,
+        number: u64,
+        recorded_time: u64,
+    ) -> Result<u64, BackwardJump> {
         let shift = self.set_back.map_or(0, |(by, _)| by);
         let mut time = recorded_time.saturating_add(shift);
         let first = *self.first.get_or_insert(time);
@@ -116,7 +121,9 @@ impl Times {
                     time = self.latest;
                 }
                 Some(last) if time >= last.latest || self.is_from_logger => {}
-                Some(_) => self.first_unexplained_jump = Some(self.concatenation_point().ok_or(jump)?),
+                Some(_) => {
+                    self.first_unexplained_jump = Some(self.concatenation_point().ok_or(jump)?)
+                }
             }
         }
         let (event, latest) = (self.events, self.latest.max(time));

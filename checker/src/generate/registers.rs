@@ -57,7 +57,11 @@ impl Registers {
     }
 
     /// Returns the value with the fewest crashed writes, the number of those writes, and a different value.
-    fn choose_value_pair(&mut self, at: usize, script: &mut Script<'_>) -> Option<(Value, usize, Value)> {
+    fn choose_value_pair(
+        &mut self,
+        at: usize,
+        script: &mut Script<'_>,
+    ) -> Option<(Value, usize, Value)> {
         if script.values.are_unique() {
             let (a, b) = (script.values.fresh(), script.values.fresh());
             return Some((self.value(a), 0, self.value(b)));

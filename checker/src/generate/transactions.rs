@@ -109,8 +109,14 @@ impl World for Transactions {
             }
             Planted::G0 => {
                 script.both(
-                    (txn([write(x, a), write(y, b)]), txn_result([done(), done()])),
-                    (txn([write(x, c), write(y, d)]), txn_result([done(), done()])),
+                    (
+                        txn([write(x, a), write(y, b)]),
+                        txn_result([done(), done()]),
+                    ),
+                    (
+                        txn([write(x, c), write(y, d)]),
+                        txn_result([done(), done()]),
+                    ),
                 );
                 let both = txn_result([read_result(&[a, c]), read_result(&[d, b])]);
                 script.ok(txn([read(x), read(y)]), both);
@@ -120,29 +126,56 @@ impl World for Transactions {
                 script.ok(txn([read(x)]), txn_result([read_result(&[a])]));
             }
             Planted::G1b => script.both(
-                (txn([write(x, a), write(x, b)]), txn_result([done(), done()])),
+                (
+                    txn([write(x, a), write(x, b)]),
+                    txn_result([done(), done()]),
+                ),
                 (txn([read(x)]), txn_result([read_result(&[a])])),
             ),
             Planted::G1c => script.both(
-                (txn([write(x, a), read(y)]), txn_result([done(), read_result(&[b])])),
-                (txn([write(y, b), read(x)]), txn_result([done(), read_result(&[a])])),
+                (
+                    txn([write(x, a), read(y)]),
+                    txn_result([done(), read_result(&[b])]),
+                ),
+                (
+                    txn([write(y, b), read(x)]),
+                    txn_result([done(), read_result(&[a])]),
+                ),
             ),
             Planted::GSingle => script.both(
-                (txn([write(x, a), write(y, b)]), txn_result([done(), done()])),
-                (txn([read(x), read(y)]), txn_result([read_result(&[]), read_result(&[b])])),
+                (
+                    txn([write(x, a), write(y, b)]),
+                    txn_result([done(), done()]),
+                ),
+                (
+                    txn([read(x), read(y)]),
+                    txn_result([read_result(&[]), read_result(&[b])]),
+                ),
             ),
             Planted::G2Item => {
                 script.both(
-                    (txn([read(x), write(y, a)]), txn_result([read_result(&[]), done()])),
-                    (txn([read(y), write(x, b)]), txn_result([read_result(&[]), done()])),
+                    (
+                        txn([read(x), write(y, a)]),
+                        txn_result([read_result(&[]), done()]),
+                    ),
+                    (
+                        txn([read(y), write(x, b)]),
+                        txn_result([read_result(&[]), done()]),
+                    ),
                 );
                 let both = txn_result([read_result(&[b]), read_result(&[a])]);
                 script.ok(txn([read(x), read(y)]), both);
             }
             Planted::LostUpdate => {
                 script.both(
-                    (txn([read(x), write(x, a)]), txn_result([read_result(&[]), done()])),
-                    (txn([read(x), write(x, b)]), txn_result([read_result(&[]), done()])),
+                    (
+                        txn([read(x), write(x, a)]),
+                        txn_result([read_result(&[]), done()]),
+                    ),
+                    (
+                        txn([read(x), write(x, b)]),
+                        txn_result([read_result(&[]), done()]),
+                    ),
                 );
                 script.ok(txn([read(x)]), txn_result([read_result(&[a, b])]));
             }
@@ -183,7 +216,9 @@ impl World for MultiRegister {
     fn next(&mut self, _: u32, _: &mut Store, rng: &mut Pcg64, values: &mut Values) -> Op {
         let random_key = |rng: &mut Pcg64| key(rng.random_range(0..self.keys));
         match rng.random_range(0..10) {
-            0 => Op::Read { key: random_key(rng) },
+            0 => Op::Read {
+                key: random_key(rng),
+            },
             1 => Op::Write {
                 key: random_key(rng),
                 value: Value::Int(values.draw(rng)),
@@ -201,7 +236,9 @@ impl World for MultiRegister {
                 let steps: Arc<[Mop]> = steps
                     .map(|_| {
                         if rng.random_bool(0.5) {
-                            Mop::Read { key: random_key(rng) }
+                            Mop::Read {
+                                key: random_key(rng),
+                            }
                         } else {
                             write(&random_key(rng), values.draw(rng))
                         }
@@ -240,7 +277,10 @@ impl World for MultiRegister {
                 script.ok(txn([write(&x, a), write(&y, b)]), done());
                 script.both(
                     (txn([write(&x, c), write(&y, d)]), done()),
-                    (txn([read(&x), read(&y)]), txn_result([read_result(c), read_result(b)])),
+                    (
+                        txn([read(&x), read(&y)]),
+                        txn_result([read_result(c), read_result(b)]),
+                    ),
                 );
                 script.change(&txn([write(&x, c), write(&y, d)]));
             }

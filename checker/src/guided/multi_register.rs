@@ -52,7 +52,9 @@ pub(crate) fn find_order<'a>(
                 key_of.len() as ValueId - 1
             });
             match (
-                written.iter_mut().find(|own_write| key_of[**own_write as usize] == key),
+                written
+                    .iter_mut()
+                    .find(|own_write| key_of[**own_write as usize] == key),
                 is_write,
             ) {
                 (Some(own_write), true) => *own_write = value,

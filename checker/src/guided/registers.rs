@@ -360,7 +360,8 @@ impl<'p> Search<'p> {
             };
             self.missing_value(*txn).is_none()
                 && problem.writes.row(*txn).iter().all(|value| {
-                    is_unneeded(*value) && is_unneeded(self.current_values[problem.key(*value) as usize])
+                    is_unneeded(*value)
+                        && is_unneeded(self.current_values[problem.key(*value) as usize])
                 })
         };
         let found = self.open(problem.deadline(target)).find(is_harmless);
@@ -566,7 +567,10 @@ impl<'p> Search<'p> {
     }
 
     fn replace(&mut self, value: ValueId) -> ValueId {
-        let old = std::mem::replace(&mut self.current_values[self.problem.key(value) as usize], value);
+        let old = std::mem::replace(
+            &mut self.current_values[self.problem.key(value) as usize],
+            value,
+        );
         self.hash ^= mix(old.into()) ^ mix(value.into());
         old
     }

@@ -29,7 +29,9 @@ pub fn spans(faults: &[FaultRecord], samples: &[Sample]) -> Vec<Range<u64>> {
         record.step == Step::Effective && traits.takes_back
     });
     let span = |fault_record: &FaultRecord| {
-        let earlier = samples.iter().filter(|sample| sample.time <= fault_record.time);
+        let earlier = samples
+            .iter()
+            .filter(|sample| sample.time <= fault_record.time);
         let archive_end = earlier
             .filter_map(|sample| Some((sample.time, sample.archive_lag_ms?)))
             .max_by_key(|(time, _)| *time)

@@ -131,7 +131,9 @@ pub(super) fn describe_states(placement: &LongestOrder) -> String {
             "it does not fit into any order of the other operations".to_owned()
         }
         [] => legal_states_note,
-        states if legal_states_note.is_empty() => format!("the state here {qualifier} {}", join_alternatives(states)),
+        states if legal_states_note.is_empty() => {
+            format!("the state here {qualifier} {}", join_alternatives(states))
+        }
         states => format!(
             "the state here {qualifier} {}; {legal_states_note}",
             join_alternatives(states)
@@ -217,7 +219,10 @@ pub(super) fn witness(witness: &Verification) -> String {
 /// Renders a legend for the types of dependency that occur in the anomalies.
 pub(super) fn dependencies(explanation: &Explanation) -> Markup {
     let used = |kind: &str| {
-        let mut steps = explanation.anomalies.iter().flat_map(|anomaly| &anomaly.steps);
+        let mut steps = explanation
+            .anomalies
+            .iter()
+            .flat_map(|anomaly| &anomaly.steps);
         steps.any(|step| step.edge.as_deref() == Some(kind))
     };
     let kinds = [

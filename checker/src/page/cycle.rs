@@ -42,7 +42,10 @@ pub(super) fn draw(anomaly: &Anomaly, title: &str, width: i32) -> Plot {
     let mut end = 4;
     let rows = anomaly.steps.iter().map(|step| {
         let lines = text::wrap(text_without_name(step), width - text_left - PADDING - 4);
-        let (top, bottom) = (end, end + lines.len() as i32 * LINE_HEIGHT + 2 * PADDING - 3);
+        let (top, bottom) = (
+            end,
+            end + lines.len() as i32 * LINE_HEIGHT + 2 * PADDING - 3,
+        );
         let why = match step.edge {
             Some(_) => text::wrap(&step.why, width - EVIDENCE_X - 2),
             None => Vec::new(),
@@ -84,7 +87,11 @@ pub(super) fn draw(anomaly: &Anomaly, title: &str, width: i32) -> Plot {
                         line,
                     )
                 } else {
-                    canvas.path([(ARROW_X, row.bottom), (ARROW_X, row.end - ARROWHEAD_SIZE)], color, line);
+                    canvas.path(
+                        [(ARROW_X, row.bottom), (ARROW_X, row.end - ARROWHEAD_SIZE)],
+                        color,
+                        line,
+                    );
                     let (left, right) = (ARROW_X - ARROWHEAD_SIZE, ARROW_X + ARROWHEAD_SIZE);
                     let above = row.end - 2 * ARROWHEAD_SIZE;
                     canvas.area(
@@ -169,7 +176,11 @@ fn return_arrow(canvas: &mut Canvas, to: i32, last: &Row<'_>, color: Color, line
     canvas.path(points, color, line);
     let before = BOX_X - 2 * ARROWHEAD_SIZE;
     canvas.area(
-        [(BOX_X, to), (before, to - ARROWHEAD_SIZE), (before, to + ARROWHEAD_SIZE)],
+        [
+            (BOX_X, to),
+            (before, to - ARROWHEAD_SIZE),
+            (before, to + ARROWHEAD_SIZE),
+        ],
         color,
         1.0,
     );

@@ -54,7 +54,11 @@ pub(super) fn draw(
         let stuck = &operations[placement.stuck];
         // Wrap earlier, because this font is larger and bold.
         text::wrap(
-            &format!("✗ {}: {}", stuck.label, captions::describe_states(placement)),
+            &format!(
+                "✗ {}: {}",
+                stuck.label,
+                captions::describe_states(placement)
+            ),
             room * 5 / 6,
         )
     });
@@ -123,7 +127,12 @@ pub(super) fn draw(
 
 fn lines(canvas: &mut Canvas, lines: &[String], top: i32, font: Font) {
     for (row, line) in lines.iter().enumerate() {
-        canvas.label(line, (4, top + 8 + row as i32 * LINE_HEIGHT), font, Side::Left);
+        canvas.label(
+            line,
+            (4, top + 8 + row as i32 * LINE_HEIGHT),
+            font,
+            Side::Left,
+        );
     }
 }
 
@@ -143,7 +152,10 @@ fn operation(
     top: i32,
 ) {
     let drawn_op = &operations[at];
-    let (from, to) = (layout.x[drawn_op.invoked_at], layout.end_of(drawn_op.completed_at));
+    let (from, to) = (
+        layout.x[drawn_op.invoked_at],
+        layout.end_of(drawn_op.completed_at),
+    );
     let ending = match drawn_op.fate {
         DrawnOutcome::Happened => "",
         DrawnOutcome::Failed => " (failed)",

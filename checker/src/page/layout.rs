@@ -52,7 +52,11 @@ impl Layout {
             }
         }
         let label = (width / 3).max(MIN_LABEL_WIDTH);
-        let order = explanation.place.as_ref().map(order_with_offender).unwrap_or_default();
+        let order = explanation
+            .place
+            .as_ref()
+            .map(order_with_offender)
+            .unwrap_or_default();
         let after = preceding_events(&order, explanation);
         let mut points_in = vec![0i32; count];
         after.iter().for_each(|gap| points_in[*gap] += 1);
@@ -64,7 +68,10 @@ impl Layout {
             if at > 0 {
                 x[at] = x[at - 1] + GAP + POINT * points_in[at - 1];
             }
-            for drawn_op in operations.iter().filter(|drawn_op| drawn_op.invoked_at < at) {
+            for drawn_op in operations
+                .iter()
+                .filter(|drawn_op| drawn_op.invoked_at < at)
+            {
                 let begin = x[drawn_op.invoked_at];
                 if drawn_op.completed_at == Some(at) {
                     x[at] = x[at].max(begin + MIN_BAR_WIDTH);
@@ -103,7 +110,8 @@ impl Layout {
 
     /// Returns the width available for a label, up to the next operation in its lane.
     pub fn room(&self, drawn_op: &DrawnOperation, operations: &[DrawnOperation]) -> i32 {
-        let next = next_in_lane(drawn_op, operations).map_or(self.width(), |at| self.x[at] - GAP / 2);
+        let next =
+            next_in_lane(drawn_op, operations).map_or(self.width(), |at| self.x[at] - GAP / 2);
         next - self.x[drawn_op.invoked_at]
     }
 

@@ -219,9 +219,13 @@ fn settled<M: Model>(history: &History, model: &M, limits: Limits) -> Option<(us
         ..limits
     };
     // Keep the last write out of the prefix, because the violation contradicts it.
-    let culprit = operations.iter().max_by_key(|operation| operation.completed_at)?;
+    let culprit = operations
+        .iter()
+        .max_by_key(|operation| operation.completed_at)?;
     let last_write = operations.iter().rposition(|operation| {
-        operation.is_ok() && !operation.op().is_read_only() && operation.completed_at < Some(culprit.invoked_at)
+        operation.is_ok()
+            && !operation.op().is_read_only()
+            && operation.completed_at < Some(culprit.invoked_at)
     })?;
     let quiescent_points = (1..=last_write)
         .rev()

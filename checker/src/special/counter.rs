@@ -117,7 +117,10 @@ fn reads_at(instant: u32, reads: &[(usize, Span<'_>)]) -> Vec<usize> {
     let completing = spans().filter(|read| read.deadline - 1 == instant);
     let called_before = spans().filter(|read| read.call <= instant);
     let called_before = called_before.max_by_key(|read| read.call);
-    completing.chain(called_before).map(|read| read.at).collect()
+    completing
+        .chain(called_before)
+        .map(|read| read.at)
+        .collect()
 }
 
 /// Returns a valid order of the additions, or the instant at which scheduling fails. `reads` must be sorted by count.

@@ -258,12 +258,14 @@ impl Queue<'_> {
         // Among the values enqueued by this instant, pick the one that stayed longest.
         let mut longest: Option<(&Bounds, &Lifetime<'_>)> = None;
         while instant < empty.deadline {
-            while let Some(entry) = inside.next_if(|(bounds, _)| bounds.enqueue_deadline <= instant) {
+            while let Some(entry) = inside.next_if(|(bounds, _)| bounds.enqueue_deadline <= instant)
+            {
                 if longest.is_none_or(|(longest, _)| longest.dequeue_call < entry.0.dequeue_call) {
                     longest = Some(entry);
                 }
             }
-            let Some((bounds, lifetime)) = longest.filter(|(entry, _)| entry.dequeue_call > instant)
+            let Some((bounds, lifetime)) =
+                longest.filter(|(entry, _)| entry.dequeue_call > instant)
             else {
                 break;
             };
@@ -367,7 +369,9 @@ impl Queue<'_> {
             if bounds[earliest].dequeue_call != NO_DEADLINE {
                 return Err(contradiction());
             }
-            let dequeuer = indeterminate.next().filter(|dequeuer| dequeuer.call <= deadline);
+            let dequeuer = indeterminate
+                .next()
+                .filter(|dequeuer| dequeuer.call <= deadline);
             let dequeuer = dequeuer.ok_or_else(contradiction)?;
             is_ordered[earliest] = true;
             order.push((earliest, Some(*dequeuer)));

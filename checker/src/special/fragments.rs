@@ -175,7 +175,13 @@ impl<'a> Fragments<'a> {
                     },
                     Ret::Done,
                 ),
-                (_, None) => (Op::Write { key, value: own_value }, Ret::Done),
+                (_, None) => (
+                    Op::Write {
+                        key,
+                        value: own_value,
+                    },
+                    Ret::Done,
+                ),
             };
             events.push((
                 span,

@@ -60,7 +60,9 @@ pub fn footprints(
 ) -> Option<Vec<Footprint>> {
     if !operations.iter().any(|class| is_concat(class.op)) {
         let all = operations.iter();
-        return all.map(|class| base_footprint(class.op, class.ret)).collect();
+        return all
+            .map(|class| base_footprint(class.op, class.ret))
+            .collect();
     }
     let known: Vec<Option<Footprint>> = operations
         .iter()
@@ -233,7 +235,8 @@ impl<'a> Texts<'a> {
                 },
             });
         };
-        let (Some(found), Some(installed), None) = (&footprint.observes, &footprint.installs, class.ret)
+        let (Some(found), Some(installed), None) =
+            (&footprint.observes, &footprint.installs, class.ret)
         else {
             return Some(footprint.clone());
         };

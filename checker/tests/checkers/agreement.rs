@@ -72,7 +72,11 @@ pub fn evidence(checker: &dyn Checker, history: &History, verdict: &Verdict, wit
         "no operation is named: {}",
         verdict.reason
     );
-    assert!(mentioned_indices.is_subset(&listed), "{listed:?}: {}", verdict.reason);
+    assert!(
+        mentioned_indices.is_subset(&listed),
+        "{listed:?}: {}",
+        verdict.reason
+    );
     assert!(!verdict.reason.contains('\n') && !verdict.reason.ends_with('.'));
     for index in &listed {
         assert_eq!(history.events[*index as usize].phase, Phase::Invoke);

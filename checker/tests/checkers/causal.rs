@@ -139,8 +139,10 @@ fn writes(operation: &Operation<'_>) -> Vec<(Key, Value)> {
 fn oracle(history: &History) -> Validity {
     let history_ops = operations(history);
     let n = history_ops.len();
-    let took_effect =
-        |i: usize| history_ops[i].is_ok() || (history_ops[i].is_unknown() && !writes(&history_ops[i]).is_empty());
+    let took_effect = |i: usize| {
+        history_ops[i].is_ok()
+            || (history_ops[i].is_unknown() && !writes(&history_ops[i]).is_empty())
+    };
     let mut causes = vec![vec![false; n]; n];
     for i in 0..n {
         for j in i + 1..n {
@@ -152,7 +154,8 @@ fn oracle(history: &History) -> Validity {
     for (reader, operation) in history_ops.iter().enumerate() {
         for (key, value) in seen(operation) {
             let entry = (key.clone(), value.clone());
-            let from = (0..n).find(|i| took_effect(*i) && writes(&history_ops[*i]).contains(&entry));
+            let from =
+                (0..n).find(|i| took_effect(*i) && writes(&history_ops[*i]).contains(&entry));
             if value != Value::Nil {
                 match from {
                     Some(from) if from != reader => causes[from][reader] = true,

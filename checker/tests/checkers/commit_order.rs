@@ -43,7 +43,8 @@ impl Object for StaleRegisters {
                 let versions = self.versions.get(read.key()).into_iter().flatten();
                 let old = versions.rev().find(|_| rng.random_bool(0.7));
                 MopResult::Value(
-                    own_writes.get(read.key())
+                    own_writes
+                        .get(read.key())
                         .copied()
                         .or(old)
                         .cloned()
@@ -111,7 +112,8 @@ fn commit(level: &str, committed: &[Committed<'_>], next: &Operation<'_>) -> Opt
         } else {
             seen
         };
-        (0..committed.len()).rfind(|at| seen & (1 << at) != 0 && wrote(*at, key).is_some()) == source
+        (0..committed.len()).rfind(|at| seen & (1 << at) != 0 && wrote(*at, key).is_some())
+            == source
     });
     all_latest.then_some(seen)
 }
@@ -143,7 +145,11 @@ fn random_sessions_are_checked_by_trying_all_commit_orders() {
     // Count the histories by the number of levels that they satisfy.
     let mut counts = [0; 4];
     for seed in 0..crate::cases::cases(4_000) {
-        let history = simulate(&mut Pcg64::seed_from_u64(seed), 7, &mut StaleRegisters::default());
+        let history = simulate(
+            &mut Pcg64::seed_from_u64(seed),
+            7,
+            &mut StaleRegisters::default(),
+        );
         let mut all = operations(&history);
         all.retain(|operation| operation.failure().is_none());
         let satisfied_levels = LEVELS.iter().filter(|level| {

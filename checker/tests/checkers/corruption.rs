@@ -305,7 +305,8 @@ fn keeps_total(_: Workload, calls: &[Call]) -> bool {
             Json::Object(accounts) => accounts.values().map(Json::as_u64).collect(),
             _ => items(read).iter().map(Json::as_u64).collect(),
         };
-        balances.is_some_and(|all| all.iter().map(|element| u128::from(*element)).sum::<u128>() == 30)
+        balances
+            .is_some_and(|all| all.iter().map(|element| u128::from(*element)).sum::<u128>() == 30)
     })
 }
 
@@ -563,7 +564,10 @@ fn check(model: &str, text: &str) -> Result<(Validity, String), String> {
         &checkers_for(model).unwrap(),
         Budget::default(),
     );
-    let worst = verdicts.into_values().max_by_key(|element| element.valid).unwrap();
+    let worst = verdicts
+        .into_values()
+        .max_by_key(|element| element.valid)
+        .unwrap();
     assert!(
         !worst.reason.contains("the checker itself failed"),
         "{}\n{text}",

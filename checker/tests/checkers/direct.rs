@@ -107,7 +107,8 @@ fn a_stream_is_valid_only_if_all_of_it_was_understood() {
         (checked.events, checked.verdicts["linearizable"].valid),
         (8_000, Validity::Valid)
     );
-    let with_suffix = |end: &'static str| streamed(registers(None).chain(end.as_bytes()), "cas-register");
+    let with_suffix =
+        |end: &'static str| streamed(registers(None).chain(end.as_bytes()), "cas-register");
     assert!(with_suffix("{\"process\":").unwrap().truncated);
     assert!(
         with_suffix("nonsense\n")

@@ -69,7 +69,8 @@ fn check_script(model: &str, script: &str) -> String {
             }
         }
         let source_checker = checkers.iter().find(|candidate| candidate.name() == name);
-        if let Some(checker) = source_checker.filter(|candidate| SELF_CONTAINED_CHECKERS.contains(&candidate.name()))
+        if let Some(checker) =
+            source_checker.filter(|candidate| SELF_CONTAINED_CHECKERS.contains(&candidate.name()))
             && verdict.valid == Validity::Invalid
         {
             evidence(&**checker, &history, &verdict, Witness::Alone);

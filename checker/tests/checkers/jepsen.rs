@@ -53,7 +53,10 @@ fn expect(expected: Validity, model: &str, events: &str) {
             &checkers_for(model).unwrap(),
             Budget::default(),
         );
-        let worst = verdicts.values().max_by_key(|verdict| verdict.valid).unwrap();
+        let worst = verdicts
+            .values()
+            .max_by_key(|verdict| verdict.valid)
+            .unwrap();
         assert_eq!(worst.valid, expected, "{model}: {}\n{file}", worst.reason);
         assert!(reading.notes.is_empty(), "{:?}\n{file}", reading.notes);
     }

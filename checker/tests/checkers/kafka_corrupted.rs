@@ -230,7 +230,10 @@ fn edn(operations: &[Operation]) -> String {
     let mut events = BTreeMap::new();
     for call in operations {
         for (time, kind) in [(call.invoked, "invoke"), (call.completed, call.outcome)] {
-            let steps = call.steps.iter().map(|txn_step| step(txn_step, kind != "invoke"));
+            let steps = call
+                .steps
+                .iter()
+                .map(|txn_step| step(txn_step, kind != "invoke"));
             let value = match call.garbage {
                 Some(garbage) if kind == "ok" => garbage.to_owned(),
                 _ if call.f == "txn" => format!("[{}]", steps.collect::<String>()),
@@ -248,13 +251,16 @@ fn edn(operations: &[Operation]) -> String {
 
 fn reference_accepts(history_ops: &[Operation]) -> bool {
     let sender = |record: &Record| {
-        history_ops.iter()
+        history_ops
+            .iter()
             .position(|call| call.sends().iter().any(|sent| sent.is_same_as(record)))
     };
     let successful = || history_ops.iter().filter(|call| call.outcome == "ok");
-    let is_polled =
-        |record: &Record| successful().any(|call| call.polled().iter().any(|other| other.is_same_as(record)));
-    let has_committed = |call: &Operation| call.outcome == "ok" || call.sends().iter().any(is_polled);
+    let is_polled = |record: &Record| {
+        successful().any(|call| call.polled().iter().any(|other| other.is_same_as(record)))
+    };
+    let has_committed =
+        |call: &Operation| call.outcome == "ok" || call.sends().iter().any(is_polled);
     // Each record with an offset, and the operation that reported it.
     let mut reported: Vec<(Record, &Operation)> = Vec::new();
     for call in history_ops {
@@ -264,22 +270,29 @@ fn reference_accepts(history_ops: &[Operation]) -> bool {
             .filter(|sent| has_committed(call) && sent.offset.is_some());
         reported.extend(sends.chain(call.polled()).map(|record| (record, call)));
     }
-    let was_sent =
-        |(record, _): &(Record, _)| sender(record).is_some_and(|at| history_ops[at].outcome != "fail");
+    let was_sent = |(record, _): &(Record, _)| {
+        sender(record).is_some_and(|at| history_ops[at].outcome != "fail")
+    };
     if history_ops.iter().any(|call| call.garbage.is_some()) || !reported.iter().all(was_sent) {
         return false;
     }
     let is_one_log = reported.iter().all(|(a, reporter)| {
-        reported.iter().filter(|(b, _)| a.key == b.key).all(|(b, _)| {
-            let [sender_a, sender_b] = [a, b].map(|record| &history_ops[sender(record).unwrap()]);
-            let is_earlier = reporter.completed < sender_b.invoked
-                || (sender_a.outcome == "ok" && sender_a.completed < sender_b.invoked)
-                || (sender_a.invoked == sender_b.invoked && a.value < b.value);
-            (a.offset == b.offset) == (a.value == b.value) && (!is_earlier || a.offset < b.offset)
-        })
+        reported
+            .iter()
+            .filter(|(b, _)| a.key == b.key)
+            .all(|(b, _)| {
+                let [sender_a, sender_b] =
+                    [a, b].map(|record| &history_ops[sender(record).unwrap()]);
+                let is_earlier = reporter.completed < sender_b.invoked
+                    || (sender_a.outcome == "ok" && sender_a.completed < sender_b.invoked)
+                    || (sender_a.invoked == sender_b.invoked && a.value < b.value);
+                (a.offset == b.offset) == (a.value == b.value)
+                    && (!is_earlier || a.offset < b.offset)
+            })
     });
     let polls_only_committed = history_ops.iter().enumerate().all(|(at, reader)| {
-        let sources = |at: usize| Vec::from_iter(history_ops[at].polled().iter().filter_map(sender));
+        let sources =
+            |at: usize| Vec::from_iter(history_ops[at].polled().iter().filter_map(sender));
         let (mut pending, mut seen) = (sources(at), Vec::new());
         while let Some(source) = pending.pop() {
             if !seen.contains(&source) {
@@ -295,7 +308,9 @@ fn reference_accepts(history_ops: &[Operation]) -> bool {
         successful().any(|call| call.polled().iter().any(is_higher))
     };
     let is_lost = |record: &Record| {
-        has_committed(&history_ops[sender(record).unwrap()]) && !is_polled(record) && is_skipped(record)
+        has_committed(&history_ops[sender(record).unwrap()])
+            && !is_polled(record)
+            && is_skipped(record)
     };
     let acknowledged: Vec<Record> = successful().flat_map(Operation::sends).collect();
     let log: Vec<Record> = reported.iter().map(|(record, _)| *record).collect();

@@ -47,7 +47,10 @@ pub fn check(text: &str) -> Verdict {
         let verdicts = check_all(&history, &checkers_for("kafka").unwrap(), Budget::default());
         verdicts["kafka"].clone()
     });
-    assert_eq!(verdict.valid, converted_verdict.valid, "{text}\n{converted}");
+    assert_eq!(
+        verdict.valid, converted_verdict.valid,
+        "{text}\n{converted}"
+    );
     verdict
 }
 
@@ -156,10 +159,22 @@ fn an_unpolled_record_is_lost_only_if_the_polls_went_past_it() {
         "no poll returned it",
         &after_sends(&[&poll(1, "[1 8] [4 9]")]),
     );
-    expect(Unknown, "never polled", &after_sends(&[assign, partial_poll]));
-    expect(Unknown, "never polled", &after_sends(&[assign, partial_poll, empty]));
+    expect(
+        Unknown,
+        "never polled",
+        &after_sends(&[assign, partial_poll]),
+    );
+    expect(
+        Unknown,
+        "never polled",
+        &after_sends(&[assign, partial_poll, empty]),
+    );
     let rewind = "1 assign [1], :seek-to-beginning? true => ok [1]";
-    expect(Invalid, "found nothing more", &after_sends(&[rewind, partial_poll, empty]));
+    expect(
+        Invalid,
+        "found nothing more",
+        &after_sends(&[rewind, partial_poll, empty]),
+    );
     for (polls, expected) in [(&**partial_poll, Valid), (empty, Unknown)] {
         let checkers = checkers_for("kafka=allow-unseen").unwrap();
         let verdict = checkers[1].check(&read(&edn(&after_sends(&[polls]))), Budget::default());
@@ -171,7 +186,11 @@ fn an_unpolled_record_is_lost_only_if_the_polls_went_past_it() {
         &after_sends(&["1 subscribe [1] => ok [1]", partial_poll, empty]),
     );
     let reused = "3 send [[:send 1 5]] => ok [[:send 1 [4 5]]]";
-    expect(Invalid, "two records at the same offset", &after_sends(&[reused]));
+    expect(
+        Invalid,
+        "two records at the same offset",
+        &after_sends(&[reused]),
+    );
     expect(
         Invalid,
         "duplicate record",
@@ -282,6 +301,9 @@ fn an_explanation_shows_the_operations_that_the_verdict_names() {
     let verdict = checker::Checker::check(&checker, &history, Budget::default());
     let explanation = explain::explain(&history, &checker, &verdict, Duration::from_secs(60));
     let operations = explanation.unwrap().operations;
-    let labels: Vec<&str> = operations.iter().map(|operation| &*operation.label).collect();
+    let labels: Vec<&str> = operations
+        .iter()
+        .map(|operation| &*operation.label)
+        .collect();
     assert_eq!(labels, ["send(1, 8 at 1)", "poll(1: [7 at 0, 9 at 4])"]);
 }

@@ -113,7 +113,10 @@ impl Object for Dashboard {
 /// Tries all orders of the reads to find one that respects real time and in which no value decreases.
 fn has_an_order(reads: &[checker::history::Operation<'_>], done: &mut Vec<usize>) -> bool {
     let value = |at: usize, key: &checker::Key| match reads[at].ret() {
-        Some(Ret::Map(entries)) => entries.iter().find(|(entry_key, _)| entry_key == key).map(|entry| &entry.1),
+        Some(Ret::Map(entries)) => entries
+            .iter()
+            .find(|(entry_key, _)| entry_key == key)
+            .map(|entry| &entry.1),
         _ => None,
     };
     if done.len() == reads.len() {

@@ -113,7 +113,10 @@ fn a_stream_reads_values_as_a_whole_file_does() {
             .map(|n| round.replace('N', &n.to_string()))
             .collect();
         let valid_operations = rounds.join(";");
-        for (operations, expected) in [(format!("{valid_operations}; {wrong}"), "invalid"), (valid_operations, "valid")] {
+        for (operations, expected) in [
+            (format!("{valid_operations}; {wrong}"), "invalid"),
+            (valid_operations, "valid"),
+        ] {
             let input = Cursor::new(edn(&operations));
             let checked = check_stream(
                 input,

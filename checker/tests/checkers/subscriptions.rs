@@ -76,35 +76,41 @@ struct Claim<'a> {
 /// Tries every order of the remaining writes, placing each at the first position that the claims allow.
 fn has_stream(remaining: &[(i64, Operation<'_>)], claims: &[Claim<'_>], last: i64) -> bool {
     let claims_for = |event: i64| claims.iter().filter(move |claim| claim.event == event);
-    let is_due = |(event, write): &(i64, Operation<'_>)| write.is_ok() || claims_for(*event).count() > 0;
+    let is_due =
+        |(event, write): &(i64, Operation<'_>)| write.is_ok() || claims_for(*event).count() > 0;
     !remaining.iter().any(is_due)
-        || remaining.iter().enumerate().any(|(position, (event, write))| {
-            let is_too_early = remaining.iter().any(|(other, other_write)| {
-                (other_write.is_ok() && before(other_write, write))
-                    || claims_for(*other).any(|claim| before(&claim.watch, write))
-            });
-            let fits = |at: &i64| {
-                claims.iter().all(|claim| {
-                    if claim.event == *event {
-                        claim.at == *at
-                    } else {
-                        !(claim.after + 1..=claim.at).contains(at)
-                    }
-                })
-            };
-            let rest = [&remaining[..position], &remaining[position + 1..]].concat();
-            !is_too_early
-                && (last + 1..20 * GAP)
-                    .find(fits)
-                    .is_some_and(|at| has_stream(&rest, claims, at))
-        })
+        || remaining
+            .iter()
+            .enumerate()
+            .any(|(position, (event, write))| {
+                let is_too_early = remaining.iter().any(|(other, other_write)| {
+                    (other_write.is_ok() && before(other_write, write))
+                        || claims_for(*other).any(|claim| before(&claim.watch, write))
+                });
+                let fits = |at: &i64| {
+                    claims.iter().all(|claim| {
+                        if claim.event == *event {
+                            claim.at == *at
+                        } else {
+                            !(claim.after + 1..=claim.at).contains(at)
+                        }
+                    })
+                };
+                let rest = [&remaining[..position], &remaining[position + 1..]].concat();
+                !is_too_early
+                    && (last + 1..20 * GAP)
+                        .find(fits)
+                        .is_some_and(|at| has_stream(&rest, claims, at))
+            })
 }
 
 fn is_explained(history: &History) -> bool {
     let (mut writes, mut claims) = (Vec::new(), Vec::new());
     for operation in operations(history) {
         match (operation.op(), operation.ret()) {
-            (Op::Publish { value, .. }, _) if operation.failure().is_none() => writes.push((*value, operation)),
+            (Op::Publish { value, .. }, _) if operation.failure().is_none() => {
+                writes.push((*value, operation))
+            }
             (&Op::Watch { mut after, .. }, Some(Ret::Map(delivered))) => {
                 for pair in delivered.iter() {
                     let Key::Int(at) = pair.0 else { unreachable!() };
@@ -130,7 +136,11 @@ fn is_explained(history: &History) -> bool {
 fn random_streams_are_checked_by_trying_all_orders() {
     let mut counts = [0; 3];
     for seed in 0..crate::cases::cases(10_000) {
-        let history = simulate(&mut Pcg64::seed_from_u64(seed), 10, &mut FlawedStream::default());
+        let history = simulate(
+            &mut Pcg64::seed_from_u64(seed),
+            10,
+            &mut FlawedStream::default(),
+        );
         let verdict = check(&Subscriptions, &history);
         let wrong_verdict = if is_explained(&history) {
             Validity::Invalid

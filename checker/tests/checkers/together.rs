@@ -33,7 +33,9 @@ fn checked(history: &History, model: &str) -> (Validity, String) {
     let mut verdicts = check_all(history, &checkers_for(model).unwrap(), Budget::default());
     verdicts.remove("stats");
     let worst = verdicts.into_values().max_by_key(|verdict| verdict.valid);
-    worst.map(|worst_verdict| (worst_verdict.valid, worst_verdict.reason)).unwrap()
+    worst
+        .map(|worst_verdict| (worst_verdict.valid, worst_verdict.reason))
+        .unwrap()
 }
 
 #[test]

@@ -103,7 +103,10 @@ pub fn oracle(history: &History) -> Validity {
         .iter()
         .filter(|o| matches!(o.op(), Op::Enqueue { .. }) && o.failure().is_none())
         .collect();
-    let taken: Vec<&Operation<'_>> = history_ops.iter().filter(|o| o.op() == &dequeue()).collect();
+    let taken: Vec<&Operation<'_>> = history_ops
+        .iter()
+        .filter(|o| o.op() == &dequeue())
+        .collect();
     let dequeues: Vec<&Operation<'_>> = taken
         .iter()
         .filter(|o| o.ret().is_some_and(|ret| *ret != nothing()))

@@ -80,22 +80,28 @@ fn random_broadcasts_are_checked_by_comparing_each_read_with_each_message() {
                 }
                 && call.failure().is_none()
         };
-        let acknowledged = || history_ops.iter().filter(|call| call.ret() == Some(&Ret::Done));
+        let acknowledged = || {
+            history_ops
+                .iter()
+                .filter(|call| call.ret() == Some(&Ret::Done))
+        };
         let (mut is_correct, mut is_read) = (true, false);
         for read in &history_ops {
             let Some(Ret::List(messages)) = read.ret() else {
                 continue;
             };
             is_correct &= messages.iter().all(|value| {
-                history_ops.iter()
+                history_ops
+                    .iter()
                     .any(|call| sends(call, value) && !before(read, call))
             });
-            let continues = history_ops
-                .iter()
-                .any(|call| call.invocation.process == read.invocation.process && before(read, call));
+            let continues = history_ops.iter().any(|call| {
+                call.invocation.process == read.invocation.process && before(read, call)
+            });
             if !continues && acknowledged().all(|call| before(call, read)) {
                 is_read = true;
-                is_correct &= acknowledged().all(|call| messages.iter().any(|value| sends(call, value)));
+                is_correct &=
+                    acknowledged().all(|call| messages.iter().any(|value| sends(call, value)));
             }
         }
         validity(is_correct, is_read && acknowledged().count() > 0)
@@ -149,7 +155,8 @@ fn random_inserts_are_checked_by_comparing_all_pairs() {
         let mut history_ops = operations(history);
         history_ops.retain(Operation::is_ok);
         validity(
-            history_ops.iter()
+            history_ops
+                .iter()
                 .all(|a| history_ops.iter().all(|b| a == b || a.op() != b.op())),
             !history_ops.is_empty(),
         )

@@ -90,7 +90,10 @@ fn list_violations_are_confirmed_without_trying_all_orders() {
         let operations = history.operations().unwrap();
         confirm_list_violation(&operations, &operations)
     };
-    assert_eq!(confirm_list(&["append 1 1", "append 1 2", "list 1 = 1,2"]), None);
+    assert_eq!(
+        confirm_list(&["append 1 1", "append 1 2", "list 1 = 1,2"]),
+        None
+    );
     for wrong in ["2,1", "2", "1,2,2", "1,2,3"] {
         let read = format!("list 1 = {wrong}");
         assert!(

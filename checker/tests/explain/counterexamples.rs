@@ -185,7 +185,10 @@ fn tamper(history: &History, order: &[usize]) {
             assert!(check(&moved).is_err(), "real time was broken");
         }
     }
-    if let Some(failed) = operations.iter().position(|entry| entry.failure().is_some()) {
+    if let Some(failed) = operations
+        .iter()
+        .position(|entry| entry.failure().is_some())
+    {
         let index = operations[failed].invocation.index;
         let mut extended = order.to_vec();
         extended.push(failed);
@@ -275,7 +278,10 @@ fn explanations_of_random_histories_are_consistent() {
         for drawn in &explanation.operations {
             let required =
                 drawn.fate == DrawnOutcome::Happened && drawn.completed_at < culprit.completed_at;
-            let position = explanation.operations.iter().position(|entry| entry == drawn);
+            let position = explanation
+                .operations
+                .iter()
+                .position(|entry| entry == drawn);
             let is_in_order = placement
                 .order
                 .iter()
@@ -368,7 +374,11 @@ fn an_unknown_outcome_is_shown_as_unknown() {
     let checker = checker();
     let verdict = checker.check(&script.history, Budget::default());
     let explanation = explain(&script.history, &checker, &verdict, TIME).unwrap();
-    let outcomes: Vec<DrawnOutcome> = explanation.operations.iter().map(|entry| entry.fate).collect();
+    let outcomes: Vec<DrawnOutcome> = explanation
+        .operations
+        .iter()
+        .map(|entry| entry.fate)
+        .collect();
     assert_eq!(
         outcomes,
         [

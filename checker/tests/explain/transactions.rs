@@ -55,13 +55,25 @@ fn a_real_cycle_is_confirmed() {
         "each of the 2 dependencies was verified against the history, and they form a G-single"
     );
     let (history, first_txn, second_txn) = write_skew();
-    assert!(verify(&history, &cycle("G2-item", &[(first_txn, "rw"), (second_txn, "rw")])).is_ok());
+    assert!(
+        verify(
+            &history,
+            &cycle("G2-item", &[(first_txn, "rw"), (second_txn, "rw")])
+        )
+        .is_ok()
+    );
 
     let mut script = Script::default();
     let first_txn = script.txn(0, &[append("x", 1), append("y", 2)]);
     let second_txn = script.txn(1, &[append("x", 2), append("y", 1)]);
     script.txn(2, &[read("x", &[1, 2]), read("y", &[1, 2])]);
-    assert!(verify(&script.history, &cycle("G0", &[(first_txn, "ww"), (second_txn, "ww")])).is_ok());
+    assert!(
+        verify(
+            &script.history,
+            &cycle("G0", &[(first_txn, "ww"), (second_txn, "ww")])
+        )
+        .is_ok()
+    );
 }
 
 #[test]
@@ -197,9 +209,15 @@ fn anomalies_without_a_cycle_are_verified() {
         ("internal", vec![misses_own_write], vec![clean]),
         ("future-read", vec![future_read], vec![clean]),
     ] {
-        assert!(verify(history, &acyclic_anomaly(name, &affected)).is_ok(), "{name}");
         assert!(
-            matches!(verify(history, &acyclic_anomaly(name, &unaffected)), Err(Flaw::NotShown(_))),
+            verify(history, &acyclic_anomaly(name, &affected)).is_ok(),
+            "{name}"
+        );
+        assert!(
+            matches!(
+                verify(history, &acyclic_anomaly(name, &unaffected)),
+                Err(Flaw::NotShown(_))
+            ),
             "{name}"
         );
     }
@@ -216,6 +234,18 @@ fn a_lost_update_is_distinguished_from_sequential_updates() {
     let second_txn = script.txn(1, &[get("x", None), put("x", 2)]);
     let third = script.txn(2, &[get("x", Some(2)), put("x", 3)]);
     let history = &script.history;
-    assert!(verify(history, &acyclic_anomaly("lost-update", &[first_txn, second_txn])).is_ok());
-    assert!(verify(history, &acyclic_anomaly("lost-update", &[second_txn, third])).is_err());
+    assert!(
+        verify(
+            history,
+            &acyclic_anomaly("lost-update", &[first_txn, second_txn])
+        )
+        .is_ok()
+    );
+    assert!(
+        verify(
+            history,
+            &acyclic_anomaly("lost-update", &[second_txn, third])
+        )
+        .is_err()
+    );
 }

@@ -197,9 +197,8 @@ impl World {
             ReadCommitted | StrongSessionReadCommitted | StrongReadCommitted => {
                 self.any_versions(|versions| versions.is_committed())
             }
-            MonotonicAtomicView => {
-                self.any_versions(|versions| versions.is_committed() && !versions.has_vanished_txn())
-            }
+            MonotonicAtomicView => self
+                .any_versions(|versions| versions.is_committed() && !versions.has_vanished_txn()),
             CursorStability => {
                 self.any_versions(|versions| versions.is_committed() && !versions.has_lost_update())
             }

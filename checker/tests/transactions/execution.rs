@@ -87,7 +87,11 @@ pub fn execute(plan: Plan, rng: &mut Pcg64Mcg) -> History {
             };
             record(process_ids[worker], Phase::Invoke, &op);
             let is_old = plan.store == Store::Sloppy && rng.random_bool(0.15);
-            let snapshot = if is_old { stale_snapshot.clone() } else { store.clone() };
+            let snapshot = if is_old {
+                stale_snapshot.clone()
+            } else {
+                store.clone()
+            };
             if rng.random_bool(0.3) {
                 stale_snapshot = store.clone();
             }

@@ -113,7 +113,8 @@ fn compare_many(kind: Datatype) {
         let (valid, invalid) = (count(Validity::Valid), count(Validity::Invalid));
         println!("{model}: {valid} valid, {invalid} invalid");
         // These stores only return written values, which is all that read uncommitted requires of registers.
-        let is_read_uncommitted = model <= Isolation::ReadUncommitted || model.name().ends_with("uncommitted");
+        let is_read_uncommitted =
+            model <= Isolation::ReadUncommitted || model.name().ends_with("uncommitted");
         assert!(valid > 0 && (invalid > 0 || is_read_uncommitted), "{model}");
     }
 }

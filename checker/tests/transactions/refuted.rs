@@ -33,7 +33,10 @@ fn an_altered_witness_is_refuted() {
     };
     assert_eq!(verify(&history, Datatype::ListAppend, &original), Ok(()));
     assert_eq!(refuted(|witness| witness.steps.clear()), VerifyError::Empty);
-    assert_eq!(refuted(|witness| witness.left_out = 3), VerifyError::Shortened(3));
+    assert_eq!(
+        refuted(|witness| witness.left_out = 3),
+        VerifyError::Shortened(3)
+    );
     assert_eq!(
         refuted(|witness| witness.steps[0].index = 2),
         VerifyError::NoTransaction(2)

@@ -162,7 +162,12 @@ fn conclusion<'a>(
     );
     let confidence_text = format!("{} confidence", percent(belief.certainty()));
     let sentence = match (belief.next().is_some(), failed == all) {
-        _ if runs == 0 && belief.versions.iter().any(|version_tally| version_tally.skipped.is_some()) => {
+        _ if runs == 0
+            && belief
+                .versions
+                .iter()
+                .any(|version_tally| version_tally.skipped.is_some()) =>
+        {
             "no version could be tested".to_owned()
         }
         (true, true) => "no version has failed yet; repeat the command to continue".to_owned(),
@@ -187,7 +192,10 @@ fn conclusion<'a>(
         _ => {
             return (
                 Some(name(failed)),
-                format!("the first bad version is {} ({confidence_text})", name(failed)),
+                format!(
+                    "the first bad version is {} ({confidence_text})",
+                    name(failed)
+                ),
             );
         }
     };

@@ -221,8 +221,8 @@ fn setting(
     let others = checked.system.recovery_settings();
     let is_other =
         |key: &str| !args.values.is_empty() || others.iter().any(|(other, _)| *other == key);
-    let requested_key =
-        requested_key.filter(|key| settings.iter().any(|setting| setting.key == *key) || !is_other(key));
+    let requested_key = requested_key
+        .filter(|key| settings.iter().any(|setting| setting.key == *key) || !is_other(key));
     let found = match requested_key {
         Some(key) => settings.iter().find(|setting| setting.key == key),
         None => settings.first(),

@@ -105,7 +105,8 @@ pub fn survey(runs: &Path) -> Result<Vec<StoredRun>> {
                 let corpus =
                     read_lines::<FailingSeed>(&dir.join(CORPUS)).map_err(Failure::usage)?;
                 let failing = corpus.items.iter();
-                let runs = failing.map(|failing_seed| dir.join(&failing_seed.night).join(&failing_seed.run));
+                let runs = failing
+                    .map(|failing_seed| dir.join(&failing_seed.night).join(&failing_seed.run));
                 claimed.extend(runs.map(|run| (run, Claim::Corpus)));
                 let start_time = never_started(&dir).harness_at(&dir)?;
                 if start_time.is_some() {
@@ -186,7 +187,8 @@ fn started(dir: &Path) -> Option<Option<Timestamp>> {
     let text = fs::read_to_string(spec).ok()?;
     // Parse as loosely as possible, because other versions write different fields.
     let value: serde_yaml::Value = text::yaml::parse(&text, "spec.yaml").ok()?;
-    let is_shakedown_spec = value.get("spec")?.get("workloads").is_some() && value.get("argv").is_some();
+    let is_shakedown_spec =
+        value.get("spec")?.get("workloads").is_some() && value.get("argv").is_some();
     let run = value
         .get("run")
         .filter(|run| is_shakedown_spec && run.get("seed").is_some())?;

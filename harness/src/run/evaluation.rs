@@ -171,7 +171,9 @@ pub fn verdicts(
 /// Returns the total time limit of the checkers, each of which gets the whole budget.
 pub fn total_time_limit(checkers: &[Box<dyn Checker>], budget: Budget) -> Duration {
     let timed_checkers = checkers.iter().filter(|checker| checker.name() != "stats");
-    budget.time.saturating_mul(timed_checkers.count().max(1) as u32)
+    budget
+        .time
+        .saturating_mul(timed_checkers.count().max(1) as u32)
 }
 
 /// Explains the invalid verdicts within the remaining budget.
@@ -194,5 +196,7 @@ pub fn read_history(path: &Path) -> Result<History> {
 }
 
 fn any_invalid(verdicts: &BTreeMap<String, Verdict>) -> bool {
-    verdicts.values().any(|verdict| verdict.valid == Validity::Invalid)
+    verdicts
+        .values()
+        .any(|verdict| verdict.valid == Validity::Invalid)
 }

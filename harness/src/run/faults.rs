@@ -136,7 +136,9 @@ pub fn write_replay(
         .iter()
         .any(|planned| matches!(planned.kind, nemesis::Kind::Upgrade | nemesis::Kind::Join))
     {
-        faults.iter_mut().for_each(|planned| planned.details.led_by = None);
+        faults
+            .iter_mut()
+            .for_each(|planned| planned.details.led_by = None);
     }
     // A generated plan may start its last fault after `time`, but an explicit schedule may not.
     let last_ms = summary.replay.last().map_or(0, |fault| fault.start_ms);
@@ -229,7 +231,9 @@ impl nemesis::Observer for StepForwarder {
         self.listeners.recovering.note(record);
         match record.step {
             Step::Intend => self.baselines.push(self.level(BASELINE_WINDOW)),
-            Step::Heal if self.reconfiguring_faults.contains(&record.fault) => self.baselines.clear(),
+            Step::Heal if self.reconfiguring_faults.contains(&record.fault) => {
+                self.baselines.clear()
+            }
             _ => {}
         }
         tracing::info!(

@@ -376,7 +376,8 @@ impl<'a> RunState<'a> {
         }
         let extra_clients = prepared.clients(spec.clients..nodes.len()).await?;
         if !extra_clients.is_empty() {
-            self.stored.run.final_readers_from = Some(self.interpreter.add(extra_clients, spec.deadline.0));
+            self.stored.run.final_readers_from =
+                Some(self.interpreter.add(extra_clients, spec.deadline.0));
         }
         let threads = spec.clients.max(nodes.len()) as u64;
         let mut final_reads = EveryServer::new(
@@ -487,7 +488,9 @@ fn online(
 }
 
 /// Returns a remark for each online checker that gave up.
-fn online_checker_remarks(verdicts: std::result::Result<Vec<Verdict>, tokio::task::JoinError>) -> Vec<String> {
+fn online_checker_remarks(
+    verdicts: std::result::Result<Vec<Verdict>, tokio::task::JoinError>,
+) -> Vec<String> {
     let verdicts = verdicts.unwrap_or_default().into_iter();
     verdicts
         .filter(|verdict| verdict.valid == Validity::Unknown)

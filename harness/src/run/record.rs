@@ -116,5 +116,11 @@ pub(super) fn left_out(plan: &Plan, missing: &[String]) -> Vec<String> {
 /// Returns a path as an absolute, shell-quoted argument.
 fn absolute_argument(path: &Path) -> String {
     let absolute_path = std::path::absolute(path).ok();
-    text::shell::quoted(&absolute_path.as_deref().unwrap_or(path).display().to_string())
+    text::shell::quoted(
+        &absolute_path
+            .as_deref()
+            .unwrap_or(path)
+            .display()
+            .to_string(),
+    )
 }

@@ -132,7 +132,11 @@ pub async fn rehearse(
     Ok(())
 }
 
-async fn switch_release(ctx: &Context, nodes: &[NodeId], direction: Direction) -> nemesis::Result<()> {
+async fn switch_release(
+    ctx: &Context,
+    nodes: &[NodeId],
+    direction: Direction,
+) -> nemesis::Result<()> {
     let mut upgrade = Upgrade::new(direction);
     upgrade.inject(ctx, &target_for(nodes)).await?;
     upgrade.heal(ctx).await?;

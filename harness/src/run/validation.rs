@@ -90,12 +90,18 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
     let described = systems::registry::described(&spec.system).map_err(Failure::usage)?;
     let mut kinds: Vec<Kind> = match spec.schedule.as_slice() {
         [] => spec.nemesis.iter().map(|name| kind(name)).try_collect()?,
-        faults => faults.iter().map(|planned| planned.kind).sorted().dedup().collect(),
+        faults => faults
+            .iter()
+            .map(|planned| planned.kind)
+            .sorted()
+            .dedup()
+            .collect(),
     };
     workload::by_names(&spec.workloads)?;
     // `STRATA_BIN` applies only to strata, whereas `--binary` applies to whichever system is tested.
-    let is_strata_bin =
-        |path: &PathBuf| std::env::var_os("STRATA_BIN").is_some_and(|strata_bin| strata_bin == *path.as_os_str());
+    let is_strata_bin = |path: &PathBuf| {
+        std::env::var_os("STRATA_BIN").is_some_and(|strata_bin| strata_bin == *path.as_os_str())
+    };
     let binary = match binary.filter(|path| described.is_none() || !is_strata_bin(path)) {
         Some(path) => Binary::Named(path),
         None if environment_kind.is_remote() && described.is_none() => {
@@ -125,7 +131,10 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
     }
     upgrade::offer(&spec, system.as_ref())?;
     let default_workloads = workload::defaults_for(system.as_ref());
-    if described.is_some() && spec.workloads == Spec::default().workloads && !default_workloads.is_empty() {
+    if described.is_some()
+        && spec.workloads == Spec::default().workloads
+        && !default_workloads.is_empty()
+    {
         spec.workloads = default_workloads;
     }
     workload::check_served(&spec.workloads, system.as_ref())?;
@@ -222,7 +231,8 @@ fn check_scheduled_settings(
             Failure::usage(format!("schedule: fault {number} ({}): {why}", fault.kind))
         };
         let changed = fault.settings.clone().into_iter();
-        updated_spec.settings
+        updated_spec
+            .settings
             .extend(changed.map(|(name, value)| (name, Setting(value))));
         let system = system(&updated_spec).map_err(|why| refused(why.to_string()))?;
         if let Some(servers) = system.servers() {
@@ -300,7 +310,8 @@ impl ValidatedSpec {
             name: environment.to_owned(),
             ..capabilities(&self.spec, requested_environment(&self.spec)?)
         };
-        let (supported, unsupported) = nemesis::available(&kinds, &capabilities, self.system.as_ref());
+        let (supported, unsupported) =
+            nemesis::available(&kinds, &capabilities, self.system.as_ref());
         missing.extend(unsupported);
         Ok((supported, missing))
     }

@@ -66,7 +66,9 @@ async fn all_respond(clients: &mut [Box<dyn Client>], op: &Op, deadline: Duratio
     for outcome in outcomes {
         match outcome {
             Outcome::Ok(_) => any_succeeded = true,
-            Outcome::Fail(reason) | Outcome::Info(reason) => any_timed_out |= reason.code() == "timeout",
+            Outcome::Fail(reason) | Outcome::Info(reason) => {
+                any_timed_out |= reason.code() == "timeout"
+            }
         }
     }
     any_succeeded && !any_timed_out

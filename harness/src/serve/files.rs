@@ -47,7 +47,8 @@ fn chunks(file: File, length: u64) -> impl stream::Stream<Item = std::io::Result
             return Ok(None);
         }
         let read = tokio::task::spawn_blocking(move || {
-            let mut chunk = vec![0; CHUNK_BYTES.min(usize::try_from(remaining).unwrap_or(CHUNK_BYTES))];
+            let mut chunk =
+                vec![0; CHUNK_BYTES.min(usize::try_from(remaining).unwrap_or(CHUNK_BYTES))];
             let bytes = file.read(&mut chunk)?;
             chunk.truncate(bytes);
             std::io::Result::Ok((file, chunk))

@@ -62,7 +62,8 @@ pub async fn serve(
     on_listen(listener.local_addr()?);
     let (shutdown_sender, shutdown_receiver) = tokio::sync::oneshot::channel::<()>();
     let server = axum::serve(listener, pages::router(store));
-    let server = server.with_graceful_shutdown(async { shutdown_receiver.await.unwrap_or_default() });
+    let server =
+        server.with_graceful_shutdown(async { shutdown_receiver.await.unwrap_or_default() });
     let grace_expired = async {
         tokio::select! {
             _ = interrupts.recv() => {}

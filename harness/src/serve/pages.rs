@@ -231,7 +231,9 @@ fn render_comparison(site: &Shared, fields: &[(String, String)]) -> PageResult {
             [] => String::new(),
         };
         let selected_ids = compared.selected_ids.iter();
-        let paths: Vec<_> = selected_ids.filter_map(|id| site.store.directory(id)).collect();
+        let paths: Vec<_> = selected_ids
+            .filter_map(|id| site.store.directory(id))
+            .collect();
         let mut read = subject::side(&label, &paths, recoveries)
             .map_err(|failure| bad_request(&failure.to_string()))?;
         // Show paths relative to the store, as the list of runs does.

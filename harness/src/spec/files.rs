@@ -47,7 +47,8 @@ pub fn save(description: &Description, spec: &Spec, run: &Path) -> Result<Vec<Us
     let (installed, adjacent): (Vec<_>, Vec<_>) =
         named.into_iter().partition(|path| path.is_absolute());
     let directory = description.folder.canonicalize().unwrap_or_default();
-    let mut local_files: Vec<PathBuf> = adjacent.iter().map(|path| join(&directory, path)).collect();
+    let mut local_files: Vec<PathBuf> =
+        adjacent.iter().map(|path| join(&directory, path)).collect();
     add_imports(&mut local_files);
     let name = systems::registry::file(&spec.system).and_then(Path::file_name);
     local_files.splice(0..0, name.map(|name| directory.join(name)));
@@ -56,14 +57,18 @@ pub fn save(description: &Description, spec: &Spec, run: &Path) -> Result<Vec<Us
         .as_ref()
         .and_then(|source| source.path()?.strip_prefix(&description.folder).ok());
     let image = image.map(|path| join(&directory, path));
-    let root = directory
-        .ancestors()
-        .find(|root| local_files.iter().chain(&image).all(|path| path.starts_with(root)));
+    let root = directory.ancestors().find(|root| {
+        local_files
+            .iter()
+            .chain(&image)
+            .all(|path| path.starts_with(root))
+    });
     let mut used: Vec<UsedFile> = Vec::new();
     for path in local_files.iter().chain(&installed) {
         let is_new = path.to_str().is_some() && used.iter().all(|known| known.path != *path);
         // Skip kernel pseudo-files, which have length 0, and programs that are executable but not readable.
-        let is_stored = local_files.contains(path) || path.metadata().is_ok_and(|file| file.len() > 0);
+        let is_stored =
+            local_files.contains(path) || path.metadata().is_ok_and(|file| file.len() > 0);
         let Some(Ok(content)) = (is_new && is_stored).then(|| content::from_file(path)) else {
             continue;
         };

@@ -63,7 +63,10 @@ fn resolve(path: &Path, file: &Path) -> PathBuf {
         Some(found) if Some(&found) == from_current.as_ref() => path.to_owned(),
         // `system: etcd.yaml` in `specs/etcd.yaml` does not mean the spec itself.
         Some(found)
-            if from_current.is_some() && file.canonicalize().is_ok_and(|spec_file| spec_file == found) =>
+            if from_current.is_some()
+                && file
+                    .canonicalize()
+                    .is_ok_and(|spec_file| spec_file == found) =>
         {
             path.to_owned()
         }

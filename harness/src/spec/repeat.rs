@@ -134,7 +134,9 @@ impl Repeat {
         let (mut notes, run) = (self.notes, self.stored.run);
         let mut compare = |what: &str, previous: &str, current: &str| {
             if previous != current {
-                notes.push(format!("{what} was {previous} in the run, and is {current} now"));
+                notes.push(format!(
+                    "{what} was {previous} in the run, and is {current} now"
+                ));
             }
         };
         compare(
@@ -143,7 +145,11 @@ impl Repeat {
             env!("CARGO_PKG_VERSION"),
         );
         if let (Some(previous), Some(current)) = (&run.program, program) {
-            compare(&format!("the hash of {}", current.path), previous.short(), current.short());
+            compare(
+                &format!("the hash of {}", current.path),
+                previous.short(),
+                current.short(),
+            );
         }
         for (name, current) in system.versions() {
             if let Some((_, previous)) = run.machine.iter().find(|(known, _)| *known == name) {

@@ -31,10 +31,13 @@ impl Spec {
     /// Lengthens the probe interval and the timeout for a slow store, and rejects faults that target unknown helper
     /// processes.
     pub(crate) fn adapt_to(&mut self, description: Option<&Description>) -> Result<()> {
-        if let Some(slow_threshold) = description.and_then(|description| description.server.late_after) {
+        if let Some(slow_threshold) =
+            description.and_then(|description| description.server.late_after)
+        {
             // Each persistent connection carries one probe at a time. More frequent probes would queue up and all be
             // late.
-            let interval_ms = (slow_threshold.0.as_millis() as u64).div_ceil(self.nodes.max(1) as u64);
+            let interval_ms =
+                (slow_threshold.0.as_millis() as u64).div_ceil(self.nodes.max(1) as u64);
             self.probe_every = self.probe_every.max(Span(
                 Duration::from_millis(interval_ms).min(MAX_PROBE_INTERVAL),
             ));

@@ -119,7 +119,11 @@ impl Recent {
     pub fn is_caught_up(&self, now: u64) -> bool {
         let observations = self.0.lock();
         let before = |(time, _): &&(u64, u64)| *time + TOLERATED_LAG <= now;
-        let goal = observations.commits.iter().rfind(before).map(|(_, commit)| *commit);
+        let goal = observations
+            .commits
+            .iter()
+            .rfind(before)
+            .map(|(_, commit)| *commit);
         let mut servers = observations.newest.values();
         servers.all(|server| server.up && (server.applied.is_none() || server.applied >= goal))
     }
@@ -133,7 +137,10 @@ impl Observations {
         }
         let latency = probe.done.saturating_sub(probe.intended);
         let served = probe.ok
-            && Duration::from_nanos(latency) <= self.slow_threshold.unwrap_or(systems::DEFAULT_SLOW_RESPONSE);
+            && Duration::from_nanos(latency)
+                <= self
+                    .slow_threshold
+                    .unwrap_or(systems::DEFAULT_SLOW_RESPONSE);
         self.probes.push_back((probe.done, latency, served));
         let is_old = |(done, ..): &mut (u64, u64, bool)| *done + RETENTION < probe.done;
         while self.probes.pop_front_if(is_old).is_some() {}

@@ -193,8 +193,13 @@ fn slow_every_snapshot_of_a_run_with_faults_has_the_total_of_its_start() {
                 with_in_flight += u64::from(in_flight > 0);
             }
         }
-        println!("seed {seed}: {complete_snapshots} snapshots, {with_in_flight} of them with amounts under way");
-        assert!(complete_snapshots >= 5, "seed {seed}: {complete_snapshots} snapshots");
+        println!(
+            "seed {seed}: {complete_snapshots} snapshots, {with_in_flight} of them with amounts under way"
+        );
+        assert!(
+            complete_snapshots >= 5,
+            "seed {seed}: {complete_snapshots} snapshots"
+        );
     }
 }
 

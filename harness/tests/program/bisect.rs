@@ -60,7 +60,10 @@ fn commits_are_built_in_a_clone_and_one_that_does_not_build_is_skipped() {
         "{stdout}"
     );
     assert!(stderr.contains("5 versions; "), "{stderr}");
-    assert_eq!(std::fs::read_to_string(uncommitted).unwrap(), "not committed");
+    assert_eq!(
+        std::fs::read_to_string(uncommitted).unwrap(),
+        "not committed"
+    );
 
     let (code, _, stderr) = bisect("HEAD~4", "HEAD");
     assert!(

@@ -164,7 +164,10 @@ fn system_try_keeps_failed_logs_reports_its_wait_and_cleans_up_on_sigterm() {
     assert!(fs::exists(log).unwrap());
 
     let never_ready = described(&format!("{SERVER}, ready: {{get: /, ok: {{status: 204}}}}"));
-    let mut child = command(&never_ready).stderr(Stdio::piped()).spawn().unwrap();
+    let mut child = command(&never_ready)
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
     let mut lines = BufReader::new(child.stderr.take().unwrap()).lines();
     assert!(lines.any(|line| line.unwrap().contains("status is `200`, not `204`")));
     kill(

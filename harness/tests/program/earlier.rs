@@ -53,8 +53,14 @@ fn an_old_run_is_checked_again_with_the_same_results() {
     }
     // One of the three recoveries was censored before the load was steady, and the old version omitted it.
     let (new_value, old_value) = (&after["rto"]["steady"], &before["rto"]["steady"]);
-    assert_eq!((&old_value["n"], &old_value["p95_ms"]), (&2.into(), &600.0.into()));
-    assert_eq!((&new_value["n"], &new_value["cut_off"]), (&3.into(), &1.into()));
+    assert_eq!(
+        (&old_value["n"], &old_value["p95_ms"]),
+        (&2.into(), &600.0.into())
+    );
+    assert_eq!(
+        (&new_value["n"], &new_value["cut_off"]),
+        (&3.into(), &1.into())
+    );
     assert_eq!(
         (&new_value["p50_ms"], &new_value["p95_ms"]),
         (&600.0.into(), &Value::Null)

@@ -136,7 +136,10 @@ fn gc_keeps_rounds_like_the_runs_of_sweeps_and_findings_like_failures() {
     };
     assert_eq!(surviving_rounds(&[]), [true, true, true]);
     assert_eq!(surviving_rounds(&["--also", "sweeps"]), [false, true, true]);
-    assert_eq!(surviving_rounds(&["--also", "suites"]), [false, true, false]);
+    assert_eq!(
+        surviving_rounds(&["--also", "suites"]),
+        [false, true, false]
+    );
     assert!(directories[0].join("rounds.jsonl").exists());
 }
 

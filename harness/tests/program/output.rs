@@ -85,7 +85,11 @@ fn help() {
     fn record(transcript: &mut Transcript, path: &str, command: &clap::Command) {
         transcript.run(format!("{path} --help").trim_start(), VALID);
         for subcommand in command.get_subcommands().filter(|item| !item.is_hide_set()) {
-            record(transcript, &format!("{path} {}", subcommand.get_name()), subcommand);
+            record(
+                transcript,
+                &format!("{path} {}", subcommand.get_name()),
+                subcommand,
+            );
         }
     }
     let mut transcript = Transcript::new();

@@ -127,7 +127,10 @@ fn servers_transfer_leadership_leave_and_join_under_load() {
         faults.iter().filter(is_match).collect::<Vec<_>>()
     };
     assert!(!healed_faults("transfer", "").is_empty(), "{faults:?}");
-    assert!(!healed_faults("members", "remove-add").is_empty(), "{faults:?}");
+    assert!(
+        !healed_faults("members", "remove-add").is_empty(),
+        "{faults:?}"
+    );
     let replaced = healed_faults("members", "replace");
     assert!(!replaced.is_empty(), "{faults:?}");
     for fault in replaced {
@@ -158,7 +161,8 @@ fn reads_from_stale_servers_are_found() {
 fn a_power_loss_without_syncs_costs_acknowledged_writes() {
     let _permit = cluster_permit();
     let sandbox = Sandbox::new();
-    let unsafe_args = "test --time 12s --set sync=never --set disk=power-loss --nemesis power-loss -q";
+    let unsafe_args =
+        "test --time 12s --set sync=never --set disk=power-loss --nemesis power-loss -q";
     let unsafe_args: Vec<&str> = unsafe_args.split(' ').collect();
     let mut output = String::new();
     // Sometimes a server detects that known entries are lost on all servers, and stops permanently. That run is invalid

@@ -293,7 +293,10 @@ fn a_time_budget_goes_to_the_tests_with_the_fewest_runs() {
     }
     let runs = lines(&sandbox.dir.path().join("runs/suites/quick/history.jsonl"));
     let run_count = |test: &str| runs.iter().filter(|run| run["test"] == test).count();
-    assert!(run_count("a") > 0 && run_count("a").abs_diff(run_count("b")) <= 1, "{runs:?}");
+    assert!(
+        run_count("a") > 0 && run_count("a").abs_diff(run_count("b")) <= 1,
+        "{runs:?}"
+    );
     let seeds: std::collections::BTreeSet<String> = runs
         .iter()
         .map(|run| format!("{} {}", run["test"], run["seed"]))

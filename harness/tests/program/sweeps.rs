@@ -30,7 +30,8 @@ fn repeats(sweep_dir: &std::path::Path) -> Vec<Value> {
 }
 
 fn keys(repeats: &[Value]) -> Vec<String> {
-    let key = |repeat: &Value| format!("{}/{} {}", repeat["cell"], repeat["number"], repeat["seed"]);
+    let key =
+        |repeat: &Value| format!("{}/{} {}", repeat["cell"], repeat["number"], repeat["seed"]);
     let mut keys: Vec<String> = repeats.iter().map(key).collect();
     keys.sort();
     keys

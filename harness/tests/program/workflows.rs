@@ -102,7 +102,8 @@ fn the_github_workflow_allows_namespaces_publishes_failures_and_survives_an_evic
             .iter()
             .filter(move |step| (step["if"] == "always()") == always)
     };
-    let commands = |always| Vec::from_iter(steps_with_always(always).filter_map(|step| step["run"].as_str()));
+    let commands =
+        |always| Vec::from_iter(steps_with_always(always).filter_map(|step| step["run"].as_str()));
     let path = |always, action: &str| {
         let step = steps_with_always(always).rfind(|step| {
             step["uses"]

@@ -129,7 +129,8 @@ impl<'c> Trap<'c> {
         }
         let point_name = point.to_string();
         let mut passed_points = Vec::from_iter(passed_points);
-        passed_points.sort_by_cached_key(|(name, _)| Reverse(similarity_percent(&point_name, name)));
+        passed_points
+            .sort_by_cached_key(|(name, _)| Reverse(similarity_percent(&point_name, name)));
         let similar = passed_points.iter().take(SUGGESTIONS);
         let similar = similar.map(|(name, counts)| format!("`{name}` ({})", counts.join(", ")));
         let hint = if passed_points.is_empty() {

@@ -59,7 +59,9 @@ async fn activity(disk: Option<Arc<dyn Disk>>) -> Result<Option<Activity>> {
 
 fn explanation(targets: &[NodeId], activities: &[Activity]) -> String {
     let nodes = Vec::from_iter(targets.iter().map(NodeId::as_str)).join(", ");
-    let ignored = activities.iter().flat_map(|disk_activity| &disk_activity.ignored_files);
+    let ignored = activities
+        .iter()
+        .flat_map(|disk_activity| &disk_activity.ignored_files);
     let ignored = BTreeSet::from_iter(ignored.map(|file| file.display().to_string()));
     let ignored = if ignored.is_empty() {
         String::new()

@@ -144,7 +144,8 @@ impl Sites {
 
     /// Records the points that one server has passed, in order. A new site is inserted after its predecessor.
     pub fn observe(&mut self, phase: Phase, role: Role, passed: &[(Point, u64)]) {
-        let (mut position, mut free_slots) = (None, MAX_SITES.saturating_sub(self.count(phase, role)));
+        let (mut position, mut free_slots) =
+            (None, MAX_SITES.saturating_sub(self.count(phase, role)));
         for (point, count) in passed {
             let site = self.site(phase, role, point);
             let is_new = !self.known.contains_key(&site);

@@ -425,7 +425,9 @@ impl Node for FakeNode {
             && held == process
         {
             match signal {
-                Signal::Stop if !runs_while_stopped => server.run_time += server.resumed_at.elapsed(),
+                Signal::Stop if !runs_while_stopped => {
+                    server.run_time += server.resumed_at.elapsed()
+                }
                 Signal::Continue if !runs_while_stopped => server.resumed_at = Instant::now(),
                 _ => {}
             }

@@ -84,7 +84,9 @@ impl Nemesis for ClientClock {
             turn: (self.jump == Jump::BackAndForth).then_some(JUMP_INTERVAL),
         };
         self.skewed_nodes.clone_from(&target.nodes);
-        self.skewed_nodes.iter().for_each(|node| clocks.set_skew(node, skew));
+        self.skewed_nodes
+            .iter()
+            .for_each(|node| clocks.set_skew(node, skew));
         let at = ctx.clock.now();
         let is_idle = |node: &&NodeId| clocks.skewed_readings(node) == 0;
         let all_active = || async {
@@ -102,7 +104,9 @@ impl Nemesis for ClientClock {
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
         let clocks = clocks(ctx)?;
         let effect = self.effect(ctx.clock.now(), clocks);
-        self.skewed_nodes.drain(..).for_each(|node| clocks.clear_skew(&node));
+        self.skewed_nodes
+            .drain(..)
+            .for_each(|node| clocks.clear_skew(&node));
         Ok(effect)
     }
 }

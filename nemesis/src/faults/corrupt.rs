@@ -105,9 +105,10 @@ impl Nemesis for Corrupt {
             let pattern = WildMatch::new(&format!("*/{}", self.files.as_deref().unwrap_or("*")));
             let is_eligible = move |file: &Path| pattern.matches(&format!("/{}", file.display()));
             let bits = self.bits.unwrap_or(DEFAULT_BITS) as usize;
-            let flips =
-                disks::run_blocking(&disk, move |disk| disk.corrupt_among(seed, bits, &is_eligible))
-                    .await??;
+            let flips = disks::run_blocking(&disk, move |disk| {
+                disk.corrupt_among(seed, bits, &is_eligible)
+            })
+            .await??;
             if flips.is_empty() {
                 let text = match &self.files {
                     Some(files) => format!("{node}: no file `{files}` on its disk holds data"),
@@ -158,7 +159,12 @@ impl Nemesis for Corrupt {
         let repaired_nodes = Vec::from_iter(self.flipped.iter().map(|(node, _)| node.to_string()));
         let repaired = self.repair(ctx).await;
         let at = ctx.clock.now();
-        let restarts = join_all(self.target_nodes.iter().map(|node| ensure_running(ctx, node))).await;
+        let restarts = join_all(
+            self.target_nodes
+                .iter()
+                .map(|node| ensure_running(ctx, node)),
+        )
+        .await;
         repaired?;
         let mut proof = proof_from([
             ("refused", json!(self.refusal)),

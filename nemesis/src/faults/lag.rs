@@ -193,8 +193,8 @@ impl Nemesis for Lag {
                 && behind.can_be_isolated_again(ctx, reconnection.goal).await
             {
                 // The follower has received either the log, or a snapshot that is larger than the filler.
-                let filler_bytes =
-                    (2 * behind.missed_bytes()).max(reconnection.bytes_received.unwrap_or(0) * 3 / 2);
+                let filler_bytes = (2 * behind.missed_bytes())
+                    .max(reconnection.bytes_received.unwrap_or(0) * 3 / 2);
                 match self
                     .leave_behind(ctx, &behind.target, attempts, filler_bytes)
                     .await
@@ -206,7 +206,10 @@ impl Nemesis for Lag {
                 continue;
             }
             if attempts > 1 {
-                reconnection.effect.proof.insert("attempts".into(), json!(attempts));
+                reconnection
+                    .effect
+                    .proof
+                    .insert("attempts".into(), json!(attempts));
                 if reconnection.has_proof {
                     ctx.impairments
                         .lag_filler_bytes
@@ -214,7 +217,8 @@ impl Nemesis for Lag {
                 }
             }
             if let Some(error) = retry_error {
-                reconnection.effect
+                reconnection
+                    .effect
                     .proof
                     .insert("retry_error".into(), json!(error.to_string()));
             }
@@ -266,7 +270,10 @@ impl Lag {
         let (follower_status, filler) = if is_indexed(ctx) {
             let (follower_status, first) = compaction::by_indexes(ctx, &follower, hold).await?;
             proof.insert("leader_first_index".into(), json!(first));
-            proof.insert("follower_last_index".into(), json!(follower_status.last_index));
+            proof.insert(
+                "follower_last_index".into(),
+                json!(follower_status.last_index),
+            );
             (Some(follower_status), None)
         } else {
             if !filler::is_supported(ctx.system.as_ref()) {

@@ -100,7 +100,12 @@ impl Nemesis for Starve {
 }
 
 /// Suspends and resumes a server until `should_stop` is set or the process has exited.
-async fn cycles(node: Arc<dyn Node>, server: Process, granted: Granted, should_stop: Arc<AtomicBool>) {
+async fn cycles(
+    node: Arc<dyn Node>,
+    server: Process,
+    granted: Granted,
+    should_stop: Arc<AtomicBool>,
+) {
     let mut run_time = RUN_TIME;
     while !should_stop.load(Relaxed) {
         if node.signal(&server, Signal::Stop).await.is_err() {

@@ -129,7 +129,9 @@ impl Nemesis for Wipe {
         } else {
             "restart"
         };
-        effect.proof.insert("returned_by".into(), rejoin_method.into());
+        effect
+            .proof
+            .insert("returned_by".into(), rejoin_method.into());
         self.absent = None;
         self.kill.killed.clear();
         Ok(effect)

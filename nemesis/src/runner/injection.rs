@@ -62,7 +62,8 @@ impl Run<'_> {
             fault: fault.clone(),
             target,
         };
-        self.record_step(&active.record(Step::Intend, intention)).await?;
+        self.record_step(&active.record(Step::Intend, intention))
+            .await?;
 
         let injected = self.inject(active.nemesis.as_mut(), &active.target).await;
         let resumed = self.resume_disks(fault, &active.target).await;
@@ -81,10 +82,13 @@ impl Run<'_> {
         self.summary.lock().effective += 1;
         in_force();
         if let Some(observation) = active.target.shape.get(targeting::WHEN) {
-            effect.proof.insert(targeting::WHEN.into(), observation.clone());
+            effect
+                .proof
+                .insert(targeting::WHEN.into(), observation.clone());
         }
         let end = self.ctx.clock.instant(effect.at) + Duration::from_millis(fault.duration_ms);
-        self.record_step(&active.record(Step::Effective, effect)).await?;
+        self.record_step(&active.record(Step::Effective, effect))
+            .await?;
         Ok(Some((active, end)))
     }
 
@@ -116,9 +120,17 @@ impl Run<'_> {
     }
 
     /// Records that a fault could not be healed, and keeps it for another attempt.
-    pub(super) async fn leave_unhealed(&self, unhealed_fault: Injection, error: &Error) -> Result<()> {
-        self.fail(&unhealed_fault.fault, &unhealed_fault.target, format!("not healed: {error}"))
-            .await?;
+    pub(super) async fn leave_unhealed(
+        &self,
+        unhealed_fault: Injection,
+        error: &Error,
+    ) -> Result<()> {
+        self.fail(
+            &unhealed_fault.fault,
+            &unhealed_fault.target,
+            format!("not healed: {error}"),
+        )
+        .await?;
         self.unhealed.lock().push(unhealed_fault);
         Ok(())
     }
@@ -134,7 +146,8 @@ impl Run<'_> {
             Err(error) => return Ok(Some((active, error))),
         };
         self.summary.lock().healed += 1;
-        self.record_step(&active.record(Step::Healed, effect)).await?;
+        self.record_step(&active.record(Step::Healed, effect))
+            .await?;
         Ok(None)
     }
 

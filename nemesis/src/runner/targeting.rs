@@ -66,7 +66,9 @@ impl Run<'_> {
             let end = began + when.within();
             while observation.is_none() {
                 match watch.poll(self.ctx, when, &view).await {
-                    Ok((node, description)) => (matched, observation) = (Some(node), Some(description)),
+                    Ok((node, description)) => {
+                        (matched, observation) = (Some(node), Some(description))
+                    }
                     Err(missing) if Instant::now() >= end => {
                         let why = format!(
                             "its `when` condition was not met within {:?}: {missing}",
@@ -90,7 +92,8 @@ impl Run<'_> {
             if group.is_busy() {
                 end = Instant::now() + LEADER_TIMEOUT;
             }
-            let (resolved, ordered) = self.name_targets(group, fault_index, &view, matched.as_ref());
+            let (resolved, ordered) =
+                self.name_targets(group, fault_index, &view, matched.as_ref());
             match self.draw(group, fault_index, &resolved, &ordered) {
                 Ok(target) => break target,
                 Err(error) if is_settled || Instant::now() >= end => {

@@ -1,6 +1,6 @@
 //! Power losses during disk faults, and the proof that a power loss has hit the store's data.
 
-use super::schedules::{run_successfully, plan_from_rows};
+use super::schedules::{plan_from_rows, run_successfully};
 use super::*;
 use serde_json::json;
 

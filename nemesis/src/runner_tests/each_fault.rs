@@ -593,7 +593,10 @@ async fn data_lost_during_an_archive_fault_is_restored() {
         let done = trial.cluster.done();
         let (lost, after_healing) = done.split_once("[journal: 1 heal]\n").unwrap();
         assert!(lost.contains("archive\nKill n1 101\n"), "{lost}");
-        assert!(after_healing.starts_with(first), "{variant}: {after_healing}");
+        assert!(
+            after_healing.starts_with(first),
+            "{variant}: {after_healing}"
+        );
         assert!(trial.script.records[1].hit_leader && trial.cluster.is_whole());
         // The data is lost two seconds after the archive fault.
         let hit = trial.script.records[1].time - trial.script.records[0].time;

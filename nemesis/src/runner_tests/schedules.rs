@@ -190,7 +190,8 @@ async fn details_set_the_parameters_of_a_fault() {
         ["disk-slow", {"delay_ms": 20}, "disk None n1", "after 20 ms"],
     ]);
     for row in rows.as_array().unwrap() {
-        let trial = run_successfully(&plan_from_rows(json!([[row[0], "n1", 0, 100, row[1]]]))).await;
+        let trial =
+            run_successfully(&plan_from_rows(json!([[row[0], "n1", 0, 100, row[1]]]))).await;
         assert!(
             trial.actions().ends_with(row[2].as_str().unwrap()),
             "{}",

@@ -295,7 +295,7 @@ async fn a_pause_that_begins_when_the_store_is_steady_has_its_limit() {
             unsteady,
             ..Script::default()
         };
-        let trial = observed(&faults, &[], None, script).await;
+        let trial = trial_with_observer(&faults, &[], None, script).await;
         let records = &trial.script.records;
         let time = |fault, step| {
             let mut records = records.iter();

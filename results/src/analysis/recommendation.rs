@@ -22,7 +22,9 @@ impl<'a, T: Candidate> Ranking<'a, T> {
 
     /// Returns the position of the cheapest candidate that meets every target.
     pub fn position(&self) -> Option<usize> {
-        self.0.iter().position(|candidate| candidate.miss_count() == 0)
+        self.0
+            .iter()
+            .position(|candidate| candidate.miss_count() == 0)
     }
 
     pub fn recommended(&self) -> Option<&'a T> {
@@ -36,8 +38,13 @@ impl<'a, T: Candidate> Ranking<'a, T> {
 
     /// Returns the candidate with the shortest recovery. One whose recoveries did not finish ranks last.
     pub fn fastest(&self) -> Option<&'a T> {
-        let measured = self.0.iter().filter_map(|candidate| Some((*candidate, candidate.p95()?)));
-        measured.min_by(|a, b| a.1.order(b.1)).map(|(candidate, _)| candidate)
+        let measured = self
+            .0
+            .iter()
+            .filter_map(|candidate| Some((*candidate, candidate.p95()?)));
+        measured
+            .min_by(|a, b| a.1.order(b.1))
+            .map(|(candidate, _)| candidate)
     }
 }
 

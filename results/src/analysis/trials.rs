@@ -92,7 +92,9 @@ impl Effect {
                 .map(|delta| delta.clamp(retained[0], retained[retained.len() - 1])),
         );
         let (difference, retained_count) = (mean(retained)?, retained.len() as f64);
-        let error = (variance(&winsorised)? * (n - 1) as f64 / (retained_count * (retained_count - 1.0))).sqrt();
+        let error = (variance(&winsorised)? * (n - 1) as f64
+            / (retained_count * (retained_count - 1.0)))
+            .sqrt();
         let half_width = error * student::quantile(0.5 + CONFIDENCE / 2.0, retained_count - 1.0);
         let before = mean(&baselines[trimmed..n - trimmed])?;
         let margin = (NEGLIGIBLE * before.abs()).max(resolution);
@@ -150,7 +152,9 @@ mod tests {
             let stall = if random.below(20) == 0 { 900.0 } else { 0.0 };
             500.0 + 30.0 * round as f64 + 60.0 * random.normal() + stall
         };
-        let pairs = Vec::from_iter((0..pairs).map(|round| (run_trial(round), run_trial(round) + true_effect)));
+        let pairs = Vec::from_iter(
+            (0..pairs).map(|round| (run_trial(round), run_trial(round) + true_effect)),
+        );
         Effect::estimate(["a", "1", "2"], "recovery_ms", &pairs, 1.0).unwrap()
     }
 
@@ -175,7 +179,10 @@ mod tests {
                 .count()
         };
         let (false_positives, true_positives) = (detections(0.0), detections(200.0));
-        assert!(false_positives <= 20 && true_positives >= 980, "{false_positives} and {true_positives} of 1,000");
+        assert!(
+            false_positives <= 20 && true_positives >= 980,
+            "{false_positives} and {true_positives} of 1,000"
+        );
     }
 
     #[test]

@@ -32,7 +32,10 @@ impl RunInterval {
     /// Extracts the records of this interval. The verdicts and ledgers remain those of the whole run.
     pub fn extract(&self, whole: &Recorded) -> Recorded {
         let (from, to) = (self.from, self.to);
-        let records = whole.faults.iter().filter(|record| self.contains_fault(record.fault));
+        let records = whole
+            .faults
+            .iter()
+            .filter(|record| self.contains_fault(record.fault));
         let probes = whole.probes.iter();
         let probes = probes.filter(|probe| (from..to).contains(&probe.intended));
         let samples = whole.samples.iter().filter(|sample| sample.time < to);

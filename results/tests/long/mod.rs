@@ -51,14 +51,22 @@ pub fn repeated(short: &Recorded, times: u64) -> Recorded {
             record.fault += n as u32 * faults;
             long.faults.push(record);
         }
-        for probe in short.probes.iter().filter(|probe| is_included(&probe.intended)) {
+        for probe in short
+            .probes
+            .iter()
+            .filter(|probe| is_included(&probe.intended))
+        {
             let mut probe = probe.clone();
             probe.intended += time_offset;
             probe.sent += time_offset;
             probe.done += time_offset;
             long.probes.push(probe);
         }
-        for sample in short.samples.iter().filter(|sample| is_included(&sample.time)) {
+        for sample in short
+            .samples
+            .iter()
+            .filter(|sample| is_included(&sample.time))
+        {
             let mut sample = sample.clone();
             sample.time += time_offset;
             let status = &mut sample.status;

@@ -179,7 +179,11 @@ pub fn lost_element() -> Case {
     present.retain(|n| *n != 6);
     script.at(300, 2, Phase::Invoke, all());
     script.at(305, 2, Phase::Ok(Ret::List(present)), all());
-    script.checked_by("lost-element", "set-full", vec![Box::new(LostElementChecker)])
+    script.checked_by(
+        "lost-element",
+        "set-full",
+        vec![Box::new(LostElementChecker)],
+    )
 }
 
 pub fn unbalanced_bank() -> Case {

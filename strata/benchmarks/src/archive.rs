@@ -112,7 +112,8 @@ impl Archive {
                 missing: None,
             };
             let started_at = Instant::now();
-            let job_report = writer.execute(ArchiveRequest { claim, work }, strata::server::now_ms());
+            let job_report =
+                writer.execute(ArchiveRequest { claim, work }, strata::server::now_ms());
             let seconds = started_at.elapsed().as_secs_f64();
             let ArchiveOutcome::Checkpointed { bytes, .. } = job_report.outcome else {
                 return Err(unexpected("archive", format!("{:?}", job_report.outcome)));

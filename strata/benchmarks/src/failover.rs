@@ -205,7 +205,8 @@ async fn first_writes(
                     && client.put(&key, "yes").await.is_ok()
                 {
                     // The receiver is gone once the measurement is complete.
-                    let _ = ack_sender.send((prefix, killed_at.elapsed().as_secs_f64() * 1e3, name));
+                    let _ =
+                        ack_sender.send((prefix, killed_at.elapsed().as_secs_f64() * 1e3, name));
                 }
             });
         }

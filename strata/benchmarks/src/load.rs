@@ -152,7 +152,8 @@ impl Running {
     /// Ends this phase and begins the next.
     pub fn next(&mut self) {
         let ended = self.phase.fetch_add(1, Ordering::Relaxed);
-        self.phases[ended].elapsed = std::mem::replace(&mut self.phase_started_at, Instant::now()).elapsed();
+        self.phases[ended].elapsed =
+            std::mem::replace(&mut self.phase_started_at, Instant::now()).elapsed();
     }
 
     pub async fn finish(mut self) -> Result<Vec<Phase>> {

@@ -74,7 +74,12 @@ impl Connection {
 
     /// Starts a background command, waits until the INFO fields in `busy_fields` are 0, and checks that the field
     /// `status` is `ok`.
-    pub async fn finish(&mut self, command: &str, busy_fields: &[&str], status: &str) -> Result<()> {
+    pub async fn finish(
+        &mut self,
+        command: &str,
+        busy_fields: &[&str],
+        status: &str,
+    ) -> Result<()> {
         self.expect_ok(&[command]).await?;
         let what = format!("{command} to finish");
         until(&what, TIMEOUT, POLL_INTERVAL, async || {

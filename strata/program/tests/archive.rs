@@ -76,8 +76,12 @@ impl Site {
             "2s",
         ];
         for &id in ids {
-            let server =
-                Server::start_with(id, &self.data(id), &self.peers, &[&archive_flags, flags].concat());
+            let server = Server::start_with(
+                id,
+                &self.data(id),
+                &self.peers,
+                &[&archive_flags, flags].concat(),
+            );
             self.running.insert(id, server);
         }
     }
@@ -366,8 +370,10 @@ fn a_snapshot_that_was_waited_for_comes_back() {
     let snapshot_response = until("a snapshot", || {
         site.any().request("POST /admin/snapshot", "")
     });
-    site.any()
-        .request_until_ok("POST /admin/durable", serde_json::from_str(&snapshot_response).unwrap());
+    site.any().request_until_ok(
+        "POST /admin/durable",
+        serde_json::from_str(&snapshot_response).unwrap(),
+    );
     site = Site::new(&url, 1);
     assert!(
         site.restore(0, 1, &["--at", "2999-01-01 00:00:00"])

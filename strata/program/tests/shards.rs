@@ -191,7 +191,9 @@ fn cross_shard_transfers_arrive_exactly_once_despite_kills() {
     await_leaders(&servers);
     await_true("nothing is missing", || {
         let balances = KEYS.map(|key| get(&servers[0], key));
-        let balances = balances.iter().map(|balances| balances.as_str()?.parse::<i64>().ok());
+        let balances = balances
+            .iter()
+            .map(|balances| balances.as_str()?.parse::<i64>().ok());
         balances.sum::<Option<i64>>() == Some(400)
     });
 }

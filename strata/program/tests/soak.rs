@@ -154,7 +154,8 @@ impl Soak {
                 let _ = stream.write_all(message.as_bytes());
                 stream.set_nonblocking(true).unwrap();
                 connections.push((server, stream));
-                self.max_idle_connections.fetch_max(connections.len() as u64, Ordering::Relaxed);
+                self.max_idle_connections
+                    .fetch_max(connections.len() as u64, Ordering::Relaxed);
             }
             std::thread::sleep(Duration::from_millis(20));
         }

@@ -121,7 +121,15 @@ fn run_trials(trials: u64, limit: u64, interrupted: &AtomicBool) -> Detection {
         let run_seed = |seed| run(seed, &Options::from_seed(seed));
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
         // All seeds below the first failing one have been run, regardless of thread scheduling.
-        let summary = run_seeds(first, limit, threads, true, interrupted, &|_, _| {}, &run_seed);
+        let summary = run_seeds(
+            first,
+            limit,
+            threads,
+            true,
+            interrupted,
+            &|_, _| {},
+            &run_seed,
+        );
         let found = summary.violations.into_iter().next();
         let found = found.and_then(|report| Some((report.seed - first + 1, report.violation?)));
         if let Some((seeds, violation)) = &found

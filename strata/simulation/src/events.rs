@@ -251,7 +251,12 @@ impl World {
     }
 
     /// Delivers an input. A storage completion may be interrupted by a crash.
-    fn deliver_input(&mut self, id: ServerId, shard: ShardId, input: Input) -> Result<(), Violation> {
+    fn deliver_input(
+        &mut self,
+        id: ServerId,
+        shard: ShardId,
+        input: Input,
+    ) -> Result<(), Violation> {
         let may_crash = matches!(input, Input::Stored { .. }) && !self.network.healed;
         if may_crash && self.random(CRASH_IN_SYNC) == 0 {
             self.fail_disk_within(id, 2, "crash-in-sync");

@@ -264,7 +264,11 @@ impl Host {
         }
         self.log = None;
         self.checkpoints.clear();
-        if self.background_loaders.iter().any(|loader| !loader.is_loaded()) {
+        if self
+            .background_loaders
+            .iter()
+            .any(|loader| !loader.is_loaded())
+        {
             coverage.count("crash-while-loading");
         }
         self.background_loaders.clear();

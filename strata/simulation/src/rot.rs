@@ -31,7 +31,8 @@ impl Host {
     /// Returns whether the corrupt file still exists, or a replica's state is corrupt because of it.
     pub fn is_corrupt(&self) -> bool {
         let file = self.corrupt_file.as_ref();
-        let file_exists = file.is_some_and(|name| strata::disk::Disk::open(&self.disk, name).is_ok());
+        let file_exists =
+            file.is_some_and(|name| strata::disk::Disk::open(&self.disk, name).is_ok());
         file_exists
             || self
                 .replicas

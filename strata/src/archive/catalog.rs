@@ -122,7 +122,8 @@ impl Catalog {
                 let newest_time_ms = newest.map_or(0, |(_, manifest)| manifest.time_ms);
                 (
                     newest,
-                    unreadable.find(|entry| entry.time_ms.is_none_or(|time| time >= newest_time_ms)),
+                    unreadable
+                        .find(|entry| entry.time_ms.is_none_or(|time| time >= newest_time_ms)),
                 )
             }
         };

@@ -185,7 +185,11 @@ impl Inventory {
 
     /// Returns the index of the newest checkpoint at or before `index`.
     pub(super) fn checkpoint_for(&self, index: Index) -> Option<Index> {
-        let mut points = self.manifest.files.iter().map(|archived| archived.file.meta.index);
+        let mut points = self
+            .manifest
+            .files
+            .iter()
+            .map(|archived| archived.file.meta.index);
         points.rfind(|point| *point <= index)
     }
 }

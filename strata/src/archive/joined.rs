@@ -73,7 +73,8 @@ impl LogObject {
             let mut rest = unseal(&self.name, bytes, MAGIC, HEADER)?;
             while !rest.is_empty() {
                 let truncated = || corrupt("a chunk is truncated");
-                let (mut head, after) = rest.split_at_checked(CHUNK_HEADER).ok_or_else(truncated)?;
+                let (mut head, after) =
+                    rest.split_at_checked(CHUNK_HEADER).ok_or_else(truncated)?;
                 let (term, snapshot) = (head.get_u64_le(), head.get_u64_le());
                 let (bytes, after) = after
                     .split_at_checked(head.get_u32_le() as usize)

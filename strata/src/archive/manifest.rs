@@ -71,7 +71,9 @@ impl Archived {
 /// The numbers of a shard's manifests.
 pub(super) fn numbers(objects: &dyn Objects, shard: &Shard) -> Result<Vec<u64>> {
     let listed = objects.list(&shard.manifests())?.into_iter();
-    Ok(listed.filter_map(|item| layout::number(&item.name)).collect())
+    Ok(listed
+        .filter_map(|item| layout::number(&item.name))
+        .collect())
 }
 
 /// The manifests of a shard.
@@ -145,7 +147,8 @@ impl Manifest {
         let mut checkpoints = self.checkpoints();
         checkpoints.retain(keep);
         let retained: BTreeSet<&str> = checkpoints.files.iter().map(|file| &*file.name).collect();
-        self.files.retain(|item| retained.contains(&*item.file.name));
+        self.files
+            .retain(|item| retained.contains(&*item.file.name));
         let oldest = self.oldest();
         self.missing.retain(|(_, last)| *last > oldest);
     }
@@ -155,7 +158,8 @@ impl Manifest {
     pub(super) fn forget(&mut self, shard: &Shard, is_missing: impl Fn(&str) -> bool) {
         let mut bases = BTreeSet::from([0]);
         self.files.retain(|item| {
-            let is_complete = !(0..item.parts.len()).any(|part| is_missing(&item.part(shard, part)));
+            let is_complete =
+                !(0..item.parts.len()).any(|part| is_missing(&item.part(shard, part)));
             is_complete && bases.contains(&item.file.base) && bases.insert(item.file.meta.index)
         });
     }

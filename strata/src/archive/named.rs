@@ -158,9 +158,11 @@ pub fn release(objects: &dyn Objects, name: &str) -> Result<()> {
 
 /// Removes a directory top down, so that a point is removed before the objects that it needs.
 fn remove_all(objects: &dyn Objects, directory: &str) -> Result<()> {
-    in_parallel(&objects.list(directory)?, MAX_CONCURRENT_FETCHES, |listed| {
-        objects.remove(&format!("{directory}/{}", listed.name))
-    })?;
+    in_parallel(
+        &objects.list(directory)?,
+        MAX_CONCURRENT_FETCHES,
+        |listed| objects.remove(&format!("{directory}/{}", listed.name)),
+    )?;
     for inner in objects.folders(directory)? {
         remove_all(objects, &format!("{directory}/{inner}"))?;
     }

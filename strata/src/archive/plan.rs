@@ -158,7 +158,10 @@ fn index_at(objects: &dyn Objects, inventory: &Inventory, time_ms: u64) -> Resul
         .iter()
         .take_while(|archived| archived.file.time_ms <= time_ms)
         .count();
-    let Some(newest) = files[..early].last().map(|archived| archived.file.meta.index) else {
+    let Some(newest) = files[..early]
+        .last()
+        .map(|archived| archived.file.meta.index)
+    else {
         return Ok(0);
     };
     let limit = files
@@ -173,7 +176,8 @@ fn index_at(objects: &dyn Objects, inventory: &Inventory, time_ms: u64) -> Resul
         Some(latest_ms) => latest_ms > time_ms || log[*at].span.last > limit,
         None => *at >= lookback_start || log[*at].span.term != log[*at + 1].span.term,
     };
-    let last_index = |log: &[LogObject]| log.iter().map(|object| object.span.last).fold(0, u64::max);
+    let last_index =
+        |log: &[LogObject]| log.iter().map(|object| object.span.last).fold(0, u64::max);
     let mut candidates: Vec<usize> = (0..log.len()).filter(may_be_late).collect();
     let (mut checked, mut narrowed) = (0, false);
     while checked < candidates.len() {

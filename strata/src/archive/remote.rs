@@ -63,7 +63,9 @@ impl Bucket {
             Some(setting) if setting == FROM_CLOUD.1 => None,
             Some(other) => {
                 let (name, known) = FROM_CLOUD;
-                return Err(format!("{name}={other}: the only supported value is {known}"));
+                return Err(format!(
+                    "{name}={other}: the only supported value is {known}"
+                ));
             }
             None => Some((
                 required("AWS_ACCESS_KEY_ID")?,

@@ -108,7 +108,8 @@ pub fn restore_dir(
     target: &RestoreTarget,
     out: &Path,
 ) -> Result<RestoredCluster> {
-    let with_path = |error: OfflineError| ArchiveError::Refused(format!("{}: {error}", out.display()));
+    let with_path =
+        |error: OfflineError| ArchiveError::Refused(format!("{}: {error}", out.display()));
     if out.is_dir() {
         let found = RealDisk::open_shared(out).map_err(|error| with_path(error.into()))?;
         offline::ensure_empty(&found).map_err(with_path)?;

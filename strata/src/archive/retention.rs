@@ -31,7 +31,8 @@ pub fn sweep(
         needed.contains(&name[..end])
     };
     for part in parts {
-        let is_current_or_older_term = layout::term_of_part(&part.name).is_some_and(|term| term <= manifest.term);
+        let is_current_or_older_term =
+            layout::term_of_part(&part.name).is_some_and(|term| term <= manifest.term);
         if is_current_or_older_term && !is_needed(&part.name) {
             objects.remove(&format!("{}/{}", shard.checkpoints(), part.name))?;
         }
@@ -45,7 +46,8 @@ pub fn sweep(
     })?;
     for directory in joined::directories(objects, shard)? {
         let all = joined::list(objects, &directory)?.into_iter();
-        let (obsolete, retained): (Vec<_>, Vec<_>) = all.partition(|object| object.span.last <= oldest);
+        let (obsolete, retained): (Vec<_>, Vec<_>) =
+            all.partition(|object| object.span.last <= oldest);
         in_parallel(&obsolete, merge_settings.at_once, |object| {
             objects.remove(&object.name)
         })?;

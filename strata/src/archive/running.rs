@@ -13,7 +13,11 @@ fn name(cluster: ClusterId) -> String {
     format!("{cluster}/servers")
 }
 
-pub(super) fn record_servers(objects: &dyn Objects, cluster: ClusterId, servers: &Servers) -> Result<()> {
+pub(super) fn record_servers(
+    objects: &dyn Objects,
+    cluster: ClusterId,
+    servers: &Servers,
+) -> Result<()> {
     let json = serde_json::to_vec(servers).expect("addresses are plain data");
     objects.put(&name(cluster), json.into())
 }

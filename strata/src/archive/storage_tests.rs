@@ -184,7 +184,9 @@ fn s3_retries_after_a_conflict_and_needs_no_bulk_delete() {
         let mut state = state.lock().unwrap();
         let status;
         (status, *state) = match (method.as_str(), *state) {
-            ("PUT", (left @ 1.., object_exists)) => (StatusCode::CONFLICT, (left - 1, object_exists)),
+            ("PUT", (left @ 1.., object_exists)) => {
+                (StatusCode::CONFLICT, (left - 1, object_exists))
+            }
             ("PUT", (_, false)) | ("HEAD", (_, true)) => (StatusCode::OK, (0, true)),
             ("PUT", unchanged) => (StatusCode::PRECONDITION_FAILED, unchanged),
             ("HEAD", unchanged) => (StatusCode::NOT_FOUND, unchanged),

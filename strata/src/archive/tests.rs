@@ -192,7 +192,10 @@ fn an_archive_is_restored_as_a_new_cluster() {
     };
     let (newest_replica, _) = restore_replica(&objects, &newest).unwrap();
     assert_eq!(value(&newest_replica, "after").as_deref(), Some("the loss"));
-    assert_eq!(value(&newest_replica, "key4"), value(&leader.replica, "key4"));
+    assert_eq!(
+        value(&newest_replica, "key4"),
+        value(&leader.replica, "key4")
+    );
 }
 
 #[test]
@@ -267,8 +270,14 @@ fn an_unreachable_archive_blocks_no_write_and_a_checkpoint_closes_the_gap() {
         leader.advance(20);
     }
     let during_outage = leader.status();
-    assert_eq!((during_outage.state.as_str(), during_outage.index), ("failing", before));
-    assert!(during_outage.lag_ms >= 1_900 && during_outage.lag_entries >= 100, "{during_outage:?}");
+    assert_eq!(
+        (during_outage.state.as_str(), during_outage.index),
+        ("failing", before)
+    );
+    assert!(
+        during_outage.lag_ms >= 1_900 && during_outage.lag_entries >= 100,
+        "{during_outage:?}"
+    );
     assert!(during_outage.error.is_some() && leader.replica.raft().first_index() > before + 1);
 
     objects.set_unreachable(false);

@@ -56,7 +56,10 @@ impl<'a> Upload<'a> {
 }
 
 /// Retries failed storage requests with exponential backoff, until the timeout has passed.
-pub fn with_retries<T>(retry_timeout: Duration, mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
+pub fn with_retries<T>(
+    retry_timeout: Duration,
+    mut attempt: impl FnMut() -> Result<T>,
+) -> Result<T> {
     let started_at = Instant::now();
     let mut pause = MIN_BACKOFF;
     loop {

@@ -224,6 +224,7 @@ fn was_never_archived(
     let mut files = inventory.manifest.files.iter();
     unexplained > last
         || files.any(|archived_file| {
-            archived_file.file.meta.index == last && next.is_some_and(|next| next.span.term > archived_file.term)
+            archived_file.file.meta.index == last
+                && next.is_some_and(|next| next.span.term > archived_file.term)
         })
 }

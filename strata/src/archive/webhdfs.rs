@@ -194,7 +194,8 @@ impl WebHdfs {
                 }
                 reply => {
                     self.active.store(at, Ordering::Relaxed);
-                    return reply.map_err(|request_failure| request_failure.into_error(operation.name));
+                    return reply
+                        .map_err(|request_failure| request_failure.into_error(operation.name));
                 }
             }
         }
@@ -203,7 +204,10 @@ impl WebHdfs {
 
     /// Runs an operation on the name node itself and returns the response body.
     async fn call(&self, op: &str, name: &str, params: &[(&str, &str)]) -> Result<Bytes> {
-        match self.send_to_name_node(Operation { op, name, params }).await? {
+        match self
+            .send_to_name_node(Operation { op, name, params })
+            .await?
+        {
             Reply::Body(body) => Ok(body),
             Reply::Redirect(to) => Err(ArchiveError::failed(
                 name,
@@ -227,7 +231,10 @@ impl WebHdfs {
             let params = &[operation.params, &[("excludedatanodes", &excluded)]].concat();
             for _ in 0..MAX_REDIRECT_REQUESTS {
                 match self
-                    .send_to_name_node(Operation { params, ..operation })
+                    .send_to_name_node(Operation {
+                        params,
+                        ..operation
+                    })
                     .await
                 {
                     Ok(Reply::Redirect(to)) if avoided.contains_key(to.authority()) => {}
@@ -418,7 +425,9 @@ impl Operation<'_> {
 impl RequestFailure {
     fn into_error(self, name: &str) -> ArchiveError {
         match self {
-            RequestFailure::Node(why) | RequestFailure::Request(why) => ArchiveError::failed(name, why),
+            RequestFailure::Node(why) | RequestFailure::Request(why) => {
+                ArchiveError::failed(name, why)
+            }
             RequestFailure::Missing => ArchiveError::missing(name),
         }
     }

@@ -257,7 +257,9 @@ impl Writer {
         let parts = self.objects.list(&directory)?;
         let present: BTreeSet<&str> = parts.iter().map(|part| &*part.name).collect();
         let before = manifest.files.len();
-        manifest.forget(shard, |name| !present.contains(&name[directory.len() + 1..]));
+        manifest.forget(shard, |name| {
+            !present.contains(&name[directory.len() + 1..])
+        });
         if let lost @ 1.. = before - manifest.files.len() {
             tracing::warn!("archived restore points with a missing part: {lost}");
         }
@@ -358,9 +360,13 @@ impl Writer {
         if let Some(why) = self.commit(claim, shard, &next)? {
             return Ok(ArchiveOutcome::Superseded(why));
         }
-        if let Err(error) =
-            retention::sweep(self.objects.as_ref(), shard, &next, &parts, self.merge_settings)
-        {
+        if let Err(error) = retention::sweep(
+            self.objects.as_ref(),
+            shard,
+            &next,
+            &parts,
+            self.merge_settings,
+        ) {
             // The next sweep removes the rest.
             tracing::warn!(%error, "failed to remove obsolete objects from the archive");
         }
@@ -471,6 +477,8 @@ fn supersedes(manifest: &Manifest, claim: &Claim) -> Option<String> {
 /// Lists all unmerged log chunks.
 pub fn list_chunks(objects: &dyn Objects, shard: &Shard) -> Result<Vec<LogChunk>> {
     let listed = objects.list(&shard.log())?;
-    let chunks = listed.iter().filter_map(|object| LogChunk::parse(&object.name));
+    let chunks = listed
+        .iter()
+        .filter_map(|object| LogChunk::parse(&object.name));
     Ok(chunks.collect())
 }

@@ -37,7 +37,10 @@ impl Blocks {
             expected += u64::from(head.get_u32_le());
             (_, _, rest) = take_range(after)?;
         }
-        (expected == end).then_some(Self { index, entry_offsets })
+        (expected == end).then_some(Self {
+            index,
+            entry_offsets,
+        })
     }
 
     pub fn len(&self) -> usize {

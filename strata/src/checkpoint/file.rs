@@ -319,7 +319,10 @@ pub fn replace_header(
     };
     let mut json = serde_json::to_vec(header).expect("a header is plain data");
     if json.len() > capacity {
-        let what = format!("its header of {capacity} bytes has no room for {}", json.len());
+        let what = format!(
+            "its header of {capacity} bytes has no room for {}",
+            json.len()
+        );
         return Err(refused(name, what));
     }
     json.resize(capacity, b' ');

@@ -127,7 +127,12 @@ fn prepare(
     let blocks = &files.full.file.blocks;
     let lows = parts(blocks).map(|part_blocks| {
         let low = Key::from(blocks.get(part_blocks.start).low);
-        (low, part_blocks.map(|block| u64::from(blocks.get(block).len)).sum())
+        (
+            low,
+            part_blocks
+                .map(|block| u64::from(blocks.get(block).len))
+                .sum(),
+        )
     });
     let lows: Vec<(Key, u64)> = lows.collect();
     let verification = Verification {
@@ -270,7 +275,9 @@ impl Files {
         let mut sources = Vec::new();
         for (at, file) in chain.iter().enumerate() {
             follows(chain, at)?;
-            let reused = already_open.and_then(|already_open| already_open.all().find(|reader| reader.name == file.name));
+            let reused = already_open.and_then(|already_open| {
+                already_open.all().find(|reader| reader.name == file.name)
+            });
             let file = match reused {
                 Some(file) => file.clone(),
                 None => Arc::new(open_named(disk, lineage, file)?),
@@ -306,7 +313,10 @@ impl Files {
         })?;
         let blocks = &self.full.file.blocks;
         let touched = parts(blocks).filter(|part_blocks| {
-            let (first, last) = (blocks.get(part_blocks.start), blocks.get(part_blocks.end - 1));
+            let (first, last) = (
+                blocks.get(part_blocks.start),
+                blocks.get(part_blocks.end - 1),
+            );
             broken.high.is_none_or(|end| first.low < end)
                 && last.high.is_none_or(|end| broken.low < end)
         });

@@ -116,7 +116,10 @@ fn read_file(
         .collect();
     loaded.blocks_skipped += (reader.blocks.len() - visible_blocks.len()) as u64;
     loaded.blocks_read += visible_blocks.len() as u64;
-    loaded.bytes_read += visible_blocks.iter().map(|block| u64::from(block.len)).sum::<u64>();
+    loaded.bytes_read += visible_blocks
+        .iter()
+        .map(|block| u64::from(block.len))
+        .sum::<u64>();
     let parts = in_parallel(&visible_blocks, threads, |block| {
         Ok(visible(reader.read(*block)?, resolved))
     })?;

@@ -37,7 +37,7 @@ pub struct Header {
 pub enum HeaderError {
     #[error("bad segment header")]
     Unsound,
-    #[error("unsupported version {0}; supported versions are {OLDEST_VERSION} to {SHARDED_VERSION}")]
+    #[error("unsupported version {0} (supported: {OLDEST_VERSION} to {SHARDED_VERSION})")]
     Version(u32),
 }
 

@@ -135,7 +135,9 @@ pub fn replay_shards(
     let decoded = in_parallel(&files, threads, |file| decode(disk, file))?;
     for (file, decoded) in files.iter().zip(decoded) {
         let mut synced_to = decoded.synced();
-        if let Some(durable_end) = durable_end.filter(|durable_end| durable_end.segment == file.number) {
+        if let Some(durable_end) =
+            durable_end.filter(|durable_end| durable_end.segment == file.number)
+        {
             synced_to = synced_to.max(durable_end.bytes);
             if decoded.end() < durable_end.bytes {
                 all[0].lost = Some(lost(&file.name, Some(decoded.end()), durable_end));
@@ -167,7 +169,9 @@ pub fn replay_shards(
         all[0].last_number = number;
         all[0].segments.push_back(Closed { number, ends });
     }
-    if let Some(durable_end) = durable_end.filter(|durable_end| durable_end.segment > all[0].last_number) {
+    if let Some(durable_end) =
+        durable_end.filter(|durable_end| durable_end.segment > all[0].last_number)
+    {
         all[0].lost = Some(lost(&super::name(durable_end.segment), None, durable_end));
     }
     Ok(all)

@@ -67,6 +67,9 @@ pub fn take_while(
     segments: &mut VecDeque<Closed>,
     mut predicate: impl FnMut(&Closed) -> bool,
 ) -> Vec<Closed> {
-    let count = segments.iter().take_while(|segment| predicate(segment)).count();
+    let count = segments
+        .iter()
+        .take_while(|segment| predicate(segment))
+        .count();
     segments.drain(..count).collect()
 }

@@ -234,7 +234,7 @@ fn an_older_segment_version_is_read_and_a_newer_one_is_rejected() {
     let error = DeltaLog::open(Arc::new(disk.clone()), Segments::with_size(512), 2).err();
     assert_eq!(
         error.map(|error| error.to_string()).unwrap_or_default(),
-        format!("{file}: corrupt at byte 0: unsupported version 6; supported versions are 1 to 5")
+        format!("{file}: corrupt at byte 0: unsupported version 6 (supported: 1 to 5)")
     );
 }
 

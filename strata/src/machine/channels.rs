@@ -164,7 +164,8 @@ impl Machine {
                 let mut numbers = self.numbers(*from);
                 for (number, message) in (*first..).zip(messages) {
                     // Skip duplicates, and messages after a gap. The latter will be offered again.
-                    let apply_duplicate = number <= numbers.taken && planted(Bug::MessageTakenTwice);
+                    let apply_duplicate =
+                        number <= numbers.taken && planted(Bug::MessageTakenTwice);
                     if number == numbers.taken + 1 || apply_duplicate {
                         numbers.taken = number.max(numbers.taken);
                         self.store_numbers(index, *from, numbers);

@@ -16,7 +16,9 @@ pub(super) type Writes<'a> = BTreeMap<&'a str, Option<String>>;
 
 /// Adds `amount` to a stored value. An absent key counts as 0.
 pub(super) fn sum(current_value: Option<&str>, amount: i64) -> Result<i64, Refusal> {
-    number(current_value)?.checked_add(amount).ok_or(Refusal::Overflow)
+    number(current_value)?
+        .checked_add(amount)
+        .ok_or(Refusal::Overflow)
 }
 
 /// Parses a stored number. Only the canonical form is accepted, so that adding 0 never changes a value.

@@ -184,7 +184,10 @@ fn other_directories_are_neither_verified_nor_restored() {
     for (disk, expected) in [
         (&empty, "not a strata data directory"),
         (&other, "not a strata data directory"),
-        (&no_manifest, "MANIFEST: missing, though there is checkpoint/"),
+        (
+            &no_manifest,
+            "MANIFEST: missing, though there is checkpoint/",
+        ),
     ] {
         let inspected = inspect(disk).map(|_| ()).unwrap_err().to_string();
         let restored = restored(disk, Point::Latest).unwrap_err().to_string();
@@ -233,7 +236,10 @@ fn a_lost_log_tail_is_detected_and_restoring_requires_an_explicit_index() {
     let refused = restored(&disk, Point::Latest).unwrap_err().to_string();
     let last_index = refused.rsplit(' ').next().unwrap().parse().unwrap();
     assert!((300..=320).contains(&last_index), "{refused}");
-    assert_eq!(restored(&disk, Point::Index(last_index)).unwrap(), machine(last_index));
+    assert_eq!(
+        restored(&disk, Point::Index(last_index)).unwrap(),
+        machine(last_index)
+    );
 }
 
 #[test]

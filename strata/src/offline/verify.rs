@@ -41,7 +41,10 @@ pub fn verify(disk: &dyn Disk, threads: usize) -> Result<Vec<Finding>, OfflineEr
             Err(OfflineError::Checkpoint(error))
                 if !matches!(error, CheckpointError::Io { .. }) =>
             {
-                findings.push(failed_finding(&format!("{prefix}MANIFEST"), error.to_string()));
+                findings.push(failed_finding(
+                    &format!("{prefix}MANIFEST"),
+                    error.to_string(),
+                ));
                 return Ok(findings);
             }
             Err(error) => return Err(error),
@@ -60,7 +63,13 @@ pub fn verify(disk: &dyn Disk, threads: usize) -> Result<Vec<Finding>, OfflineEr
         },
     };
     findings.insert(0, owner);
-    log(disk, &checkpoint_indexes, expects_log, threads, &mut findings)?;
+    log(
+        disk,
+        &checkpoint_indexes,
+        expects_log,
+        threads,
+        &mut findings,
+    )?;
     Ok(findings)
 }
 

@@ -153,7 +153,9 @@ fn merge(
         result.deferred_parts.push(low.clone());
         return Vec::new();
     }
-    match own(node, |deferred_delta| result.growth = result.growth.plus(*deferred_delta)) {
+    match own(node, |deferred_delta| {
+        result.growth = result.growth.plus(*deferred_delta)
+    }) {
         Node::Unloaded(_) => unreachable!("it was loaded"),
         Node::Leaf(leaf) => {
             let Merged {

@@ -61,7 +61,11 @@ impl Pages {
     /// Evicts pages in excess of `bytes`. Examines at most `max_subtrees`; the next call continues from there.
     pub fn evict_to(&mut self, bytes: u64, max_subtrees: usize) {
         let surplus_bytes = self.bytes_in_memory().saturating_sub(bytes);
-        let Some(files) = self.files.as_mut().filter(|files| files.new || surplus_bytes > 0) else {
+        let Some(files) = self
+            .files
+            .as_mut()
+            .filter(|files| files.new || surplus_bytes > 0)
+        else {
             return;
         };
         let mut sweep = Sweep {

@@ -47,7 +47,9 @@ impl Page {
         }
         let start = if *self.low < **low { low } else { &self.low };
         let ends = match (self.high.as_ref(), high) {
-            (Some(page_high), Some(high)) => Some(if *page_high < *high { page_high } else { high }),
+            (Some(page_high), Some(high)) => {
+                Some(if *page_high < *high { page_high } else { high })
+            }
             (page_high, high) => page_high.or(high),
         };
         if *start == self.low && ends == self.high.as_ref() {

@@ -94,7 +94,8 @@ fn older_pages_with_different_boundaries_are_clipped() {
     // Both maps get the same history, but one is first filled and emptied so that its page boundaries differ.
     let mut rng = Pcg64Mcg::seed_from_u64(4);
     for round in 0..50 {
-        let (mut first_map, mut second_map, mut model) = (Pages::default(), Pages::default(), Model::new());
+        let (mut first_map, mut second_map, mut model) =
+            (Pages::default(), Pages::default(), Model::new());
         for number in 0..400u64 {
             second_map.put(0, format!("key{number:05}").as_bytes(), &[0; 150]);
         }
@@ -105,7 +106,13 @@ fn older_pages_with_different_boundaries_are_clipped() {
             let mut second_model = model.clone();
             let mut second_rng = rng.clone();
             change(&mut rng, lsn, 300, &mut first_map, &mut model);
-            change(&mut second_rng, lsn, 300, &mut second_map, &mut second_model);
+            change(
+                &mut second_rng,
+                lsn,
+                300,
+                &mut second_map,
+                &mut second_model,
+            );
         }
         let base = second_map.clone();
         for lsn in 600..600 + round * 10 {

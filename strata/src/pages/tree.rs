@@ -349,7 +349,9 @@ pub fn walk<B>(
     match &**node {
         Node::Leaf(leaf) if should_visit(range, leaf.lsn) => visit(range, node, leaf),
         Node::Leaf(_) => ControlFlow::Continue(()),
-        Node::Unloaded(unloaded) if keep => walk(unloaded.node(), range, from, keep, should_visit, visit),
+        Node::Unloaded(unloaded) if keep => {
+            walk(unloaded.node(), range, from, keep, should_visit, visit)
+        }
         Node::Unloaded(unloaded) => walk(&unloaded.read(), range, from, keep, should_visit, visit),
         Node::Inner(inner) => {
             for (at, child) in inner.children.iter().enumerate() {
@@ -358,7 +360,9 @@ pub fn walk<B>(
                     low: &child.low,
                     high: next.map(|next| &next.low).or(range.high),
                 };
-                if child_range.high.is_some_and(|high| **high <= *from) || !should_visit(child_range, child.lsn) {
+                if child_range.high.is_some_and(|high| **high <= *from)
+                    || !should_visit(child_range, child.lsn)
+                {
                     continue;
                 }
                 walk(&child.node, child_range, from, keep, should_visit, visit)?;

@@ -165,7 +165,9 @@ impl Log {
     /// match there.
     pub fn last_not_after(&self, last: Index, term: Term) -> Index {
         let mut index = last.min(self.last());
-        while index > self.base_index && self.term(index).is_some_and(|entry_term| entry_term > term) {
+        while index > self.base_index
+            && self.term(index).is_some_and(|entry_term| entry_term > term)
+        {
             index -= 1;
         }
         index

@@ -254,7 +254,11 @@ mod tests {
         let final_members = joint.leaving();
         assert_eq!(final_members.voters, ids(&[1, 3, 4]));
         assert_eq!(
-            final_members.addresses.keys().copied().collect::<BTreeSet<_>>(),
+            final_members
+                .addresses
+                .keys()
+                .copied()
+                .collect::<BTreeSet<_>>(),
             ids(&[4])
         );
     }
@@ -273,7 +277,10 @@ mod tests {
         assert_eq!((configs.current(), configs.index()), (&with_voters(2), 3));
         configs.push(8, with_voters(4));
         configs.restore(5, with_voters(5), 8);
-        assert_eq!((configs.at(7), configs.at(8)), (&with_voters(5), &with_voters(4)));
+        assert_eq!(
+            (configs.at(7), configs.at(8)),
+            (&with_voters(5), &with_voters(4))
+        );
         configs.restore(9, with_voters(6), 9);
         assert_eq!((configs.current(), configs.index()), (&with_voters(6), 9));
     }

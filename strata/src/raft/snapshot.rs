@@ -291,7 +291,9 @@ impl Raft {
         let Some(next) = transfer.next.clone() else {
             return;
         };
-        if !transfer.accepted || transfer.reading || transfer.inflight_bytes() >= limits.window_bytes
+        if !transfer.accepted
+            || transfer.reading
+            || transfer.inflight_bytes() >= limits.window_bytes
         {
             return;
         }
@@ -484,8 +486,8 @@ impl Raft {
             Some(lost) => lost.intact_ranges(index),
             None => Some(Vec::new()),
         };
-        let intact_ranges =
-            intact_ranges.filter(|_| delta && lineage == self.lineage && !receiving.needs_full_snapshot);
+        let intact_ranges = intact_ranges
+            .filter(|_| delta && lineage == self.lineage && !receiving.needs_full_snapshot);
         let base = intact_ranges.as_ref().map_or(0, |_| index);
         let base_changed = receiving.base != base || receiving.lineage != lineage;
         if base_changed || receiving.have.iter().any(|(_, at)| *at > meta.index) {

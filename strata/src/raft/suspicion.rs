@@ -54,7 +54,10 @@ impl Raft {
     /// may be one now. An existing leader is not disturbed, because its followers reject the pre-vote.
     pub fn returned(&mut self, server: ServerId) -> Result<(), InvariantViolation> {
         let can_campaign = matches!(self.role, Role::Follower | Role::PreCandidate);
-        let Some(leaderless) = self.leaderless.filter(|_| can_campaign && self.leader.is_none()) else {
+        let Some(leaderless) = self
+            .leaderless
+            .filter(|_| can_campaign && self.leader.is_none())
+        else {
             return Ok(());
         };
         self.start_fast_failover(leaderless.crashed.filter(|crashed| *crashed != server));

@@ -57,7 +57,8 @@ impl Raft {
     /// Returns the ticks of silence after which the leader is considered lost.
     pub(super) fn election_timeout(&self) -> u32 {
         let scaled_silence = self.silences.longest().saturating_mul(SILENCE_FACTOR);
-        scaled_silence.max(self.config.patience_ticks)
+        scaled_silence
+            .max(self.config.patience_ticks)
             .min(self.config.election_ticks)
             .max(1)
     }
@@ -80,7 +81,9 @@ impl Raft {
             // Candidates use the full timeout, because votes are written to disk however fast the network is.
             (None, Role::Candidate) => {
                 let base_ticks = self.config.election_ticks.max(1);
-                ElectionTimeout::Ticks(base_ticks + (self.rng.next_u64() % u64::from(base_ticks)) as u32)
+                ElectionTimeout::Ticks(
+                    base_ticks + (self.rng.next_u64() % u64::from(base_ticks)) as u32,
+                )
             }
             (None, _) => ElectionTimeout::Adaptive(self.rng.next_u64()),
         };

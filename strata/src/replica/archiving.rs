@@ -216,7 +216,8 @@ impl Replica {
         if !is_leader {
             self.archiving.stage = None;
             let retention_start_ms = self.now_ms.saturating_sub(FOLLOWER_RETENTION_MS);
-            self.archiving.forget(|(_, until)| *until < retention_start_ms);
+            self.archiving
+                .forget(|(_, until)| *until < retention_start_ms);
             return;
         }
         let Some(claim) = self.claim() else {
@@ -326,7 +327,10 @@ impl Replica {
         let archiving = &self.archiving;
         // A checkpoint before the start of the archived log would not connect to it.
         let connects_to_log = applied + 1 >= archiving.begin;
-        if !archiving.checkpoints.may_begin(self.now_ms) || applied <= archiving.tip || !connects_to_log {
+        if !archiving.checkpoints.may_begin(self.now_ms)
+            || applied <= archiving.tip
+            || !connects_to_log
+        {
             return;
         }
         if self.machine.has_waiting() {
@@ -444,7 +448,10 @@ impl Replica {
         if archiving.stage.is_some() {
             status.index = archiving.restorable_index;
             status.checkpoint = archiving.tip;
-            status.lag_entries = self.machine.applied().saturating_sub(archiving.restorable_index);
+            status.lag_entries = self
+                .machine
+                .applied()
+                .saturating_sub(archiving.restorable_index);
             let since = archiving.since(archiving.restorable_index);
             status.lag_ms = since.map_or(0, |since| self.now_ms.saturating_sub(since));
             status.missing = archiving.missing;
@@ -473,7 +480,10 @@ mod tests {
     #[test]
     fn an_archive_continues_only_from_an_entry_of_this_log() {
         assert!(continues_archive((61, 7), Some(7), 40));
-        assert!(!continues_archive((61, 7), Some(8), 40), "another entry is there");
+        assert!(
+            !continues_archive((61, 7), Some(8), 40),
+            "another entry is there"
+        );
         assert!(!continues_archive((61, 7), None, 40), "the log ends before");
         // The log starts right after that entry, or later.
         assert!(continues_archive((61, 7), Some(0), 62) && continues_archive((61, 7), None, 80));

@@ -167,7 +167,10 @@ impl Replica {
         Ok(())
     }
 
-    pub(super) fn request_snapshot_marker(&mut self, number: u64) -> Result<(), InvariantViolation> {
+    pub(super) fn request_snapshot_marker(
+        &mut self,
+        number: u64,
+    ) -> Result<(), InvariantViolation> {
         let snapshot = &mut self.channels.snapshot;
         snapshot.announced = number.max(snapshot.announced);
         self.propose_snapshot_marker()

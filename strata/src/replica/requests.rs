@@ -258,8 +258,9 @@ impl Replica {
         let now_ms = self.now_ms;
         // No leader appeared within the expected time.
         let is_leaderless = self.raft.leader().is_none() && !self.expects_leader();
-        let is_expired =
-            |pending: &mut Pending| pending.deadline_ms <= now_ms || (is_leaderless && !pending.sent);
+        let is_expired = |pending: &mut Pending| {
+            pending.deadline_ms <= now_ms || (is_leaderless && !pending.sent)
+        };
         let requests = &mut self.requests;
         let mut expired = Vec::new();
         for waiting in [&mut requests.writes, &mut requests.reads] {

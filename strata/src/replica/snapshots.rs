@@ -44,7 +44,8 @@ impl Snapshots {
     pub fn should_request(&mut self, next: Index, gapless_from: Index, now_ms: u64) -> bool {
         let newest = self.passed.back().map(|(cut, _)| *cut);
         let known = self.archived.map(|(cut, _)| cut);
-        let none_restorable = gapless_from > 0 && !self.has_unarchived(next) && (known.is_none() || known != newest);
+        let none_restorable =
+            gapless_from > 0 && !self.has_unarchived(next) && (known.is_none() || known != newest);
         let should_request = none_restorable && now_ms >= self.next_request_ms;
         if should_request {
             self.next_request_ms = now_ms + REQUEST_INTERVAL_MS;

@@ -44,7 +44,10 @@ impl Cluster {
 
     fn leader(&self) -> Option<ServerId> {
         let is_leader = |node: &&Replica| node.raft().role() == Role::Leader;
-        self.running.values().find(is_leader).map(|node| node.raft().id())
+        self.running
+            .values()
+            .find(is_leader)
+            .map(|node| node.raft().id())
     }
 
     fn term(&self) -> u64 {

@@ -213,9 +213,16 @@ mod tests {
 
     #[test]
     fn the_status_code_shows_whether_a_request_can_be_retried() {
-        let status_for = |code, definite| ApiError::new(code, definite, "").into_response().status();
+        let status_for =
+            |code, definite| ApiError::new(code, definite, "").into_response().status();
         assert_eq!(status_for("change-under-way", true), StatusCode::CONFLICT);
-        assert_eq!(status_for("not-leader", true), StatusCode::SERVICE_UNAVAILABLE);
-        assert_eq!(status_for("lost-leadership", false), StatusCode::GATEWAY_TIMEOUT);
+        assert_eq!(
+            status_for("not-leader", true),
+            StatusCode::SERVICE_UNAVAILABLE
+        );
+        assert_eq!(
+            status_for("lost-leadership", false),
+            StatusCode::GATEWAY_TIMEOUT
+        );
     }
 }

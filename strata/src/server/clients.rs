@@ -263,7 +263,8 @@ impl Slots {
         let now = Instant::now();
         let waiting = taken.connections.values_mut().filter_map(|slot| {
             let since = slot.activity.waiting_since()?;
-            let is_evictable = slot.eviction.is_some() && now.duration_since(since) >= self.timeouts.min_idle;
+            let is_evictable =
+                slot.eviction.is_some() && now.duration_since(since) >= self.timeouts.min_idle;
             is_evictable.then_some((since, slot))
         });
         let longest = waiting.min_by_key(|(since, _)| *since);

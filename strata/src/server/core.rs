@@ -213,7 +213,11 @@ impl ShardSlot {
         if !effects.is_empty() {
             let capture_time = began.elapsed();
             let blocked = self.execute(sinks, effects);
-            let pause = if blocked { began.elapsed() } else { capture_time };
+            let pause = if blocked {
+                began.elapsed()
+            } else {
+                capture_time
+            };
             self.replica.paused(pause.as_secs_f64() * 1e6);
         }
         let behind = self.replica.checkpoints_fall_behind();

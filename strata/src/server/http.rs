@@ -173,7 +173,10 @@ async fn respond(
     let seen_snapshot: u64 = match &body.seen_snapshot {
         None => 0,
         Some(seen_snapshot) => {
-            let number = seen_snapshot.to_str().ok().and_then(|seen_snapshot| seen_snapshot.parse().ok());
+            let number = seen_snapshot
+                .to_str()
+                .ok()
+                .and_then(|seen_snapshot| seen_snapshot.parse().ok());
             let expected = "expected the number from an earlier response";
             number.ok_or_else(|| bad_request(format!("header {SNAPSHOT}: {expected}")))?
         }

@@ -139,7 +139,11 @@ async fn an_idle_connection_times_out_and_a_busy_one_does_not() {
     .await;
     for partial_request in ["", "POST /v1/kv HTTP/1.1\r\nhost:"] {
         let mut stream = test_server.connect().await;
-        assert_eq!(exchange(&mut stream, partial_request).await, "", "after {partial_request:?}");
+        assert_eq!(
+            exchange(&mut stream, partial_request).await,
+            "",
+            "after {partial_request:?}"
+        );
     }
     let mut stream = test_server.connect().await;
     stream.write_all(get().as_bytes()).await.unwrap();

@@ -150,7 +150,11 @@ pub fn run(config: Config) -> Result<(), ServerError> {
     loading::start(loaders, config.threads, &shared)?;
     if config.layout.shards() > 1 && config.archive_to.is_some() {
         let every = config.snapshot_every;
-        runtime.spawn(snapshots::take_periodically(every, shared.clone(), jobs.clone()));
+        runtime.spawn(snapshots::take_periodically(
+            every,
+            shared.clone(),
+            jobs.clone(),
+        ));
     }
 
     stop_on_signals(&runtime, config.exit_with_stdin, fatal);

@@ -77,7 +77,10 @@ mod tests {
                 peers,
             } = ConnectionLimits::from_limit(limit);
             let remaining = limit as usize - clients - refused - peers;
-            assert!(remaining >= (limit as usize / 2).min(128), "{limit}: {remaining}");
+            assert!(
+                remaining >= (limit as usize / 2).min(128),
+                "{limit}: {remaining}"
+            );
         }
     }
 }

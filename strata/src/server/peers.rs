@@ -74,7 +74,10 @@ struct Handshakes {
 impl Handshakes {
     /// Fails if the peer belongs to another cluster. Returns false if this server's cluster is not known yet.
     fn admit(&mut self, from: ServerId, peer_cluster: ClusterId) -> io::Result<bool> {
-        let Some(local_cluster) = self.cluster.filter(|local_cluster| *local_cluster != peer_cluster) else {
+        let Some(local_cluster) = self
+            .cluster
+            .filter(|local_cluster| *local_cluster != peer_cluster)
+        else {
             return Ok(self.cluster.is_some());
         };
         if self.other_clusters.insert((from, peer_cluster)) {
@@ -148,7 +151,10 @@ impl Peers {
 impl Links {
     fn keep(&mut self, shard: ShardId, required_peers: RequiredPeers) {
         self.required_peers.insert(shard, required_peers);
-        let all = self.required_peers.values().flat_map(|required_peers| &required_peers.servers);
+        let all = self
+            .required_peers
+            .values()
+            .flat_map(|required_peers| &required_peers.servers);
         let keep: BTreeSet<ServerId> = all.copied().collect();
         let mut links = std::mem::take(&mut self.links);
         // Dropping a link's queues closes its connections.

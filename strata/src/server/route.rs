@@ -27,14 +27,18 @@ pub async fn call(
             let max_wait = request.timeout_ms.unwrap_or(MAX_TIMEOUT_MS);
             let max_wait = Duration::from_millis(max_wait.min(MAX_TIMEOUT_MS));
             let is_sharded = app.layout.shards() > 1;
-            if is_sharded && !await_passed(&app.shared, Some(shard), seen_snapshot, max_wait).await {
-                let message = format!("the shard did not pass global snapshot {seen_snapshot} in time");
+            if is_sharded && !await_passed(&app.shared, Some(shard), seen_snapshot, max_wait).await
+            {
+                let message =
+                    format!("the shard did not pass global snapshot {seen_snapshot} in time");
                 return Err(ApiError::new("timeout", true, message));
             }
             let next = match &mut request.op {
                 KvOp::Scan(scan) => app.layout.clip(scan),
                 KvOp::Transfer {
-                    to, shard: target_shard, ..
+                    to,
+                    shard: target_shard,
+                    ..
                 } => {
                     *target_shard = app.layout.shard_of(to);
                     if *target_shard == shard {

@@ -99,7 +99,9 @@ impl Writer {
                 SyncPolicy::Interval(span) if self.unsynced => {
                     span.saturating_sub(self.last_sync.elapsed())
                 }
-                _ if self.marked_synced && self.log.held_up_by().is_empty() => Duration::from_secs(3_600),
+                _ if self.marked_synced && self.log.held_up_by().is_empty() => {
+                    Duration::from_secs(3_600)
+                }
                 _ if self.marked_synced => RELEASE_RETRY_INTERVAL,
                 _ => IDLE,
             };

@@ -70,8 +70,8 @@ pub async fn read_hello(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Hel
     let (from, to) = (stream.read_u64_le().await?, stream.read_u64_le().await?);
     let mut address = vec![0; stream.read_u16_le().await?.into()];
     stream.read_exact(&mut address).await?;
-    let address =
-        String::from_utf8(address).map_err(|_| invalid_data("the sender's address is not UTF-8"))?;
+    let address = String::from_utf8(address)
+        .map_err(|_| invalid_data("the sender's address is not UTF-8"))?;
     let layout = match &magic {
         MAGIC => 0,
         _ => stream.read_u64_le().await?,

@@ -222,7 +222,9 @@ impl Described {
             .nodes
             .iter()
             .find(|source| *source == node.node().id());
-        let source = self.deployment.on(local_source.unwrap_or(&backup.nodes[0]))?;
+        let source = self
+            .deployment
+            .on(local_source.unwrap_or(&backup.nodes[0]))?;
         let copy = files::copy(&source, &node, backup, self.policy().timeout).await?;
         node.values.insert("backup", copy.display().to_string());
         Ok(node)

@@ -150,15 +150,22 @@ impl Client for RequestClient {
 
     async fn trace(&mut self, op: &Op, deadline: Duration) -> (Outcome, Vec<String>) {
         let template = operations::name(op).and_then(|name| self.description.operations.get(name));
-        let request = template
-            .and_then(|template| template.describe(&placeholder_resolver(op, &self.node, deadline)).ok());
+        let request = template.and_then(|template| {
+            template
+                .describe(&placeholder_resolver(op, &self.node, deadline))
+                .ok()
+        });
         let (outcome, response) = self
             .perform(&self.description.operations, op, deadline)
             .await;
         let hint = template
             .zip(response.as_ref())
             .and_then(|(template, response)| {
-                self.explain(template, response, &placeholder_resolver(op, &self.node, deadline))
+                self.explain(
+                    template,
+                    response,
+                    &placeholder_resolver(op, &self.node, deadline),
+                )
             });
         let response = response.map(|response| response.in_short());
         (

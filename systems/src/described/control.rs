@@ -131,7 +131,9 @@ impl Described {
             (status.role == "leader").then(|| (status.term, node.id().clone()))
         });
         let leader_claims = join_all(leader_claims).await.into_iter().flatten().rev();
-        leader_claims.max_by_key(|(term, _)| *term).map(|(_, node)| node)
+        leader_claims
+            .max_by_key(|(term, _)| *term)
+            .map(|(_, node)| node)
     }
 
     /// Returns why the cluster is not serving, or `None` if every server is ready.

@@ -28,10 +28,10 @@ use std::sync::LazyLock;
 use std::time::Duration;
 use text::yaml::Document;
 
-/// A store under test: how to run its servers, and how to send requests to them.
 #[doc(hidden)]
 pub use crate::compat::described_description::*;
 
+/// A store under test: how to run its servers, and how to send requests to them.
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[schemars(title = "Store description for shakedown")]

@@ -377,9 +377,10 @@ fn check_programs_of_node(
                 .map(|word| programs::outline(word, &BTreeMap::new())),
         )
     };
-    let start = image
-        .defaults
-        .command(server.entrypoint.map(outline_all), outline_all(server.start));
+    let start = image.defaults.command(
+        server.entrypoint.map(outline_all),
+        outline_all(server.start),
+    );
     if start.first().is_none_or(|word| word.starts_with('-')) {
         return Err(description
             .image_error("it has no default command, so `server.start` must begin with one"));

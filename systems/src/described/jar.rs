@@ -13,9 +13,11 @@ pub fn find(
     settings: &BTreeMap<String, String>,
 ) -> Result<Option<PathBuf>> {
     let patterns = &description.server.jar;
-    let filled = patterns
-        .iter()
-        .filter_map(|pattern| pattern.fill(&StaticResolver::new(description, settings)).ok());
+    let filled = patterns.iter().filter_map(|pattern| {
+        pattern
+            .fill(&StaticResolver::new(description, settings))
+            .ok()
+    });
     let filled: Vec<String> = filled.collect();
     // Servers run in their own directories, where a relative path would resolve differently.
     let absolute = || {
@@ -48,7 +50,9 @@ pub fn remedy(description: &Description) -> Option<String> {
         let alternative = variable
             .map(|name| format!(" or {name}"))
             .unwrap_or_default();
-        Some(format!("; set its location with --set {key}=/PATH{alternative}"))
+        Some(format!(
+            "; set its location with --set {key}=/PATH{alternative}"
+        ))
     })
 }
 
@@ -72,8 +76,11 @@ mod tests {
     #[test]
     fn a_jar_is_found_in_any_version_or_the_error_names_the_setting() {
         let mut shipped = crate::described::shipped::all().iter();
-        let kafka = shipped.find(|candidate| candidate.system == "kafka").unwrap();
-        let find_in = |home: &Path| find(kafka, &[("home".into(), home.display().to_string())].into());
+        let kafka = shipped
+            .find(|candidate| candidate.system == "kafka")
+            .unwrap();
+        let find_in =
+            |home: &Path| find(kafka, &[("home".into(), home.display().to_string())].into());
         let home = tempfile::tempdir().unwrap();
         let missing = find_in(home.path()).unwrap_err().to_string();
         assert!(
@@ -93,6 +100,9 @@ mod tests {
         for name in ["kafka-raft.jar", "kafka_3-9.1.jar", "kafka_3-9.1-test.jar"] {
             std::fs::write(libs.join(name), "").unwrap();
         }
-        assert_eq!(find_in(home.path()).unwrap(), Some(libs.join("kafka_3-9.1.jar")));
+        assert_eq!(
+            find_in(home.path()).unwrap(),
+            Some(libs.join("kafka_3-9.1.jar"))
+        );
     }
 }

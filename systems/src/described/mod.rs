@@ -357,7 +357,9 @@ impl System for Described {
             let why = match form {
                 Some(request) => {
                     let context = self.deployment.on(env.nodes()[0].id())?;
-                    self.send_checked(request, &context, BOOTSTRAP_TIMEOUT).await.err()
+                    self.send_checked(request, &context, BOOTSTRAP_TIMEOUT)
+                        .await
+                        .err()
                 }
                 None => self.why_not_ready(env.as_ref()).await,
             };
@@ -389,7 +391,9 @@ impl System for Described {
         } = self.description;
         let client: Box<dyn Client> = match (client, maelstrom) {
             (_, Some(maelstrom)) => Box::new(MaelstromClient::new(maelstrom.workload, context)),
-            (Some(_), None) => Box::new(lines::LinesClient::new(Arc::clone(&self.clients), context)),
+            (Some(_), None) => {
+                Box::new(lines::LinesClient::new(Arc::clone(&self.clients), context))
+            }
             (None, None) => Box::new(client::RequestClient::new(self.description, context)?),
         };
         Ok(match self.extensions.backup {

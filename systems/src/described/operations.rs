@@ -165,7 +165,10 @@ mod tests {
             outcome_for(&list, json!(["1", 2])),
             Outcome::Ok(Ret::List(vec![1, 2]))
         );
-        assert_eq!(outcome_for(&list, json!(null)), Outcome::Ok(Ret::List(vec![])));
+        assert_eq!(
+            outcome_for(&list, json!(null)),
+            Outcome::Ok(Ret::List(vec![]))
+        );
     }
 
     #[test]
@@ -175,7 +178,10 @@ mod tests {
             outcome_for(&dequeue, json!({"value": 1})),
             Outcome::Info(_)
         ));
-        assert!(matches!(outcome_for(&read(1), json!(1.5)), Outcome::Fail(_)));
+        assert!(matches!(
+            outcome_for(&read(1), json!(1.5)),
+            Outcome::Fail(_)
+        ));
     }
 
     #[test]

@@ -79,7 +79,8 @@ impl NodeContext {
     /// come before their children.
     fn mounts<'a>(&self, volumes: impl Iterator<Item = &'a String>) -> Result<Vec<Mount>> {
         let (description, dir) = (self.deployment.description, self.node.dir());
-        let volume_dir_name = |inside: &str| format!("volume-{}", inside.trim_matches('/').replace('/', "-"));
+        let volume_dir_name =
+            |inside: &str| format!("volume-{}", inside.trim_matches('/').replace('/', "-"));
         let configured = self.resolved().mounts;
         let volumes = volumes.filter(|inside| {
             !configured
@@ -99,8 +100,8 @@ impl NodeContext {
             }
             // Servers modify their files, so anything from outside the run is mounted as a copy.
             let is_foreign = !outside.starts_with(dir.parent().unwrap_or(dir));
-            let original =
-                is_foreign.then(|| std::mem::replace(&mut outside, dir.join(volume_dir_name(inside))));
+            let original = is_foreign
+                .then(|| std::mem::replace(&mut outside, dir.join(volume_dir_name(inside))));
             mounts.push(Mount {
                 inside: inside.into(),
                 outside,

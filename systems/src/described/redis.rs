@@ -71,7 +71,9 @@ impl Connection {
             ':' => length()?.into(),
             '$' => match usize::try_from(length()?) {
                 Err(_) => Value::Null,
-                Ok(length) if length > MAX_STRING_BYTES => return Err(invalid_reply("an oversized string")),
+                Ok(length) if length > MAX_STRING_BYTES => {
+                    return Err(invalid_reply("an oversized string"));
+                }
                 Ok(length) => {
                     let mut text = vec![0; length + 2];
                     self.0.read_exact(&mut text).await?;

@@ -119,7 +119,12 @@ impl Request {
         for (name, template) in &self.names {
             locals.insert(name, template.fill(resolver)?);
         }
-        Ok(move |name: &Placeholder| locals.get(&name.name).cloned().or_else(|| resolver.owned(name)))
+        Ok(move |name: &Placeholder| {
+            locals
+                .get(&name.name)
+                .cloned()
+                .or_else(|| resolver.owned(name))
+        })
     }
 
     /// Checks that the request is well-formed and that all its placeholders are known.
@@ -133,7 +138,8 @@ impl Request {
             [] => return Err("no request is given; use one of get, post, put, delete, redis, tcp, command, client".into()),
             _ => return Err("more than one request is given; use only one of get, post, put, delete, redis, tcp, command, client".into()),
         }
-        let inspects_response = !self.ok.is_empty() || !self.fail.0.is_empty() || self.value.is_some();
+        let inspects_response =
+            !self.ok.is_empty() || !self.fail.0.is_empty() || self.value.is_some();
         if !self.command.is_empty() && (inspects_response || !self.names.is_empty()) {
             return Err(
                 "a command succeeds if it exits with code 0, so it cannot have `ok`, `fail`, `value` or `let`"

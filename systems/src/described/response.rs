@@ -288,10 +288,15 @@ impl Conditions {
             Some(text) => format!("`{}`", text::shown::abbreviate(&text, MAX_QUOTED_CHARS)),
             None => "nothing".to_owned(),
         };
-        let expected = expected.iter().map(|text| text.as_ref()?.fill(&resolver).ok());
+        let expected = expected
+            .iter()
+            .map(|text| text.as_ref()?.fill(&resolver).ok());
         let expected = Vec::from_iter(expected.map(shown)).join(" or ");
         let found = shown(selector.text(response));
-        Some(format!("{} is {found}, not {expected}", selector.expression))
+        Some(format!(
+            "{} is {found}, not {expected}",
+            selector.expression
+        ))
     }
 
     fn first_unmet(

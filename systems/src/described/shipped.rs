@@ -98,10 +98,7 @@ mod tests {
                 .map(|client| &client.program)
                 .chain([&description.server.start])
             {
-                assert_eq!(
-                    super::super::programs::missing(&description, command),
-                    None
-                );
+                assert_eq!(super::super::programs::missing(&description, command), None);
             }
             assert!(
                 // Debian has no package of rqlite.
@@ -115,7 +112,10 @@ mod tests {
     }
 
     fn shipped_description(system: &str) -> &'static Description {
-        all().iter().find(|candidate| candidate.system == system).unwrap()
+        all()
+            .iter()
+            .find(|candidate| candidate.system == system)
+            .unwrap()
     }
 
     #[test]

@@ -128,7 +128,7 @@ async fn trace(operations: &str, op: &checker::Op) -> (checker::Outcome, Vec<Str
     let deployment = deployment::Deployment::new(description, Default::default());
     deployment.begin(env.clone()).await.unwrap();
     let node = deployment.on(&testbed::NodeId::new("n1")).unwrap();
-    let listener = tokio::net::TcpListener::bind(node.server(None))
+    let listener = tokio::net::TcpListener::bind((node.node().addr(), 8080))
         .await
         .unwrap();
     let server = tokio::spawn(async move {

@@ -56,7 +56,9 @@ impl Image {
         let previous_record = fs::read(&name)
             .ok()
             .and_then(|record| serde_json::from_slice::<SourceRecord>(&record).ok());
-        if let Some(record) = previous_record.as_ref().filter(|record| record.stamp == stamp)
+        if let Some(record) = previous_record
+            .as_ref()
+            .filter(|record| record.stamp == stamp)
             && let Ok(image) = Self::cached(&cache, record)
         {
             return Ok(image);

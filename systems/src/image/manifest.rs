@@ -70,7 +70,9 @@ pub fn saved(dir: &PathBuf, tag: Option<&str>) -> io::Result<Manifest> {
     let has = |name| Path::join(dir, name).exists();
     if has("manifest.json") {
         let all: Vec<Manifest> = parse(&read("manifest.json")?, "manifest.json")?;
-        return select_by_tag(all, tag, |entry| entry.repo_tags.clone().unwrap_or_default());
+        return select_by_tag(all, tag, |entry| {
+            entry.repo_tags.clone().unwrap_or_default()
+        });
     }
     if !has("index.json") {
         return Err(io::Error::other(
@@ -80,7 +82,8 @@ pub fn saved(dir: &PathBuf, tag: Option<&str>) -> io::Result<Manifest> {
     let index: Oci = parse(&read("index.json")?, "index.json")?;
     let name = |entry: &Descriptor| {
         Vec::from_iter(
-            entry.annotations
+            entry
+                .annotations
                 .get("org.opencontainers.image.ref.name")
                 .cloned(),
         )
@@ -118,7 +121,8 @@ fn select_by_tag<T>(
 /// to run.
 fn for_this_machine(all: Vec<Descriptor>) -> io::Result<Descriptor> {
     let for_linux = all.into_iter().filter(|entry| {
-        entry.platform
+        entry
+            .platform
             .as_ref()
             .is_none_or(|platform| platform.os == "linux")
     });

@@ -61,7 +61,8 @@ impl Strata {
         let body = json!({ change: { "id": self.member(id)?.number } });
         let deadline = Instant::now() + limit;
         for shard in 0..self.shards.count {
-            self.administer(MEMBERS, body.clone(), shard, deadline).await?;
+            self.administer(MEMBERS, body.clone(), shard, deadline)
+                .await?;
         }
         Ok(())
     }
@@ -115,7 +116,8 @@ impl Strata {
         body: &Value,
         deadline: Instant,
     ) -> std::result::Result<(), (Refusal, String)> {
-        let attempt_timeout = ATTEMPT_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
+        let attempt_timeout =
+            ATTEMPT_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
         let request = self.http.post(url).timeout(attempt_timeout).json(body);
         let response = request.send().await.map_err(classify_error)?;
         if response.status().is_success() {

@@ -91,7 +91,8 @@ impl Archive for Strata {
         let took_ms = started_at.elapsed().as_secs_f64() * 1e3;
         let output = node.read(&log(node.as_ref()), None, LOG_TAIL_BYTES).await?;
         let output = String::from_utf8_lossy(&output);
-        let is_result_line = |line: &&str| line.starts_with("restored ") || line.starts_with("strata:");
+        let is_result_line =
+            |line: &&str| line.starts_with("restored ") || line.starts_with("strata:");
         match output.lines().rev().find(is_result_line) {
             Some(line) if line.starts_with("restored") => {
                 self.shards.forget_archived();

@@ -155,8 +155,12 @@ async fn a_connection_closed_without_a_response_leaves_a_write_unknown_and_fails
 #[tokio::test]
 async fn a_truncated_response_leaves_a_write_unknown_even_with_status_200() {
     let truncated_response = "HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\n{\"value\":";
-    let (write_outcome, read_outcome) = outcomes(Behavior::Close(truncated_response.to_owned())).await;
-    assert!(write_outcome.starts_with("info broken: "), "{write_outcome}");
+    let (write_outcome, read_outcome) =
+        outcomes(Behavior::Close(truncated_response.to_owned())).await;
+    assert!(
+        write_outcome.starts_with("info broken: "),
+        "{write_outcome}"
+    );
     assert!(read_outcome.starts_with("fail broken: "), "{read_outcome}");
 }
 
@@ -217,8 +221,14 @@ async fn a_response_that_is_not_json_leaves_a_write_unknown() {
         http("500 Internal Server Error", "hello"),
     ] {
         let (write_outcome, read_outcome) = outcomes(Behavior::Respond(response)).await;
-        assert!(write_outcome.starts_with("info bad-answer: "), "{write_outcome}");
-        assert!(read_outcome.starts_with("fail bad-answer: "), "{read_outcome}");
+        assert!(
+            write_outcome.starts_with("info bad-answer: "),
+            "{write_outcome}"
+        );
+        assert!(
+            read_outcome.starts_with("fail bad-answer: "),
+            "{read_outcome}"
+        );
     }
 }
 
@@ -230,7 +240,10 @@ async fn a_redirect_is_not_followed() {
         redirect_target.addr
     );
     let (write_outcome, read_outcome) = outcomes(Behavior::Respond(location)).await;
-    assert_eq!(write_outcome, "info bad-answer: status 307 without a reason");
+    assert_eq!(
+        write_outcome,
+        "info bad-answer: status 307 without a reason"
+    );
     assert_eq!(read_outcome, "fail bad-answer: status 307 without a reason");
     assert_eq!(redirect_target.counts(), (0, 0));
 }

@@ -303,7 +303,10 @@ fn only_the_request_that_may_change_something_leaves_an_operation_unknown() {
     let fail = |code: &str| ExchangeStep::End(Outcome::Fail(Reason::new(code)));
     let info = ExchangeStep::End(Outcome::Info(Reason::new("timeout")));
     assert_eq!(last_step(&dequeue, vec![timed_out()]), fail("timeout"));
-    assert_eq!(last_step(&dequeue, vec![queue_contents(), timed_out()]), info);
+    assert_eq!(
+        last_step(&dequeue, vec![queue_contents(), timed_out()]),
+        info
+    );
     let refused = |code: &str| Err(Failure::Definite(Reason::new(code)));
     assert_eq!(
         last_step(&dequeue, vec![queue_contents(), refused("no-leader")]),
@@ -311,7 +314,10 @@ fn only_the_request_that_may_change_something_leaves_an_operation_unknown() {
     );
     // After losing the race the client reads again, and a timeout of that read is a definite failure.
     assert_eq!(
-        last_step(&dequeue, vec![queue_contents(), refused("cas-mismatch"), timed_out()]),
+        last_step(
+            &dequeue,
+            vec![queue_contents(), refused("cas-mismatch"), timed_out()]
+        ),
         fail("timeout")
     );
     let read = Op::ReadAll {

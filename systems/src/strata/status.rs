@@ -37,7 +37,13 @@ impl Strata {
             translate(status, &names)
         };
         let shards = fetch(&self.http, &url, limit).await;
-        Ok(shards.map(|shards| shards.into_iter().enumerate().map(record_and_translate).collect()))
+        Ok(shards.map(|shards| {
+            shards
+                .into_iter()
+                .enumerate()
+                .map(record_and_translate)
+                .collect()
+        }))
     }
 }
 

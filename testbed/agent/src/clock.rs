@@ -78,7 +78,8 @@ pub fn set(dir: &Path, ahead_ms: i64) -> Result<()> {
             baseline
         }
     };
-    let target_ns = now(ClockId::CLOCK_BOOTTIME)? + baseline.ahead_of_boot_ns + ahead_ms * 1_000_000;
+    let target_ns =
+        now(ClockId::CLOCK_BOOTTIME)? + baseline.ahead_of_boot_ns + ahead_ms * 1_000_000;
     let target_ns = u64::try_from(target_ns)
         .map_err(|_| Error::Failed("a clock can't be set before 1970".into()))?;
     clock_settime(

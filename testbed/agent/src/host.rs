@@ -103,8 +103,12 @@ impl Host {
                 let bytes = bytes.map_err(|error| Error::Failed(error.to_string()))?;
                 run_blocking_command(move || files::write_synced(&path, &bytes)).await
             }
-            AgentCommand::MakeFolder { path } => run_blocking_command(move || files::create_dir(&path)).await,
-            AgentCommand::RemoveFolder { path } => run_blocking_command(move || files::remove_dir(&path)).await,
+            AgentCommand::MakeFolder { path } => {
+                run_blocking_command(move || files::create_dir(&path)).await
+            }
+            AgentCommand::RemoveFolder { path } => {
+                run_blocking_command(move || files::remove_dir(&path)).await
+            }
             AgentCommand::Read {
                 path,
                 offset,
@@ -208,7 +212,10 @@ impl Host {
         if let Some(previous) = network_guard.as_mut() {
             previous.probes = None;
         }
-        let rules_lock = match network_guard.as_mut().and_then(|previous| previous.lock.take()) {
+        let rules_lock = match network_guard
+            .as_mut()
+            .and_then(|previous| previous.lock.take())
+        {
             Some(lock) => lock,
             None => rules::hold()?,
         };
@@ -333,7 +340,9 @@ impl Rules {
     }
 }
 
-async fn run_blocking_command(work: impl FnOnce() -> Result<()> + Send + 'static) -> Result<AgentResponse> {
+async fn run_blocking_command(
+    work: impl FnOnce() -> Result<()> + Send + 'static,
+) -> Result<AgentResponse> {
     blocking(work).await.map(|()| AgentResponse::Done)
 }
 

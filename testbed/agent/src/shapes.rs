@@ -336,7 +336,10 @@ mod tests {
             .collect();
         assert_eq!(joined.matches("netem").count(), 1, "{joined}");
         assert_eq!(joined.matches("flowid 5d0:2\n").count(), 20);
-        let lossy = LinkQuality { loss: 0.5, ..duplicating };
+        let lossy = LinkQuality {
+            loss: 0.5,
+            ..duplicating
+        };
         assert!(
             bands
                 .join("eth0", 20, &address, lossy)
@@ -345,7 +348,10 @@ mod tests {
         );
         for peer in 0..20 {
             let leave_script = bands.leave("eth0", peer).unwrap();
-            assert_eq!(leave_script.contains("qdisc del dev eth0 parent 5d0:2"), peer == 19);
+            assert_eq!(
+                leave_script.contains("qdisc del dev eth0 parent 5d0:2"),
+                peer == 19
+            );
         }
         assert_eq!(bands.leave("eth0", 0), None);
     }

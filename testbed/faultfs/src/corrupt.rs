@@ -54,7 +54,9 @@ pub fn choose(
         let mut sample = vec![0; SAMPLE_BYTES.min((bytes - from) as usize)];
         fs::File::open(root.join(file))?.read_exact_at(&mut sample, from)?;
         let nonzero_content = sample.iter().position(|byte| *byte != 0);
-        let Some(first) = nonzero_content else { continue };
+        let Some(first) = nonzero_content else {
+            continue;
+        };
         let index = random.random_range(first..sample.len());
         let flip = Flip {
             file: file.clone(),
@@ -101,7 +103,8 @@ impl FlippedBits {
         for flip in flips {
             let mut context_after_flip = flip.context(root)?;
             // Ignore trailing zeros: they may be preallocated space that a log will append to.
-            while context_after_flip.len() as u64 > flip.offset.min(CONTEXT_BYTES) + 1 && context_after_flip.last() == Some(&0)
+            while context_after_flip.len() as u64 > flip.offset.min(CONTEXT_BYTES) + 1
+                && context_after_flip.last() == Some(&0)
             {
                 context_after_flip.pop();
             }

@@ -103,7 +103,10 @@ fn decide(requested: EnvironmentKind, capabilities: &[Capability]) -> Result<Cho
 fn choose_automatically(capabilities: &[Capability]) -> Result<Choice> {
     let mut why = "it is the preferred environment, and it works here".to_owned();
     let mut last = None;
-    for candidate in environments::ALL.iter().filter(|candidate| !candidate.elsewhere) {
+    for candidate in environments::ALL
+        .iter()
+        .filter(|candidate| !candidate.elsewhere)
+    {
         let name = candidate.name;
         match missing_for(candidate, capabilities) {
             None => {
@@ -121,10 +124,13 @@ fn choose_automatically(capabilities: &[Capability]) -> Result<Choice> {
     ))
 }
 
-fn missing_for<'a>(candidate: &Description, capabilities: &'a [Capability]) -> Option<&'a Capability> {
-    capabilities
-        .iter()
-        .find(|capabilities| capabilities.status == Status::Missing && candidate.needs.contains(&capabilities.ability))
+fn missing_for<'a>(
+    candidate: &Description,
+    capabilities: &'a [Capability],
+) -> Option<&'a Capability> {
+    capabilities.iter().find(|capabilities| {
+        capabilities.status == Status::Missing && candidate.needs.contains(&capabilities.ability)
+    })
 }
 
 fn root() -> Capability {
@@ -256,7 +262,10 @@ mod tests {
     #[test]
     fn user_namespaces_alone_are_not_needed_by_root() {
         let capabilities = [missing(Ability::UserNamespaces)];
-        assert_eq!(decide(EnvironmentKind::Auto, &capabilities).unwrap().name, "netns");
+        assert_eq!(
+            decide(EnvironmentKind::Auto, &capabilities).unwrap().name,
+            "netns"
+        );
     }
 
     #[test]
@@ -270,7 +279,9 @@ mod tests {
             "{error}"
         );
         assert_eq!(
-            decide(EnvironmentKind::Loopback, &capabilities).unwrap().name,
+            decide(EnvironmentKind::Loopback, &capabilities)
+                .unwrap()
+                .name,
             "loopback"
         );
     }

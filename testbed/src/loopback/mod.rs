@@ -233,8 +233,8 @@ impl Fabric {
             return Ok(*address);
         }
         let preferred_address = SocketAddr::new(self.block.address(from.octet(), to.octet()), port);
-        let (listener, address) =
-            proxy::listen(preferred_address).map_err(Error::io(format!("listen on {preferred_address}")))?;
+        let (listener, address) = proxy::listen(preferred_address)
+            .map_err(Error::io(format!("listen on {preferred_address}")))?;
         let route = proxy::Route {
             listen: address,
             target: SocketAddr::new(self.block.node(to), port),

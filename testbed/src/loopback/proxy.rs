@@ -67,7 +67,11 @@ pub(super) async fn serve(route: Arc<Route>, listener: std::net::TcpListener) ->
 }
 
 /// Accepts connections until the target refuses one, and then stops listening.
-async fn accept(route: &Arc<Route>, listener: TcpListener, connections: &mut JoinSet<ConnectionEnd>) {
+async fn accept(
+    route: &Arc<Route>,
+    listener: TcpListener,
+    connections: &mut JoinSet<ConnectionEnd>,
+) {
     loop {
         tokio::select! {
             accepted = listener.accept() => match accepted {

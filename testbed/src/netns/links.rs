@@ -78,7 +78,10 @@ impl Namespaces {
         for endpoint in endpoints.all() {
             let switch_interface = format!("to-{}", endpoints.name(endpoint));
             // Interface names hold at most 15 bytes.
-            let switch_interface = switch_interface.get(..15).unwrap_or(&switch_interface).to_owned();
+            let switch_interface = switch_interface
+                .get(..15)
+                .unwrap_or(&switch_interface)
+                .to_owned();
             let peer_end = LinkMessageBuilder::<LinkUnspec>::new()
                 .name(INTERFACE)
                 .address(address::mac(endpoint).to_vec())
@@ -144,7 +147,11 @@ async fn configure(endpoints: &Endpoints, endpoint: Endpoint, handle: Handle) ->
 async fn index(handle: &Handle, interface: &str) -> Result<Option<u32>> {
     // List all interfaces, because the error for a missing one cannot be distinguished from other errors.
     let mut links = handle.link().get().execute();
-    while let Some(link) = links.try_next().await.map_err(netlink_error("list interfaces"))? {
+    while let Some(link) = links
+        .try_next()
+        .await
+        .map_err(netlink_error("list interfaces"))?
+    {
         let has_name = link.attributes.iter().any(|attribute| {
             matches!(attribute, rtnetlink::packet_route::link::LinkAttribute::IfName(name) if name == interface)
         });

@@ -31,7 +31,11 @@ pub(super) fn reply_to(frame: &[u8]) -> Option<Vec<u8>> {
     // The ports are swapped. The sender accepts only the sequence number that it has just acknowledged.
     let fields = [0, 0, 0, 0, 0x50, RST, 0, 0, 0, 0, 0, 0];
     let mut reply_tcp = [&tcp[2..4], &tcp[..2], &tcp[8..12], &fields].concat();
-    let pseudo_header = [&addresses[..], &[0, PROTOCOL_TCP, 0, MIN_HEADER_BYTES as u8]].concat();
+    let pseudo_header = [
+        &addresses[..],
+        &[0, PROTOCOL_TCP, 0, MIN_HEADER_BYTES as u8],
+    ]
+    .concat();
     let sum = checksum(&[&pseudo_header[..], &reply_tcp].concat());
     reply_tcp[16..18].copy_from_slice(&sum);
 

@@ -255,7 +255,11 @@ impl<'a> Forwarding<'a> {
         self.held = held;
         while let Some(delayed_packet) = self.delayed.take_due(Instant::now()) {
             if !self.link(delayed_packet.from, delayed_packet.to).stops() {
-                self.send(delayed_packet.from, delayed_packet.to, &delayed_packet.frame);
+                self.send(
+                    delayed_packet.from,
+                    delayed_packet.to,
+                    &delayed_packet.frame,
+                );
             }
         }
     }
@@ -293,7 +297,8 @@ impl Delayed {
         self.bytes += frame.len();
         self.order += 1;
         let (queue_key, frame) = ((Instant::now() + delay, self.order), frame.to_vec());
-        self.queue.insert(queue_key, DelayedPacket { from, to, frame });
+        self.queue
+            .insert(queue_key, DelayedPacket { from, to, frame });
         true
     }
 

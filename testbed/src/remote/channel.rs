@@ -240,7 +240,9 @@ impl Channel {
                 Ok(Some(reply)) => {
                     let response = match reply.answer {
                         // An earlier attempt, whose response was lost, has already killed the process.
-                        Err(ErrorResponse::Gone(_)) if attempt > 0 && command.terminates_process() => {
+                        Err(ErrorResponse::Gone(_))
+                            if attempt > 0 && command.terminates_process() =>
+                        {
                             AgentResponse::Done
                         }
                         response => response.map_err(|refusal| refusal.at(&self.node))?,
@@ -266,7 +268,9 @@ impl Channel {
     /// Returns the deadline for waiting for a connection.
     fn reconnect_deadline(&self, final_deadline: Instant) -> Instant {
         match lock(&self.shared.gaps).last() {
-            Some(outage) if outage.back.is_none() => final_deadline.min(outage.lost + RECONNECT_TIMEOUT),
+            Some(outage) if outage.back.is_none() => {
+                final_deadline.min(outage.lost + RECONNECT_TIMEOUT)
+            }
             _ => final_deadline,
         }
     }

@@ -93,7 +93,8 @@ impl Readings {
     pub fn moment(&self, remote_ns: u64) -> Option<Instant> {
         let distance =
             |reading: &Monotonic| Duration::from_nanos(reading.remote_ns.abs_diff(remote_ns));
-        let max_error = |reading: &&Monotonic| reading.half_round_trip + distance(reading) / INVERSE_DRIFT;
+        let max_error =
+            |reading: &&Monotonic| reading.half_round_trip + distance(reading) / INVERSE_DRIFT;
         let best = self.monotonic.iter().min_by_key(max_error)?;
         if remote_ns >= best.remote_ns {
             best.midpoint.checked_add(distance(best))

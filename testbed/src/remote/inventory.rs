@@ -316,7 +316,9 @@ pub fn parse_ssh_config(text: &str, origin: &str, home: &Home) -> Result<Vec<Log
         let matching_defaults = blocks.iter().filter(|(patterns, _)| {
             *patterns != name && is_among(&name, patterns.split_whitespace())
         });
-        let fields = matching_defaults.fold(fields, |fields, (_, matching_defaults)| fields.or(matching_defaults));
+        let fields = matching_defaults.fold(fields, |fields, (_, matching_defaults)| {
+            fields.or(matching_defaults)
+        });
         let login = login(NodeId::numbered(number), fields, home)
             .map_err(|what| Error::Failed(format!("{origin}: {name}: {what}")))?;
         logins.push(login);

@@ -81,10 +81,17 @@ impl RemoteNetwork {
     /// nodes its address.
     async fn check_all_links(&self) -> Result<()> {
         let controller = &NodeId::controller();
-        try_join_all(self.endpoints.keys().map(|to| self.check_link(controller, to))).await?;
+        try_join_all(
+            self.endpoints
+                .keys()
+                .map(|to| self.check_link(controller, to)),
+        )
+        .await?;
         let others = self.endpoints.keys().flat_map(|from| {
             let peers = self.endpoints.keys().filter(move |to| *to != from);
-            peers.chain([controller]).map(|to| self.check_link(from, to))
+            peers
+                .chain([controller])
+                .map(|to| self.check_link(from, to))
         });
         try_join_all(Vec::from_iter(others)).await.map(drop)
     }
@@ -96,7 +103,10 @@ impl RemoteNetwork {
                 return Ok(());
             }
         }
-        let at = self.endpoints.get(to).map(|endpoint| format!(" at {}", endpoint.sink));
+        let at = self
+            .endpoints
+            .get(to)
+            .map(|endpoint| format!(" at {}", endpoint.sink));
         Err(Error::Unsupported(format!(
             "{to} can't be reached from {from} by UDP{}: let the machines of the test reach each other on all ports",
             at.unwrap_or_default()

@@ -50,7 +50,9 @@ fn is_hash_of(hash: &str, host: &str, session: &Session) -> bool {
     let key = [0; 33];
     let line = format!("{hash} ssh-rsa {}", BASE64_STANDARD.encode(key));
     session.known_hosts().is_ok_and(|mut single_entry| {
-        single_entry.read_str(&line, KnownHostFileKind::OpenSSH).is_ok()
+        single_entry
+            .read_str(&line, KnownHostFileKind::OpenSSH)
+            .is_ok()
             && matches!(single_entry.check(host, &key), CheckResult::Match)
     })
 }

@@ -93,7 +93,10 @@ pub async fn open_for(
         return Err(Error::Unsupported(problems.join("\n")));
     }
     // Exempt the ssh ports of all machines everywhere, because the controller may run on one of them.
-    let spared: BTreeSet<u16> = machine_info.iter().map(|machine_info| machine_info.ssh_port).collect();
+    let spared: BTreeSet<u16> = machine_info
+        .iter()
+        .map(|machine_info| machine_info.ssh_port)
+        .collect();
     let uploads = UploadCache::default();
     let addresses = try_join_all(logins.iter().map(address)).await?;
     let mut members = Vec::new();
@@ -145,7 +148,8 @@ async fn address(login: &Login) -> Result<IpAddr> {
 #[async_trait]
 impl Host for SshHost {
     async fn connect(&self) -> Result<Stream> {
-        let (local_end, relay_end) = UnixStream::pair().map_err(Error::io("create a socket pair"))?;
+        let (local_end, relay_end) =
+            UnixStream::pair().map_err(Error::io("create a socket pair"))?;
         let attached = self.with_session(|host, shell| {
             let previous_agent = lock(&host.agent).clone();
             let agent = match previous_agent {
@@ -201,7 +205,10 @@ impl Host for SshHost {
 
     async fn deliver(&self, program: &Path) -> Result<PathBuf> {
         let agent = lock(&self.agent).clone();
-        let build_target = agent.map_or_else(|| BuildTarget::for_arch(&self.arch), |agent| agent.build_target);
+        let build_target = agent.map_or_else(
+            || BuildTarget::for_arch(&self.arch),
+            |agent| agent.build_target,
+        );
         let build = build(&self.login, &build_target, program);
         self.with_session(|host, shell| host.upload_program(&shell, &build?))
             .await
@@ -228,7 +235,10 @@ impl SshHost {
         let mut build_target = BuildTarget::for_arch(&self.arch);
         let remote_path = self.upload_program(shell, &build(login, &build_target, program)?)?;
         let Some(why) = shell.startup_error(&remote_path)? else {
-            return Ok(Agent { remote_path, build_target });
+            return Ok(Agent {
+                remote_path,
+                build_target,
+            });
         };
         build_target.is_static = true;
         let build = build(login, &build_target, program).map_err(|error| {
@@ -238,7 +248,10 @@ impl SshHost {
         })?;
         let remote_path = self.upload_program(shell, &build)?;
         match shell.startup_error(&remote_path)? {
-            None => Ok(Agent { remote_path, build_target }),
+            None => Ok(Agent {
+                remote_path,
+                build_target,
+            }),
             Some(why) => Err(Error::Unsupported(format!(
                 "{}: {} does not start there: {why}",
                 session::host_label(login),

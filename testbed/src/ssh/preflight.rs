@@ -137,8 +137,9 @@ fn validate(
     now_s: i64,
 ) -> Result<()> {
     let mut problems = Vec::new();
-    let mut refuse =
-        |what: &str, remedy: &str| problems.push(requirement_error(login, what, remedy).to_string());
+    let mut refuse = |what: &str, remedy: &str| {
+        problems.push(requirement_error(login, what, remedy).to_string())
+    };
     if inspection.uid != 0 {
         refuse(
             &format!("commands run as user {} there, not as root", inspection.uid),
@@ -216,7 +217,11 @@ fn validate(
             &format!(
                 "its clock is {} s {} this one",
                 clock_offset_s.abs(),
-                if clock_offset_s > 0 { "ahead of" } else { "behind" }
+                if clock_offset_s > 0 {
+                    "ahead of"
+                } else {
+                    "behind"
+                }
             ),
             "set it: timedatectl set-ntp true, or as root: date -s @$(date +%s) with the right time",
         );

@@ -64,7 +64,8 @@ impl Shell {
         let known = known_hosts(login, &session)?;
         let known_algorithms = known_algorithms(&known);
         if !known_algorithms.is_empty() {
-            let known_first: Vec<&str> = known_algorithms.into_iter().chain(HOST_KEY_KINDS).collect();
+            let known_first: Vec<&str> =
+                known_algorithms.into_iter().chain(HOST_KEY_KINDS).collect();
             session
                 .method_pref(MethodType::HostKey, &known_first.join(","))
                 .map_err(|error| failed(login, "the handshake failed", error))?;

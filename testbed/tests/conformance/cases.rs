@@ -173,8 +173,11 @@ pub async fn an_established_connection_survives_a_cut_without_losing_a_byte(
     let (first, second) = (&env.nodes()[0], &env.nodes()[1]);
     programs::start(&**second, programs::echo(&**second, PORT)).await?;
     connect(env.client_addr(second.id(), PORT)).await?;
-    let process =
-        programs::start(&**first, programs::chat(&**first, first.route(second.id(), PORT))).await?;
+    let process = programs::start(
+        &**first,
+        programs::chat(&**first, first.route(second.id(), PORT)),
+    )
+    .await?;
     await_responses(&**first, 10).await?;
     for (from, to) in [(first.id(), second.id()), (second.id(), first.id())] {
         network.cut(from, to).await?;
@@ -214,7 +217,8 @@ pub async fn a_resetting_cut_aborts_an_established_connection(
     await_responses(&**first, 10).await?;
     network.cut(first.id(), second.id()).await?;
     if network.reset_until_mended(first.id(), second.id()).await? {
-        first.await_state(&process, ProcessState::Gone, Duration::from_secs(10))
+        first
+            .await_state(&process, ProcessState::Gone, Duration::from_secs(10))
             .await?;
     } else {
         ensure!(env.name() != "netns", "netns cannot reset connections");

@@ -56,7 +56,9 @@ pub async fn info_throughput(env: Arc<dyn Environment>) -> CaseResult {
         total += task.await??;
     }
     let cpu_ms = programs::thread_time_ms(env.name()) - before;
-    println!("info: {total} round trips a second, for which the links took {cpu_ms} ms of CPU time");
+    println!(
+        "info: {total} round trips a second, for which the links took {cpu_ms} ms of CPU time"
+    );
     Ok(())
 }
 
@@ -70,7 +72,10 @@ pub async fn info_bulk(env: Arc<dyn Environment>) -> CaseResult {
         let stream = connect(env.client_addr(node.id(), PORT)).await?;
         let (mut reader, mut writer) = stream.into_split();
         tasks.push(tokio::spawn(async move {
-            writer.write_all(&vec![7; BYTES]).await.map(|()| drop(writer))
+            writer
+                .write_all(&vec![7; BYTES])
+                .await
+                .map(|()| drop(writer))
         }));
         tasks.push(tokio::spawn(async move {
             reader.read_exact(&mut vec![0; BYTES]).await.map(drop)

@@ -95,8 +95,13 @@ pub async fn responses(node: &dyn Node) -> Vec<u64> {
     let log = node.dir().join("chat.log");
     let bytes = node.read(&log, None, 1 << 20).await.unwrap_or_default();
     let text = String::from_utf8_lossy(&bytes);
-    let complete_lines = text.rsplit_once('\n').map_or("", |(complete_lines, _)| complete_lines);
-    complete_lines.lines().map_while(|line| line.parse().ok()).collect()
+    let complete_lines = text
+        .rsplit_once('\n')
+        .map_or("", |(complete_lines, _)| complete_lines);
+    complete_lines
+        .lines()
+        .map_while(|line| line.parse().ok())
+        .collect()
 }
 
 /// Returns the other processes in `/proc` whose command line contains `directory`.

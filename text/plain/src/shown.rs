@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::fmt::Write;
 
-#[doc(needs_escape)]
+#[doc(hidden)]
 pub use crate::compat::shown::*;
 
 /// Escapes text for use within a line, such as a key or a server's response. Invisible characters, including newlines,

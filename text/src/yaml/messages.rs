@@ -50,7 +50,9 @@ fn describe_type(expected: &str) -> &str {
     if expected.starts_with("struct ") {
         return "a map, such as {a: 1}";
     }
-    let known = EXPECTED.iter().find(|(serde_name, _)| *serde_name == expected);
+    let known = EXPECTED
+        .iter()
+        .find(|(serde_name, _)| *serde_name == expected);
     known.map_or(expected, |(_, user_name)| user_name)
 }
 

@@ -71,7 +71,10 @@ pub fn has_unknown_field<T: DeserializeOwned>(value: &serde_yaml::Value) -> bool
 
 /// Returns the diagnosis of `text` if it is about the same value as the parser's error. They can differ in a document
 /// with tags, which the diagnosis ignores.
-fn matching_diagnosis<T: DeserializeOwned>(text: &str, error: &serde_yaml::Error) -> Option<Diagnosis> {
+fn matching_diagnosis<T: DeserializeOwned>(
+    text: &str,
+    error: &serde_yaml::Error,
+) -> Option<Diagnosis> {
     diagnose::<T>(text).filter(|found| found.position == error_position(error))
 }
 
@@ -101,8 +104,9 @@ impl<'a> Document<'a> {
     }
 
     pub fn read<T: DeserializeOwned>(&self) -> Result<T, Error> {
-        serde_yaml::from_str(self.text)
-            .map_err(|error| self.error(&error, matching_diagnosis::<T>(self.text, &error).as_ref()))
+        serde_yaml::from_str(self.text).map_err(|error| {
+            self.error(&error, matching_diagnosis::<T>(self.text, &error).as_ref())
+        })
     }
 
     /// Deserializes a value that was merged from sections of this document. `parts` lists their paths, highest

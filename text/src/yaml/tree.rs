@@ -82,7 +82,9 @@ impl Node {
             Content::Map(children) => children.chunks_exact(2).find_map(|entry| {
                 let key = entry[0].text()?;
                 let mut names = std::iter::once(key).chain(renamed.other_name(key));
-                names.find_map(|name| entry[1].find(strip_separator(path.strip_prefix(name)?)?, renamed))
+                names.find_map(|name| {
+                    entry[1].find(strip_separator(path.strip_prefix(name)?)?, renamed)
+                })
             }),
         }
     }

@@ -17,7 +17,8 @@ pub(crate) const COUNTER_BOUNDS: ObjectKind =
     ObjectKind::single(keys::COUNTER_BOUNDS, READ, |context| counter(context, 1, 5));
 pub(crate) const MONOTONIC: ObjectKind =
     ObjectKind::single(keys::MONOTONIC, READ, |context| counter(context, 1, 1));
-pub(crate) const SET: ObjectKind = ObjectKind::single(keys::SET, LIST, |context| set(context, true));
+pub(crate) const SET: ObjectKind =
+    ObjectKind::single(keys::SET, LIST, |context| set(context, true));
 pub(crate) const SET_FULL: ObjectKind =
     ObjectKind::single(keys::SET_FULL, LIST, |context| set(context, false));
 pub(crate) const LOG: ObjectKind = ObjectKind::single(keys::LOG, LIST, log);

@@ -20,7 +20,10 @@ pub struct TimeLimit {
 
 impl Limit {
     pub fn new(count: u64, inner: Boxed) -> Self {
-        Self { inner, remaining: count }
+        Self {
+            inner,
+            remaining: count,
+        }
     }
 }
 

@@ -124,7 +124,8 @@ impl<'a> Links<'a> {
         let mut writers = Writers::new();
         for (at, operation) in operations.iter().enumerate() {
             let mut pending_writes: Vec<(&Key, &Value)> = written(operation.op());
-            let is_relevant = operation.is_ok() || (operation.is_unknown() && !pending_writes.is_empty());
+            let is_relevant =
+                operation.is_ok() || (operation.is_unknown() && !pending_writes.is_empty());
             let failed = operation.failure().is_some();
             meter.work(1 + pending_writes.len())?;
             if let Some((key, _)) = pending_writes.iter().find(|(_, value)| is_nil(value)) {
@@ -170,7 +171,10 @@ impl<'a> Links<'a> {
         for key in written {
             let sessions = self.writes.entry(key).or_default();
             // Search from the back, since it is usually the most recently added session.
-            match sessions.iter_mut().rfind(|existing| existing.session == session) {
+            match sessions
+                .iter_mut()
+                .rfind(|existing| existing.session == session)
+            {
                 Some(existing) => existing.writes.push((number, at)),
                 None => sessions.push(SessionWrites {
                     session,

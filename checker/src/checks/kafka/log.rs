@@ -267,7 +267,8 @@ impl<'l> Analysis<'l, '_> {
             if let Some((lower, send)) = sent_last {
                 let is_reported = record.by.completed_at < Some(send.invoked_at);
                 // A send may have been acknowledged without an offset before any result reported the record's offset.
-                let acknowledged = record_send.filter(|record_send| !is_reported && record_send.precedes(send));
+                let acknowledged =
+                    record_send.filter(|record_send| !is_reported && record_send.precedes(send));
                 if is_reported || acknowledged.is_some() {
                     self.findings.add("reordered", || {
                         let earlier = acknowledged.map_or_else(String::new, |record_send| {
@@ -377,7 +378,8 @@ impl<'l> Analysis<'l, '_> {
                     continue;
                 };
                 let earlier = previous.take();
-                let after = || earlier.map_or_else(String::new, |record| format!(", after {record}"));
+                let after =
+                    || earlier.map_or_else(String::new, |record| format!(", after {record}"));
                 let involved = [poll.by].into_iter().chain(earlier.map(|record| record.by));
                 if record.offset < min_offset {
                     self.findings.add("reordered", || {

@@ -182,7 +182,11 @@ fn record_acks<'a>(
     let survived: HashSet<i64> = finals.iter().flat_map(|read| read.items).copied().collect();
     for append in list.appends.values() {
         let invoked = append.invocation.time;
-        ledger.first_append_at = Some(ledger.first_append_at.map_or(invoked, |first_append_at| first_append_at.min(invoked)));
+        ledger.first_append_at = Some(
+            ledger
+                .first_append_at
+                .map_or(invoked, |first_append_at| first_append_at.min(invoked)),
+        );
         if let Some((_, by)) = append.acknowledged() {
             ledger.acknowledgements.push(Acknowledgement {
                 by,
@@ -284,7 +288,9 @@ fn check_reads(key: &Key, list: &List<'_>, reference: &Read<'_>, cases: &mut All
                 known.append = Some((position, append));
             }
         }
-        while let Some(before) = completed_reads.next_if(|before| before.completed_at < read.invoked_at) {
+        while let Some(before) =
+            completed_reads.next_if(|before| before.completed_at < read.invoked_at)
+        {
             if known
                 .read
                 .is_none_or(|longest| before.items.len() > longest.items.len())

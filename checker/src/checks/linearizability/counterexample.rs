@@ -49,7 +49,8 @@ impl<M: Model> Linearizable<M> {
         };
         let end = operations.get(stuck as usize)?.completed_at;
         let completed = completions(operations);
-        let split = completed.partition_point(|(completed_position, _)| Some(*completed_position) <= end);
+        let split =
+            completed.partition_point(|(completed_position, _)| Some(*completed_position) <= end);
         for group_size in GROUP_SIZES {
             let seeds: Vec<u32> = completed[split.saturating_sub(group_size)..split]
                 .iter()

@@ -149,7 +149,11 @@ fn drop_optional(entries: &mut Vec<Entry<'_>>, values: &Values, mut usage: Vec<V
 }
 
 /// Applies rule 3. Fails with the index of an entry that cannot be linearized.
-fn set_deadlines(entries: &mut [Entry<'_>], values: &Values, usage: &[ValueUsage]) -> Result<(), u32> {
+fn set_deadlines(
+    entries: &mut [Entry<'_>],
+    values: &Values,
+    usage: &[ValueUsage],
+) -> Result<(), u32> {
     let mut changes: Vec<u32> = Vec::new();
     for at in 0..entries.len() {
         let effect = values.effects[entries[at].class as usize];
@@ -201,7 +205,11 @@ fn set_deadlines(entries: &mut [Entry<'_>], values: &Values, usage: &[ValueUsage
 }
 
 /// Applies rules 4 and 5. Fails with two entries that are both a successful CAS from the same unique value.
-fn mark(entries: &mut [Entry<'_>], values: &mut Values, usage: &[ValueUsage]) -> Result<(), Vec<u32>> {
+fn mark(
+    entries: &mut [Entry<'_>],
+    values: &mut Values,
+    usage: &[ValueUsage],
+) -> Result<(), Vec<u32>> {
     values.overwrite_rules = vec![OverwriteRule::default(); values.count as usize];
     for (at, entry) in (0..).zip(entries) {
         let effect = values.effects[entry.class as usize];

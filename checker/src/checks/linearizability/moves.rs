@@ -279,7 +279,12 @@ impl<'s> Moves<'s> {
     }
 
     /// Returns whether `before` contains an open entry of this class that is not yet linearized.
-    fn has_open_equivalent<S: Slots>(&self, from: &Configuration<S>, class: u32, before: &[u32]) -> bool {
+    fn has_open_equivalent<S: Slots>(
+        &self,
+        from: &Configuration<S>,
+        class: u32,
+        before: &[u32],
+    ) -> bool {
         let schedule = self.schedule;
         schedule.shared[class as usize]
             && before.iter().any(|other| {

@@ -27,7 +27,8 @@ pub fn contradiction(entries: &[Entry<'_>], values: &Values) -> Option<Vec<u32>>
         let Effect { observes, installs } = effect(entry);
         if let (Some(value), Some(by)) = (observes, last_completed_write) {
             let (deadline, next) = installers[value as usize];
-            let may_be_current = next < entry.deadline || deadline >= Some(entries[by as usize].call);
+            let may_be_current =
+                next < entry.deadline || deadline >= Some(entries[by as usize].call);
             if entry.deadline != NO_DEADLINE && !may_be_current {
                 return Some(vec![by, at]);
             }

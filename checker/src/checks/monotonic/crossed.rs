@@ -130,16 +130,17 @@ fn describe_cycle<'a>(operations: &'a [Operation<'a>], reads: &[&Observation<'a>
     for (at, first) in reads.iter().enumerate() {
         let second = reads[(at + 1) % reads.len()];
         let increase = first.seen.iter().find_map(|(key, smaller)| {
-            let larger = second
-                .seen
-                .iter()
-                .find(|(other_key, larger)| other_key == key && larger.cmp_numeric(smaller).is_gt())?;
+            let larger = second.seen.iter().find(|(other_key, larger)| {
+                other_key == key && larger.cmp_numeric(smaller).is_gt()
+            })?;
             Some((key, smaller, larger.1))
         });
         let (first_reader, second_reader) = (who(operation(first)), who(operation(second)));
         reasons.push(match increase {
             Some((key, smaller, larger)) => {
-                format!("{first_reader} read {smaller} in key {key} and {second_reader} read {larger}")
+                format!(
+                    "{first_reader} read {smaller} in key {key} and {second_reader} read {larger}"
+                )
             }
             None => format!("{first_reader} completed before {second_reader} began"),
         });

@@ -85,7 +85,9 @@ impl Checker for Monotonic {
                     continue;
                 }
                 if let Moment::Invoked(_) = moment {
-                    let known = seen.iter().map(|&(key, _)| peaks.get(&peak_key(key)).copied());
+                    let known = seen
+                        .iter()
+                        .map(|&(key, _)| peaks.get(&peak_key(key)).copied());
                     before.insert(i, known.collect());
                     continue;
                 }

@@ -164,7 +164,8 @@ impl CycleSearch<'_> {
             rw,
         };
         let nonadjacent_parts = components(&nonadjacent, meter)?;
-        let has_nonadjacent_cycle = |from: Node, to: Node| nonadjacent_parts.together(2 * from, 2 * to + 1);
+        let has_nonadjacent_cycle =
+            |from: Node, to: Node| nonadjacent_parts.together(2 * from, 2 * to + 1);
         meter.stage("looking for G-nonadjacent cycles")?;
         self.search_through_edges(
             AnomalyKind::Cycle(CycleClass::GNonadjacent, scope),
@@ -174,7 +175,8 @@ impl CycleSearch<'_> {
                     return Ok(None);
                 }
                 let allowed = |node: u32| nonadjacent_parts.together(node, 2 * from);
-                let return_path = paths.shortest(&nonadjacent, 2 * to + 1, 2 * from, allowed, meter)?;
+                let return_path =
+                    paths.shortest(&nonadjacent, 2 * to + 1, 2 * from, allowed, meter)?;
                 let halve = |(node, edge)| (node / 2, edge);
                 Ok(return_path.map(|path| path.into_iter().map(halve).collect()))
             },
@@ -211,7 +213,12 @@ impl CycleSearch<'_> {
         &mut self,
         name: AnomalyKind,
         (kind, parts): (Kinds, &Components),
-        mut return_path: impl FnMut(&mut Paths, Node, Node, &mut Meter) -> Result<Option<Path>, Exhausted>,
+        mut return_path: impl FnMut(
+            &mut Paths,
+            Node,
+            Node,
+            &mut Meter,
+        ) -> Result<Option<Path>, Exhausted>,
         meter: &mut Meter,
     ) -> Result<(), Exhausted> {
         if self.is_implied(name) {

@@ -84,7 +84,9 @@ pub(crate) fn look_up(
     kind: Datatype,
     steps: &[AnomalyStep],
 ) -> Result<Vec<Edges>, VerifyError> {
-    let indices = operations.iter().map(|operation| operation.invocation.index);
+    let indices = operations
+        .iter()
+        .map(|operation| operation.invocation.index);
     let verifier = Verifier {
         kind,
         operations,
@@ -402,7 +404,8 @@ impl<'o, 'a> Verifier<'o, 'a> {
                 return None;
             };
             let read_too = second[..set_at].iter().any(|(other_key, access)| {
-                *other_key == key && matches!(access, Access::Get(read_value) if *read_value == value)
+                *other_key == key
+                    && matches!(access, Access::Get(read_value) if *read_value == value)
             });
             if read_too {
                 return Some(Scope::Data);

@@ -57,7 +57,9 @@ pub fn add_all<'n>(
         let drawn = Explanation::from_verdict(verdict).map_or(Vec::new(), |found| found.operations);
         let nodes: BTreeMap<String, &str> = drawn
             .iter()
-            .filter_map(|operation| Some((operation.process.to_string(), node_of(operation.index)?)))
+            .filter_map(|operation| {
+                Some((operation.process.to_string(), node_of(operation.index)?))
+            })
             .collect();
         if !nodes.is_empty() {
             verdict.details.insert(NODES_DETAIL.into(), json!(nodes));
@@ -112,7 +114,8 @@ fn compose<'n>(
 ) -> String {
     let indices = BTreeSet::from_iter(hints(verdict, operations).operations);
     let named = operations.iter();
-    let named = Vec::from_iter(named.filter(|operation| indices.contains(&operation.invocation.index)));
+    let named =
+        Vec::from_iter(named.filter(|operation| indices.contains(&operation.invocation.index)));
     let (violation, witnesses) = match (checker.object(), culprit(verdict, operations)) {
         (Some(object), Some(culprit)) => {
             let recognized = reads::recognize(object, operations, culprit);
@@ -123,7 +126,8 @@ fn compose<'n>(
     };
 
     let nodes = witnesses.iter();
-    let nodes = BTreeSet::from_iter(nodes.filter_map(|operation| node_of(operation.invocation.index)));
+    let nodes =
+        BTreeSet::from_iter(nodes.filter_map(|operation| node_of(operation.invocation.index)));
     let location = join(nodes).map_or(String::new(), |nodes| format!(" on {nodes}"));
     let statement = format!(
         "{}{location}: {}",
@@ -133,7 +137,10 @@ fn compose<'n>(
 
     let last = witnesses.iter().max_by_key(|operation| end_time(operation));
     let context = last.and_then(|last| {
-        let begins = named.iter().chain([last]).map(|operation| operation.invocation.time);
+        let begins = named
+            .iter()
+            .chain([last])
+            .map(|operation| operation.invocation.time);
         let during = last.invocation.time..=end_time(last);
         fault_context(history, begins.min()?, during)
     });
@@ -147,13 +154,22 @@ fn culprit<'o, 'h>(
 ) -> Option<&'o Operation<'h>> {
     let index = verdict.details.get("operation")?.get("index")?.as_u64()?;
     let mut operations = operations.iter();
-    operations.find(|operation| operation.completion.is_some_and(|event| event.index == index))
+    operations.find(|operation| {
+        operation
+            .completion
+            .is_some_and(|event| event.index == index)
+    })
 }
 
 /// Returns the operations in `named` whose results show the violation: the reads, if there are any. For a dependency
 /// cycle it returns all of them, because no single transaction shows the violation.
 fn witnesses<'o, 'h>(verdict: &Verdict, named: &[&'o Operation<'h>]) -> Vec<&'o Operation<'h>> {
-    let reads = Vec::from_iter(named.iter().copied().filter(|operation| operation.op().is_read_only()));
+    let reads = Vec::from_iter(
+        named
+            .iter()
+            .copied()
+            .filter(|operation| operation.op().is_read_only()),
+    );
     if reads.is_empty() || verdict.details.contains_key("anomalies") {
         named.to_vec()
     } else {
@@ -182,7 +198,12 @@ fn from_reason(checker: &dyn Checker, verdict: &Verdict) -> Violation {
     let mut parts = reason.split_once(": ").unwrap_or((&unnamed, reason));
     // The checkers of transactions name the isolation level first, and then the anomaly.
     let listed = verdict.details.get("anomalies").and_then(Json::as_array);
-    let is_listed = |name: &str| listed.into_iter().flatten().any(|anomaly| anomaly["name"] == name);
+    let is_listed = |name: &str| {
+        listed
+            .into_iter()
+            .flatten()
+            .any(|anomaly| anomaly["name"] == name)
+    };
     if let Some(inner) = parts.1.split_once(": ").filter(|(name, _)| is_listed(name)) {
         parts = inner;
     }

@@ -26,8 +26,13 @@ pub(super) fn recognize(
             && object.owns(op)
             && object.partition(op) == partition
     };
-    let precedes_read_completion = |operation: &&Operation<'_>| Some(operation.invoked_at) < read.completed_at;
-    let operations = Vec::from_iter(all.iter().take_while(precedes_read_completion).filter(may_access));
+    let precedes_read_completion =
+        |operation: &&Operation<'_>| Some(operation.invoked_at) < read.completed_at;
+    let operations = Vec::from_iter(
+        all.iter()
+            .take_while(precedes_read_completion)
+            .filter(may_access),
+    );
     let only = |known: fn(&Op) -> bool| operations.iter().all(|operation| known(operation.op()));
     match (read.op(), read.ret()?) {
         (Op::Read { .. }, Ret::Value(value)) if only(is_on_register) => {
@@ -81,7 +86,8 @@ fn register(
     let ends = sources.iter().map(|source| source.succeeded_at());
     let last_written = ends.collect::<Option<Vec<_>>>()?.into_iter().max();
     let between = operations.iter().copied();
-    let between = between.filter(|operation| last_written < Some(operation.invoked_at) && operation.precedes(read));
+    let between = between
+        .filter(|operation| last_written < Some(operation.invoked_at) && operation.precedes(read));
     let newer = between.filter_map(|operation| match (stored(operation), operation.ret()) {
         (Some(newer), _) => Some((operation, newer, true)),
         (None, Some(Ret::Value(newer))) => Some((operation, newer, false)),
@@ -109,24 +115,28 @@ fn collection(
     read: &Operation<'_>,
     (key, items): (&Key, &[i64]),
 ) -> Option<Violation> {
-    let removed = operations.iter().filter_map(|operation| match operation.op() {
-        Op::Remove { value, .. } => Some(*value),
-        _ => None,
-    });
+    let removed = operations
+        .iter()
+        .filter_map(|operation| match operation.op() {
+            Op::Remove { value, .. } => Some(*value),
+            _ => None,
+        });
     let accounted_for: HashSet<i64> = items.iter().copied().chain(removed).collect();
-    operations.iter().find_map(|operation| match operation.op() {
-        Op::Append { value, .. } | Op::Add { value, .. }
-            if operation.precedes(read) && !accounted_for.contains(value) =>
-        {
-            Some(stale(
-                read,
-                &format!("key {key} was read without {value}"),
-                operation,
-                "that element had been acknowledged",
-            ))
-        }
-        _ => None,
-    })
+    operations
+        .iter()
+        .find_map(|operation| match operation.op() {
+            Op::Append { value, .. } | Op::Add { value, .. }
+                if operation.precedes(read) && !accounted_for.contains(value) =>
+            {
+                Some(stale(
+                    read,
+                    &format!("key {key} was read without {value}"),
+                    operation,
+                    "that element had been acknowledged",
+                ))
+            }
+            _ => None,
+        })
 }
 
 fn stale(read: &Operation<'_>, result: &str, earlier: &Operation<'_>, event: &str) -> Violation {

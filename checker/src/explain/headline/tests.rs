@@ -71,7 +71,9 @@ fn violation(model: &str, history: &History) -> Verdict {
     };
     add_all(history, &checkers, &mut verdicts, &node_of);
     let mut verdicts = verdicts.into_values();
-    verdicts.find(|verdict| verdict.valid == Validity::Invalid).unwrap()
+    verdicts
+        .find(|verdict| verdict.valid == Validity::Invalid)
+        .unwrap()
 }
 
 fn stale_read() -> [Step; 3] {

@@ -197,7 +197,8 @@ fn syntax_error(text: &str) -> SyntaxError {
     let message = error.to_string();
     let message = message.split(" at line ").next().unwrap_or_default();
     let rest = text.get(offset..).unwrap_or_default();
-    let is_delimiter = |character: char| character.is_ascii_whitespace() || ",}]".contains(character);
+    let is_delimiter =
+        |character: char| character.is_ascii_whitespace() || ",}]".contains(character);
     let word = rest.split(is_delimiter).next().unwrap_or_default();
     let problem = if message == "expected value" && (1..=20).contains(&word.len()) {
         format!("invalid JSON: expected a value, found {word}")

@@ -12,7 +12,11 @@ fn milliseconds(line: &str) -> Option<u64> {
     let stamp = line.get(..23)?;
     let bytes = stamp.as_bytes();
     let separators = [(4, b'-'), (7, b'-'), (10, b' '), (13, b':'), (16, b':')];
-    if !separators.iter().all(|(at, separator)| bytes[*at] == *separator) || !matches!(bytes[19], b',' | b'.') {
+    if !separators
+        .iter()
+        .all(|(at, separator)| bytes[*at] == *separator)
+        || !matches!(bytes[19], b',' | b'.')
+    {
         return None;
     }
     let number = |from: usize, to: usize| stamp.get(from..to)?.parse::<u64>().ok();

@@ -446,7 +446,9 @@ impl<'p> Sweep<'p> {
             .map(|(id, earliest)| mix(pair(*id, *earliest)));
         let counts = pair(self.cost(), self.decisions.len() as u32);
         self.checkpoints.push(Checkpoint {
-            hash: open.fold(self.stack_hash() ^ counts, |all, entry_hash| all ^ entry_hash),
+            hash: open.fold(self.stack_hash() ^ counts, |all, entry_hash| {
+                all ^ entry_hash
+            }),
             top: self.top,
             used_pops: self.used_pops,
             elements: self.elements.len() as u32,

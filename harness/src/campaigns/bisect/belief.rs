@@ -107,19 +107,20 @@ impl Belief {
             .into_iter()
             .zip(&self.versions)
             .enumerate();
-        let gains = gains
-            .filter(|(_, (_, tally))| tally.skipped.is_none())
-            .map(|(at, (bad, tally))| {
-                let bits = entropy(bad * rate) - bad * entropy(rate);
-                (
-                    at,
-                    if tally.passed > 0 {
-                        bits
-                    } else {
-                        bits * MIN_RELATIVE_GAIN
-                    },
-                )
-            });
+        let gains =
+            gains
+                .filter(|(_, (_, tally))| tally.skipped.is_none())
+                .map(|(at, (bad, tally))| {
+                    let bits = entropy(bad * rate) - bad * entropy(rate);
+                    (
+                        at,
+                        if tally.passed > 0 {
+                            bits
+                        } else {
+                            bits * MIN_RELATIVE_GAIN
+                        },
+                    )
+                });
         gains.max_by(|a, b| a.1.total_cmp(&b.1)).map(|(at, _)| at)
     }
 

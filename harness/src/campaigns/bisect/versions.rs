@@ -101,7 +101,14 @@ pub fn check_out(commit: &str, clone: &Path) -> Result<()> {
         std::fs::create_dir_all(clone).harness_at(clone)?;
         git(
             clone,
-            &["clone", "--quiet", "--shared", "--no-checkout", &repository_root, "."],
+            &[
+                "clone",
+                "--quiet",
+                "--shared",
+                "--no-checkout",
+                &repository_root,
+                ".",
+            ],
         )?;
     }
     git(

@@ -62,7 +62,8 @@ pub fn align(pair: &mut Pair, environment: &str, keep_time: bool) -> Result<Vec<
     let (validated_a, validated_b) = (validated_a.spec, validated_b.spec);
     if a.workloads == b.workloads && validated_a.workloads != validated_b.workloads {
         a.workloads = Vec::from_iter(
-            validated_a.workloads
+            validated_a
+                .workloads
                 .iter()
                 .filter(|name| validated_b.workloads.contains(name))
                 .cloned(),
@@ -101,9 +102,13 @@ pub fn faults(spec: &Spec, seed: u64) -> Result<Vec<PlannedFault>> {
     };
     let mut faults: Vec<PlannedFault> = Vec::new();
     for (number, kind) in (1..).zip(kinds.iter().cycle()) {
-        let drawn = prepare::plan(&default_length_spec, &[*kind], results::trials::seed(seed, number))?
-            .faults
-            .swap_remove(0);
+        let drawn = prepare::plan(
+            &default_length_spec,
+            &[*kind],
+            results::trials::seed(seed, number),
+        )?
+        .faults
+        .swap_remove(0);
         let fault = PlannedFault {
             number,
             start_ms: faults.last().map_or(LEAD_MS, end_ms),

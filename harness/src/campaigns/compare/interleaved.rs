@@ -234,7 +234,11 @@ impl Rounds {
     pub fn comparison(&self, store: &Store, recoveries: bool) -> Result<Comparison> {
         let completed_rounds = store.lines()?;
         let side = |at: usize, variant: &Variant| {
-            let paths = Vec::from_iter(completed_rounds.iter().map(|round| store.path().join(&round.runs[at])));
+            let paths = Vec::from_iter(
+                completed_rounds
+                    .iter()
+                    .map(|round| store.path().join(&round.runs[at])),
+            );
             let label = Some(variant.flags.trim()).filter(|flags| !flags.is_empty());
             subject::side(label.unwrap_or("the defaults"), &paths, recoveries).map(|read| read.side)
         };

@@ -61,7 +61,10 @@ impl Origins {
                 Record::None => continue,
                 Record::Sweep(sweep) => in_sweep(sweep, relative_path),
                 Record::SuiteRun(runs) => {
-                    match runs.iter().find(|created| Path::new(&created.run) == relative_path) {
+                    match runs
+                        .iter()
+                        .find(|created| Path::new(&created.run) == relative_path)
+                    {
                         Some(created) if created.because != RunReason::Planned => {
                             Origin::Aside("repeated a seed that had failed before")
                         }
@@ -143,7 +146,10 @@ mod tests {
         let mut origins = Origins::default();
         let origin = |origins: &mut Origins, run: &Path| origins.origin_of(run).unwrap();
         assert_eq!(origin(&mut origins, &cell), Origin::Cell("kill-all".into()));
-        assert!(matches!(origin(&mut origins, &calibration), Origin::Aside(_)));
+        assert!(matches!(
+            origin(&mut origins, &calibration),
+            Origin::Aside(_)
+        ));
         let alone = dir(root.path().join("test/t-1"));
         assert_eq!(origin(&mut origins, &alone), Origin::Own);
     }

@@ -277,7 +277,10 @@ mod tests {
         let run_error = side("base", &[directory.path().to_owned()], false)
             .err()
             .unwrap();
-        assert!(run_error.to_string().contains("shakedown analyze"), "{run_error}");
+        assert!(
+            run_error.to_string().contains("shakedown analyze"),
+            "{run_error}"
+        );
         let root_error = side("base", &[root.path().to_owned()], false)
             .err()
             .unwrap();

@@ -38,8 +38,8 @@ pub(super) fn describe(scenario: &Scenario, failed: &CheckedRun, is_mildest: boo
             .filter(|record| record.step == Step::Effective)
     };
     let point = finding.site.as_ref().map(|site| site.point.as_str());
-    if let Some(record) =
-        effective().find(|record| point.is_some() && proof_string(record, "point").as_deref() == point)
+    if let Some(record) = effective()
+        .find(|record| point.is_some() && proof_string(record, "point").as_deref() == point)
     {
         finding.last_operations = proof_strings(record, "last_operations");
         finding.operation = proof_string(record, "operation");

@@ -259,7 +259,12 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    async fn round(&mut self, seed: u64, remaining: Duration, summary_before: &Summary) -> Result<()> {
+    async fn round(
+        &mut self,
+        seed: u64,
+        remaining: Duration,
+        summary_before: &Summary,
+    ) -> Result<()> {
         let mut spec = variation::draw(
             &self.spec,
             self.binary.clone(),
@@ -272,7 +277,10 @@ impl<'a> Search<'a> {
             .max(self.overhead.unwrap_or_default() * LOAD_PER_OVERHEAD);
         spec.time = Span::whole_seconds(default_time.min(remaining).max(MIN_ROUND_TIME));
         let (began, progress) = (Instant::now(), self.session.progress());
-        progress.phase("explore", &format!("round {}", summary_before.rounds.len() + 1));
+        progress.phase(
+            "explore",
+            &format!("round {}", summary_before.rounds.len() + 1),
+        );
         let run = self.run_once(spec.clone(), seed, Some(self.explorer.clone()));
         let mut checked = tokio::select! {
             checked = run => checked?,
@@ -344,8 +352,8 @@ impl<'a> Search<'a> {
     async fn show_progress<T>(&self, summary_before: &Summary) -> T {
         let injections_before = self.explorer.injections();
         loop {
-            let injections =
-                summary_before.injections + (self.explorer.injections() - injections_before) as usize;
+            let injections = summary_before.injections
+                + (self.explorer.injections() - injections_before) as usize;
             let (tried, known) = self.explorer.coverage();
             self.session.progress().show(format!(
                 "{}/{:.0} s, round {}, {}, {tried} of {} tried, {}",

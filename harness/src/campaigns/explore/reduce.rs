@@ -59,7 +59,10 @@ pub(super) async fn reduce(search: &Search<'_>, violation: Violation) -> Result<
         repetitions_needed: 0,
     };
     let mut finding = violation.finding.clone();
-    if let Some(confirmed) = reduction.first_failing(candidates, CONFIRMATION_BUDGET).await? {
+    if let Some(confirmed) = reduction
+        .first_failing(candidates, CONFIRMATION_BUDGET)
+        .await?
+    {
         finding = reduction.simplify(confirmed).await?;
     } else if !search.session.interrupt().happened() {
         finding.spec = format!("{}/spec.yaml", finding.round);
@@ -109,7 +112,10 @@ impl Reduction<'_> {
 
         // The control runs only affect the report. The spec keeps its crash point, where the violation is most likely.
         if let Some(untargeted) = scenario.without_points() {
-            let fails = self.first_failing(vec![untargeted], VARIANT_BUDGET).await?.is_some();
+            let fails = self
+                .first_failing(vec![untargeted], VARIANT_BUDGET)
+                .await?
+                .is_some();
             finding.needs_point = (fails || is_complete()).then_some(!fails);
         } else if finding.site.is_none() {
             finding.needs_point = Some(false);

@@ -57,7 +57,9 @@ impl Scenario {
             .rfind(|(_, hit)| hit.is_some())
             .or(self.steps.first());
         match self.filesystem {
-            _ if self.has_fault(|fault| [Kind::DiskError, Kind::DiskFull].contains(&fault.kind)) => {
+            _ if self
+                .has_fault(|fault| [Kind::DiskError, Kind::DiskFull].contains(&fault.kind)) =>
+            {
                 "io-error"
             }
             Some(level) if self.loses_power() => level.name(),
@@ -187,7 +189,10 @@ impl Scenario {
             add("no lost names", with_filesystem(None));
         }
         if self.filesystem == Some(Filesystem::Posix) {
-            add("the file system `ordered`", with_filesystem(Some(Filesystem::Ordered)));
+            add(
+                "the file system `ordered`",
+                with_filesystem(Some(Filesystem::Ordered)),
+            );
         }
         variants
     }

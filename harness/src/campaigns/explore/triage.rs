@@ -89,7 +89,10 @@ impl Search<'_> {
             suspects,
             expected_reduction: time_to_fail * FAILING_RUNS + PASSING_TIME,
         };
-        let is_known = self.findings().iter().any(|known| violation.duplicates(known));
+        let is_known = self
+            .findings()
+            .iter()
+            .any(|known| violation.duplicates(known));
         let finding = &violation.finding;
         let at = finding.action.as_ref().zip(finding.site.as_ref());
         let cause = at

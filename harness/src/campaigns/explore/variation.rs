@@ -157,7 +157,10 @@ pub(super) fn draw(
         .map(|setting| (setting, 1));
     let size_settings = system.small_sizes().into_iter().map(|setting| (setting, 2));
     for ((key, values), probability_thirds) in optional_settings.chain(size_settings) {
-        if let Some(value) = stream.pick(&values).filter(|_| stream.below(3) < probability_thirds) {
+        if let Some(value) = stream
+            .pick(&values)
+            .filter(|_| stream.below(3) < probability_thirds)
+        {
             set_unless_given(&mut spec, key, value.clone());
         }
     }

@@ -23,7 +23,11 @@ pub fn suite(dirs: &[PathBuf], runs: &Path) -> Result<(SuiteRunDir, Summary, Doc
     let mut remarks = Vec::new();
     for (part, part_plan) in suite_runs.iter().zip(&plans) {
         let runs = part.lines().map_err(Failure::usage)?;
-        let tests: Vec<&str> = part_plan.tests.iter().map(|test| test.name.as_str()).collect();
+        let tests: Vec<&str> = part_plan
+            .tests
+            .iter()
+            .map(|test| test.name.as_str())
+            .collect();
         remarks.push(format!(
             "{} ran on {}: {}.",
             tests.join(", "),

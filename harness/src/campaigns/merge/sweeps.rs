@@ -37,7 +37,9 @@ pub fn sweep(dirs: &[PathBuf], runs: &Path) -> Result<Store> {
         }
         let numbers = part.cells.iter().map(|cell| cell.number.to_string());
         let cells = format!("cells {}", Vec::from_iter(numbers).join(", "));
-        merged.machine.push((cells, describe_machine(&part.machine)));
+        merged
+            .machine
+            .push((cells, describe_machine(&part.machine)));
         for cell in &part.cells {
             if merged.cells.iter().any(|known| known.number == cell.number) {
                 let why = format!("cell {} was run in another part as well", cell.number);

@@ -143,8 +143,14 @@ fn less_time(spec: &Spec) -> Vec<Spec> {
         .map(|(part, of)| whole_seconds(spec.time.0 * part / of))
         .filter(|time| *time >= MIN_DURATION && *time < spec.time.0)
         .map(|time| {
-            let starts_in_time = |fault: &&PlannedFault| u128::from(fault.start_ms) < time.as_millis();
-            let faults = spec.schedule.iter().filter(starts_in_time).cloned().collect();
+            let starts_in_time =
+                |fault: &&PlannedFault| u128::from(fault.start_ms) < time.as_millis();
+            let faults = spec
+                .schedule
+                .iter()
+                .filter(starts_in_time)
+                .cloned()
+                .collect();
             Spec {
                 time: Span(time),
                 ..with_faults(spec, faults)

@@ -152,7 +152,8 @@ fn changed(test: &Test, control: &Test) -> Vec<String> {
         .into_iter()
         .filter(|(name, value)| settings.get(name) != Some(value));
     changed.extend(overridden.map(|(name, value)| format!("{name}={value}")));
-    if (&control_spec.schedule, &control_spec.nemesis) != (&test_spec.schedule, &test_spec.nemesis) {
+    if (&control_spec.schedule, &control_spec.nemesis) != (&test_spec.schedule, &test_spec.nemesis)
+    {
         let is_fault_free = control_spec.schedule.is_empty() && control_spec.nemesis.is_empty();
         changed.push(
             if is_fault_free {

@@ -77,7 +77,8 @@ impl SchedulerState<'_> {
                 other.because == RunReason::Rerun
                     && (&other.test, other.seed) == (&run.test, run.seed)
             });
-            let pending = seen[test] <= RERUN_SEEDS && previous_reruns.count() < self.plan.reruns as usize;
+            let pending =
+                seen[test] <= RERUN_SEEDS && previous_reruns.count() < self.plan.reruns as usize;
             pending.then_some(NextRun {
                 test,
                 seed: run.seed,

@@ -57,7 +57,8 @@ pub async fn explore(
     };
     let _lock = lock(store.path())?;
     let directory = store.path();
-    let expected_violation = |summary: &Summary| violation_of(test.finds.as_ref()?, summary, directory);
+    let expected_violation =
+        |summary: &Summary| violation_of(test.finds.as_ref()?, summary, directory);
     let is_done = |summary: &Summary| expected_violation(summary).is_some();
     let (summary, _) = explore::search_until(&store, binary, session, &is_done).await?;
     let relative = directory

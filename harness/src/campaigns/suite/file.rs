@@ -191,7 +191,10 @@ impl File<'_> {
             let (extra_fields, fields): (Mapping, Mapping) = (fields.clone().into_iter())
                 .partition(|(key, _)| key.as_str().is_some_and(|key| EXTRAS.contains(&key)));
             let extras: Extras = (self.yaml)
-                .read_merged(&Value::Mapping(extra_fields), std::slice::from_ref(&entry.path))
+                .read_merged(
+                    &Value::Mapping(extra_fields),
+                    std::slice::from_ref(&entry.path),
+                )
                 .map_err(|error| error.in_section(&entry.label))?;
             if extras.name.is_empty() && extras.vary.is_empty() {
                 return Err(self.refuse(&entry, "name: every test needs a name"));

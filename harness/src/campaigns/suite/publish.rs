@@ -35,8 +35,9 @@ impl Copies {
         let requested = all
             .into_iter()
             .filter_map(|(path, name)| Some((path.as_deref()?, name)));
-        requested
-            .filter(|(path, _)| fs::symlink_metadata(path).map_or(true, |existing| existing.is_file()))
+        requested.filter(|(path, _)| {
+            fs::symlink_metadata(path).map_or(true, |existing| existing.is_file())
+        })
     }
 
     /// Removes stale copies. Call this before anything can fail, so that old reports are not mistaken for new ones.

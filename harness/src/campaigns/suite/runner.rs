@@ -53,7 +53,10 @@ pub fn plan(suite: &Suite, seed: u64, corpus: &[FailingSeed], history: &[Run]) -
             .filter(|failing| failing.test == test.name() && !seeds.contains(&failing.seed));
         // Rerunning an exploration's seed would not inject at the same points.
         let failing = failing.filter(|_| !test.is_exploration());
-        let failing: Vec<u64> = failing.map(|failing| failing.seed).take(corpus_slots).collect();
+        let failing: Vec<u64> = failing
+            .map(|failing| failing.seed)
+            .take(corpus_slots)
+            .collect();
         corpus_slots -= failing.len();
         tests.push(suite::Test {
             name: test.name().to_owned(),
@@ -300,7 +303,12 @@ impl Runner<'_> {
     }
 
     /// Records the results in `run`, and returns the cause of a failure if it is known.
-    fn record_results(&self, run: &mut Run, test: &Test, run_with_checks: &CheckedRun) -> Option<Blame> {
+    fn record_results(
+        &self,
+        run: &mut Run,
+        test: &Test,
+        run_with_checks: &CheckedRun,
+    ) -> Option<Blame> {
         let results = &run_with_checks.results;
         run.ended = results.valid.into();
         run.reason = results.reason.clone();

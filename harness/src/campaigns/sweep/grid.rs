@@ -80,7 +80,10 @@ pub fn grid(sweep: &SweepSpec, binary: &Option<PathBuf>) -> Result<Grid> {
         system: system.as_ref(),
         binary,
     };
-    let scenario_axes = sweep.scenarios.iter().flat_map(|scenario_spec| scenario_spec.vary.names());
+    let scenario_axes = sweep
+        .scenarios
+        .iter()
+        .flat_map(|scenario_spec| scenario_spec.vary.names());
     let mut grid = Grid {
         points: Vec::new(),
         left_out: Vec::new(),

@@ -62,7 +62,10 @@ pub fn by_need(tasks: Vec<Task>, points: &[Point], done: &[Repeat], precision: f
 pub fn relative_half_width(cell: &Cell, done: &[Repeat]) -> f64 {
     let measure = cell.scenario.measure();
     let of = |repeat: &&Repeat| repeat.cell == cell.number;
-    let recovery_times = done.iter().filter(of).flat_map(|record| record.waited(measure));
+    let recovery_times = done
+        .iter()
+        .filter(of)
+        .flat_map(|record| record.waited(measure));
     let summary = Summary::new(&Vec::from_iter(recovery_times));
     let known = summary
         .mean_ms

@@ -225,7 +225,10 @@ fn groups<'a>(
                 members.push((point, task));
             }
         }
-        let repeats_no_checkpoint = has_no_checkpoints(point) && groups.iter().any(|group| has_no_checkpoints(group.members[0].0));
+        let repeats_no_checkpoint = has_no_checkpoints(point)
+            && groups
+                .iter()
+                .any(|group| has_no_checkpoints(group.members[0].0));
         if members.is_empty() || repeats_no_checkpoint {
             continue;
         }

@@ -252,13 +252,14 @@ impl Layout<'_> {
             .iter()
             .filter(is_confounding)
             .filter(|_| self.design.method == Method::Restarts);
-        held_constant.map(|setting| {
-            (
-                setting.key.to_owned(),
-                setting.unit.text(self.number(setting, 1)),
-            )
-        })
-        .collect()
+        held_constant
+            .map(|setting| {
+                (
+                    setting.key.to_owned(),
+                    setting.unit.text(self.number(setting, 1)),
+                )
+            })
+            .collect()
     }
 
     fn interval(&mut self, setting: &IntervalSetting, held_constant: &Changes) {
@@ -289,7 +290,11 @@ impl Layout<'_> {
                 short.unwrap_or_else(|| text(SHORT)),
                 long.unwrap_or_else(|| longest.clone()),
             ];
-            values = INTERVALS_PER_STATE.map(text).into_iter().chain([longest]).collect();
+            values = INTERVALS_PER_STATE
+                .map(text)
+                .into_iter()
+                .chain([longest])
+                .collect();
         } else if values.len() == 1 {
             screened.extend(current.clone());
         }

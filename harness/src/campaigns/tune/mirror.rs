@@ -102,7 +102,8 @@ fn sync_file(from: &Path, metadata: &Metadata, to: &Path) -> Result<()> {
     let (mut source_chunk, mut target_chunk) = (vec![0; CHUNK as usize], vec![0; CHUNK as usize]);
     for offset in (0..metadata.len()).step_by(CHUNK as usize) {
         let length = CHUNK.min(metadata.len() - offset) as usize;
-        let (source_chunk, target_chunk) = (&mut source_chunk[..length], &mut target_chunk[..length]);
+        let (source_chunk, target_chunk) =
+            (&mut source_chunk[..length], &mut target_chunk[..length]);
         source.read_exact_at(source_chunk, offset)?;
         target.read_exact_at(target_chunk, offset)?;
         if source_chunk != target_chunk {

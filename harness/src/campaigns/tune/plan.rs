@@ -173,7 +173,8 @@ impl Planner<'_> {
         match tried.find(|runs| runs.seems_to_meet() && !self.result.contradicts(runs)) {
             Some(runs) if runs.waited.n >= MIN_RECOVERIES => Some(runs.number),
             Some(runs)
-                if desired.is_none_or(|desired| runs.number as f64 >= desired * MIN_REUSE_SHARE) =>
+                if desired
+                    .is_none_or(|desired| runs.number as f64 >= desired * MIN_REUSE_SHARE) =>
             {
                 Some(runs.number)
             }

@@ -164,7 +164,10 @@ fn the_setting_meets_the_target_and_the_next_cheaper_one_does_not() {
             // Only shown if the test fails.
             println!("{name}, seed {seed}: {chosen:?}, {cheaper:?} of {tried:?}");
         }
-        assert!(chosen_meets >= 14 && cheaper_misses >= 12, "{name}: {chosen_meets}, {cheaper_misses} of 15");
+        assert!(
+            chosen_meets >= 14 && cheaper_misses >= 12,
+            "{name}: {chosen_meets}, {cheaper_misses} of 15"
+        );
     }
 }
 

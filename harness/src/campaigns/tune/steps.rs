@@ -201,23 +201,33 @@ impl Planner<'_> {
             .variant(BASELINE)
             .is_none_or(|current| current.recoveries.len() < SUFFICIENT_PAIRS);
         for (at, (_, tested_variant)) in levels.iter().enumerate() {
-            let is_near = self
-                .tuning
-                .target
-                .rto_ms
-                .is_some_and(|rto| (tested_variant.p95_ms - rto).abs() < DECISIVE_STANDARD_ERRORS * tested_variant.p95_error_ms);
+            let is_near = self.tuning.target.rto_ms.is_some_and(|rto| {
+                (tested_variant.p95_ms - rto).abs()
+                    < DECISIVE_STANDARD_ERRORS * tested_variant.p95_error_ms
+            });
             let min_recoveries = if deciding.contains(&at) {
                 FINAL_RECOVERIES
             } else {
                 SUFFICIENT_PAIRS
             };
             is_open |= !tested_variant.is_censored()
-                && (tested_variant.recoveries.len() < min_recoveries || is_near && deciding.contains(&at));
+                && (tested_variant.recoveries.len() < min_recoveries
+                    || is_near && deciding.contains(&at));
         }
         // The levels are compared with each other, so they are measured in the same rounds.
-        if is_open || levels.iter().any(|(_, tested_variant)| open.contains(&tested_variant.variant)) {
-            let uncensored = levels.iter().filter(|(_, tested_variant)| !tested_variant.is_censored());
-            open.extend(uncensored.map(|(_, tested_variant)| tested_variant.variant).chain([BASELINE]));
+        if is_open
+            || levels
+                .iter()
+                .any(|(_, tested_variant)| open.contains(&tested_variant.variant))
+        {
+            let uncensored = levels
+                .iter()
+                .filter(|(_, tested_variant)| !tested_variant.is_censored());
+            open.extend(
+                uncensored
+                    .map(|(_, tested_variant)| tested_variant.variant)
+                    .chain([BASELINE]),
+            );
             let smaller = self.sizing.iter().flat_map(|sizing| &sizing.smaller);
             open.extend(smaller.map(|state| state.variant));
         }
@@ -235,13 +245,20 @@ impl Planner<'_> {
         } else {
             MIN_PAIRS
         };
-        if tried.len() < 2 || rows().any(|tested_variant| tested_variant.recoveries.len() < needed && !tested_variant.is_censored())
+        if tried.len() < 2
+            || rows().any(|tested_variant| {
+                tested_variant.recoveries.len() < needed && !tested_variant.is_censored()
+            })
         {
             return None;
         }
         let costs_differ = self.found.chosen != Some(BASELINE)
-            && rows().any(|tested_variant| tested_variant.misses.iter().any(|miss| *miss != Miss::Rto));
-        if !self.found.matters && !costs_differ && !rows().any(|tested_variant| tested_variant.is_censored()) {
+            && rows()
+                .any(|tested_variant| tested_variant.misses.iter().any(|miss| *miss != Miss::Rto));
+        if !self.found.matters
+            && !costs_differ
+            && !rows().any(|tested_variant| tested_variant.is_censored())
+        {
             return None;
         }
         let longest_acceptable = tried

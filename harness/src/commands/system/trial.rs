@@ -299,7 +299,8 @@ impl Trial {
         let started_at = Instant::now();
         self.start_missing().await?;
         let elapsed_s = started_at.elapsed().as_secs_f64();
-        let started = format!("all servers were killed and started again, ready after {elapsed_s:.1} s");
+        let started =
+            format!("all servers were killed and started again, ready after {elapsed_s:.1} s");
         self.report.step("again", &started);
         let node = self.choose_server(self.leader().await).await?;
         let mut client = self.system.connect(&node).await?;
@@ -325,7 +326,8 @@ impl Trial {
             let expected = self.store.apply(op);
             let (outcome, lines) = client.trace(op, self.deadline()).await;
             let mismatch = compare(op, &outcome, &expected);
-            let mismatch = mismatch.map(|mismatch| format!("{mismatch}: the restart lost the data"));
+            let mismatch =
+                mismatch.map(|mismatch| format!("{mismatch}: the restart lost the data"));
             self.report.operation(op, &outcome, &lines, mismatch);
         }
         Ok(())
@@ -500,7 +502,13 @@ impl Report {
         }
     }
 
-    fn operation(&mut self, op: &Op, outcome: &Outcome, lines: &[String], mismatch: Option<String>) {
+    fn operation(
+        &mut self,
+        op: &Op,
+        outcome: &Outcome,
+        lines: &[String],
+        mismatch: Option<String>,
+    ) {
         self.passed &= mismatch.is_none();
         let verdict = match outcome {
             Outcome::Ok(Ret::Done) => "ok".to_owned(),

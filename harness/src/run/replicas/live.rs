@@ -99,8 +99,9 @@ impl LiveComparison {
                 });
             }
             keys += 1;
-            let is_enough =
-                self.is_brief && keys >= MIN_OBJECTS && started_at.elapsed() >= BRIEF_READING_TIMEOUT;
+            let is_enough = self.is_brief
+                && keys >= MIN_OBJECTS
+                && started_at.elapsed() >= BRIEF_READING_TIMEOUT;
             if is_enough || started_at.elapsed() >= FIRST_READING_TIMEOUT {
                 break;
             }

@@ -66,7 +66,8 @@ impl Written {
     fn record_acknowledged(&self, key: &Key, element: i64) {
         let mut lists = self.acknowledged.lock();
         let position_in_cache = lists.iter().position(|(other, _)| other == key);
-        let mut list = position_in_cache.map_or_else(|| (key.clone(), BTreeSet::new()), |at| lists.remove(at));
+        let mut list =
+            position_in_cache.map_or_else(|| (key.clone(), BTreeSet::new()), |at| lists.remove(at));
         list.1.insert(element);
         lists.push(list);
         if lists.len() > MAX_ACKNOWLEDGED_LISTS {

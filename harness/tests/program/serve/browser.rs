@@ -109,7 +109,10 @@ fn no_page_is_wider_than_a_phone() {
     ] {
         browser.open(&site.url(&path));
         let scroll_width = browser.value("document.documentElement.scrollWidth");
-        assert!(scroll_width.as_f64().unwrap() <= 390.0, "{path}: {scroll_width}");
+        assert!(
+            scroll_width.as_f64().unwrap() <= 390.0,
+            "{path}: {scroll_width}"
+        );
     }
 }
 

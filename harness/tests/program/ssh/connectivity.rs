@@ -1,7 +1,9 @@
 //! Tests machines that are slow or unreachable from the controller, and compares ssh with local namespaces.
 
 use super::lab::{self, in_lab, lab};
-use super::{SHAKEDOWN, await_fault, newest_report, output_text, shakedown, shakedown_with_program, short};
+use super::{
+    SHAKEDOWN, await_fault, newest_report, output_text, shakedown, shakedown_with_program, short,
+};
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
@@ -132,7 +134,11 @@ fn compared() {
         .unwrap();
     // On a busy machine the verdict may be unknown, but the runs can still be compared.
     let is_valid_or_unknown = |output: &Output| matches!(output.status.code(), Some(0 | 2));
-    assert!(is_valid_or_unknown(&local_run), "{}", output_text(&local_run));
+    assert!(
+        is_valid_or_unknown(&local_run),
+        "{}",
+        output_text(&local_run)
+    );
     let ssh_run = shakedown(&["test", "--name", "there", "--env", "ssh"])
         .args(shared_flags.split(' '))
         .output()

@@ -431,7 +431,10 @@ fn lacking() {
     let keys: Vec<&str> = known.lines().collect();
     let n1_key = keys[0].split_once(' ').unwrap().1;
     std::fs::write(&wrong_known_hosts, format!("10.77.0.12 {n1_key}\n")).unwrap();
-    let changed = format!("{{host: 10.77.0.12, known_hosts: {}}}", wrong_known_hosts.display());
+    let changed = format!(
+        "{{host: 10.77.0.12, known_hosts: {}}}",
+        wrong_known_hosts.display()
+    );
     assert_error(
         &changed,
         &["n2 (", "its host key is not the one in", "ssh-keygen -f"],

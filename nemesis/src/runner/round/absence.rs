@@ -123,8 +123,11 @@ impl Round<'_, '_> {
                 .or(status.snapshots_installed_total)
                 .is_some()
         });
-        let Some((mut before, status)) =
-            before.status(node).cloned().zip(status).filter(|_| reports_snapshots)
+        let Some((mut before, status)) = before
+            .status(node)
+            .cloned()
+            .zip(status)
+            .filter(|_| reports_snapshots)
         else {
             return self.explorer.state().scenarios.record_catch_up(None);
         };

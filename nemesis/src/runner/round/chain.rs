@@ -117,7 +117,11 @@ impl Round<'_, '_> {
         let heal = async {
             if let Some(injection) = in_force {
                 run.announce_healing(&injection).await?;
-                interrupted.extend(run.heal(injection, None).await?.map(|(unhealed, _)| unhealed));
+                interrupted.extend(
+                    run.heal(injection, None)
+                        .await?
+                        .map(|(unhealed, _)| unhealed),
+                );
             }
             healed.send_replace(true);
             Ok(())

@@ -58,7 +58,8 @@ pub fn recoveries(recorded: &Recorded) -> Vec<Aligned> {
             if from < marks.load_start || to > until {
                 return None;
             }
-            let count = success_times.partition_point(|at| *at < to) - success_times.partition_point(|at| *at < from);
+            let count = success_times.partition_point(|at| *at < to)
+                - success_times.partition_point(|at| *at < from);
             Some(count as f64 * 1e3 / BIN_MS as f64)
         };
         Some(Aligned {

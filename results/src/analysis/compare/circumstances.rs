@@ -85,14 +85,20 @@ fn differences(
         .filter(|name| *name != BOOTS)
         .collect();
     let values = |side: &[&Entry], name: &String| {
-        let value = |entry: &&Entry| properties(entry).get(name).cloned().unwrap_or("default".into());
+        let value = |entry: &&Entry| {
+            properties(entry)
+                .get(name)
+                .cloned()
+                .unwrap_or("default".into())
+        };
         BTreeSet::from_iter(side.iter().map(value))
     };
     let values_by_name = names
         .into_iter()
         .map(|name| (name, values(base, name), values(new, name)));
     // Different values within one side also count as a difference.
-    values_by_name.filter(|(_, base, new)| base != new || base.len() > 1)
+    values_by_name
+        .filter(|(_, base, new)| base != new || base.len() > 1)
         .map(|(name, base, new)| Difference {
             name: name.clone(),
             base: base.iter().join(" or "),

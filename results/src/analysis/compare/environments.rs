@@ -44,7 +44,8 @@ impl Found {
 }
 
 pub(super) fn find(base: &[&Entry], new: &[&Entry]) -> Found {
-    let (Some(base_environment), Some(new_environment)) = (environment(base), environment(new)) else {
+    let (Some(base_environment), Some(new_environment)) = (environment(base), environment(new))
+    else {
         return Found::None;
     };
     if base_environment == new_environment {

@@ -58,7 +58,11 @@ fn properties(entry: &Entry) -> BTreeMap<String, String> {
 fn varied(runs: &[Entry]) -> BTreeSet<String> {
     let all: Vec<BTreeMap<String, String>> = runs.iter().map(properties).collect();
     let names = all.iter().flat_map(BTreeMap::keys).unique();
-    let differs = |name: &&String| !all.iter().map(|properties| properties.get(*name)).all_equal();
+    let differs = |name: &&String| {
+        !all.iter()
+            .map(|properties| properties.get(*name))
+            .all_equal()
+    };
     names.filter(differs).cloned().collect()
 }
 

@@ -85,12 +85,17 @@ impl Headline {
 
 /// Returns the name and both values of the one property that distinguishes the sides, if there is one.
 fn varied(group: &Group) -> Option<[&str; 3]> {
-    let system = group.subject.iter().find(|property| property.name == "system");
+    let system = group
+        .subject
+        .iter()
+        .find(|property| property.name == "system");
     let only = group
         .subject
         .first()
         .filter(|property| group.subject.len() == 1 && property.name != "program");
-    let property = system.or(only).filter(|property| property.base != property.new)?;
+    let property = system
+        .or(only)
+        .filter(|property| property.base != property.new)?;
     Some([&property.name, &property.base, &property.new])
 }
 

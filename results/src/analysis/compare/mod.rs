@@ -200,8 +200,15 @@ fn group(pair: &grouping::Pair<'_>, intended: bool, alpha: f64) -> Group {
             (None, refusal.map(|why| why + &found.hint()))
         }
     };
-    let not_comparable = refusal.or_else(|| row::too_few(base_runs.len(), new_runs.len(), design, alpha));
-    let mut rows = row::rows(base_runs, new_runs, design, alpha, not_comparable.as_deref());
+    let not_comparable =
+        refusal.or_else(|| row::too_few(base_runs.len(), new_runs.len(), design, alpha));
+    let mut rows = row::rows(
+        base_runs,
+        new_runs,
+        design,
+        alpha,
+        not_comparable.as_deref(),
+    );
     let subject = match &environments {
         Some(environments) => {
             rows.iter_mut().for_each(Row::mark_inconclusive);
@@ -238,8 +245,11 @@ fn choose_design<'a>(
     let (base, new) = (by_seed(base), by_seed(new));
     let seeds = |side: &[&Entry]| -> Vec<u64> { side.iter().map(|e| e.results.seed).collect() };
     let (base_seeds, new_seeds) = (seeds(&base), seeds(&new));
-    let seeds_are_unique = base_seeds.windows(2).all(|adjacent| adjacent[0] != adjacent[1]);
-    let has_enough_pairs = family::min_p_value(base_seeds.len(), new_seeds.len(), Design::Paired) <= alpha;
+    let seeds_are_unique = base_seeds
+        .windows(2)
+        .all(|adjacent| adjacent[0] != adjacent[1]);
+    let has_enough_pairs =
+        family::min_p_value(base_seeds.len(), new_seeds.len(), Design::Paired) <= alpha;
     let design = if base_seeds == new_seeds && seeds_are_unique && has_enough_pairs {
         Design::Paired
     } else {

@@ -194,7 +194,9 @@ impl MetricSamples<'_> {
     fn scaled(&self) -> (Vec<Option<f64>>, Vec<Option<f64>>) {
         let all = [&self.base[..], &self.new].concat();
         let mut base = if self.is_exact() {
-            all.iter().map(|reading| reading.map(Reading::known)).collect()
+            all.iter()
+                .map(|reading| reading.map(Reading::known))
+                .collect()
         } else {
             censored::scores(&all)
         };

@@ -146,7 +146,10 @@ pub(super) fn availability(recorded: &Recorded) -> Availability {
     };
     let all: Vec<&Probe> = recorded.probes.iter().collect();
     let group = |name: fn(&Probe) -> String, method: &Method| {
-        let groups = recorded.probes.iter().into_group_map_by(|probe| name(probe));
+        let groups = recorded
+            .probes
+            .iter()
+            .into_group_map_by(|probe| name(probe));
         groups
             .into_iter()
             .map(|(name, probes)| (name, lane(&probes, recorded, method)))

@@ -63,7 +63,8 @@ pub(crate) fn checkpoints_since(recorded: &Recorded, from: u64) -> Checkpoints {
 impl CheckpointMetrics {
     /// Computes the metrics of one node. `before` is the sample that holds the initial values of the counters.
     fn from_samples(before: Option<&Sample>, samples: &[&Sample]) -> Self {
-        let increase = |counter: fn(&Sample) -> u64| growth(before, samples.iter().copied(), counter);
+        let increase =
+            |counter: fn(&Sample) -> u64| growth(before, samples.iter().copied(), counter);
         let pauses = samples.iter().map(|s| s.checkpoint_longest_pause_us);
         let chains = || samples.iter().map(|sample| sample.checkpoint_chain);
         Self {
@@ -79,16 +80,17 @@ impl CheckpointMetrics {
     }
 
     fn sum<'a>(nodes_metrics: impl Iterator<Item = &'a Self>) -> Self {
-        nodes_metrics.fold(Self::default(), |all, node_metrics| Self {
-            written: all.written + node_metrics.written,
-            bytes_written: all.bytes_written + node_metrics.bytes_written,
-            bytes_changed: all.bytes_changed + node_metrics.bytes_changed,
-            write_amplification: None,
-            chain_longest: all.chain_longest.max(node_metrics.chain_longest),
-            chain_last: all.chain_last.max(node_metrics.chain_last),
-            longest_pause_us: all.longest_pause_us.max(node_metrics.longest_pause_us),
-        })
-        .with_write_amplification()
+        nodes_metrics
+            .fold(Self::default(), |all, node_metrics| Self {
+                written: all.written + node_metrics.written,
+                bytes_written: all.bytes_written + node_metrics.bytes_written,
+                bytes_changed: all.bytes_changed + node_metrics.bytes_changed,
+                write_amplification: None,
+                chain_longest: all.chain_longest.max(node_metrics.chain_longest),
+                chain_last: all.chain_last.max(node_metrics.chain_last),
+                longest_pause_us: all.longest_pause_us.max(node_metrics.longest_pause_us),
+            })
+            .with_write_amplification()
     }
 
     fn with_write_amplification(mut self) -> Self {

@@ -163,7 +163,10 @@ fn title(kind: &str, variant: &str) -> String {
 pub fn lifecycles(recorded: &Recorded) -> Vec<FaultLifecycle> {
     let mut fault_lifecycles: Vec<FaultLifecycle> = Vec::new();
     for record in recorded.faults.iter().filter(|record| !record.is_exit()) {
-        let at = match fault_lifecycles.iter().position(|lifecycle| lifecycle.id == record.fault) {
+        let at = match fault_lifecycles
+            .iter()
+            .position(|lifecycle| lifecycle.id == record.fault)
+        {
             Some(at) => at,
             None => {
                 fault_lifecycles.push(FaultLifecycle::from_first_record(record));
@@ -176,9 +179,12 @@ pub fn lifecycles(recorded: &Recorded) -> Vec<FaultLifecycle> {
     for lifecycle in &mut fault_lifecycles {
         for other in &all {
             let was_already_active = other.is_in_force_at(lifecycle.effective);
-            if other.id != lifecycle.id && (was_already_active || lifecycle.is_in_force_at(other.effective)) {
+            if other.id != lifecycle.id
+                && (was_already_active || lifecycle.is_in_force_at(other.effective))
+            {
                 lifecycle.together.push(other.id);
-                lifecycle.already_hit
+                lifecycle
+                    .already_hit
                     .extend(other.targets.iter().filter(|_| was_already_active).cloned());
             }
         }
@@ -199,7 +205,10 @@ pub fn lifecycles(recorded: &Recorded) -> Vec<FaultLifecycle> {
     fault_lifecycles
 }
 
-pub(super) fn summaries(recorded: &Recorded, fault_lifecycles: &[FaultLifecycle]) -> Vec<FaultSummary> {
+pub(super) fn summaries(
+    recorded: &Recorded,
+    fault_lifecycles: &[FaultLifecycle],
+) -> Vec<FaultSummary> {
     let rtos = rto::measure_each(recorded, fault_lifecycles);
     fault_lifecycles
         .iter()

@@ -139,7 +139,10 @@ fn checkers_ran(recorded: &Recorded) -> Gate {
 
 fn faults_injected(recorded: &Recorded, lifecycles: &[FaultLifecycle]) -> Gate {
     let requested = recorded.run.faults_asked;
-    let effective = lifecycles.iter().filter(|lifecycle| lifecycle.effective.is_some()).count();
+    let effective = lifecycles
+        .iter()
+        .filter(|lifecycle| lifecycle.effective.is_some())
+        .count();
     Gate {
         passed: requested == 0 || effective > 0,
         reason: match requested {
@@ -153,11 +156,15 @@ fn faults_injected(recorded: &Recorded, lifecycles: &[FaultLifecycle]) -> Gate {
 }
 
 fn every_fault_effective(lifecycles: &[FaultLifecycle]) -> Gate {
-    let ineffective = lifecycles
-        .iter()
-        .filter(|lifecycle| lifecycle.effective.is_none() && lifecycle.error.as_deref() != Some(RUN_STOPPED));
-    let ineffective =
-        ineffective.map(|lifecycle| describe_fault(lifecycle, lifecycle.error.as_deref().unwrap_or("never confirmed")));
+    let ineffective = lifecycles.iter().filter(|lifecycle| {
+        lifecycle.effective.is_none() && lifecycle.error.as_deref() != Some(RUN_STOPPED)
+    });
+    let ineffective = ineffective.map(|lifecycle| {
+        describe_fault(
+            lifecycle,
+            lifecycle.error.as_deref().unwrap_or("never confirmed"),
+        )
+    });
     Gate::from_problems(ineffective, "every fault injected has its proof")
 }
 
@@ -166,8 +173,9 @@ fn every_fault_healed(lifecycles: &[FaultLifecycle]) -> Gate {
         .iter()
         .filter(|lifecycle| lifecycle.effective.is_some() && lifecycle.healed.is_none());
     let no_reason = "no heal was recorded";
-    let unhealed =
-        unhealed.map(|lifecycle| describe_fault(lifecycle, lifecycle.error.as_deref().unwrap_or(no_reason)));
+    let unhealed = unhealed.map(|lifecycle| {
+        describe_fault(lifecycle, lifecycle.error.as_deref().unwrap_or(no_reason))
+    });
     Gate::from_problems(unhealed, "every fault was healed")
 }
 
@@ -182,7 +190,8 @@ fn lag_installs_snapshot(recorded: &Recorded, lifecycles: &[FaultLifecycle]) -> 
             pluralize(n, "lag fault")
         ),
     };
-    let without_snapshot = lags.filter(|lifecycle| returns::snapshots(recorded, lifecycles, lifecycle) == 0);
+    let without_snapshot =
+        lags.filter(|lifecycle| returns::snapshots(recorded, lifecycles, lifecycle) == 0);
     let without_snapshot = without_snapshot.map(|lifecycle| {
         let what = if lifecycle.proof.contains_key("missed_bytes") {
             "the server caught up, and nothing proved a snapshot transfer; make the store compact its log sooner, or add the \

@@ -74,7 +74,10 @@ mod tests {
         assert_eq!(total_growth(Some(&samples[0]), &samples[1..]), 6);
         assert_eq!(total_growth(None, &[]), 0);
         // Without an uptime, only the counter shows the restart.
-        assert_eq!(total_growth(None, &[sample(0, 5), sample(0, 2), sample(0, 3)]), 8);
+        assert_eq!(
+            total_growth(None, &[sample(0, 5), sample(0, 2), sample(0, 3)]),
+            8
+        );
         // The second process has a longer uptime than the first had, but started after the first sample.
         let later = Sample {
             time: 1_000_000_000,

@@ -61,7 +61,8 @@ pub(super) fn latency(recorded: &Recorded) -> Latency {
     let mut operations: BTreeMap<&str, Latencies> = BTreeMap::new();
     let mut probes: BTreeMap<&str, Latencies> = BTreeMap::new();
     fn record<'a>(histograms: &mut BTreeMap<&'a str, Latencies>, name: &'a str, nanoseconds: u64) {
-        histograms.entry(name)
+        histograms
+            .entry(name)
             .or_insert_with(Latencies::new)
             .record(nanoseconds);
     }
@@ -81,7 +82,8 @@ pub(super) fn latency(recorded: &Recorded) -> Latency {
         record(&mut probes, connection_name(probe.connection), latency_ns);
     }
     let quantiles = |histograms: BTreeMap<&str, Latencies>| {
-        histograms.into_iter()
+        histograms
+            .into_iter()
             .map(|(name, latencies)| (name.to_owned(), latencies.quantiles()))
             .collect()
     };

@@ -137,7 +137,8 @@ pub(super) fn milestones(
     };
     let recovered_at = |measured: Option<u64>| {
         let no_reason = || "not before the next fault or the end of the run".to_owned();
-        measured.map(ms)
+        measured
+            .map(ms)
             .ok_or_else(|| steady.reason.clone().unwrap_or_else(no_reason))
     };
     let elected = rto
@@ -172,14 +173,17 @@ pub(super) fn milestones(
                     ),
                     sample,
                 ),
-                MilestoneKind::FirstOkNew => {
-                    (first_success_at(rto.first_success_new_ms, "first_success_new"), probe)
-                }
+                MilestoneKind::FirstOkNew => (
+                    first_success_at(rto.first_success_new_ms, "first_success_new"),
+                    probe,
+                ),
                 MilestoneKind::FirstOkKept => (
                     first_success_at(rto.first_success_kept_ms, "first_success_kept"),
                     probe,
                 ),
-                MilestoneKind::FirstWrite => (first_success_at(rto.first_write_ms, "first_write"), probe),
+                MilestoneKind::FirstWrite => {
+                    (first_success_at(rto.first_write_ms, "first_write"), probe)
+                }
                 MilestoneKind::ThroughputBack => (recovered_at(steady.throughput), window),
                 MilestoneKind::P99Back => (recovered_at(steady.p99), window),
                 MilestoneKind::HealBegun => (recorded_at(lifecycle.heal), 0.0),

@@ -39,15 +39,19 @@ impl Observed<'_> {
         if step != RecoveryStep::Rejoin && !rto.due {
             return None;
         }
-        let exact_or_bound =
-            |ms, lower_bound: Option<f64>| Reading::from_parts(ms, lower_bound.map(|ms| ms.max(0.0)));
-        let first_success = |ms, name| exact_or_bound(ms, rto.cut_off(name).then_some(rto.window_ms));
+        let exact_or_bound = |ms, lower_bound: Option<f64>| {
+            Reading::from_parts(ms, lower_bound.map(|ms| ms.max(0.0)))
+        };
+        let first_success =
+            |ms, name| exact_or_bound(ms, rto.cut_off(name).then_some(rto.window_ms));
         match step {
             RecoveryStep::FirstSuccess => first_success(rto.first_success_ms, "first_success"),
             RecoveryStep::FirstSuccessPersistent => {
                 first_success(rto.first_success_kept_ms, "first_success_kept")
             }
-            RecoveryStep::FirstSuccessNew => first_success(rto.first_success_new_ms, "first_success_new"),
+            RecoveryStep::FirstSuccessNew => {
+                first_success(rto.first_success_new_ms, "first_success_new")
+            }
             RecoveryStep::FirstWrite => first_success(rto.first_write_ms, "first_write"),
             RecoveryStep::Detect => exact_or_bound(rto.detect_ms, self.detect_bound(fault, rto)),
             RecoveryStep::Elect => exact_or_bound(rto.elect_ms, elect_bound(rto)),

@@ -93,7 +93,10 @@ impl Distribution {
             p50_ms,
             p95_ms,
             max_ms,
-            cut_off: readings.iter().filter(|reading| !reading.is_exact()).count() as u64,
+            cut_off: readings
+                .iter()
+                .filter(|reading| !reading.is_exact())
+                .count() as u64,
             p50_at_least_ms,
             p95_at_least_ms,
             max_at_least_ms,

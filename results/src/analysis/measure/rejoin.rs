@@ -72,7 +72,11 @@ fn rejoined_at(
 }
 
 /// Returns the time of the next fault on this node, if any.
-pub(super) fn next_on(lifecycles: &[FaultLifecycle], fault: &FaultLifecycle, node: &str) -> Option<u64> {
+pub(super) fn next_on(
+    lifecycles: &[FaultLifecycle],
+    fault: &FaultLifecycle,
+    node: &str,
+) -> Option<u64> {
     let from = fault.effective.unwrap_or(fault.intend);
     lifecycles
         .iter()
@@ -101,7 +105,8 @@ pub(crate) fn election(recorded: &Recorded, fault: &FaultLifecycle, t0: u64) -> 
     let old_leader = fault.leader.as_deref();
     let window = || up().filter(|s| s.time > t0 && s.time < fault.window_end);
     // Within the same term, a leader counts as new only if the previous leader is known.
-    let replaced = |s: &Sample| s.term == term && old_leader.is_some_and(|old_leader| s.node != old_leader);
+    let replaced =
+        |s: &Sample| s.term == term && old_leader.is_some_and(|old_leader| s.node != old_leader);
     let elected = window()
         .find(|s| s.role == "leader" && (s.term > term || replaced(s)))
         .map(|sample| sample.time);

@@ -164,7 +164,12 @@ pub(crate) fn reconnect(
 }
 
 /// Returns the scheduled time of the first probe that failed because of the fault.
-fn first_failed_probe(probes: &[&Probe], fault: &FaultLifecycle, t0: u64, method: &Method) -> Option<u64> {
+fn first_failed_probe(
+    probes: &[&Probe],
+    fault: &FaultLifecycle,
+    t0: u64,
+    method: &Method,
+) -> Option<u64> {
     let mut missed: Vec<u64> = probes
         .iter()
         .filter(|probe| !served(probe, method) && probe.intended <= t0 + method.attribution)

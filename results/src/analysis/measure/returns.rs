@@ -147,14 +147,20 @@ impl<'a> Window<'a> {
             let total = sample.snapshots_installed_total;
             total.is_some() && total != sample.snapshots_installed
         });
-        let initial_count = before.clone().map(installed_count).max().unwrap_or_default();
+        let initial_count = before
+            .clone()
+            .map(installed_count)
+            .max()
+            .unwrap_or_default();
         Self {
             initial_count: is_persistent.then_some(initial_count),
             proven: (fault.healed_proof.get("images_installed"))
                 .and_then(serde_json::Value::as_u64)
                 .unwrap_or_default(),
             before: before.next_back(),
-            after: node_samples().filter(|s| s.time > from && s.time < until).collect(),
+            after: node_samples()
+                .filter(|s| s.time > from && s.time < until)
+                .collect(),
         }
     }
 
@@ -167,8 +173,14 @@ impl<'a> Window<'a> {
             return growth(self.before, self.after.iter().copied(), installed_count);
         };
         // A server reports no count while it is loading, so use the highest one.
-        let highest_count = self.after.iter().map(|sample| installed_count(sample)).max();
-        highest_count.unwrap_or_default().saturating_sub(initial_count)
+        let highest_count = self
+            .after
+            .iter()
+            .map(|sample| installed_count(sample))
+            .max();
+        highest_count
+            .unwrap_or_default()
+            .saturating_sub(initial_count)
     }
 
     /// Returns the samples that show a newly installed snapshot.

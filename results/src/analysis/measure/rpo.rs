@@ -111,7 +111,11 @@ mod tests {
         assert!(measure_lists(20, 0).measured);
         let partly_read = measure_lists(20, 3);
         assert!(partly_read.measured && partly_read.unread_lists == 3);
-        assert!(partly_read.sentence().contains("the final read of 3 lists failed"));
+        assert!(
+            partly_read
+                .sentence()
+                .contains("the final read of 3 lists failed")
+        );
         let unread_ledger = measure_lists(20, 20);
         assert!(!unread_ledger.measured);
         assert_eq!(

@@ -144,7 +144,10 @@ pub struct KindRto {
 
 pub(super) fn measure_each(recorded: &Recorded, lifecycles: &[FaultLifecycle]) -> Vec<Option<Rto>> {
     let load = Load::new(recorded);
-    let first_t0 = lifecycles.iter().filter_map(|lifecycle| lifecycle.effective).min();
+    let first_t0 = lifecycles
+        .iter()
+        .filter_map(|lifecycle| lifecycle.effective)
+        .min();
     let initial_baseline = load.baseline(0, first_t0.unwrap_or(recorded.marks.load_end));
     // The time at which the effects of all earlier faults had ended, if they had.
     let mut over = Some(recorded.marks.load_start);
@@ -156,11 +159,14 @@ pub(super) fn measure_each(recorded: &Recorded, lifecycles: &[FaultLifecycle]) -
             let baseline = over
                 .and_then(|from| load.baseline(from, t0))
                 .or(initial_baseline);
-            let (mut rto, steady) = measure_one(recorded, lifecycles, lifecycle, t0, &load, baseline);
+            let (mut rto, steady) =
+                measure_one(recorded, lifecycles, lifecycle, t0, &load, baseline);
             rto.carried_over = still_down && !rto.below_resolution;
             still_down = rto.cut_off("first_success");
             if rto.due && rto.first_success_ms.is_none() {
-                rto.measured_from = lifecycle.next.filter(|next| lifecycle.together.contains(next));
+                rto.measured_from = lifecycle
+                    .next
+                    .filter(|next| lifecycle.together.contains(next));
                 rto.due = rto.measured_from.is_none();
             }
             over = steady
@@ -220,7 +226,13 @@ fn measure_one(
     }
     // Steady state cannot start before service is restored. Otherwise the burst after an outage could mask the outage.
     let first_success_ns = rto.first_success_ms.map_or(0, |after| (after * 1e6) as u64);
-    let steady = load.steady(t0, t0 + first_success_ns, lifecycle.window_end, lifecycle.next, baseline);
+    let steady = load.steady(
+        t0,
+        t0 + first_success_ns,
+        lifecycle.window_end,
+        lifecycle.next,
+        baseline,
+    );
     rto.steady_ms = steady.after.map(ms);
     rto.steady_reason = steady.reason.clone();
     if rto.due {

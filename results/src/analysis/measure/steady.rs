@@ -57,7 +57,8 @@ impl Load {
             return None;
         }
         let windows: Vec<Rate> = self.windows(from, to).map(|(_, rate)| rate).collect();
-        let median = |metric: fn(&Rate) -> f64| by_rank(&Vec::from_iter(windows.iter().map(metric)), 0.5);
+        let median =
+            |metric: fn(&Rate) -> f64| by_rank(&Vec::from_iter(windows.iter().map(metric)), 0.5);
         Some(Rate {
             ops_per_second: median(|rate| rate.ops_per_second)?,
             p99_ms: median(|rate| rate.p99_ms)?,
@@ -86,7 +87,8 @@ impl Load {
         let end = end.min(self.end);
         let throughput_ratio = |rate: &Rate| rate.ops_per_second / base.ops_per_second;
         let p99_ratio = |rate: &Rate| rate.p99_ms / base.p99_ms.max(0.001);
-        let throughput_recovered = |rate: &Rate| throughput_ratio(rate) >= self.method.steady_throughput;
+        let throughput_recovered =
+            |rate: &Rate| throughput_ratio(rate) >= self.method.steady_throughput;
         let latency_recovered = |rate: &Rate| p99_ratio(rate) <= self.method.steady_p99;
         let windows: Vec<(u64, Rate)> = self
             .windows(t0, end)
@@ -98,8 +100,9 @@ impl Load {
         };
         let after = first(&|(_, rate)| throughput_recovered(rate) && latency_recovered(rate));
         let throughput = first(&|(_, rate)| throughput_recovered(rate));
-        let p99 =
-            throughput.and_then(|throughput_at| first(&|(from, rate)| *from >= t0 + throughput_at && latency_recovered(rate)));
+        let p99 = throughput.and_then(|throughput_at| {
+            first(&|(from, rate)| *from >= t0 + throughput_at && latency_recovered(rate))
+        });
         let reason = after.is_none().then(|| {
             let until = match next {
                 Some(id) => format!("before fault {id}, {:.0} ms after this one", ms_between(t0, end)),
@@ -137,7 +140,10 @@ impl Load {
     fn rate(&self, from: u64, to: u64) -> Rate {
         let first = self.completions.partition_point(|(at, _)| *at < from);
         let last = self.completions.partition_point(|(at, _)| *at < to);
-        let mut latencies: Vec<u64> = self.completions[first..last].iter().map(|(_, l)| *l).collect();
+        let mut latencies: Vec<u64> = self.completions[first..last]
+            .iter()
+            .map(|(_, l)| *l)
+            .collect();
         let rank = rank_of(latencies.len(), 0.99);
         let p99 = rank.map_or(0, |rank| *latencies.select_nth_unstable(rank).1);
         Rate {

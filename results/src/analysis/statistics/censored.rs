@@ -59,7 +59,10 @@ mod tests {
     fn censored_values_count_as_longer_than_all_exact_ones() {
         let median_reading = |readings: &[Reading]| quantile(readings, median);
         assert_eq!(median_reading(&[]), None);
-        assert_eq!(median_reading(&[Exactly(1.0), Exactly(2.0)]), Some(Exactly(1.5)));
+        assert_eq!(
+            median_reading(&[Exactly(1.0), Exactly(2.0)]),
+            Some(Exactly(1.5))
+        );
         // A value censored at 3 could be the shortest or the longest. It counts as the longest.
         let one_censored = [AtLeast(3.0), Exactly(10.0), Exactly(20.0)];
         assert_eq!(median_reading(&one_censored), Some(Exactly(20.0)));

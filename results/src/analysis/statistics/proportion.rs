@@ -12,8 +12,11 @@ pub fn upper_bound(k: u64, n: u64, confidence: f64) -> f64 {
     if k == 0 {
         return 1.0 - (1.0 - confidence).powf(1.0 / n as f64);
     }
-    let binomial_cdf = |probability| 1.0 - incomplete_beta(probability, (k + 1) as f64, (n - k) as f64);
-    let (low, high) = bisect((0.0, 1.0), 100, |probability| binomial_cdf(probability) > 1.0 - confidence);
+    let binomial_cdf =
+        |probability| 1.0 - incomplete_beta(probability, (k + 1) as f64, (n - k) as f64);
+    let (low, high) = bisect((0.0, 1.0), 100, |probability| {
+        binomial_cdf(probability) > 1.0 - confidence
+    });
     0.5 * (low + high)
 }
 

@@ -58,7 +58,8 @@ impl Summary {
                 blame: run.blamed()?,
                 reason: run.failure_reasons(),
                 run: Some(run),
-                violation: violations.find(|candidate| (&candidate.test, candidate.seed) == (&run.test, run.seed)),
+                violation: violations
+                    .find(|candidate| (&candidate.test, candidate.seed) == (&run.test, run.seed)),
             })
         });
         let regressed = self.regressed().map(|watch| TestFailure {
@@ -73,7 +74,9 @@ impl Summary {
         // Violations come before broken runs, and shrunk violations before the others.
         failures.sort_by_key(|failure| {
             Reverse((
-                failure.violation.map(|candidate| candidate.smallest.is_some()),
+                failure
+                    .violation
+                    .map(|candidate| candidate.smallest.is_some()),
                 failure.outcome,
             ))
         });

@@ -289,8 +289,9 @@ fn missing(plan: &Plan, runs: &[Run]) -> Vec<Missing> {
         return Vec::new();
     }
     let completed = |expected: &Missing| {
-        let same =
-            |run: &Run| (&run.test, run.seed, run.because) == (&expected.test, expected.seed, expected.because);
+        let same = |run: &Run| {
+            (&run.test, run.seed, run.because) == (&expected.test, expected.seed, expected.because)
+        };
         runs.iter().any(same)
     };
     let planned = plan.tests.iter().flat_map(|test| {

@@ -78,13 +78,17 @@ impl Calibration {
         Self {
             replay_per_s,
             replay_of_one_per_s,
-            load_per_s: measured(
-                restarts
-                    .iter()
-                    .filter_map(|recovery| rate(recovery.loaded_bytes, MIN_LOADED_BYTES, phase(recovery, "load"))),
-            ),
+            load_per_s: measured(restarts.iter().filter_map(|recovery| {
+                rate(
+                    recovery.loaded_bytes,
+                    MIN_LOADED_BYTES,
+                    phase(recovery, "load"),
+                )
+            })),
             loads_nothing: !restarts.is_empty()
-                && restarts.iter().all(|recovery| recovery.loaded_bytes == Some(0)),
+                && restarts
+                    .iter()
+                    .all(|recovery| recovery.loaded_bytes == Some(0)),
             write_per_s: measured(written.filter(|rate| *rate > 0.0)),
             restart_ms: measure_uncensored(
                 with_short_logs(faults(SINGLE_SERVER)),
@@ -104,7 +108,13 @@ impl Calibration {
             install_per_s: measure_uncensored(
                 faults(&[Scenario::Lag]),
                 |recovery| recovery.restart,
-                |recovery| rate(recovery.received_bytes, 1, Some(recovery.restart?.reading().known())),
+                |recovery| {
+                    rate(
+                        recovery.received_bytes,
+                        1,
+                        Some(recovery.restart?.reading().known()),
+                    )
+                },
             ),
             state_bytes: measured(costs().filter_map(|cost| Some(cost.state_bytes? as f64))),
             checkpoint_ms: measured(costs().filter_map(|cost| cost.checkpoint_ms)),
@@ -118,7 +128,10 @@ pub(super) fn replayed_per_s<'a>(
 ) -> Option<Measured> {
     slope(restarts.filter_map(|recovery| {
         let open = phase(recovery, "open").unwrap_or_default();
-        Some((recovery.replayed_entries?, open + phase(recovery, "replay")?))
+        Some((
+            recovery.replayed_entries?,
+            open + phase(recovery, "replay")?,
+        ))
     }))
 }
 
@@ -149,7 +162,9 @@ fn measure_uncensored<'a>(
     value: impl Fn(&Recovered) -> Option<f64>,
 ) -> Option<Measured> {
     let faults: Vec<&Recovered> = faults.into_iter().collect();
-    let is_censored = |recovery: &&Recovered| wait_time(recovery).is_some_and(|recovery| !recovery.reading().is_exact());
+    let is_censored = |recovery: &&Recovered| {
+        wait_time(recovery).is_some_and(|recovery| !recovery.reading().is_exact())
+    };
     if faults.iter().any(is_censored) {
         None
     } else {
@@ -243,7 +258,10 @@ mod tests {
         let calibration = Calibration::from_runs(&runs);
         assert_eq!(assert_mean(calibration.replay_per_s, 200_000.0), 3);
         assert_eq!(assert_mean(calibration.replay_of_one_per_s, 125_000.0), 3);
-        assert_eq!(assert_mean(calibration.load_per_s, (4 << 20) as f64 * 500.0), 1);
+        assert_eq!(
+            assert_mean(calibration.load_per_s, (4 << 20) as f64 * 500.0),
+            1
+        );
         assert_eq!(assert_mean(calibration.restart_ms, 45.0), 3);
         assert_eq!(calibration.failover_ms, None);
         assert!(!calibration.loads_nothing);
@@ -253,11 +271,15 @@ mod tests {
 
     #[test]
     fn logs_of_the_same_length_yield_no_rate() {
-        let matching =
-            Calibration::from_runs(&[kill_follower_run(vec![restart(9_000, 0, 0.0), restart(9_900, 0, 0.0)])]);
+        let matching = Calibration::from_runs(&[kill_follower_run(vec![
+            restart(9_000, 0, 0.0),
+            restart(9_900, 0, 0.0),
+        ])]);
         assert_eq!((matching.replay_per_s, matching.restart_ms), (None, None));
-        let short =
-            Calibration::from_runs(&[kill_follower_run(vec![restart(9, 0, 0.0), restart(99, 0, 0.0)])]);
+        let short = Calibration::from_runs(&[kill_follower_run(vec![
+            restart(9, 0, 0.0),
+            restart(99, 0, 0.0),
+        ])]);
         assert_eq!(short.replay_per_s, None);
     }
 

@@ -113,8 +113,9 @@ const MIN_CHECKPOINTS: f64 = 10.0;
 
 /// Returns the checkpoint bytes per entry, and whether all runs with the control's settings were needed for it.
 fn bytes_per_entry(sweep: &Sweep, control: &Cell) -> (Option<f64>, bool) {
-    let sum =
-        |costs: &[&Cost], metric: fn(&Cost) -> u64| costs.iter().copied().map(metric).sum::<u64>() as f64;
+    let sum = |costs: &[&Cost], metric: fn(&Cost) -> u64| {
+        costs.iter().copied().map(metric).sum::<u64>() as f64
+    };
     let checkpoints = |costs| sum(costs, |cost| cost.checkpoints);
     let ratio = |costs| {
         let entries = sum(costs, |cost| cost.entries);

@@ -210,7 +210,9 @@ fn curve_cell(sweep: &Sweep, cell: &Cell, interval: Interval, measure: Measure) 
         .iter()
         .map(|point| point.predicted.map(|prediction| prediction.total_ms()))
         .collect();
-    let phases = recoveries.iter().flat_map(|recovery| recovery.phases_ms.clone());
+    let phases = recoveries
+        .iter()
+        .flat_map(|recovery| recovery.phases_ms.clone());
     let phases = phases.into_group_map();
     CurveCell {
         cell: cell.number,
@@ -218,7 +220,8 @@ fn curve_cell(sweep: &Sweep, cell: &Cell, interval: Interval, measure: Measure) 
         summary: Summary::new(&waited),
         points,
         predicted_ms: predictions.and_then(|all| mean(&all)),
-        expected_ms: predicted::expected(calibration, cell, measure).map(|prediction| prediction.total_ms()),
+        expected_ms: predicted::expected(calibration, cell, measure)
+            .map(|prediction| prediction.total_ms()),
         phases_ms: phases
             .into_iter()
             .filter_map(|(name, all)| Some((name, mean(&all)?)))

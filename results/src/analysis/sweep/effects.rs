@@ -92,11 +92,13 @@ mod tests {
             }));
         }
         let found = effects(&sweep);
-        let found = Vec::from_iter(
-            found
-                .iter()
-                .map(|cell_effect| (&*cell_effect.effect.of, cell_effect.effect.difference, cell_effect.effect.differs())),
-        );
+        let found = Vec::from_iter(found.iter().map(|cell_effect| {
+            (
+                &*cell_effect.effect.of,
+                cell_effect.effect.difference,
+                cell_effect.effect.differs(),
+            )
+        }));
         let (idle, every) = (("idle", 0.0, false), ("every", 400.0, true));
         assert_eq!(found, [idle, every, every, idle]);
     }

@@ -80,7 +80,10 @@ fn remarks(sweep: &Sweep, charts: &[Chart], costs: &[Costs]) -> Vec<String> {
         .cells
         .iter()
         .filter(|cell| cell.scenario != Scenario::Control);
-    let empty = faulty.clone().filter(|cell| recovery_count(cell) == 0).count();
+    let empty = faulty
+        .clone()
+        .filter(|cell| recovery_count(cell) == 0)
+        .count();
     let incomplete = faulty
         .filter(|cell| (1..cell.wanted).contains(&recovery_count(cell)))
         .count();
@@ -88,8 +91,10 @@ fn remarks(sweep: &Sweep, charts: &[Chart], costs: &[Costs]) -> Vec<String> {
         sweep.recoveries_wanted,
         missing(&sweep.calibration).join(", "),
     );
-    let (started, failed): (Vec<_>, Vec<_>) =
-        sweep.repeats.iter().partition(|repeat| !repeat.run.is_empty());
+    let (started, failed): (Vec<_>, Vec<_>) = sweep
+        .repeats
+        .iter()
+        .partition(|repeat| !repeat.run.is_empty());
     let all_runs = costs.iter().filter(|cost| cost.bytes_of_all_runs).count();
     let without_checkpoints = |cost: &&Costs| cost.bytes_per_entry.is_none() && cost.runs > 0;
     let without_checkpoints = costs.iter().filter(without_checkpoints).count();
@@ -172,7 +177,11 @@ fn fit_warning(chart: &Chart) -> Option<String> {
         .iter()
         .flat_map(|curve| &curve.places)
         .flat_map(|curve_cell| &curve_cell.points)
-        .any(|point| point.predicted.is_some_and(|prediction| prediction.replay_ms > 0.0));
+        .any(|point| {
+            point
+                .predicted
+                .is_some_and(|prediction| prediction.replay_ms > 0.0)
+        });
     if !replays_log {
         return None;
     }

@@ -340,7 +340,11 @@ mod tests {
         assert_eq!(overheads_for([0.7, 0.2, 1.1])[0].ms, 4_000.0);
         let unknown = overheads(&[], &calibration);
         assert!(unknown[0].ms == 4_000.0 && unknown[0].at_most);
-        assert!(optima(&unknown, &calibration).iter().all(|optimum| optimum.at_most));
+        assert!(
+            optima(&unknown, &calibration)
+                .iter()
+                .all(|optimum| optimum.at_most)
+        );
     }
 
     #[test]

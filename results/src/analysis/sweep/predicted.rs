@@ -142,16 +142,26 @@ mod tests {
     }
 
     fn total(scenario: Scenario, measure: Measure, recovered: &Recovered) -> Option<f64> {
-        predict(&calibration(), scenario, measure, recovered).map(|prediction| prediction.total_ms())
+        predict(&calibration(), scenario, measure, recovered)
+            .map(|prediction| prediction.total_ms())
     }
 
     #[test]
     fn a_restart_loads_replays_and_joins() {
         let recovery = restart(100_000_000, 30_000);
         let predict_for = |scenario, measure| total(scenario, measure, &recovery);
-        assert_eq!(predict_for(Scenario::KillFollower, Measure::Restart), Some(480.0));
-        assert_eq!(predict_for(Scenario::KillAll, Measure::Service), Some(800.0));
-        assert_eq!(predict_for(Scenario::KillLeader, Measure::Service), Some(350.0));
+        assert_eq!(
+            predict_for(Scenario::KillFollower, Measure::Restart),
+            Some(480.0)
+        );
+        assert_eq!(
+            predict_for(Scenario::KillAll, Measure::Service),
+            Some(800.0)
+        );
+        assert_eq!(
+            predict_for(Scenario::KillLeader, Measure::Service),
+            Some(350.0)
+        );
         assert_eq!(predict_for(Scenario::KillFollower, Measure::Service), None);
     }
 
@@ -176,7 +186,10 @@ mod tests {
             received_bytes: Some(5_000_000),
             ..Recovered::default()
         };
-        assert_eq!(total(Scenario::Lag, Measure::Restart, &recovery), Some(50.0));
+        assert_eq!(
+            total(Scenario::Lag, Measure::Restart, &recovery),
+            Some(50.0)
+        );
     }
 
     #[test]
@@ -184,13 +197,25 @@ mod tests {
         let uncalibrated = Calibration::default();
         let recovery = restart(1, 1);
         assert_eq!(
-            predict(&uncalibrated, Scenario::KillAll, Measure::Service, &recovery),
+            predict(
+                &uncalibrated,
+                Scenario::KillAll,
+                Measure::Service,
+                &recovery
+            ),
             None
         );
         // The load rate is not needed if nothing is loaded.
         let mut without_load_rate = calibration();
         without_load_rate.load_per_s = None;
-        let predict_for = |recovery: &Recovered| predict(&without_load_rate, Scenario::KillFollower, Measure::Restart, recovery);
+        let predict_for = |recovery: &Recovered| {
+            predict(
+                &without_load_rate,
+                Scenario::KillFollower,
+                Measure::Restart,
+                recovery,
+            )
+        };
         assert!(predict_for(&restart(0, 5)).is_some() && predict_for(&restart(5, 5)).is_none());
     }
 
@@ -208,14 +233,23 @@ mod tests {
             let expected = expected(&calibration(), &cell(interval), Measure::Restart);
             expected.map(|prediction| prediction.total_ms().round())
         };
-        assert_eq!(predict_for(Interval::Entries(20_000)), Some(80.0 + 50.0 + 100.0));
-        assert_eq!(predict_for(Interval::Seconds(4.0)), Some(80.0 + 50.0 + 100.0));
+        assert_eq!(
+            predict_for(Interval::Entries(20_000)),
+            Some(80.0 + 50.0 + 100.0)
+        );
+        assert_eq!(
+            predict_for(Interval::Seconds(4.0)),
+            Some(80.0 + 50.0 + 100.0)
+        );
         assert_eq!(predict_for(Interval::Never), None);
         // Lazy loading does not delay the recovery.
         let mut lazy = calibration();
         (lazy.load_per_s, lazy.loads_nothing) = (None, true);
         let prediction = expected(&lazy, &cell(Interval::Entries(20_000)), Measure::Restart);
-        assert_eq!(prediction.map(|prediction| prediction.total_ms().round()), Some(80.0 + 100.0));
+        assert_eq!(
+            prediction.map(|prediction| prediction.total_ms().round()),
+            Some(80.0 + 100.0)
+        );
         let mut slow = calibration();
         slow.checkpoint_ms = measured(1_000.0);
         let predict_for = |entries| {

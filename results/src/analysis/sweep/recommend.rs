@@ -113,7 +113,10 @@ pub fn recommend(
     checked.sort_by(|a, b| {
         let key = |candidate: &CheckedCandidate| {
             let known = |value: Option<f64>| value.unwrap_or(f64::INFINITY);
-            (known(candidate.lost_share), known(candidate.bytes_per_entry))
+            (
+                known(candidate.lost_share),
+                known(candidate.bytes_per_entry),
+            )
         };
         let (a, b) = (key(a), key(b));
         a.0.total_cmp(&b.0).then(a.1.total_cmp(&b.1))

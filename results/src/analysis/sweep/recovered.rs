@@ -27,8 +27,12 @@ pub fn repeat(scenario: Scenario, recorded: &Recorded, results: &Results) -> Rep
         cost: cost(recorded, results),
         acknowledged: usable_ledgers().map(|ledger| ledger.acknowledged).sum(),
         lost: usable_ledgers().map(|ledger| ledger.lost).sum(),
-        lost_seconds: usable_ledgers().map(|ledger| ledger.lost_seconds).fold(0.0, f64::max),
-        lost_span_seconds: usable_ledgers().map(|ledger| ledger.lost_span_seconds).fold(0.0, f64::max),
+        lost_seconds: usable_ledgers()
+            .map(|ledger| ledger.lost_seconds)
+            .fold(0.0, f64::max),
+        lost_span_seconds: usable_ledgers()
+            .map(|ledger| ledger.lost_span_seconds)
+            .fold(0.0, f64::max),
         ..Repeat::default()
     }
 }
@@ -44,7 +48,9 @@ fn recovered(
     let t0 = fault.effective_ms?;
     let down_ms = fault.heal_ms.map_or(0.0, |heal| heal - t0);
     let deciding_restart = deciding_restart(scenario, rto);
-    let count = |name: &str| deciding_restart.and_then(|(_, restart_stats)| restart_stats.counts.get(name).copied());
+    let count = |name: &str| {
+        deciding_restart.and_then(|(_, restart_stats)| restart_stats.counts.get(name).copied())
+    };
     let (age_entries, age_ms) = checkpoint_age(
         scenario,
         recorded,
@@ -64,7 +70,10 @@ fn recovered(
             Some(ms) => WaitTime::Ms(ms),
             None => WaitTime::LongerThanMs((rto.window_ms - down_ms).max(0.0)),
         }),
-        phases_ms: phases(rto, deciding_restart.map(|(_, restart_stats)| restart_stats)),
+        phases_ms: phases(
+            rto,
+            deciding_restart.map(|(_, restart_stats)| restart_stats),
+        ),
         age_entries,
         age_ms,
         replayed_entries: count("replayed_entries"),
@@ -94,7 +103,9 @@ fn recovered(
 fn fault_free_since(recorded: &Recorded, all: &[FaultSummary], t0: f64) -> f64 {
     let healed = all.iter().filter_map(|fault| fault.heal_ms);
     let load_start_ms = recorded.marks.load_start as f64 / 1e6;
-    healed.filter(|heal| *heal < t0).fold(load_start_ms, f64::max)
+    healed
+        .filter(|heal| *heal < t0)
+        .fold(load_start_ms, f64::max)
 }
 
 /// Returns the outage. If all servers were hit, their downtime is excluded, because the schedule chose it and not the
@@ -163,7 +174,9 @@ fn total_ms(recovery: &Recovery) -> f64 {
 }
 
 fn phases(rto: &Rto, restart_stats: Option<&Recovery>) -> BTreeMap<String, f64> {
-    let mut phases = restart_stats.map(|restart_stats| restart_stats.phases_ms.clone()).unwrap_or_default();
+    let mut phases = restart_stats
+        .map(|restart_stats| restart_stats.phases_ms.clone())
+        .unwrap_or_default();
     let seen = [("detect", rto.detect_ms), ("elect", rto.elect_ms)];
     for (name, ms) in seen {
         phases.extend(ms.map(|ms| (name.to_owned(), ms)));
@@ -279,7 +292,8 @@ mod tests {
             ]),
             ..Rto::default()
         };
-        let deciding_node = |scenario| deciding_restart(scenario, &rto).map(|(node, _)| node.as_str());
+        let deciding_node =
+            |scenario| deciding_restart(scenario, &rto).map(|(node, _)| node.as_str());
         assert_eq!(deciding_node(Scenario::KillAll), Some("n3"));
         assert_eq!(deciding_node(Scenario::KillFollower), Some("n1"));
     }
@@ -324,7 +338,8 @@ mod tests {
         let (n1, n2) = (age(&recorded, "n1", 5_000.0), age(&recorded, "n2", 5_000.0));
         assert_eq!((n1.1, n2.1), (Some(3_000.0), Some(1_000.0)));
         let nodes = ["n1".to_owned(), "n2".to_owned()];
-        let age_ms = |scenario| checkpoint_age(scenario, &recorded, &nodes, 5_000.0, Some(&nodes[1])).1;
+        let age_ms =
+            |scenario| checkpoint_age(scenario, &recorded, &nodes, 5_000.0, Some(&nodes[1])).1;
         assert_eq!(age_ms(Scenario::PowerLoss), Some(3_000.0));
         assert_eq!(age_ms(Scenario::KillFollower), Some(1_000.0));
     }

@@ -77,7 +77,8 @@ impl Synthetic {
         let share = if full { 40.0 } else { 8.0 } / period.min(300_000.0);
         let mut noisy = |value: f64| value * (1.0 + self.noise * random.normal());
         let restarts = cell.scenario.restarts();
-        let load_and_replay_ms = STATE_BYTES / LOAD_BYTES_PER_S * 1e3 + age / REPLAY_PER_S * 1e3 * self.slower;
+        let load_and_replay_ms =
+            STATE_BYTES / LOAD_BYTES_PER_S * 1e3 + age / REPLAY_PER_S * 1e3 * self.slower;
         let recoveries = match cell.scenario {
             Scenario::Control => Vec::new(),
             scenario => vec![Recovered {
@@ -117,7 +118,8 @@ impl Synthetic {
                 p50_ms: Some(noisy(4.0)),
                 p99_ms: Some(noisy(20.0 * (1.0 + share))),
                 checkpoints: (100_000.0 / period) as u64,
-                checkpoint_bytes: (100_000.0 / period * if full { STATE_BYTES } else { 1e6 }) as u64,
+                checkpoint_bytes: (100_000.0 / period * if full { STATE_BYTES } else { 1e6 })
+                    as u64,
                 write_amplification: Some(1.4),
                 longest_pause_ms: Some(0.03),
                 checkpoint_ms: Some(150.0),

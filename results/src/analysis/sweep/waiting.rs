@@ -54,7 +54,10 @@ impl Summary {
         let interval = bootstrap::interval(&uncensored, 0.95, SEED, mean);
         Self {
             n: waited.len() as u64,
-            censored: readings.iter().filter(|duration| !duration.is_exact()).count() as u64,
+            censored: readings
+                .iter()
+                .filter(|duration| !duration.is_exact())
+                .count() as u64,
             below_resolution: waited.iter().filter(below).count() as u64,
             mean_ms: mean(&uncensored),
             mean_low_ms: interval.map(|interval| interval.low),

@@ -107,9 +107,14 @@ impl ControlledExperiment {
 
     /// Ranks the measured levels by cost. A longer interval is cheaper. For any other setting, the current value is cheapest.
     pub(crate) fn ranking<'a>(&'a self, factor: &'a Factor) -> Ranking<'a, VariantResult> {
-        let longest_first = self.levels(factor).into_iter().rev().map(|(_, result)| result);
+        let longest_first = self
+            .levels(factor)
+            .into_iter()
+            .rev()
+            .map(|(_, result)| result);
         Ranking::new(
-            longest_first.sorted_by_key(|result| factor.unit.is_some() || result.variant != BASELINE),
+            longest_first
+                .sorted_by_key(|result| factor.unit.is_some() || result.variant != BASELINE),
         )
     }
 

@@ -44,7 +44,13 @@ impl Model {
         let loads: Vec<f64> = recoveries().filter_map(load).collect();
         let mean_load = mean(&loads).unwrap_or_default();
         let points: Vec<(f64, f64)> = trials()
-            .flat_map(|trial| trial.repeat.recoveries.iter().map(move |recovery| (trial, recovery)))
+            .flat_map(|trial| {
+                trial
+                    .repeat
+                    .recoveries
+                    .iter()
+                    .map(move |recovery| (trial, recovery))
+            })
             .filter_map(|(trial, recovery)| {
                 let missing = match load(recovery) {
                     Some(_) => 0.0,
@@ -79,7 +85,10 @@ impl Model {
         Some(Self {
             line,
             mean_entries,
-            spread: entries.iter().map(|length| (length - mean_entries).powi(2)).sum(),
+            spread: entries
+                .iter()
+                .map(|length| (length - mean_entries).powi(2))
+                .sum(),
             write_per_s,
             checkpoint_ms: costs()
                 .filter_map(|cost| cost.checkpoint_ms)

@@ -118,7 +118,10 @@ fn slope(points: &[Point]) -> Option<f64> {
 
 /// Returns `None` if recoveries timed out, since their times are only lower bounds.
 fn point(x: f64, tested: &VariantResult) -> Option<Point> {
-    let times = tested.recoveries.iter().map(|recovery| recovery.reading().known());
+    let times = tested
+        .recoveries
+        .iter()
+        .map(|recovery| recovery.reading().known());
     (!tested.is_censored()).then(|| (x, times.collect()))
 }
 
@@ -214,7 +217,8 @@ impl Prediction {
 
     pub fn recovery(&self, variant: usize, state_bytes: u64) -> Option<&PredictedRecovery> {
         let mut recoveries = self.recoveries.iter();
-        recoveries.find(|recovery| recovery.variant == variant && recovery.state_bytes == state_bytes)
+        recoveries
+            .find(|recovery| recovery.variant == variant && recovery.state_bytes == state_bytes)
     }
 }
 
@@ -224,7 +228,10 @@ fn slope_at(
     log: Option<f64>,
     variant: usize,
 ) -> Option<Slope> {
-    if let Some((.., measured_slope)) = measured.iter().find(|(_, measured_variant, _)| *measured_variant == variant) {
+    if let Some((.., measured_slope)) = measured
+        .iter()
+        .find(|(_, measured_variant, _)| *measured_variant == variant)
+    {
         return Some(*measured_slope);
     }
     let ((short, _, first), (long, _, last)) = (measured.first()?, measured.last()?);

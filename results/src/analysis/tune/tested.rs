@@ -90,7 +90,9 @@ impl VariantResult {
         let times = Vec::from_iter(recoveries.iter().map(|recovery| recovery.reading().known()));
         let (p95_ms, p95_error_ms) = p95(&times)?;
         let cost = |metric: fn(&Cost) -> Option<f64>| {
-            median(&Vec::from_iter(costs.iter().filter_map(|cost| metric(cost))))
+            median(&Vec::from_iter(
+                costs.iter().filter_map(|cost| metric(cost)),
+            ))
         };
         Some(Self {
             variant: variant_index,

@@ -98,16 +98,20 @@ impl Tradeoff {
             .memory_bytes
             .or(tuning.limits.disk_bytes)
             .is_some();
-        let chosen = experiment.chosen.and_then(|variant| measured.variant(variant));
-        let is_unpredictable =
-            is_reduced && chosen.is_some_and(|result| has_size_limits || growth_ms(result).is_none());
+        let chosen = experiment
+            .chosen
+            .and_then(|variant| measured.variant(variant));
+        let is_unpredictable = is_reduced
+            && chosen.is_some_and(|result| has_size_limits || growth_ms(result).is_none());
         if is_unpredictable {
             (experiment.outcome, experiment.chosen) = (Outcome::Unsure, None);
         }
 
         let points = experiment.tuned_levels(design).into_iter();
         let points = points
-            .map(|(level, result)| TradeoffPoint::new(tuning, design, sizing, level.interval, result))
+            .map(|(level, result)| {
+                TradeoffPoint::new(tuning, design, sizing, level.interval, result)
+            })
             .collect();
         Self {
             answer: TuningResult {

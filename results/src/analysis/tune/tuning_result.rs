@@ -101,7 +101,10 @@ impl SettingRuns {
             .map(|trial| trial.repeat.waited(tuning.measure()));
         let in_time = |wait_time: WaitTime| wait_time.reading().is_within(limit);
         let waited = Vec::from_iter(runs.clone().flatten());
-        let within = waited.iter().filter(|wait_time| in_time(**wait_time)).count() as u64;
+        let within = waited
+            .iter()
+            .filter(|wait_time| in_time(**wait_time))
+            .count() as u64;
         Self {
             number,
             assignment: tuning.assignment(number),
@@ -138,7 +141,8 @@ impl TuningResult {
         }
         let model = Model::fit(tuning);
         let tried = tried(tuning, model.as_ref());
-        let meets = |setting: &SettingRuns| setting.seems_to_meet() && setting.waited.n >= MIN_RECOVERIES;
+        let meets =
+            |setting: &SettingRuns| setting.seems_to_meet() && setting.waited.n >= MIN_RECOVERIES;
         let chosen = tried
             .iter()
             .rposition(|setting| meets(setting) && !contradicted(&tried, setting));
@@ -170,7 +174,8 @@ impl TuningResult {
         };
         let tried = Vec::from_iter(levels.iter().map(|(level, tested)| {
             let trials = Vec::from_iter(variant_trials(tested.variant));
-            let has_settings = |trial: &&Trial| trial.cell.settings == design.variants[tested.variant];
+            let has_settings =
+                |trial: &&Trial| trial.cell.settings == design.variants[tested.variant];
             SettingRuns {
                 assignment: tested.name.replace('"', ""),
                 likely_ms: Some(tested.p95_ms),
@@ -353,9 +358,10 @@ fn off(tuning: &Tuning) -> Option<f64> {
                 let expected = model.expected_ms(log_length(tuning, trial, recovery)?);
                 Some((measure.value_in(recovery)?.reading().known(), expected))
             });
-            let (n, measured, expected) = pairs.fold((0, 0.0, 0.0), |(n, a, b), (measured_ms, expected_ms)| {
-                (n + 1, a + measured_ms, b + expected_ms)
-            });
+            let (n, measured, expected) = pairs
+                .fold((0, 0.0, 0.0), |(n, a, b), (measured_ms, expected_ms)| {
+                    (n + 1, a + measured_ms, b + expected_ms)
+                });
             if n > 0 {
                 errors.push((expected / measured - 1.0f64).abs());
             }

@@ -322,7 +322,9 @@ impl Repeat {
 
     /// Returns the mean duration of its recoveries, or `None` if one is censored.
     pub(crate) fn mean_ms(&self, measure: Measure) -> Option<f64> {
-        let exact_ms = self.waited(measure).map(|wait_time| wait_time.reading().exact());
+        let exact_ms = self
+            .waited(measure)
+            .map(|wait_time| wait_time.reading().exact());
         Some(Measured::from_values(&exact_ms.collect::<Option<Vec<_>>>()?)?.mean)
     }
 }

@@ -143,7 +143,10 @@ fn group_summary(group: &Group) -> Vec<String> {
         verdicts(group)
     ));
     // Different systems always have different programs, and each reports only its own version.
-    let systems_differ = group.subject.iter().any(|difference| difference.name == "system");
+    let systems_differ = group
+        .subject
+        .iter()
+        .any(|difference| difference.name == "system");
     for difference in &group.subject {
         if systems_differ
             && (difference.name == "program" || difference.name.starts_with("version of "))
@@ -188,7 +191,8 @@ fn verdicts(group: &Group) -> String {
 
 /// Formats the change with its interval, or a dash if it is unknown.
 fn change(row: &Row) -> String {
-    let bounds = |interval: Option<Interval>| interval.map(|interval| (interval.low, interval.high));
+    let bounds =
+        |interval: Option<Interval>| interval.map(|interval| (interval.low, interval.high));
     match row.change {
         None => "-".to_owned(),
         Some(Change::Relative { value, interval }) => ranged(value, bounds(interval), percent),

@@ -225,7 +225,10 @@ fn if_only_the_environment_differs_the_rows_show_its_overhead() {
         metric_verdict(&comparison, "latency.write_p50"),
         Verdict::Regressed
     );
-    assert_eq!(metric_verdict(&comparison, "latency.p50"), Verdict::WithinNoise);
+    assert_eq!(
+        metric_verdict(&comparison, "latency.p50"),
+        Verdict::WithinNoise
+    );
     let [environment] = &group.subject[..] else {
         panic!(
             "on one machine, only the environment differs: {:?}",
@@ -379,7 +382,10 @@ fn censored_recoveries_make_the_new_side_worse_not_better() {
     assert!(page::render(&comparison).contains("≥ 2.00 s"));
     // With the sides swapped, the result is an improvement.
     let swapped = compare(&new, &base, false);
-    assert_eq!(metric_verdict(&swapped, "rto.steady_p95"), Verdict::Improved);
+    assert_eq!(
+        metric_verdict(&swapped, "rto.steady_p95"),
+        Verdict::Improved
+    );
 }
 
 /// Compares eight pairs in the same way as an interleaved comparison.

@@ -25,7 +25,9 @@ impl Document {
             Some((_, verdict)) => format!("{}: {}", verdict.to_uppercase(), self.title),
             None => self.title.clone(),
         };
-        let anchors = self.visible_sections().filter(|section| !section.id.is_empty());
+        let anchors = self
+            .visible_sections()
+            .filter(|section| !section.id.is_empty());
         let content = html! {
             header {
                 (self.head())

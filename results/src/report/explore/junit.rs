@@ -52,7 +52,9 @@ pub fn junit(summary: &Summary, directory: &Path) -> String {
             });
         }
         let unseen_phases = summary.phases_not_seen.iter();
-        cases.extend(unseen_phases.map(|name| case(name, Some(Severity::Skipped), "it never happened")));
+        cases.extend(
+            unseen_phases.map(|name| case(name, Some(Severity::Skipped), "it never happened")),
+        );
     }
     if summary.valid == Validity::Unknown {
         cases.push(case("verdict", Some(Severity::Error), &summary.reason));

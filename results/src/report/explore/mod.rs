@@ -196,7 +196,10 @@ impl<'a> Phase<'a> {
 
 /// Returns the phases in the order of the header, followed by any others that were seen.
 fn phase_names(summary: &Summary) -> impl Iterator<Item = &str> {
-    let seen = summary.sites.iter().map(|site_coverage| &site_coverage.site.phase);
+    let seen = summary
+        .sites
+        .iter()
+        .map(|site_coverage| &site_coverage.site.phase);
     let names = summary.exploration.phases.iter().chain(seen);
     names.map(String::as_str).unique()
 }

@@ -34,7 +34,11 @@ pub(super) fn each(recorded: &Recorded, results: &Results) -> Vec<(u32, Plot)> {
 }
 
 fn plot_fault(success_times: &[u64], fault: &FaultSummary, t0: f64, rto: &Rto) -> Plot {
-    let marks = Vec::from_iter(rto.timeline.iter().filter(|milestone| is_shown(milestone.moment, rto)));
+    let marks = Vec::from_iter(
+        rto.timeline
+            .iter()
+            .filter(|milestone| is_shown(milestone.moment, rto)),
+    );
     let spans = spans(rto, fault.heal_ms.map(|heal| (heal - t0).max(0.0)));
     let ends = marks.iter().filter_map(|mark| mark.at_ms);
     let ends = ends.chain(spans.iter().map(|span| span.to));
@@ -55,7 +59,12 @@ fn plot_fault(success_times: &[u64], fault: &FaultSummary, t0: f64, rto: &Rto) -
             .find(|mark| mark.moment == MilestoneKind::Healed);
         let healed = healed.and_then(|mark| mark.at_ms).unwrap_or(longest);
         let fault_span = (x.at(0.0), x.at(healed));
-        canvas.bar(fault_span, (frame.top, frame.bottom), fault.color().into(), 0.1);
+        canvas.bar(
+            fault_span,
+            (frame.top, frame.bottom),
+            fault.color().into(),
+            0.1,
+        );
         times(canvas, &x);
         draw_throughput(canvas, &x, success_times, t0, longest, rto.baseline);
         let mut y = frame.top + THROUGHPUT_HEIGHT + GAP + ROW / 2;
@@ -126,7 +135,14 @@ fn shortened(reason: &str) -> String {
 }
 
 /// Draws the client throughput around the fault, with the baseline for comparison.
-fn draw_throughput(canvas: &mut Canvas, x: &Axis, success_times: &[u64], t0: f64, longest: f64, before: Option<Rate>) {
+fn draw_throughput(
+    canvas: &mut Canvas,
+    x: &Axis,
+    success_times: &[u64],
+    t0: f64,
+    longest: f64,
+    before: Option<Rate>,
+) {
     let bin = (longest / BINS).max(20.0);
     let first = -(longest * 0.12 / bin).floor().min((t0 / bin).floor()) as i32;
     let count_in = |from: f64, to: f64| {

@@ -156,7 +156,12 @@ pub(super) fn overview(results: &Results) -> Option<Plot> {
             segments(canvas, &x, times, (y + 6, y + ROW - 12));
             if let (Some(heal), Some(rejoined)) = (times.heal, times.rejoined()) {
                 let catch_up_span = (x.at(heal), x.at(rejoined));
-                canvas.bar(catch_up_span, (y + ROW - 10, y + ROW - 5), Color::Green, 1.0);
+                canvas.bar(
+                    catch_up_span,
+                    (y + ROW - 10, y + ROW - 5),
+                    Color::Green,
+                    1.0,
+                );
             }
             let resolution = results.rto.resolution_ms;
             let (value, color) = match (times.first_success, times.rto) {
@@ -181,7 +186,9 @@ pub(super) fn overview(results: &Results) -> Option<Plot> {
 /// Draws the outage in segments until detection, election and first success, and then a thinner bar until steady state.
 fn segments(canvas: &mut Canvas, x: &Axis, times: &Times<'_>, y: (i32, i32)) {
     let is_censored = times.rto.cut_off("first_success");
-    let outage_end = times.first_success.or(is_censored.then_some(times.rto.window_ms));
+    let outage_end = times
+        .first_success
+        .or(is_censored.then_some(times.rto.window_ms));
     let mut from = 0.0;
     if let Some(first) = outage_end {
         for (to, color) in [

@@ -57,8 +57,9 @@ impl Series {
             bin.sort_unstable();
         }
         let quantile = |quantile: f64| -> Vec<Option<f64>> {
-            let bin_quantile =
-                |bin: &Vec<u64>| nearest_rank(bin, quantile).map(|ns: u64| round_significant(ns as f64 / 1e6));
+            let bin_quantile = |bin: &Vec<u64>| {
+                nearest_rank(bin, quantile).map(|ns: u64| round_significant(ns as f64 / 1e6))
+            };
             latencies.iter().map(bin_quantile).collect()
         };
         let probes = time.served(recorded, |_| true);

@@ -27,7 +27,10 @@ impl Timeline {
         let marks = &recorded.marks;
         let faults = lifecycles(recorded).into_iter().filter_map(|lifecycle| {
             let from = lifecycle.effective?;
-            let to = lifecycle.healed.or(lifecycle.heal).unwrap_or(lifecycle.window_end);
+            let to = lifecycle
+                .healed
+                .or(lifecycle.heal)
+                .unwrap_or(lifecycle.window_end);
             Some(Band {
                 id: lifecycle.id,
                 from,
@@ -83,7 +86,11 @@ impl Timeline {
     }
 
     /// Returns, for each bin, how many of the selected probes were served and how many there were.
-    pub fn served(&self, recorded: &Recorded, is_selected: impl Fn(&Probe) -> bool) -> Vec<(u32, u32)> {
+    pub fn served(
+        &self,
+        recorded: &Recorded,
+        is_selected: impl Fn(&Probe) -> bool,
+    ) -> Vec<(u32, u32)> {
         let mut counts = vec![(0, 0); self.bins()];
         for probe in recorded.probes.iter().filter(|probe| is_selected(probe)) {
             if let Some(bin) = self.bin_of(probe.intended) {

@@ -155,7 +155,8 @@ fn key_metrics(results: &Results) -> Vec<KeyMetric> {
                     pluralize(due as usize, "fault"),
                     match rto.all.censored {
                         0 => String::new(),
-                        censored_count => format!("; {censored_count} not recovered before the next fault"),
+                        censored_count =>
+                            format!("; {censored_count} not recovered before the next fault"),
                     },
                     duration(rto.resolution_ms)
                 ),

@@ -90,7 +90,10 @@ fn process_nodes(verdict: &Verdict, explanation: &Explanation, run: &Run) -> BTr
     if !recorded.is_empty() {
         return recorded;
     }
-    let processes = explanation.operations.iter().map(|operation| operation.process);
+    let processes = explanation
+        .operations
+        .iter()
+        .map(|operation| operation.process);
     processes
         .filter_map(|process| Some((process, run.node_of_process(process)?.to_owned())))
         .collect()

@@ -143,10 +143,14 @@ pub fn fault_by_fault(results: &Results) -> Table {
             None => "no effect".to_owned(),
         })
         .meaning("On connections that were open before the fault")
-        .number("new", |fault| format_first_success(fault, "first_success_new"))
+        .number("new", |fault| {
+            format_first_success(fault, "first_success_new")
+        })
         .meaning("On connections that were opened after the fault")
         .group("")
-        .number("first write", |fault| format_first_success(fault, "first_write"))
+        .number("first write", |fault| {
+            format_first_success(fault, "first_write")
+        })
         .wide(true)
         .number("detected", |fault| {
             format_observed(fault.rto.as_ref().and_then(|rto| rto.detect_ms))
@@ -156,7 +160,9 @@ pub fn fault_by_fault(results: &Results) -> Table {
         })
         .wide(false)
         .number("steady", |fault| format_step(fault, RecoveryStep::Steady))
-        .number("caught up", |fault| format_step(fault, RecoveryStep::Rejoin))
+        .number("caught up", |fault| {
+            format_step(fault, RecoveryStep::Rejoin)
+        })
         .text("by", |fault| {
             let mut catch_ups = fault.returns.iter().map(|catch_up| match catch_up.ratio {
                 Some(part) if catch_up.by == CatchUpMethod::Delta => {

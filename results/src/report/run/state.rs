@@ -84,7 +84,9 @@ fn checkpoints(results: &Results) -> Rows<(&str, &CheckpointMetrics)> {
         .number("write amplification", |(_, stats)| {
             amplification(stats.write_amplification)
         })
-        .number("longest chain", |(_, stats)| stats.chain_longest.to_string())
+        .number("longest chain", |(_, stats)| {
+            stats.chain_longest.to_string()
+        })
         .number("at the end", |(_, stats)| stats.chain_last.to_string())
         .number("longest pause", |(_, stats)| micros(stats.longest_pause_us))
         .number("checkpoints", |(_, stats)| count(stats.written))

@@ -46,7 +46,8 @@ impl<'a> SuiteRun<'a> {
 
     fn has_run(&self, test: &str) -> bool {
         let mut tests = self.summary.tests.iter();
-        self.failure(test).is_some() || tests.any(|candidate| candidate.name == test && candidate.runs > 0)
+        self.failure(test).is_some()
+            || tests.any(|candidate| candidate.name == test && candidate.runs > 0)
     }
 
     /// Formats the start time, to the minute.

@@ -94,7 +94,9 @@ fn a_report_with_many_failures_stays_short() {
 #[test]
 fn times_below_the_resolution_and_run_counts_are_formatted_consistently() {
     let mut below_resolution = run(1, "a", 1, RunOutcome::Invalid);
-    below_resolution.metrics.insert("rto.first_success_p50".into(), 0.0);
+    below_resolution
+        .metrics
+        .insert("rto.first_success_p50".into(), 0.0);
     below_resolution.resolution.probes_ms = 20.0;
     let rerun = Run {
         because: crate::suite::RunReason::Rerun,

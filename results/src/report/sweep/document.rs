@@ -236,7 +236,8 @@ fn marks(findings: &Findings, chart: &Chart) -> Vec<Mark> {
     }
     // Marks for every setting would hide the curves, so only the first in the table gets them.
     let first = findings.optima.first();
-    let has_first_settings = |optimum: &&Optimum| first.is_some_and(|row| row.settings == optimum.settings);
+    let has_first_settings =
+        |optimum: &&Optimum| first.is_some_and(|row| row.settings == optimum.settings);
     let optima = findings.optima.iter().filter(has_first_settings);
     let marked = optima.filter_map(|optimum| {
         let bound = if optimum.at_most { "≤ " } else { "" };

@@ -51,15 +51,21 @@ fn durations_that_deviate_from_the_model_cause_a_warning() {
     let findings = findings(&synthetic, Target::default());
     let fit = &chart(&findings, Scenario::KillFollower, Measure::Restart).fit;
     assert!(fit.replay_r_squared.unwrap() < 0.5, "{fit:?}");
-    let has_remark = |remark: &String| remark.starts_with("Prediction of restart of kill-follower: R²");
+    let has_remark =
+        |remark: &String| remark.starts_with("Prediction of restart of kill-follower: R²");
     assert!(
         findings.remarks.iter().any(has_remark),
         "{:?}",
         findings.remarks
     );
-    let has_speed_warning =
-        |remark: &String| remark.contains("replayed 33,333 entries/s in the runs of the cells, 100,000");
-    assert!(findings.remarks.iter().any(has_speed_warning), "{:?}", findings.remarks);
+    let has_speed_warning = |remark: &String| {
+        remark.contains("replayed 33,333 entries/s in the runs of the cells, 100,000")
+    };
+    assert!(
+        findings.remarks.iter().any(has_speed_warning),
+        "{:?}",
+        findings.remarks
+    );
 }
 
 #[test]
@@ -98,7 +104,11 @@ fn settings_without_an_interval_have_their_recoveries_in_a_table() {
     assert_eq!(unplaced.summary.n, 20);
     for text in [text(&sweep, &found), page(&sweep, &found)] {
         assert!(text.contains(&unplaced.settings), "{text}");
-        assert!(text.contains(&format!("{} after {}", unplaced.measure.name(), unplaced.scenario)));
+        assert!(text.contains(&format!(
+            "{} after {}",
+            unplaced.measure.name(),
+            unplaced.scenario
+        )));
     }
 }
 
@@ -254,7 +264,11 @@ fn controls_without_checkpoints_do_not_determine_the_checkpoint_cost() {
     let (before, from_all_runs, _) = control_cost(&sweep);
     assert!(before.unwrap() > 0.0 && !from_all_runs);
     let controls = |repeat: &&mut Repeat| repeat.cell == control.number;
-    sweep.repeats.iter_mut().filter(controls).for_each(clear_checkpoints);
+    sweep
+        .repeats
+        .iter_mut()
+        .filter(controls)
+        .for_each(clear_checkpoints);
     let (bytes, from_all_runs, remarks) = control_cost(&sweep);
     assert!(bytes.unwrap() > 0.0 && from_all_runs);
     assert!(

@@ -77,7 +77,9 @@ pub fn target(target: Target) -> String {
 }
 
 pub fn quantile(quantile: Option<Quantile>) -> String {
-    quantile.map_or("-".to_owned(), |quantile| reading(quantile.reading(), Unit::Time))
+    quantile.map_or("-".to_owned(), |quantile| {
+        reading(quantile.reading(), Unit::Time)
+    })
 }
 
 /// Formats a duration with three digits, in seconds, minutes, hours, days or years.
@@ -191,7 +193,11 @@ pub fn calibration(findings: &Findings) -> Vec<(&'static str, String, u64)> {
     let speed = |bytes: f64| format!("{}/s", amounts::size(bytes.round() as u64));
     let row = |name, measured: Option<Measured>, text: &dyn Fn(f64) -> String| {
         let text = measured.map_or("not measured".to_owned(), |parameter| {
-            ranged(parameter.mean, Some((parameter.least, parameter.most)), text)
+            ranged(
+                parameter.mean,
+                Some((parameter.least, parameter.most)),
+                text,
+            )
         });
         (name, text, measured.map_or(0, |parameter| parameter.n))
     };

@@ -167,7 +167,11 @@ impl<'a> DesignReport<'a> {
                 .flatten()
                 .filter_map(|variant_result| self.borderline_warning(variant_result)),
         );
-        if !mentioned.iter().flatten().any(|variant_result| variant_result.variant == BASELINE) {
+        if !mentioned
+            .iter()
+            .flatten()
+            .any(|variant_result| variant_result.variant == BASELINE)
+        {
             lines.push(if current.misses.is_empty() {
                 format!(
                     "The current {} also meets the target, at {}.",
@@ -186,7 +190,8 @@ impl<'a> DesignReport<'a> {
     }
 
     fn borderline_warning(&self, variant_result: &VariantResult) -> Option<String> {
-        let is_close = (variant_result.p95_ms - self.tuning.target.rto_ms?).abs() < 2.0 * variant_result.p95_error_ms;
+        let is_close = (variant_result.p95_ms - self.tuning.target.rto_ms?).abs()
+            < 2.0 * variant_result.p95_error_ms;
         is_close.then(|| {
             format!(
                 "{} is so close to the RTO that another tuning may decide differently.",
@@ -286,25 +291,37 @@ impl<'a> DesignReport<'a> {
             .text("target", |variant_result| self.verdict(variant_result))
             .group("recovery")
             .number("p95", |variant_result| p95(variant_result))
-            .number("median", |variant_result| duration(variant_result.median_ms))
+            .number("median", |variant_result| {
+                duration(variant_result.median_ms)
+            })
             .number("n", |variant_result| variant_result.recoveries.len())
             .group("")
-            .number("memory", |variant_result| bytes(variant_result.memory_bytes))
+            .number("memory", |variant_result| {
+                bytes(variant_result.memory_bytes)
+            })
             .number("p99", |variant_result| optional(variant_result.p99_ms))
             .number("writes/s", |variant_result| {
-                variant_result.writes_per_s.map(|rate| count(rate.round() as u64))
+                variant_result
+                    .writes_per_s
+                    .map(|rate| count(rate.round() as u64))
             })
             .number("disk", |variant_result| bytes(variant_result.disk_bytes))
-            .number("written", |variant_result| bytes(variant_result.written_bytes))
+            .number("written", |variant_result| {
+                bytes(variant_result.written_bytes)
+            })
             .wide(true)
-            .number("log entries", |variant_result| variant_result.log.map(count));
+            .number("log entries", |variant_result| {
+                variant_result.log.map(count)
+            });
         let source = match self.design.method {
             Method::Restarts => {
                 "These costs were measured once, while the state was written: small differences may be chance."
             }
             Method::Runs => "These costs are medians over the runs, faults included.",
         };
-        let extrapolated = tested.iter().filter(|variant_result| variant_result.is_extrapolated());
+        let extrapolated = tested
+            .iter()
+            .filter(|variant_result| variant_result.is_extrapolated());
         Section::new("tried", "Settings that were tried")
             .push(rows)
             .push_all(extrapolated.map(extrapolation_note))
@@ -327,7 +344,9 @@ impl<'a> DesignReport<'a> {
             .sized
             .is_some_and(|(_, tradeoff)| tradeoff.is_unpredictable);
         match Vec::from_iter(names) {
-            _ if self.found.chosen == Some(variant_result.variant) => badged(Tone::Good, "recommended"),
+            _ if self.found.chosen == Some(variant_result.variant) => {
+                badged(Tone::Good, "recommended")
+            }
             _ if variant_result.misses == [Miss::Unbounded] => "unknown".into(),
             names if names.is_empty() && is_unpredictable_state => "unknown".into(),
             names if names.is_empty() => "met".into(),
@@ -398,7 +417,8 @@ fn bytes(bytes: Option<f64>) -> String {
 }
 
 pub(super) fn p95(variant_result: &VariantResult) -> String {
-    let is_lower_bound = variant_result.is_censored() || variant_result.misses.contains(&Miss::Unbounded);
+    let is_lower_bound =
+        variant_result.is_censored() || variant_result.misses.contains(&Miss::Unbounded);
     let bound = if is_lower_bound { "≥ " } else { "" };
     format!("{bound}{}", duration(variant_result.p95_ms))
 }

@@ -70,7 +70,11 @@ pub(super) fn plot(
             .iter()
             .any(|column| (cost.value)(column.point).is_some())
     });
-    let height = TITLE_HEIGHT + RECOVERY_PANEL_HEIGHT + 2 * LABELS_HEIGHT + (1 + costs.len() as i32) * (TITLE_HEIGHT + PANEL_HEIGHT) + 40;
+    let height = TITLE_HEIGHT
+        + RECOVERY_PANEL_HEIGHT
+        + 2 * LABELS_HEIGHT
+        + (1 + costs.len() as i32) * (TITLE_HEIGHT + PANEL_HEIGHT)
+        + 40;
     let frame = Frame {
         width: WIDTH,
         height,
@@ -160,7 +164,11 @@ impl Panels<'_> {
         canvas.label(title, (LEFT, top - 11), Font::NAME.bold(), Side::Left);
         let max = values.chain(target).fold(0.0, f64::max);
         let y = canvas.frame.y(0.0, 1.1 * max.max(1.0));
-        let parts = if height == RECOVERY_PANEL_HEIGHT { 5 } else { 3 };
+        let parts = if height == RECOVERY_PANEL_HEIGHT {
+            5
+        } else {
+            3
+        };
         match unit {
             _ if max == 0.0 => canvas.rows(&y, vec![0.0], |_| "0".into()),
             Unit::Milliseconds => canvas.rows(&y, y.steps(parts), duration),
@@ -231,7 +239,12 @@ impl Panels<'_> {
             tuning.target.rto_ms,
         );
         for column in columns {
-            for reading in column.tested.recoveries.iter().map(|recovery| recovery.reading()) {
+            for reading in column
+                .tested
+                .recoveries
+                .iter()
+                .map(|recovery| recovery.reading())
+            {
                 let at = (column.x, y.at(reading.known()));
                 if reading.is_exact() {
                     self.canvas.dot(at, 2, Color::Muted, 0.7);

@@ -50,7 +50,8 @@ fn points(tuning: &Tuning, result: &TuningResult) -> Vec<(f64, f64)> {
             .iter()
             .zip(&result.tried)
             .flat_map(|((_, tested), tried)| {
-                tested.recoveries
+                tested
+                    .recoveries
                     .iter()
                     .filter_map(|recovery| Some((tried.per_hour?, recovery.reading().known())))
             });
@@ -66,8 +67,9 @@ fn points(tuning: &Tuning, result: &TuningResult) -> Vec<(f64, f64)> {
         .filter_map(|trial| Some((trial, checkpoints_per_hour(trial.number?)?)))
         .flat_map(|(trial, per_hour)| {
             let recoveries = trial.repeat.recoveries.iter();
-            recoveries
-                .filter_map(move |recovery| Some((per_hour, measure.value_in(recovery)?.reading().known())))
+            recoveries.filter_map(move |recovery| {
+                Some((per_hour, measure.value_in(recovery)?.reading().known()))
+            })
         })
         .collect()
 }
@@ -94,7 +96,9 @@ pub(super) fn plot(tuning: &Tuning, result: &TuningResult, scale: &Scale) -> Plo
                     .iter()
                     .step_by(5)
                     .chain(result.choices.last());
-                choices.map(|choice| (choice.per_hour, choice.target_ms)).collect()
+                choices
+                    .map(|choice| (choice.per_hour, choice.target_ms))
+                    .collect()
             }
         };
         let line = line

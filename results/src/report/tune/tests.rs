@@ -116,8 +116,13 @@ fn a_setting_is_not_chosen_if_a_shorter_interval_missed_the_target() {
         .trials
         .push(trial(Some(38_000), Scenario::KillAll, &slow));
     let result = TuningResult::explained(&tuning);
-    let lucky = result.tried.iter().find(|candidate| candidate.number == 40_000);
-    assert!(lucky.is_some_and(|candidate| candidate.seems_to_meet() && result.contradicts(candidate)));
+    let lucky = result
+        .tried
+        .iter()
+        .find(|candidate| candidate.number == 40_000);
+    assert!(
+        lucky.is_some_and(|candidate| candidate.seems_to_meet() && result.contradicts(candidate))
+    );
     assert_eq!(result.chosen(), None);
 }
 

@@ -121,7 +121,10 @@ impl Follow {
         };
         for bin in self.seconds.chunks(length) {
             let mean_rate = |outcome: usize| -> f64 {
-                let sum: u64 = bin.iter().map(|second| second.outcome_counts[outcome]).sum();
+                let sum: u64 = bin
+                    .iter()
+                    .map(|second| second.outcome_counts[outcome])
+                    .sum();
                 sum as f64 / bin.len() as f64
             };
             series.ok.push(mean_rate(0));

@@ -67,7 +67,12 @@ pub(crate) fn page(title: &str, section: Section, content: Markup) -> String {
     with_head(title, section, html! {}, content)
 }
 
-pub(crate) fn with_head(title: &str, section: Section, extra_head: Markup, content: Markup) -> String {
+pub(crate) fn with_head(
+    title: &str,
+    section: Section,
+    extra_head: Markup,
+    content: Markup,
+) -> String {
     let links = [
         ("Runs", "/", Section::Runs),
         ("Suite runs", "/nights", Section::Nights),

@@ -86,7 +86,8 @@ fn no_page_loads_external_resources_or_executes_recorded_text() {
         for attribute in ["src=\"", "href=\"", "action=\""] {
             for target in page.split(attribute).skip(1) {
                 let target = target.split('"').next().unwrap_or_default();
-                let is_local = target.is_empty() || target.starts_with(['/', '#']) || target == "data:,";
+                let is_local =
+                    target.is_empty() || target.starts_with(['/', '#']) || target == "data:,";
                 assert!(is_local && !target.starts_with("//"), "{target}");
             }
         }

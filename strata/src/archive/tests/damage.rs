@@ -1,6 +1,8 @@
 //! Tests with corrupt or missing objects.
 
-use super::history::{Counter, EAGER_MERGE, NEVER_MERGE, RecordingStorage, verify_errors, count, entry_time_ms, to};
+use super::history::{
+    Counter, EAGER_MERGE, NEVER_MERGE, RecordingStorage, count, entry_time_ms, to, verify_errors,
+};
 use super::{latest, restore_replica};
 use crate::archive::restore::{ClusterSelector, RestoreTarget, accepting_loss, restore};
 use crate::archive::verify::VerifyReport;
@@ -98,7 +100,11 @@ fn skipped_objects_are_reported_and_the_next_leader_continues() {
         counter.claim.term += 1;
         counter.count_to(45);
         assert_eq!(count(&objects, &latest()), Ok(45));
-        assert_eq!(verify_errors(&objects).is_empty(), part != "/log/", "{part}");
+        assert_eq!(
+            verify_errors(&objects).is_empty(),
+            part != "/log/",
+            "{part}"
+        );
     }
 }
 

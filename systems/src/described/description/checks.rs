@@ -57,12 +57,20 @@ fn refuse(path: &str, problem: impl Into<String>) -> Checked {
 }
 
 /// Checks every placeholder in the templates of a field.
-fn check_templates<'t>(path: &str, all: impl IntoIterator<Item = &'t Template>, known: Check) -> Checked {
+fn check_templates<'t>(
+    path: &str,
+    all: impl IntoIterator<Item = &'t Template>,
+    known: Check,
+) -> Checked {
     at_path(path, all.into_iter().try_for_each(|text| text.check(known)))
 }
 
 /// Checks requests, in which response selectors are also valid placeholders.
-fn check_requests<'a>(path: &str, all: impl IntoIterator<Item = &'a Request>, known: Check) -> Checked {
+fn check_requests<'a>(
+    path: &str,
+    all: impl IntoIterator<Item = &'a Request>,
+    known: Check,
+) -> Checked {
     let known = |name: &Placeholder| match name.name.parse::<Selector>() {
         Ok(_) => Ok(()),
         Err(_) => known(name),
@@ -163,7 +171,9 @@ impl Description {
             return refuse("wipe.replace", "this field needs the section `members`");
         }
         let backup = extensions.backup.as_ref();
-        backup.map_or(Ok(()), |backup| backup.check(&self.settings).map_err(into_owned_path))
+        backup.map_or(Ok(()), |backup| {
+            backup.check(&self.settings).map_err(into_owned_path)
+        })
     }
 
     fn check_nodes(&self, nodes: &nodes::Section) -> Checked {

@@ -169,7 +169,8 @@ impl Description {
         let expanded_once = server.prepare.iter().flatten().chain(server.files.values());
         // The program is located once, before the run.
         let expanded_once = expanded_once.chain(server.start.first());
-        server.start.iter().any(uses_setting) && !expanded_once.chain(self.client_command()).any(uses_setting)
+        server.start.iter().any(uses_setting)
+            && !expanded_once.chain(self.client_command()).any(uses_setting)
     }
 
     /// Returns the documentation of the settings, for `shakedown list`.

@@ -159,8 +159,7 @@ impl ClientPool {
             ));
         }
         let silent_starts = self.stats.silent_starts.load(Ordering::Relaxed);
-        if silent_starts >= MAX_SILENT_STARTS && self.stats.responses.load(Ordering::Relaxed) == 0
-        {
+        if silent_starts >= MAX_SILENT_STARTS && self.stats.responses.load(Ordering::Relaxed) == 0 {
             let log = self
                 .log
                 .lock()

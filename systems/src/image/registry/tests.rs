@@ -200,7 +200,12 @@ fn transient_failures_are_retried() {
 #[test]
 fn a_download_resumes_in_a_later_pull_and_is_then_kept() {
     let rest = response("206 Partial Content", "", &LAYER[4..]);
-    let mock = Mock::new(&[truncated_response(), response("403 Forbidden", "", ""), rest, ok("unused")]);
+    let mock = Mock::new(&[
+        truncated_response(),
+        response("403 Forbidden", "", ""),
+        rest,
+        ok("unused"),
+    ]);
     assert!(mock.pull().is_err());
     mock.pull().unwrap();
     assert!(mock.request(2).contains("range: bytes=4-"));

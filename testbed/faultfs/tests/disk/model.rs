@@ -175,11 +175,13 @@ impl Model {
         for disk in &mut self.disks {
             (disk.contents).insert(file, self.current.contents[&file].clone());
         }
-        self.durable_prefix = (self.durable_prefix).max(self.truncated_at.get(&file).copied().unwrap_or(0));
+        self.durable_prefix =
+            (self.durable_prefix).max(self.truncated_at.get(&file).copied().unwrap_or(0));
     }
 
     fn extend_durable_prefix(&mut self, id: Id) {
-        self.durable_prefix = (self.durable_prefix).max(self.changed_at.get(&id).copied().unwrap_or(0));
+        self.durable_prefix =
+            (self.durable_prefix).max(self.changed_at.get(&id).copied().unwrap_or(0));
     }
 
     fn sync_directory(&mut self, directory: Id) {
@@ -196,7 +198,11 @@ impl Model {
     /// Checks what was found after a power loss, and continues from there.
     pub fn lose_power(&mut self, root: &Path, found: &Snapshot) -> Result<(), String> {
         if self.is_ordered() || !self.moves_between_directories {
-            let allowed = Vec::from_iter(self.disks[self.durable_prefix..].iter().map(State::snapshot));
+            let allowed = Vec::from_iter(
+                self.disks[self.durable_prefix..]
+                    .iter()
+                    .map(State::snapshot),
+            );
             if !allowed.contains(found) {
                 return Err(format!("expected one of {allowed:?}"));
             }
@@ -205,7 +211,8 @@ impl Model {
             let mut guaranteed = self.disks[0].clone();
             (guaranteed.entries).retain(|entry, _| !self.unsynced.contains(entry));
             let mut guaranteed = guaranteed.snapshot().into_iter();
-            if let Some(file) = guaranteed.find(|(path, content)| found.get(path) != Some(content)) {
+            if let Some(file) = guaranteed.find(|(path, content)| found.get(path) != Some(content))
+            {
                 return Err(format!("expected {file:?}"));
             }
         }

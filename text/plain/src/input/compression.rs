@@ -40,7 +40,9 @@ impl<R: BufRead> Decompressed<R> {
         Ok(if is_gzip {
             Self::Gzip(bounded(MultiGzDecoder::new(Counted::new(full_input))))
         } else if is_zstd {
-            Self::Zstd(bounded(zstd::Decoder::with_buffer(Counted::new(full_input))?))
+            Self::Zstd(bounded(zstd::Decoder::with_buffer(Counted::new(
+                full_input,
+            ))?))
         } else {
             Self::Plain(full_input)
         })

@@ -157,7 +157,9 @@ impl<M: Model> Linearizable<M> {
             .iter()
             .map(|operation| operation.invoked_at)
             .collect();
-        near.retain(|operation| operation.invoked_at != culprit.invoked_at && !known.contains(&operation.invoked_at));
+        near.retain(|operation| {
+            operation.invoked_at != culprit.invoked_at && !known.contains(&operation.invoked_at)
+        });
         involved.operations.extend(near);
         refuted(object, culprit, &Possible::default(), &involved)
     }
@@ -178,8 +180,9 @@ impl<M: Model> Linearizable<M> {
     ) -> Validity {
         let objects = objects::<M>(operations, |op| (self.owns)(op));
         let results = self.check_objects(&objects, budget.deadline(Instant::now()), budget.memory);
-        let any =
-            |predicate: fn(&SearchOutcome) -> bool| results.iter().any(|found| predicate(&found.outcome));
+        let any = |predicate: fn(&SearchOutcome) -> bool| {
+            results.iter().any(|found| predicate(&found.outcome))
+        };
         if any(|outcome| *outcome == SearchOutcome::NotLinearizable) {
             Validity::Invalid
         } else if !any_succeeded(&objects)

@@ -251,7 +251,9 @@ impl<M: Model> Linearizable<M> {
             };
             let prepared = Entries::prepare(operations, end, initial, true);
             let searched = search(&prepared, *remaining);
-            remaining.configurations = remaining.configurations.saturating_sub(searched.configurations);
+            remaining.configurations = remaining
+                .configurations
+                .saturating_sub(searched.configurations);
             let order = match searched.outcome {
                 SearchOutcome::Linearizable(order) => order,
                 SearchOutcome::NotLinearizable => return (found, true),

@@ -324,8 +324,9 @@ impl Accesses {
                         let lane = usize::from(writers[0].1);
                         // Only the last writer of a session matters, since the earlier ones commit before it.
                         if seen[lane] > known[lane]
-                            && let Some(&(_, _, first)) =
-                                writers[..writers.partition_point(|write| write.2 < seen[lane])].last()
+                            && let Some(&(_, _, first)) = writers
+                                [..writers.partition_point(|write| write.2 < seen[lane])]
+                                .last()
                             && first >= known[lane]
                             && let Some(&(_, reader)) = readers
                                 .iter()

@@ -99,8 +99,12 @@ impl Subproblem {
                     at(ended) > at(began)
                 });
                 if let Some(pair) = overlap {
-                    let ((first_commit, second_snapshot), (second_commit, first_snapshot)) = (ends(pair), ends(&[pair[1], pair[0]]));
-                    return Ok(Some([(first_commit, second_snapshot, WW), (second_commit, first_snapshot, WW)]));
+                    let ((first_commit, second_snapshot), (second_commit, first_snapshot)) =
+                        (ends(pair), ends(&[pair[1], pair[0]]));
+                    return Ok(Some([
+                        (first_commit, second_snapshot, WW),
+                        (second_commit, first_snapshot, WW),
+                    ]));
                 }
             }
             for reading in &object.readings {

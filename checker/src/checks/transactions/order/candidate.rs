@@ -38,7 +38,10 @@ impl Selection<'_, '_> {
     pub fn position(&self, id: TxnId) -> Option<u32> {
         match self {
             Selection::All(_) => Some(id.0),
-            Selection::Some(selected) => selected.binary_search(&id).ok().map(|position| position as u32),
+            Selection::Some(selected) => selected
+                .binary_search(&id)
+                .ok()
+                .map(|position| position as u32),
         }
     }
 

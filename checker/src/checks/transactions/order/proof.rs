@@ -144,7 +144,11 @@ impl<'p, D: Evidence> ProofBuilder<'p, D> {
 
     /// Records the class of the cycle formed by `links` and the optional `closing_edge`.
     fn record_cycle_class(&mut self, links: &[Link], closing_edge: Option<Kinds>) {
-        let kinds: Vec<Kinds> = links.iter().map(|link| link.kind).chain(closing_edge).collect();
+        let kinds: Vec<Kinds> = links
+            .iter()
+            .map(|link| link.kind)
+            .chain(closing_edge)
+            .collect();
         if let AnomalyKind::Cycle(shape, scope) = classify(&kinds) {
             self.least_severe = (
                 self.least_severe.0.max(shape),
@@ -345,8 +349,9 @@ impl<'p, D: Evidence> ProofBuilder<'p, D> {
         for object in &self.subproblem.objects {
             let name = self.data.transactions().keys[object.key.at()];
             let has_read = |reader: u32, source: u32| {
-                let same =
-                    |reading: &super::subproblem::Reading| (reading.reader, reading.source) == (reader, source);
+                let same = |reading: &super::subproblem::Reading| {
+                    (reading.reader, reading.source) == (reader, source)
+                };
                 object.readings.iter().any(same)
             };
             let writes = |member: u32| object.writers.contains(&member);

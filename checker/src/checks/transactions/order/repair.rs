@@ -239,7 +239,8 @@ fn short_cycle(
     let candidate_edges: Vec<(Node, Node)> = candidate_edges.collect();
     let stride = candidate_edges.len().div_ceil(MAX_START_EDGES).max(1);
     for (from, to) in candidate_edges.into_iter().step_by(stride) {
-        let return_path = paths.shortest(graph, to, from, |node| parts.together(node, from), meter)?;
+        let return_path =
+            paths.shortest(graph, to, from, |node| parts.together(node, from), meter)?;
         let cycle = return_path.map(|return_path| {
             let return_path = return_path.into_iter().map(|(node, _)| node);
             [from].into_iter().chain(return_path).collect()

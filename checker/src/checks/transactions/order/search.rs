@@ -238,8 +238,12 @@ impl Rules<'_> {
 impl Object {
     /// Returns the reads of the version that `source` wrote.
     fn readings_of(&self, source: u32) -> &[Reading] {
-        let start = self.readings.partition_point(|reading| reading.source < source);
-        let end = self.readings.partition_point(|reading| reading.source <= source);
+        let start = self
+            .readings
+            .partition_point(|reading| reading.source < source);
+        let end = self
+            .readings
+            .partition_point(|reading| reading.source <= source);
         &self.readings[start..end]
     }
 }

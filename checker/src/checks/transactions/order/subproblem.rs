@@ -167,7 +167,11 @@ impl Subproblem {
                 let succeeding = points.succeeding(*writer);
                 edge(points.writing(initial), succeeding, EdgeReason::Direct(WW));
             }
-            for reading in object.readings.iter().filter(|reading| reading.source != initial) {
+            for reading in object
+                .readings
+                .iter()
+                .filter(|reading| reading.source != initial)
+            {
                 let (from, to) = (reading.source, reading.reader);
                 edge(
                     points.writing(from),
@@ -186,7 +190,11 @@ impl Subproblem {
                 edge(points.writing(pair[0]), to, EdgeReason::Direct(WW));
             }
             if let Some(last) = certain.last() {
-                for writer in object.writers.iter().filter(|writer| !certain.contains(writer)) {
+                for writer in object
+                    .writers
+                    .iter()
+                    .filter(|writer| !certain.contains(writer))
+                {
                     let to = points.succeeding(*writer);
                     edge(points.writing(*last), to, EdgeReason::Direct(WW));
                 }

@@ -112,7 +112,9 @@ impl FromStr for Guarantee {
     type Err = UnknownGuarantee;
 
     fn from_str(text: &str) -> Result<Self, UnknownGuarantee> {
-        let found = Guarantee::ALL.into_iter().find(|guarantee| guarantee.name() == text);
+        let found = Guarantee::ALL
+            .into_iter()
+            .find(|guarantee| guarantee.name() == text);
         found.ok_or_else(|| UnknownGuarantee(text.to_owned()))
     }
 }
@@ -267,7 +269,11 @@ impl Checker for Session {
 impl Contradiction {
     /// Builds the verdict for the register with the given name.
     fn verdict(self, name: &str) -> Verdict {
-        let names: Vec<&str> = self.broken.iter().map(|guarantee| guarantee.name()).collect();
+        let names: Vec<&str> = self
+            .broken
+            .iter()
+            .map(|guarantee| guarantee.name())
+            .collect();
         let guarantees = if names.is_empty() {
             "the session guarantees".to_owned()
         } else {

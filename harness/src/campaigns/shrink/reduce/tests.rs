@@ -43,8 +43,16 @@ fn an_unconditional_failure_shrinks_to_the_minimum() {
 fn only_the_two_necessary_faults_remain() {
     // Identify the faults by their nodes, because shrinking moves and renumbers them.
     let needed = |spec: &Spec| {
-        let n3 = spec.schedule.iter().filter(|f| targets_node(f, "n3")).count();
-        let n1 = spec.schedule.iter().filter(|f| targets_node(f, "n1")).count();
+        let n3 = spec
+            .schedule
+            .iter()
+            .filter(|f| targets_node(f, "n3"))
+            .count();
+        let n1 = spec
+            .schedule
+            .iter()
+            .filter(|f| targets_node(f, "n1"))
+            .count();
         n3 >= 1 && n1 >= 1
     };
     let (smallest, calls) = reduce_with(&spec(9), needed);

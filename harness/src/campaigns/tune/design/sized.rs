@@ -172,7 +172,12 @@ impl Planner<'_> {
         }
         if scope == Scope::Everything && self.design.only.is_none() {
             for (key, values) in &self.candidates.others {
-                if !self.candidates.intervals.iter().any(|interval_setting| interval_setting.key == *key) {
+                if !self
+                    .candidates
+                    .intervals
+                    .iter()
+                    .any(|interval_setting| interval_setting.key == *key)
+                {
                     layout.choice(key, values, &Changes::new());
                 }
             }

@@ -66,7 +66,9 @@ pub fn corrupt(history: &mut History, corruption: Corruption, from: usize) -> Op
         if matches!(ret, Ret::Done) {
             continue;
         }
-        let responses = responses_by_object.entry((event.op.name(), keys(&event.op))).or_default();
+        let responses = responses_by_object
+            .entry((event.op.name(), keys(&event.op)))
+            .or_default();
         let before = |distance: usize| {
             responses
                 .len()

@@ -100,7 +100,12 @@ fn key(name: &str, store: &str) -> String {
 }
 
 /// Chooses the client port: the configured one, else the store's default, else the first that the servers declare.
-fn port(servers: &[Service], files: &[&str], default_port: Option<u16>, notes: &mut Vec<String>) -> u16 {
+fn port(
+    servers: &[Service],
+    files: &[&str],
+    default_port: Option<u16>,
+    notes: &mut Vec<String>,
+) -> u16 {
     let names = if default_port.is_some() {
         &PORT_SETTINGS[..]
     } else {
@@ -123,7 +128,11 @@ fn port(servers: &[Service], files: &[&str], default_port: Option<u16>, notes: &
             .flat_map(|text| file_settings(text))
             .filter_map(configured_port),
     );
-    let per_server = Vec::from_iter(servers.iter().map(|definition| settings(definition).find_map(configured_port)));
+    let per_server = Vec::from_iter(
+        servers
+            .iter()
+            .map(|definition| settings(definition).find_map(configured_port)),
+    );
     let mut ports = Vec::from_iter(per_server.iter().flatten().copied());
     if per_server.contains(&None) {
         ports.extend(default_port.filter(|_| in_files.is_empty() && !ports.is_empty()));
@@ -145,7 +154,9 @@ fn port(servers: &[Service], files: &[&str], default_port: Option<u16>, notes: &
             .map(|port| port.target)
             .unique(),
     );
-    if let Some(default_port) = default_port.filter(|default_port| !declared.is_empty() && !declared.contains(default_port)) {
+    if let Some(default_port) =
+        default_port.filter(|default_port| !declared.is_empty() && !declared.contains(default_port))
+    {
         let declared = declared.iter().join(", ");
         notes.push(format!(
             "`port` is the usual {default_port}, although the servers only declare {declared}"

@@ -148,7 +148,10 @@ pub fn add_implicit_names(servers: &mut [Service], files: &[&str]) {
                 .map(|index| (index, alias.clone())),
         );
     }
-    let known: HashSet<String> = servers.iter().flat_map(|candidate| candidate.names.clone()).collect();
+    let known: HashSet<String> = servers
+        .iter()
+        .flat_map(|candidate| candidate.names.clone())
+        .collect();
     for (index, name) in added.into_iter().filter(|(_, name)| !known.contains(name)) {
         servers[index].names.push(name);
     }
@@ -277,7 +280,9 @@ pub fn note_missing(roles: &Roles, files: &[&str], notes: &mut Vec<String>) {
             })
     };
     let (needed, rest): (Vec<_>, Vec<_>) = others.iter().partition(is_needed);
-    let (jobs, rest): (Vec<_>, Vec<_>) = rest.into_iter().partition(|candidate| is_job(candidate, &[]));
+    let (jobs, rest): (Vec<_>, Vec<_>) = rest
+        .into_iter()
+        .partition(|candidate| is_job(candidate, &[]));
     for (services, note) in [
         (
             needed,
@@ -306,14 +311,18 @@ pub fn note_missing(roles: &Roles, files: &[&str], notes: &mut Vec<String>) {
             "mounted files contain the fixed addresses {fixed}, which the nodes do not have; use the servers' names, or `server.files` with {{addr}}"
         ));
     }
-    if let Some(mode) = servers.iter().find_map(|candidate| candidate.network_mode.as_ref()) {
+    if let Some(mode) = servers
+        .iter()
+        .find_map(|candidate| candidate.network_mode.as_ref())
+    {
         notes.push(format!(
             "`network_mode: {mode}` is left out: each node has its own address, so refer to other servers by name or {{nodes.N.addr}}"
         ));
     }
     let waits = |candidate: &&Service| {
         servers.iter().any(|other| {
-            candidate.dependencies
+            candidate
+                .dependencies
                 .get(&other.name)
                 .is_some_and(|condition| condition == "service_healthy")
         })

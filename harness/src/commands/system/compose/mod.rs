@@ -95,7 +95,10 @@ pub fn describe(compose: &Path, server_names: &[String], to: &Path) -> Result<Dr
     );
     Ok(Draft {
         text,
-        servers: servers.iter().map(|definition| definition.name.clone()).collect(),
+        servers: servers
+            .iter()
+            .map(|definition| definition.name.clone())
+            .collect(),
         notes,
     })
 }
@@ -159,13 +162,16 @@ fn note_untranslated(servers: &[Service], notes: &mut Vec<String>) {
     if !fields.is_empty() {
         notes.push(format!("these fields are left out: {fields}"));
     }
-    if !servers.iter().map(|definition| definition.is_ordinary_user).all_equal() {
+    if !servers
+        .iter()
+        .map(|definition| definition.is_ordinary_user)
+        .all_equal()
+    {
         notes.push("`user` differs between the servers; all run as the first one does".into());
     }
-    if servers
-        .iter()
-        .any(|definition| definition.entrypoint.is_none() && definition.command.as_ref().is_some_and(Vec::is_empty))
-    {
+    if servers.iter().any(|definition| {
+        definition.entrypoint.is_none() && definition.command.as_ref().is_some_and(Vec::is_empty)
+    }) {
         notes.push("an empty `command` does not remove the image's default arguments; set `server.entrypoint` for that".into());
     }
 }
@@ -192,7 +198,11 @@ impl Layout {
         let scalable = may_scale
             .then(|| scalable::find(servers, &parsed, files))
             .flatten();
-        let is_scalable = scalable.is_some() || servers.iter().map(|definition| &definition.name).all_equal();
+        let is_scalable = scalable.is_some()
+            || servers
+                .iter()
+                .map(|definition| &definition.name)
+                .all_equal();
         // The servers before this index keep their names in their commands.
         let mut renamed_from = servers.len();
         let mut lists = Mapping::new();

@@ -90,7 +90,8 @@ impl Translator<'_> {
         match mount {
             Mount::Volume(None) => Some(data),
             Mount::Volume(Some(name)) => {
-                let uses = |definition: &&Service| definition.mounts.values().any(|other| other == mount);
+                let uses =
+                    |definition: &&Service| definition.mounts.values().any(|other| other == mount);
                 let others = names(self.roles.others.iter().filter(uses), ", ");
                 if !others.is_empty() {
                     self.mounts.has_unsearchable = true;

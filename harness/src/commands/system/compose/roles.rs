@@ -39,7 +39,11 @@ pub fn names<'a>(services: impl IntoIterator<Item = &'a Service>, separator: &st
 }
 
 /// Separates the servers from the other services. `server_names` lists the servers, if the user has named them.
-pub fn choose(project: &Project, server_names: &[String], notes: &mut Vec<String>) -> Result<Roles> {
+pub fn choose(
+    project: &Project,
+    server_names: &[String],
+    notes: &mut Vec<String>,
+) -> Result<Roles> {
     let all = &project.services;
     if let Some(unknown) = server_names
         .iter()
@@ -58,7 +62,8 @@ pub fn choose(project: &Project, server_names: &[String], notes: &mut Vec<String
     };
     let (active, inactive): (Vec<&Service>, Vec<&Service>) = all.iter().partition(|candidate| {
         server_names.contains(&candidate.name)
-            || candidate.replicas > 0 && (candidate.profiles.is_empty() || candidate.profiles.iter().any(is_enabled))
+            || candidate.replicas > 0
+                && (candidate.profiles.is_empty() || candidate.profiles.iter().any(is_enabled))
     });
     if !inactive.is_empty() {
         notes.push(format!(
@@ -67,7 +72,10 @@ pub fn choose(project: &Project, server_names: &[String], notes: &mut Vec<String
         ));
     }
     let chosen = if server_names.is_empty() {
-        let candidates = active.iter().copied().filter(|candidate| !is_job(candidate, all));
+        let candidates = active
+            .iter()
+            .copied()
+            .filter(|candidate| !is_job(candidate, all));
         guess(candidates.collect(), all, notes)?
     } else {
         Vec::from_iter(
@@ -77,7 +85,10 @@ pub fn choose(project: &Project, server_names: &[String], notes: &mut Vec<String
                 .filter(|candidate| server_names.contains(&candidate.name)),
         )
     };
-    if !chosen.iter().all(|candidate| has_same_image(candidate, chosen[0])) {
+    if !chosen
+        .iter()
+        .all(|candidate| has_same_image(candidate, chosen[0]))
+    {
         let images = chosen.iter().map(|candidate| {
             format!(
                 "{} has {}",
@@ -137,8 +148,12 @@ fn guess<'a>(
         ),
     };
     let roles = roles(&largest(images).ok_or_else(undecided)?);
-    let is_namesake =
-        |role: &&Vec<&Service>| size(role) > 1 && role.iter().all(|candidate| stem(candidate) == candidate.store());
+    let is_namesake = |role: &&Vec<&Service>| {
+        size(role) > 1
+            && role
+                .iter()
+                .all(|candidate| stem(candidate) == candidate.store())
+    };
     let namesake = roles.iter().filter(is_namesake).exactly_one().ok().cloned();
     let chosen = namesake
         .or_else(|| largest(roles.clone()))
@@ -147,7 +162,11 @@ fn guess<'a>(
     let is_alternative = |role: &&Vec<&Service>| {
         role[0].name != chosen[0].name && (size(role) > 1 || has_same_image(role[0], chosen[0]))
     };
-    let alternatives = every_role.iter().filter(is_alternative).map(flag).join(" or ");
+    let alternatives = every_role
+        .iter()
+        .filter(is_alternative)
+        .map(flag)
+        .join(" or ");
     if !alternatives.is_empty() {
         notes.push(format!(
             "the services have several roles, and only {} became nodes; the alternatives are {alternatives}",
@@ -155,7 +174,11 @@ fn guess<'a>(
         ));
     }
     // The first server is often a primary with a name of its own.
-    if !chosen[1..].iter().map(|candidate| stem(candidate)).all_equal() {
+    if !chosen[1..]
+        .iter()
+        .map(|candidate| stem(candidate))
+        .all_equal()
+    {
         notes.push("the names of the servers suggest different roles, but clients will use all of them; --service selects some".into());
     }
     Ok(chosen)
@@ -179,7 +202,12 @@ fn roles<'a>(services: &[&'a Service]) -> Vec<Vec<&'a Service>> {
     });
     let by_name = |role: Vec<&'a Service>| {
         let series = group(&role, |a, b| stem(a) == stem(b));
-        if series.iter().filter(|candidate| size(candidate) > 1).count() > 1 {
+        if series
+            .iter()
+            .filter(|candidate| size(candidate) > 1)
+            .count()
+            > 1
+        {
             series
         } else {
             vec![role]

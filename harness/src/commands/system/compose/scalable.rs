@@ -87,7 +87,10 @@ fn can_rename(renamed: &[Service], servers: &[Service], files: &[&str]) -> bool 
     !in_files
         && !in_longer_words
         && !texts().any(|text| is_computed(text))
-        && !servers.iter().flat_map(|server| &server.names).any(is_node_id)
+        && !servers
+            .iter()
+            .flat_map(|server| &server.names)
+            .any(is_node_id)
 }
 
 /// Returns the template that fits the servers from index `from` on.

@@ -41,7 +41,8 @@ fn at_most_one_suite_run_in_a_thousand_is_a_false_alarm() {
                 for (series, (_, runs)) in all.iter_mut().zip(&recorded) {
                     series.push(machine + suite_run(runs, repeats, &mut random));
                 }
-                false_alarms += usize::from(all.iter().any(|series| !series.regressed_values.is_empty()));
+                false_alarms +=
+                    usize::from(all.iter().any(|series| !series.regressed_values.is_empty()));
             }
         }
         println!(
@@ -66,7 +67,8 @@ fn a_20_percent_regression_is_found_within_three_suite_runs_at_4_percent_noise()
         let mut candidates = [1, 3, 5, 9, 15, 25, 45, 75, 125, 225, 401]
             .into_iter()
             .map(|repeats| (repeats, suite_runs(repeats)));
-        let low_noise = candidates.find(|(_, suite_runs)| variance(suite_runs).unwrap().sqrt() <= 0.04);
+        let low_noise =
+            candidates.find(|(_, suite_runs)| variance(suite_runs).unwrap().sqrt() <= 0.04);
         let (repeats, suite_runs) = low_noise.unwrap_or_else(|| panic!("{metric:?} stays noisy"));
         let planted = (sign(metric) * TARGET_CHANGE).ln_1p().abs();
         let found = (0..TRIES).filter(|_| {
@@ -156,7 +158,8 @@ fn a_regression_fails_until_it_is_fixed_or_accepted() {
         fails(&[(7, 500.0, ""), (3, 400.0, "x")]),
         "suite runs of an earlier version"
     );
-    let early = &last_summary("no regression", &[usual, usual, (2, 100.0, "x")]).watched[0].sentence;
+    let early =
+        &last_summary("no regression", &[usual, usual, (2, 100.0, "x")]).watched[0].sentence;
     assert!(early.ends_with("only for 2 suite runs so far"), "{early}");
     let accepted = last_summary("no regression since 2026-01-08", &[usual, (4, 400.0, "x")]);
     assert_eq!(

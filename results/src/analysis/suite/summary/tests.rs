@@ -52,11 +52,14 @@ fn the_worst_run_determines_the_outcome() {
     let run_with = |ended| run(1, "a", 1, ended);
     let missed = Run {
         gates: vec![missed()],
-        ..of(RunOutcome::Valid)
+        ..run_with(RunOutcome::Valid)
     };
     assert_eq!(outcome(vec![run_with(RunOutcome::Valid)]), Outcome::Valid);
     assert_eq!(
-        outcome(vec![run_with(RunOutcome::Valid), run_with(RunOutcome::Unknown)]),
+        outcome(vec![
+            run_with(RunOutcome::Valid),
+            run_with(RunOutcome::Unknown)
+        ]),
         Outcome::Unknown
     );
     assert_eq!(
@@ -68,7 +71,10 @@ fn the_worst_run_determines_the_outcome() {
         Outcome::Invalid
     );
     assert_eq!(
-        outcome(vec![run_with(RunOutcome::Invalid), run_with(RunOutcome::Broken)]),
+        outcome(vec![
+            run_with(RunOutcome::Invalid),
+            run_with(RunOutcome::Broken)
+        ]),
         Outcome::Broken
     );
     assert_eq!(outcome(Vec::new()), Outcome::Unknown);

@@ -30,7 +30,10 @@ pub(crate) fn backups(cells: &[&BackupCell], target: Target, suffix: &str) -> Ve
     };
     let rto = |cell: &BackupCell| {
         (
-            cell.rto.iter().map(|wait_time| wait_time.reading().known()).collect(),
+            cell.rto
+                .iter()
+                .map(|wait_time| wait_time.reading().known())
+                .collect(),
             None,
         )
     };

@@ -84,7 +84,12 @@ pub fn phases(chart: &Chart) -> Option<Plot> {
         Color::Pink,
     ];
     let curve_cells = || chart.curves.iter().flat_map(|curve| &curve.places);
-    let order = Vec::from_iter(curve_cells().flat_map(reported_phases).map(|(name, _)| name).unique());
+    let order = Vec::from_iter(
+        curve_cells()
+            .flat_map(reported_phases)
+            .map(|(name, _)| name)
+            .unique(),
+    );
     if order.is_empty() {
         return None;
     }
@@ -94,7 +99,12 @@ pub fn phases(chart: &Chart) -> Option<Plot> {
         .zip(COLORS.into_iter().cycle())
         .collect();
     let scale = Scale::new(curve_cells().map(|curve_cell| curve_cell.interval));
-    let total = |curve_cell: &CurveCell| reported_phases(curve_cell).iter().map(|(_, ms)| ms).sum::<f64>();
+    let total = |curve_cell: &CurveCell| {
+        reported_phases(curve_cell)
+            .iter()
+            .map(|(_, ms)| ms)
+            .sum::<f64>()
+    };
     let y = up_to(curve_cells().map(total));
     let several = chart.curves.len() > 1;
     let title = format!(
@@ -142,7 +152,9 @@ fn reported_phases(curve_cell: &CurveCell) -> Vec<(String, f64)> {
     let reported_phases = recovery.phases().filter(|(name, _)| {
         Recovery::part_of(name).is_none() && !matches!(*name, "detect" | "elect")
     });
-    reported_phases.map(|(name, ms)| (name.to_owned(), ms)).collect()
+    reported_phases
+        .map(|(name, ms)| (name.to_owned(), ms))
+        .collect()
 }
 
 fn curve_names(chart: &Chart) -> String {

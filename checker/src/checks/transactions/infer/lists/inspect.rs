@@ -38,9 +38,9 @@ impl<'a> Slot<'a> {
 
     /// Returns whether reading `list` is consistent with the transaction's earlier reads and appends.
     fn allows(&self, list: &[i64]) -> bool {
-        let extends_last_read = self
-            .read
-            .is_none_or(|read| list.len() == read.len() + self.own_appends.len() && list.starts_with(read));
+        let extends_last_read = self.read.is_none_or(|read| {
+            list.len() == read.len() + self.own_appends.len() && list.starts_with(read)
+        });
         extends_last_read && list.ends_with(&self.own_appends)
     }
 }

@@ -86,8 +86,12 @@ impl Case {
         let (mut tuning, Plan { design, sizing, .. }) = self.plan().unwrap();
         tuning.design = Some(design.clone());
         let state = |variant: usize| {
-            let smaller = sizing.smaller.iter().find(|candidate| candidate.variant == variant);
-            let level = design.factors[0].level_of(smaller.map_or(variant, |candidate| candidate.full));
+            let smaller = sizing
+                .smaller
+                .iter()
+                .find(|candidate| candidate.variant == variant);
+            let level =
+                design.factors[0].level_of(smaller.map_or(variant, |candidate| candidate.full));
             let bytes = smaller.map_or(design.prefill_bytes, |candidate| candidate.bytes);
             ((bytes / MIB) as f64, level.unwrap().log.unwrap())
         };
