@@ -310,6 +310,11 @@ impl DeltaLog {
                 }
             }))
         });
+        // Until the current segment's preamble is durable, the last closed segment has the only durable hard state.
+        let is_preamble_durable = self.current.synced > record::HEADER_LEN as u64;
+        if !removed.is_empty() && self.closed.is_empty() && !is_preamble_durable {
+            self.sync()?;
+        }
         for segment in &removed {
             let file = name(segment.number);
             if self.segments.archive {
@@ -324,7 +329,7 @@ impl DeltaLog {
             self.archived.extend(removed);
         }
         let outdated = segment::take_while(&mut self.archived, |archived| {
-            archived.is_before(streams.iter().map(|stream| stream.oldest + 1))
+            archived.is_before(self.streams.iter().map(|stream| stream.oldest + 1))
         });
         for segment in &outdated {
             let file = archived_name(segment.number);

@@ -285,3 +285,24 @@ fn a_tail_truncated_after_the_log_became_idle_is_detected() {
     shorten(&cut, &file, whole);
     assert_eq!(open(&cut).1.entries.len(), 3);
 }
+
+#[test]
+fn the_hard_state_survives_the_removal_of_all_earlier_segments() {
+    for seed in 0..20 {
+        let disk = SimDisk::new();
+        let (mut log, _) = open(&disk);
+        let mut last = 0;
+        while log.count() == 1 {
+            log.sync().unwrap();
+            last += 1;
+            log.append(None, &[entry(last, 7)], state(7), 0).unwrap();
+        }
+        // Only the last entry is in the new segment, which has not been synced.
+        log.remove_before(last, 0).unwrap();
+        assert_eq!(log.count(), 1);
+        disk.crash(&mut CrashRng::seed_from_u64(seed));
+        let (_, replayed) = open(&disk);
+        assert_eq!(replayed.hard_state.term, 7, "seed {seed}");
+        assert_eq!(replayed.base, (last - 1, 7), "seed {seed}");
+    }
+}
