@@ -91,9 +91,6 @@ impl Test {
         override_with(&mut spec.name, &self.name);
         self.deployment.apply(&mut spec)?;
         override_with(&mut spec.time, &self.time);
-        if self.time.is_some() {
-            self.shorten_schedule(&mut spec);
-        }
         override_with(&mut spec.rate, &self.rate);
         override_with(&mut spec.clients, &self.clients);
         override_with(&mut spec.min_ops, &self.min_ops);
@@ -124,28 +121,6 @@ impl Test {
         Ok(spec)
     }
 
-    /// Drops the faults at the end of a schedule that would begin after `--time`. If none would remain, or a load rule
-    /// refers to one of them, the schedule is left as it is, and refused later.
-    fn shorten_schedule(&self, spec: &mut Spec) {
-        let end_ms = spec.time.0.as_millis() as u64;
-        let last_in_time = spec
-            .schedule
-            .iter()
-            .rposition(|fault| fault.start_ms < end_ms);
-        let (kept, all) = (last_in_time.map_or(0, |last| last + 1), spec.schedule.len());
-        let mut shortened = spec.clone();
-        shortened.schedule.truncate(kept);
-        if (1..all).contains(&kept) && shortened.validate().is_ok() {
-            *spec = shortened;
-            if !self.output.quiet {
-                eprintln!(
-                    "--time {}: only {kept} of the schedule's {all} faults fit",
-                    spec.time
-                );
-            }
-        }
-    }
-
     /// Adds the location in the spec file to an error, if the file causes the same error without the flags.
     fn with_location(&self, failure: Failure, check: impl Fn(&Spec) -> Result<()>) -> Failure {
         let Some(path) = &self.spec else {
@@ -161,12 +136,35 @@ impl Test {
     }
 }
 
+/// Drops the faults at the end of a schedule that would begin after the test, and returns a note that says so. If none
+/// would remain, or a load rule refers to one of them, the schedule is left as it is, and refused later.
+fn shorten_schedule(spec: &mut Spec) -> Option<String> {
+    let end_ms = spec.time.0.as_millis() as u64;
+    let all = spec.schedule.len();
+    let kept = 1 + (spec.schedule.iter()).rposition(|fault| fault.start_ms < end_ms)?;
+    let mut shortened = spec.clone();
+    shortened.schedule.truncate(kept);
+    if kept == all || shortened.validate().is_err() {
+        return None;
+    }
+    *spec = shortened;
+    Some(format!(
+        "--time {}: only {kept} of the schedule's {all} faults fit",
+        spec.time
+    ))
+}
+
 pub fn run(args: &Test) -> Result<u8> {
-    let spec = args.resolve()?;
+    let mut spec = args.resolve()?;
+    let shortened = args.time.and_then(|_| shorten_schedule(&mut spec));
     let check = |spec: &Spec| prepare::check(spec.clone(), args.binary.clone());
     let checked = check(&spec)
         .map_err(|failure| args.with_location(failure, |spec| check(spec).map(drop)))?;
+    // Entering a namespace starts this program again, so nothing is printed before that.
     let report_differences = || {
+        if let Some(note) = &shortened {
+            eprintln!("{note}");
+        }
         if let Some(path) = &args.spec {
             checked.print_differences(path);
         }

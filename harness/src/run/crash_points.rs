@@ -19,13 +19,13 @@ struct Line {
     counts: BTreeMap<NodeId, u64>,
 }
 
-/// Returns whether a fault waits for a crash point, which needs faulty disks.
+/// Returns whether a fault waits for a crash point, which needs fault-injecting disks.
 pub fn are_scheduled(spec: &Spec) -> bool {
     let mut faults = spec.schedule.iter();
     faults.any(|fault| fault.details.when_file().is_some())
 }
 
-/// Rejects crash points in an environment without faulty disks.
+/// Rejects crash points in an environment without fault-injecting disks.
 pub fn check(spec: &Spec, capabilities: &Capabilities) -> Result<()> {
     match &capabilities.no_disks {
         Some(why) if are_scheduled(spec) => Err(Failure::usage(format!(
@@ -35,7 +35,7 @@ pub fn check(spec: &Spec, capabilities: &Capabilities) -> Result<()> {
     }
 }
 
-/// Writes the points of a run on faulty disks to its directory. The verdict does not depend on them, so errors are only logged.
+/// Saves how often each node reached each crash point. Errors do not affect the verdict, so they are only logged.
 pub async fn save(prepared: &Prepared, directory: &RunDir) {
     let mut points: BTreeMap<Point, BTreeMap<NodeId, u64>> = BTreeMap::new();
     for node in prepared.environment.iter().flat_map(|env| env.nodes()) {

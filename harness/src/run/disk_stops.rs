@@ -1,8 +1,8 @@
 //! Distinguishes a deliberate stop at an injected disk fault from a crash.
 //!
 //! A store that cannot write or trust its data is right to stop, and many do so with a panic or a failed assertion. The
-//! checks `crashes` and `log-patterns` excuse that. `recovery` and the history still require the server to come back
-//! without having lost anything.
+//! checks `crashes` and `log-patterns` allow that. `recovery` and the history checks require the server to restart
+//! without data loss.
 
 use super::consequences::{Consequences, DiskEffect};
 use super::recovery::SECOND;
@@ -100,7 +100,7 @@ impl DiskStops {
 }
 
 /// Returns whether a line that matched a pattern of this category can be part of a deliberate stop. That excludes
-/// memory errors, data races and Go's runtime errors. A pattern from the description qualifies only if the line
+/// memory errors, data races and Go's runtime errors. A user-defined `forbidden` pattern qualifies only if the line
 /// mentions a disk error.
 pub fn can_be_deliberate(category: &str, line: &str) -> bool {
     match category {

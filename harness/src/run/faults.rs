@@ -150,8 +150,8 @@ pub fn write_replay(
     Ok(std::fs::write(directory.path().join(REPLAY), replay.yaml()?).context(REPLAY)?)
 }
 
-/// Stores the faults that an exploration chose as the schedule of its round, so that it can be repeated and shrunk like
-/// any run.
+/// Stores the faults that `explore` chose as this run's schedule, so that the run can be repeated and shrunk like
+/// any other.
 pub fn adopt_schedule(stored: &mut StoredSpec, summary: &nemesis::Summary) {
     let last_ms = summary.replay.last().map_or(0, |fault| fault.start_ms);
     let spec = &mut stored.spec;
