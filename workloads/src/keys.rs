@@ -15,7 +15,7 @@ use checker::store::{BLOCK, BlockType, COUNTERS, LISTS, SETS};
 pub const PRELOAD: i64 = 1_024 * BLOCK;
 pub const PROBES: i64 = 1_025 * BLOCK;
 pub const WARM_UP: i64 = 1_026 * BLOCK;
-// Faults write their markers and filler in block 1,027.
+// Block 1,027 is for the writes that faults issue themselves, such as filler data that forces log compaction.
 /// The blocks for probes of stores that have no registers.
 pub const PROBED_LISTS: i64 = LISTS.end - BLOCK;
 pub const PROBED_SETS: i64 = SETS.end - BLOCK;

@@ -14,7 +14,7 @@ pub trait Sequential {
     /// Returns the key of the independent object that `op` accesses, or `None` if there is only one object.
     fn partition(&self, op: &Op) -> Option<Key>;
 
-    /// Returns the model's [`Model::TRACEABLE`](crate::model::Model::TRACEABLE).
+    /// Returns whether an operation's result [identifies its dependencies](crate::model::Model::TRACEABLE).
     fn is_traceable(&self) -> bool {
         true
     }

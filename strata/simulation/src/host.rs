@@ -417,7 +417,7 @@ impl Host {
         self.snapshot_job() == Some("crash-in-checkpoint")
     }
 
-    /// Returns the coverage path for a crash during the snapshot thread's current job, if that crash is interesting.
+    /// Returns the name of the coverage counter for a crash during the snapshot thread's current job, if it has one.
     pub fn snapshot_job(&self) -> Option<&'static str> {
         match &self.snapshot_jobs.front()?.1 {
             Effect::WriteCheckpoint { .. } => Some("crash-in-checkpoint"),

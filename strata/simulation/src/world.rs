@@ -43,7 +43,7 @@ pub struct World {
     pub(super) recorded_transfers: BTreeMap<(ServerId, ServerId, ShardId), Vec<Message>>,
     /// Whether the cluster was restored from the archive.
     pub(super) is_restored: bool,
-    /// A server with data from another lineage, which is exempt from the invariants.
+    /// A server with data from another incarnation of the cluster, which is exempt from the invariants.
     pub(super) foreign_server: Option<ServerId>,
 }
 

@@ -1,6 +1,6 @@
-//! The additional records of a tuning that starts from the size of the user's system.
+//! The additional records of a `tune` run that is based on the size of the user's system.
 //!
-//! They are stored beside the [`Tuning`](super::Tuning), in `sizing.json` and `samples.jsonl`. A tuning without these files
+//! They are stored beside the [`Tuning`](super::Tuning), in `sizing.json` and `samples.jsonl`. Without them, `tune`
 //! gives every variant the same number of writes and restarts it from the page cache.
 
 use crate::records::campaign::{Campaign, Header};
@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 #[serde(default)]
 #[non_exhaustive]
 pub struct Sizing {
-    /// The state size that the answer is for. The design has the size that is measured, which may be smaller.
+    /// The state size that the recommendation applies to. The trials may measure a smaller state.
     pub state_bytes: u64,
     /// How long the follower is down in a catch-up trial, in seconds.
     pub away_s: f64,
@@ -26,10 +26,10 @@ pub struct Sizing {
     pub max_cache_bytes: u64,
     /// Whether the file system lives in memory, so that a restart cannot be cold.
     pub is_in_memory: bool,
-    /// The interval that the store uses when it is not configured.
+    /// The store's default checkpoint interval.
     pub store_default: Option<String>,
     // The remaining fields are set once the speed of the store is known.
-    /// Number of writes in the two loads that measure costs: one at full speed, one at the write rate.
+    /// Number of writes in the two load phases that measure overhead: one unthrottled, one at the target write rate.
     pub unpaced_writes: u64,
     pub paced_writes: u64,
     /// Estimated duration of one recovery trial, in seconds.
@@ -42,7 +42,7 @@ pub struct Sizing {
     pub samples: Vec<Sample>,
 }
 
-/// A variant that differs from another only in its smaller state. Recovery time is fitted to the state size through these.
+/// A variant that differs from another only in its smaller state. Used to fit recovery time to state size.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct SmallerState {
@@ -75,7 +75,7 @@ pub struct LoadCosts {
     /// One value for each window of the load at the write rate.
     pub p99_ms: Vec<f64>,
     pub disk_bytes_per_write: Vec<f64>,
-    /// The peak of each server.
+    /// Peak usage of each server.
     pub memory_bytes: Vec<f64>,
     pub disk_bytes: Vec<f64>,
     /// Size of the log at the crash, for stores that count it in bytes.
@@ -89,7 +89,7 @@ impl Header for Sizing {
 }
 
 impl Sizing {
-    /// Reads the records in the directory of a tuning. Returns `None` if it has none.
+    /// Reads the records in the directory of a `tune` run. Returns `None` if it has none.
     pub fn read(directory: &Path) -> Result<Option<Self>> {
         if !Campaign::<Self>::exists_at(directory) {
             return Ok(None);
