@@ -3,10 +3,14 @@
 //! Jepsen's `read` requests all accounts without naming them, so an account that is missing from the result was read as
 //! absent. A `read-all`, in contrast, requests only the accounts that it lists.
 
+use crate::findings::registers::written;
 use crate::{History, Key, Op, Phase, Ret, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+
+/// The accounts of each bank, by its independent key.
+type Banks = FxHashMap<Option<Key>, BTreeSet<Key>>;
 
 /// A successful `read` that returned a map.
 pub struct MapRead {
@@ -17,10 +21,19 @@ pub struct MapRead {
     pub scope: Option<Key>,
 }
 
-/// Adds each missing account to the reads, with the balance `absent`. The accounts of a bank are those of its transfers and
-/// of its first read that is not empty.
-pub fn complete(history: &mut History, reads: &[MapRead], absent: &Value) {
-    let mut banks: FxHashMap<Option<Key>, BTreeSet<Key>> = FxHashMap::default();
+/// What the model concludes from an account that a read does not list.
+#[derive(Clone, Copy)]
+pub enum Absence<'a> {
+    /// Its balance is 0.
+    Zero,
+    /// It does not exist. `initial` lists the accounts that every bank starts with.
+    Nil { initial: &'a [Key] },
+}
+
+/// Adds each missing account to the reads. The accounts of a bank are those of its successful transfers and of its first
+/// read that is not empty. With [`Absence::Nil`], they include every account that can ever exist.
+pub fn complete(history: &mut History, reads: &[MapRead], absence: Absence<'_>) {
+    let mut banks = Banks::default();
     for read in reads {
         let accounts = banks.entry(read.scope.clone()).or_default();
         if let Op::ReadAll { keys } = &history.events[read.completed_at].op
@@ -37,6 +50,13 @@ pub fn complete(history: &mut History, reads: &[MapRead], absent: &Value) {
             accounts.extend([from.clone(), to.clone()]);
         }
     }
+    let absent = match absence {
+        Absence::Zero => Value::Int(0),
+        Absence::Nil { initial } => {
+            add_possible_accounts(&mut banks, initial, history);
+            Value::Nil
+        }
+    };
     for read in reads {
         let accounts = &banks[&read.scope];
         let Phase::Ok(Ret::Map(balances)) = &mut history.events[read.completed_at].phase else {
@@ -54,6 +74,29 @@ pub fn complete(history: &mut History, reads: &[MapRead], absent: &Value) {
             history.events[at].op = Op::ReadAll {
                 keys: Arc::clone(&keys),
             };
+        }
+    }
+}
+
+/// Adds the initial accounts, and those that an operation may have opened.
+fn add_possible_accounts(banks: &mut Banks, initial: &[Key], history: &History) {
+    for (scope, accounts) in banks.iter_mut() {
+        accounts.extend(initial.iter().map(|account| match scope {
+            Some(scope) => account.within(scope),
+            None => account.clone(),
+        }));
+    }
+    // An operation that never completes may still take effect, so the invocations count.
+    let invocations = history.events.iter();
+    for event in invocations.filter(|event| event.phase == Phase::Invoke) {
+        let opened = match &event.op {
+            Op::Transfer { to, .. } => vec![to],
+            op => written(op).into_iter().map(|(key, _)| key).collect(),
+        };
+        for account in opened {
+            if let Some(accounts) = banks.get_mut(&account.scope()) {
+                accounts.insert(account.clone());
+            }
         }
     }
 }

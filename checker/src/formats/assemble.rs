@@ -4,9 +4,9 @@
 //! or set, or several accounts. An invocation is therefore treated as a single-value read until its completion changes
 //! it. A written value may also be known only at completion, for example if the client chose it.
 
-use super::accounts::{self, MapRead};
+use super::accounts::{self, Absence, MapRead};
 use super::datum::Datum;
-use super::expected::{Expected, Shape};
+use super::expected::{Expected, Shape, initial_accounts};
 use super::line::{Actor, FINAL_FIELD, FieldError, Line, unknown_kind};
 use super::locks::Owners;
 use super::operations::{self, Context, is_steps, keyed, needs_value};
@@ -36,6 +36,8 @@ pub struct Assembler {
     has_model: bool,
     pairs: Pairs,
     map_reads: Vec<MapRead>,
+    /// The accounts to which the model gives an initial balance.
+    initial_accounts: Vec<Key>,
     owners: Owners,
     /// Whether the file is JSON and follows the native rules: a completion repeats its invocation, locks have owners,
     /// and an event without a time inherits that of the previous event.
@@ -96,16 +98,15 @@ struct PendingInvocation {
 }
 
 impl Assembler {
-    /// Creates an assembler. `expected` comes from the model that the caller specified, if any.
-    pub fn new(format: Format, expected: Option<Shape>) -> Self {
-        let mut shapes = Shapes::default();
-        shapes.expected = expected.unwrap_or_default();
-        Self {
+    /// Creates an assembler for the model that the caller specified, if any.
+    pub fn new(format: Format, model: Option<&str>) -> Self {
+        let mut assembler = Self {
             history: History::default(),
-            shapes,
-            has_model: expected.is_some(),
+            shapes: Shapes::default(),
+            has_model: model.is_some(),
             pairs: Pairs::default(),
             map_reads: Vec::new(),
+            initial_accounts: Vec::new(),
             owners: Owners::default(),
             exact: format == Format::Jsonl,
             clients: ByProcess::default(),
@@ -118,7 +119,14 @@ impl Assembler {
             outlet: None,
             sent: 0,
             is_open: Vec::new(),
-        }
+        };
+        assembler.set_model(model.unwrap_or_default());
+        assembler
+    }
+
+    fn set_model(&mut self, model: &str) {
+        self.shapes.expected = Expected::new(model).shape;
+        self.initial_accounts = initial_accounts(model);
     }
 
     /// Returns the history, and warnings about anything that was ignored or guessed.
@@ -128,13 +136,14 @@ impl Assembler {
         self.pairs.settle(&mut self.history.events, self.sent);
         if self.sent == 0 {
             self.shapes.settle(&mut self.history);
-            let absent = match self.shapes.expected {
-                Shape::Accounts => Some(Value::Nil),
-                Shape::Bank => Some(Value::Int(0)),
-                _ => self.shapes.has_transfers.then_some(Value::Int(0)),
+            let initial = &self.initial_accounts;
+            let absence = match self.shapes.expected {
+                Shape::Accounts => Some(Absence::Nil { initial }),
+                Shape::Bank => Some(Absence::Zero),
+                _ => self.shapes.has_transfers.then_some(Absence::Zero),
             };
-            if let Some(absent) = absent {
-                accounts::complete(&mut self.history, &self.map_reads, &absent);
+            if let Some(absence) = absence {
+                accounts::complete(&mut self.history, &self.map_reads, absence);
             }
             notes.extend(self.owners.settle(&mut self.history));
         }
@@ -179,7 +188,7 @@ impl Assembler {
         }
         self.history.sessions_only = header.has_only_session_order();
         if !self.has_model {
-            self.shapes.expected = Expected::new(&header.model).shape;
+            self.set_model(&header.model);
         }
         self.history.header = Some(header);
         self.unread.fields(unknown, number);

@@ -3,8 +3,11 @@
 //! Jepsen uses `read` for registers, sets, lists and banks alike. The results usually distinguish them, but not if the
 //! server responds incorrectly or always returns nil. The model decides those cases.
 
+use crate::Key;
+use crate::model::catalogue;
 pub(super) use crate::registry::ReadShape as Shape;
 use crate::registry::{self, Reads};
+use std::collections::BTreeMap;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Expected {
@@ -52,6 +55,17 @@ impl Expected {
     }
 }
 
+/// Returns the accounts to which `model` gives an initial balance, as in `linearizable-bank=0:100,1:0`.
+pub fn initial_accounts(model: &str) -> Vec<Key> {
+    // The bank may be inside another model, as in `bounded-staleness=1s:linearizable-bank=0:1`.
+    let arguments = model.split('+').filter_map(|part| {
+        let (_, rest) = part.split_once("linearizable-bank")?;
+        rest.trim_start().strip_prefix('=')
+    });
+    let balances = arguments.filter_map(|text| catalogue::initial_values(Some(text)));
+    balances.flat_map(BTreeMap::into_keys).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -64,6 +78,20 @@ mod tests {
                 Some(Expected::UNKNOWN),
                 "{model}"
             );
+        }
+    }
+
+    #[test]
+    fn only_a_linearizable_bank_has_initial_accounts() {
+        for (model, accounts) in [
+            ("linearizable-bank=0:5, 2:0", &[0, 2][..]),
+            ("sequential:linearizable-bank=1:5", &[1]),
+            ("bounded-staleness=1s:linearizable-bank=1:5", &[1]),
+            ("bounded-staleness=1s:linearizable-bank", &[]),
+            ("multi-register=0:5 + linearizable-bank", &[]),
+        ] {
+            let accounts = Vec::from_iter(accounts.iter().copied().map(Key::Int));
+            assert_eq!(initial_accounts(model), accounts, "{model}");
         }
     }
 

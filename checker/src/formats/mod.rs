@@ -210,7 +210,7 @@ fn read_into(
         (None, Format::JepsenEdn) if expected.shape == Shape::Counter => NilPolicy::Zero,
         _ => NilPolicy::Keep,
     };
-    let mut assembler = Assembler::new(format, model.map(|_| expected.shape));
+    let mut assembler = Assembler::new(format, model);
     assembler.outlet = parts.map(|(parts, memory)| EventSink {
         parts,
         memory,

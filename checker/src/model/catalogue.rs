@@ -9,6 +9,7 @@ use crate::history::elements;
 use crate::linearizability::{self, Linearizable};
 use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::{Checker, Key, Mop, Op, Value};
+use std::collections::BTreeMap;
 
 /// A callback that is generic over the type of the model.
 pub trait Visitor {
@@ -184,9 +185,13 @@ fn value(text: &str) -> Value {
     }
 }
 
-/// Parses the initial values of registers from text such as `x:1,y:2`.
 fn registers(pairs: Option<&str>) -> Option<MultiRegister> {
-    let mut held = std::collections::BTreeMap::new();
+    initial_values(pairs).map(MultiRegister::with_initial)
+}
+
+/// Parses the initial values of registers from text such as `x:1,y:2`.
+pub(crate) fn initial_values(pairs: Option<&str>) -> Option<BTreeMap<Key, Value>> {
+    let mut held = BTreeMap::new();
     for pair in pairs.into_iter().flat_map(|pairs| pairs.split(',')) {
         let (key, text) = pair.rsplit_once(':')?;
         let (key, text) = (key.trim(), text.trim());
@@ -198,7 +203,7 @@ fn registers(pairs: Option<&str>) -> Option<MultiRegister> {
             return None;
         }
     }
-    Some(MultiRegister::with_initial(held))
+    Some(held)
 }
 
 fn is_bank_op(op: &Op) -> bool {
