@@ -29,6 +29,9 @@ const MAX_ROUNDS: u32 = 200;
 const BATCH: u32 = 4;
 /// With a sizing, a state is only written if this many rounds fit after it.
 const RESERVED_ROUNDS: u32 = 5;
+/// The same for a smaller state, without which the other smaller states predict nothing. One round accounts for the warm
+/// restarts.
+const RESERVED_ROUNDS_FOR_PREDICTION: u32 = MIN_PAIRS as u32 + 1;
 /// An estimate is clearly on one side of the target at this many standard errors.
 const DECISIVE_STANDARD_ERRORS: f64 = 2.5;
 /// For an interval with an effect: the number of levels to measure for the report, and the share of the time budget
@@ -139,17 +142,17 @@ impl Planner<'_> {
         let needs_first_round = self.sizing.is_some()
             && done == 0
             && open.iter().filter(|variant| is_ready(variant)).count() > 1;
-        let reserved_rounds = if self.sizing.is_some() {
-            RESERVED_ROUNDS
-        } else {
-            BATCH
-        };
         if !needs_first_round && let Some(variant) = open.iter().find(|variant| !is_ready(variant))
         {
             let ready = open
                 .iter()
                 .filter(|other| is_ready(other) || *other == variant);
             let round_s: f64 = ready.map(|variant| self.trial_s(*variant)).sum();
+            let reserved_rounds = match self.sizing {
+                None => BATCH,
+                Some(_) if self.share_of_state(*variant) < 1.0 => RESERVED_ROUNDS_FOR_PREDICTION,
+                Some(_) => RESERVED_ROUNDS,
+            };
             if self.left_s >= self.state_s() + f64::from(reserved_rounds) * round_s {
                 return Some(TuningStep::State(*variant));
             }
@@ -307,6 +310,16 @@ impl Planner<'_> {
         ))
     }
 
+    /// Returns the size of a variant's state, relative to the largest.
+    fn share_of_state(&self, variant: usize) -> f64 {
+        let mut smaller = self.sizing.iter().flat_map(|sizing| &sizing.smaller);
+        smaller
+            .find(|state| state.variant == variant)
+            .map_or(1.0, |state| {
+                state.bytes as f64 / self.design.prefill_bytes as f64
+            })
+    }
+
     fn state_s(&self) -> f64 {
         let seen = self.seconds(|purpose| matches!(purpose, Purpose::State { .. }));
         seen.unwrap_or(self.design.setup_s + self.design.load_s)
@@ -316,8 +329,14 @@ impl Planner<'_> {
         let own = self.seconds(
             |purpose| matches!(purpose, Purpose::Recovery { variant, .. } if variant == of),
         );
-        let any = || self.seconds(|purpose| matches!(purpose, Purpose::Recovery { .. }));
-        own.or_else(any).unwrap_or(match self.design.method {
+        let scaled = || {
+            let full_s = self.seconds(|purpose| {
+                matches!(purpose, Purpose::Recovery { variant, .. } if self.share_of_state(variant) == 1.0)
+            })?;
+            let fixed_s = full_s.min(RESTART_S);
+            Some(fixed_s + (full_s - fixed_s) * self.share_of_state(of))
+        };
+        own.or_else(scaled).unwrap_or(match self.design.method {
             Method::Restarts => self.sizing.map_or(RESTART_S, |sizing| sizing.trial_s),
             Method::Runs => self.design.setup_s + self.design.load_s + CHECKING_S,
         })

@@ -17,6 +17,8 @@ use serde::Serialize;
 pub(crate) const TOLERANCE: f64 = 0.25;
 /// Predictions are always given for this multiple of the largest measured state.
 const PREDICTED_MULTIPLE: u64 = 4;
+/// The test of the longest log uses only logs of at most this share of its length. A close neighbour would pass any model.
+const MAX_TRAINING_LOG_SHARE: f64 = 2.0 / 3.0;
 const RESAMPLES: usize = 200;
 const SEED: u64 = 52;
 
@@ -240,7 +242,7 @@ fn slope_at(
     (long > short).then(|| first.towards(*last, share))
 }
 
-/// Predicts the longest log from those that are at most half as long.
+/// Predicts the longest log from the clearly shorter ones.
 fn check_log_length(levels: &[(Option<f64>, &VariantResult)]) -> Option<FitCheck> {
     let known = levels
         .iter()
@@ -248,7 +250,8 @@ fn check_log_length(levels: &[(Option<f64>, &VariantResult)]) -> Option<FitCheck
     let mut known = Vec::from_iter(known.sorted_by(|a, b| a.0.0.total_cmp(&b.0.0)));
     let (longest, held_out) = known.pop()?;
     let shorter = known.into_iter().map(|(point, _)| point);
-    let mut points = Vec::from_iter(shorter.filter(|(log, _)| *log <= longest.0 / 2.0));
+    let mut points =
+        Vec::from_iter(shorter.filter(|(log, _)| *log <= MAX_TRAINING_LOG_SHARE * longest.0));
     points.push(longest);
     FitCheck::new(Dimension::LogLength, held_out, &points)
 }

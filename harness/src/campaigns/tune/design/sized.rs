@@ -29,16 +29,16 @@ const FILLING_SHARE: f64 = 0.35;
 const UNPACED_SHARE: f64 = 0.005;
 const PACED_SHARE: f64 = 0.01;
 /// A plan fits if this many rounds of recoveries end within this share of the time. One of the rounds accounts for the
-/// warm restarts.
+/// warm restarts. The rest of the time is a reserve, because the estimates come from a small sample of the state.
 const MIN_ROUNDS: f64 = 5.0;
-const PLANNED_SHARE: f64 = 0.9;
-/// Assumed time that any restart takes, and the speed of restoring the files of a cluster from their copy.
+const PLANNED_SHARE: f64 = 0.8;
+/// Assumed time that any restart takes.
 const RESTART_S: f64 = 1.0;
-const COPY_BYTES_PER_S: f64 = (500 << 20) as f64;
 /// Cloning a state, starting on it and waiting for its maintenance takes about as long as this many restarts.
 const RESTARTS_PER_CLONE: f64 = 2.0;
-/// Assumed time that a variant spends waiting for checkpoints to finish.
+/// Assumed time that a variant spends waiting for checkpoints to finish, and how often such a wait grows with the state.
 const SETTLING_S: f64 = 3.0;
+const LONG_WAITS: f64 = 2.0;
 /// Assumed memory of a server for each byte of its state.
 const MEMORY_PER_BYTE: u64 = 2;
 
@@ -50,6 +50,10 @@ pub struct Capacity {
     pub load_bytes_per_s: f64,
     /// Time that each byte of state adds to a cold restart.
     pub restart_s_per_byte: f64,
+    /// Time that each byte adds afterwards, until the followers have caught up and the servers are idle.
+    pub settling_s_per_byte: f64,
+    /// Speed of restoring the files of a cluster from their copy.
+    pub copy_bytes_per_s: f64,
     /// Size of a new data directory, and its growth for each byte of state.
     pub empty_bytes: u64,
     pub amplification: f64,
@@ -361,10 +365,12 @@ impl Planner<'_> {
         let restart_s = |bytes: u64, log: f64| {
             let written = bytes as f64 + log * self.tuning.write_bytes as f64;
             RESTART_S
-                + data_bytes(bytes, log) / COPY_BYTES_PER_S
+                + data_bytes(bytes, log) / capacity.copy_bytes_per_s
                 + written * capacity.restart_s_per_byte
         };
         let clone_s = |bytes: u64| RESTART_S + RESTARTS_PER_CLONE * restart_s(bytes, 0.0);
+        let settling_s =
+            |bytes: u64| SETTLING_S + LONG_WAITS * bytes as f64 * capacity.settling_s_per_byte;
         let (mut states_s, mut round_s, mut disk_bytes, mut largest_bytes) = (0.0, 0.0, 0.0, 0.0);
         for (bytes, log) in &logs {
             let files = cluster_bytes(*bytes, *log);
@@ -378,7 +384,7 @@ impl Planner<'_> {
                 deploy_s + load_s(*bytes)
             };
             let filling_s = (log - common_writes).max(0.0) / max_per_s;
-            states_s += base_s + common_s + SETTLING_S + filling_s;
+            states_s += base_s + common_s + settling_s(*bytes) + filling_s;
             round_s += restart_s(*bytes, *log) + throttled_s + absence_s;
             disk_bytes += files;
             largest_bytes = files.max(largest_bytes);
@@ -386,7 +392,7 @@ impl Planner<'_> {
         let mut bases_s = 0.0;
         if capacity.is_clonable {
             let sizes = Vec::from_iter(logs.iter().map(|(bytes, _)| *bytes).unique());
-            let base_s = |bytes: &u64| clone_s(*bytes) + 2.0 * SETTLING_S;
+            let base_s = |bytes: &u64| clone_s(*bytes) + SETTLING_S + settling_s(*bytes);
             bases_s =
                 deploy_s + load_s(design.prefill_bytes) + sizes.iter().map(base_s).sum::<f64>();
             disk_bytes += sizes

@@ -1,13 +1,13 @@
 //! Loads the base state that all variants of one size start from, and clones it.
 
 use super::{
-    PILOT_TIME, RETRY_TIME, Restarts, SAMPLE_INTERVAL, data_bytes, overwrites, rename,
+    IDLE, PILOT_TIME, RETRY_TIME, Restarts, SAMPLE_INTERVAL, data_bytes, overwrites, rename,
     state_timeout,
 };
 use crate::campaigns::tune::cache::{Cache, Key};
 use crate::campaigns::tune::design::sized::Capacity;
-use crate::campaigns::tune::mirror;
 use crate::campaigns::tune::page_cache::PageCache;
+use crate::campaigns::tune::{first_write, mirror};
 use crate::exit::{At as _, Failure, Result};
 use crate::progress::Progress;
 use crate::run::maintenance::Maintenance;
@@ -48,7 +48,14 @@ impl Restarts {
         let (system, spec) = (checked.system.as_ref(), &checked.spec);
         let speed = self.measure_speed(checked).await?;
         self.kill(system).await?;
+        // A cluster may accept writes long before it is ready, so `speed.deploy_s` is no baseline for a restart.
+        let deployed = Instant::now();
         self.deploy(system).await?;
+        let nodes = self.nodes();
+        if let Ok(written) = timeout(READY_TIMEOUT, first_write::at_any(system, &nodes)).await {
+            written?;
+        }
+        let empty_start_s = deployed.elapsed().as_secs_f64();
         system.ready(READY_TIMEOUT).await?;
         let largest = || {
             let nodes = self.environment.nodes().iter();
@@ -69,16 +76,24 @@ impl Restarts {
         self.kill(system).await?;
         let nodes = self.directory.join("nodes");
         PageCache::Cold.prepare(&nodes).harness_at(&nodes)?;
+        let copy_bytes_per_s = self.measure_copy_speed(&nodes)?;
+        PageCache::Cold.prepare(&nodes).harness_at(&nodes)?;
         let restart = self.time_to_serve(system, state_timeout(checked)).await?;
-        let loading_s = (restart.reading().known() / 1e3 - speed.deploy_s).max(0.0);
+        let loading_s = (restart.reading().known() / 1e3 - empty_start_s).max(0.0);
+        let restarted = Instant::now();
+        self.settle(checked).await;
+        let settling = restarted.elapsed().saturating_sub(2 * IDLE.1);
+        // With a small sample, these times are mostly election noise.
+        let sample_bytes = loaded.max(MIN_RESTART_SAMPLE_BYTES);
         self.kill(system).await?;
         files::remove_dir(&nodes)?;
         let disk = nix::sys::statvfs::statvfs(&self.directory).harness_at(&self.directory)?;
         Ok(Capacity {
             speed,
             load_bytes_per_s,
-            // With a small sample, the restart time is mostly election noise.
-            restart_s_per_byte: loading_s / loaded.max(MIN_RESTART_SAMPLE_BYTES),
+            restart_s_per_byte: loading_s / sample_bytes,
+            settling_s_per_byte: settling.as_secs_f64() / sample_bytes,
+            copy_bytes_per_s,
             empty_bytes,
             amplification: (growth / loaded).clamp(AMPLIFICATION.0, AMPLIFICATION.1),
             nodes: spec.nodes as u64,
@@ -86,6 +101,16 @@ impl Restarts {
             free_disk_bytes: disk.blocks_available() * disk.fragment_size(),
             free_memory_bytes: machine::free_memory().unwrap_or(u64::MAX),
         })
+    }
+
+    /// Returns the bytes per second at which `directory` is copied, as before each restart.
+    fn measure_copy_speed(&self, directory: &Path) -> Result<f64> {
+        let (copy, start) = (self.directory.join("pilot-copy"), Instant::now());
+        mirror::sync(directory, &copy).harness_at(&copy)?;
+        let seconds = start.elapsed().as_secs_f64();
+        let bytes = files::bytes(&copy).unwrap_or(0) as f64;
+        files::remove_dir(&copy)?;
+        Ok(bytes.max(MIN_RESTART_SAMPLE_BYTES) / seconds)
     }
 
     /// Provides the base state of `checked`: it is there already, or comes from the cache, or is loaded on top of the base state

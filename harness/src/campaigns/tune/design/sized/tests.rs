@@ -24,7 +24,10 @@ struct Case {
     setting: IntervalSetting,
     max_per_s: f64,
     restart_s_per_mib: f64,
+    settling_s_per_mib: f64,
     free_disk_bytes: u64,
+    /// Duration of a trial for a state in MiB, if the plan's estimate is wrong.
+    trial_s: Option<fn(f64) -> f64>,
     /// Recovery time for a state in MiB and a log in entries.
     recovery_ms: fn(f64, f64) -> f64,
 }
@@ -37,7 +40,9 @@ const CASE: Case = Case {
     setting: SETTING,
     max_per_s: 4_000.0,
     restart_s_per_mib: 0.004,
+    settling_s_per_mib: 0.0,
     free_disk_bytes: u64::MAX,
+    trial_s: None,
     recovery_ms: |mib, log| 300.0 + 10.0 * mib + 0.02 * log,
 };
 
@@ -69,6 +74,8 @@ impl Case {
                 },
                 load_bytes_per_s: (50 * MIB) as f64,
                 restart_s_per_byte: self.restart_s_per_mib / MIB as f64,
+                settling_s_per_byte: self.settling_s_per_mib / MIB as f64,
+                copy_bytes_per_s: (500 * MIB) as f64,
                 empty_bytes: 0,
                 amplification: 1.1,
                 nodes: 3,
@@ -119,7 +126,7 @@ impl Case {
                         service: Some(WaitTime::Ms(ms)),
                         ..Recovered::default()
                     });
-                    seconds = sizing.trial_s;
+                    seconds = self.trial_s.map_or(sizing.trial_s, |trial_s| trial_s(mib));
                 }
                 tuning.trials.push(Trial {
                     cell: Cell {
@@ -224,6 +231,20 @@ fn long_restarts_reduce_the_state_so_that_every_interval_is_measured() {
 }
 
 #[test]
+fn followers_that_are_slow_to_catch_up_reduce_the_state() {
+    let measured_bytes = |settling_s_per_mib| {
+        let case = Case {
+            state_bytes: 256 * MIB,
+            restart_s_per_mib: 0.001,
+            settling_s_per_mib,
+            ..CASE
+        };
+        case.plan().unwrap().1.design.prefill_bytes
+    };
+    assert!(measured_bytes(0.1) < measured_bytes(0.0));
+}
+
+#[test]
 fn seeds_agree_and_predict_four_times_the_state() {
     for seed in 1..=3 {
         let (tradeoff, report) = Case { seed, ..CASE }.simulate();
@@ -238,6 +259,16 @@ fn seeds_agree_and_predict_four_times_the_state() {
             );
         }
     }
+}
+
+#[test]
+fn restarts_that_take_longer_than_planned_leave_time_for_the_prediction() {
+    let case = Case {
+        trial_s: Some(|mib| 2.0 + mib / 8.0),
+        ..CASE
+    };
+    let (tradeoff, report) = case.simulate();
+    assert!(tradeoff.prediction.passed(Dimension::StateSize), "{report}");
 }
 
 #[test]
