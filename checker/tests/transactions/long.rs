@@ -16,14 +16,18 @@ const COUNT: usize = if cfg!(debug_assertions) {
     100_000
 };
 
+/// A length that exceeds the limit for solving a history as a single subproblem.
+const BEYOND_ONE_SUBPROBLEM: usize = 13_000;
+
 fn check_generated(
+    operations: usize,
     (seed, processes, crashed): (u64, usize, f64),
     planted: Option<Planted>,
     model: Isolation,
 ) -> Validity {
     let generator = generate::History {
         model: GeneratedKind::RwRegister,
-        operations: COUNT,
+        operations,
         processes,
         keys: 8,
         values: 0,
@@ -61,7 +65,7 @@ fn long_histories_of_registers_are_decided() {
             (Some(Planted::GSingle), snapshot, Validity::Invalid),
         ] {
             assert_eq!(
-                check_generated(shape, planted, model),
+                check_generated(COUNT, shape, planted, model),
                 expected,
                 "{shape:?}"
             );
@@ -108,8 +112,8 @@ fn causal_history(transactions: u64) -> History {
 
 #[test]
 fn weak_models_use_the_commit_order_of_the_session_levels() {
-    // This exceeds the limit for solving the history as a single subproblem.
-    let history = causal_history(13_000);
+    let history = causal_history(BEYOND_ONE_SUBPROBLEM as u64);
+    let count = COUNT.max(BEYOND_ONE_SUBPROBLEM);
     for model in [
         Isolation::MonotonicAtomicView,
         Isolation::ReadAtomic,
@@ -123,7 +127,7 @@ fn weak_models_use_the_commit_order_of_the_session_levels() {
             "{model}: {}",
             verdict.reason
         );
-        let fractured = check_generated((1, 5, 0.0), Some(Planted::GSingle), model);
+        let fractured = check_generated(count, (1, 5, 0.0), Some(Planted::GSingle), model);
         let is_forbidden = model != Isolation::MonotonicAtomicView;
         assert_eq!(fractured == Validity::Invalid, is_forbidden, "{model}");
     }

@@ -18,7 +18,7 @@ use crate::graph::Rows;
 use crate::meter::{Exhausted, Meter};
 use crate::{Budget, Checker, History, Op, Ret, Verdict};
 use constraints::{Accesses, Names, Violation};
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 /// A checker for register transactions. The levels differ in which transactions a read has observed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,18 +68,24 @@ impl CommitOrder {
             .with("committed", committed))
     }
 
-    /// Returns whether some commit order satisfies this level without its session constraints.
+    /// Returns the transactions of a cycle of constraints, in order of their ids, or `None` if some commit order
+    /// satisfies this level without its session constraints.
     ///
     /// Causal consistency keeps the sessions, because its vector clocks grow with their number. That check is stricter
-    /// than necessary, so `false` proves nothing.
-    pub(super) fn holds_without_sessions(
+    /// than necessary, so a cycle proves nothing by itself.
+    pub(super) fn cycle_without_sessions(
         self,
         data: &impl Evidence,
         versions: &Versions,
         meter: &mut Meter,
-    ) -> Result<bool, Exhausted> {
+    ) -> Result<Option<Vec<TxnId>>, Exhausted> {
         let accesses = accesses(data, versions, self == Self::Causal, meter)?;
-        Ok(accesses.violation(self, data, meter)?.is_none())
+        let transactions = data.transactions();
+        Ok(accesses.violation(self, data, meter)?.map(|(_, indices)| {
+            let indices = FxHashSet::from_iter(indices);
+            let is_involved = |id: &TxnId| indices.contains(&transactions.index(*id));
+            transactions.ids().filter(is_involved).collect()
+        }))
     }
 
     fn violated(self, (why, operations): Violation) -> Verdict {

@@ -81,20 +81,48 @@ pub(super) fn has_strict_order(
     Ok(is_long && transactions.has_time && strict::has_order(transactions, versions, meter)?)
 }
 
-/// Returns whether a commit order, which needs no search, satisfies a weak model.
-fn has_commit_order(
+/// Decides a weak model by a commit order, which needs no search. If there is none, only the transactions that prevent
+/// it are searched. Returns `None` if that is inconclusive.
+fn by_commit_order(
     constraints: Constraints,
     data: &impl Evidence,
     versions: &Versions,
     meter: &mut Meter,
-) -> Result<bool, Exhausted> {
+) -> Result<Option<SearchResult>, Exhausted> {
     let level = match constraints.visibility {
         Visibility::EarlierSources => CommitOrder::ReadCommitted,
         Visibility::Sources => CommitOrder::ReadAtomic,
         Visibility::Causes => CommitOrder::Causal,
-        _ => return Ok(false),
+        _ => return Ok(None),
     };
-    meter.scoped(|meter| level.holds_without_sessions(data, versions, meter))
+    match meter.scoped(|meter| level.cycle_without_sessions(data, versions, meter))? {
+        None => Ok(Some(SearchResult::Allowed)),
+        Some(cycle) if cycle.len() <= MAX_DIRECT_SIZE => {
+            let result = meter.scoped(|meter| solve(constraints, cycle, data, versions, meter))?;
+            // An order of some transactions says nothing about the others.
+            Ok(result.filter(|result| matches!(result, SearchResult::Forbidden(_))))
+        }
+        Some(_) => Ok(None),
+    }
+}
+
+/// Searches for an order of `members` alone. Returns `None` if the search is inconclusive.
+fn solve(
+    constraints: Constraints,
+    members: Vec<TxnId>,
+    data: &impl Evidence,
+    versions: &Versions,
+    meter: &mut Meter,
+) -> Result<Option<SearchResult>, Exhausted> {
+    let subproblem = Subproblem::new(constraints, members, data, versions, meter)?;
+    Ok(match search(&subproblem, meter)? {
+        Solution::Order(_) => Some(SearchResult::Allowed),
+        Solution::Refuted(refutation) => {
+            let anomaly = proof::explain(&subproblem, &refutation, data, versions, meter)?;
+            Some(SearchResult::Forbidden(anomaly))
+        }
+        Solution::Open => None,
+    })
 }
 
 /// Tries the stronger models that imply `model` and whose search scales to long histories. A violation of a stronger
@@ -150,8 +178,8 @@ pub(super) fn decide(
     let mut result = SearchResult::Open(TOO_MANY_ORDERS.to_owned());
     if members.len() > MAX_DIRECT_SIZE {
         let is_registers = versions.certain.is_empty();
-        if is_registers && has_commit_order(constraints, data, versions, meter)? {
-            return Ok(Some(SearchResult::Allowed));
+        if is_registers && let Some(result) = by_commit_order(constraints, data, versions, meter)? {
+            return Ok(Some(result));
         }
         // Real time allows the fewest orders, and a strictly serializable order satisfies every model.
         let strict = Constraints::for_model(Isolation::StrictSerializable).unwrap_or(constraints);
@@ -174,16 +202,6 @@ pub(super) fn decide(
         return Ok(Some(result));
     }
     meter.stage("searching for a version order")?;
-    let subproblem = Subproblem::new(constraints, members, data, versions, meter)?;
-    Ok(Some(match search(&subproblem, meter)? {
-        Solution::Order(_) => SearchResult::Allowed,
-        Solution::Refuted(refutation) => SearchResult::Forbidden(proof::explain(
-            &subproblem,
-            &refutation,
-            data,
-            versions,
-            meter,
-        )?),
-        Solution::Open => result,
-    }))
+    let solved = solve(constraints, members, data, versions, meter)?;
+    Ok(Some(solved.unwrap_or(result)))
 }
