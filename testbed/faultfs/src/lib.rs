@@ -274,7 +274,12 @@ impl Disk {
     fn lose(&self, tear: Option<TornWrite>) -> Result<(u64, u64), Error> {
         self.state.ignore_writes(true);
         self.invalidate_cache();
-        let changed = self.state.dirty_files();
+        let mut changed = self.state.dirty_files();
+        // A write to a clean file may be on its way from the kernel. It must fail too: its page has been invalidated, and
+        // a reader could cache that page again without the new bytes, which would then read as zeros.
+        changed.extend(self.state.files_open_for_writing());
+        changed.sort_unstable();
+        changed.dedup();
         let lost = self.state.lose_unsynced(tear);
         let lost = lost.and_then(|bytes| self.lose_names().map(|()| bytes));
         self.invalidate_cache();

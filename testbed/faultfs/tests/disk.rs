@@ -472,8 +472,16 @@ fn a_program_that_survives_power_losses_appends_at_the_real_end_of_its_file() {
     assert_eq!(fs::read(&path).unwrap(), b"synced later");
 
     std::thread::scope(|scope| {
-        // Writes during a power loss fail.
-        let writer = scope.spawn(|| (0..2_000).for_each(|_| drop(notes.write_all(b"x"))));
+        let writer = scope.spawn(|| {
+            for write in 0..4_000 {
+                // With pauses, some power losses find the file clean and a write on its way.
+                if write >= 2_000 {
+                    std::thread::sleep(Duration::from_micros(300));
+                }
+                // Writes during a power loss fail.
+                let _ = notes.write_all(b"x");
+            }
+        });
         while !writer.is_finished() {
             disk.lose_power().unwrap();
             assert!(!fs::read(&path).unwrap().contains(&0));
