@@ -1,10 +1,10 @@
 //! Lazy loading: a state that is usable before it is loaded, or that stays partly on disk.
 //!
-//! The blocks of a chain's full file divide the key space into at most [`MAX_PARTS`] parts. A part is read on first
-//! access, together with the increments' changes to it. [`BackgroundLoader`] reads the remaining parts in the
-//! background, and the whole state is then verified against the checksum in the newest file. Corrupt data must never be
-//! served, so code that uses such a state must check [`crate::machine::Machine::corruption`] before sending any
-//! response.
+//! The blocks of a chain's full file divide the key space into parts, and a part that has grown since is divided further.
+//! A part is read on first access, together with the increments' changes to it. [`BackgroundLoader`] reads the remaining
+//! parts in the background, and the whole state is then verified against the checksum in the newest file. Corrupt data
+//! must never be served, so code that uses such a state must check [`crate::machine::Machine::corruption`] before
+//! sending any response.
 //!
 //! Only files that were verified by reading them back are loaded lazily. Any other chain is loaded completely first.
 
@@ -26,9 +26,11 @@ use std::sync::{Arc, OnceLock};
 #[doc(hidden)]
 pub use crate::compat::checkpoint_lazy::*;
 
-/// Maximum number of parts. More would slow down a restart, and fewer, larger ones would slow down the first access to
-/// each.
+/// Maximum number of parts that one file defines. More would slow down a restart, and fewer, larger ones would slow down
+/// the first access to each.
 const MAX_PARTS: usize = 1 << 14;
+/// Minimum size of a part that is split off for the blocks of an increment.
+const MIN_SPLIT_BYTES: u64 = 512 << 10;
 
 /// Loads the parts of a state that have not been accessed yet.
 pub struct BackgroundLoader {
@@ -134,7 +136,10 @@ fn prepare(
                 .sum(),
         )
     });
-    let lows: Vec<(Key, u64)> = lows.collect();
+    let mut lows: Vec<(Key, u64)> = lows.collect();
+    for increment in files.increments.iter().rev() {
+        split_grown_parts(&mut lows, &increment.file.blocks);
+    }
     let verification = Verification {
         parts: lows.iter().map(|(low, _)| (low.clone(), true)).collect(),
         ..Verification::default()
@@ -152,7 +157,30 @@ fn prepare(
     Ok(Some((pages, rest)))
 }
 
-/// Returns the range of blocks in each part.
+/// Starts a new part at each long run of an increment's blocks that lies inside one part. `lows` has each part's first
+/// key and size. Without this, ascending keys would put everything written since the full file into a single part, which
+/// a restart would have to read before serving.
+fn split_grown_parts(lows: &mut Vec<(Key, u64)>, increment: &Blocks) {
+    let total: u64 = increment.iter().map(|block| u64::from(block.len)).sum();
+    let min_bytes = MIN_SPLIT_BYTES.max(total / MAX_PARTS as u64);
+    let mut added = Vec::new();
+    let mut run = None;
+    for block in increment.iter() {
+        let (low, bytes) = run.get_or_insert((block.low, 0));
+        *bytes += u64::from(block.len);
+        if *bytes >= min_bytes {
+            let next_part = lows.get(lows.partition_point(|(start, _)| **start < **low));
+            if next_part.is_none_or(|(start, _)| block.high.is_some_and(|high| high <= &**start)) {
+                added.push((Key::from(*low), *bytes));
+            }
+            run = None;
+        }
+    }
+    lows.append(&mut added);
+    lows.sort_by(|a, b| a.0.cmp(&b.0));
+}
+
+/// Returns the range of the full file's blocks in each part, before any part is split.
 fn parts(blocks: &Blocks) -> impl Iterator<Item = Range<usize>> {
     let (count, blocks_per_part) = (blocks.len(), blocks.len().div_ceil(MAX_PARTS).max(1));
     let starts = (0..count).step_by(blocks_per_part);

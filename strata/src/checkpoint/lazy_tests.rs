@@ -55,6 +55,41 @@ fn a_state_is_correct_while_it_is_being_loaded() {
     assert_eq!(changed, expected);
 }
 
+#[test]
+fn a_restart_reads_little_of_a_state_that_grew_by_ascending_keys() {
+    let disk = SimDisk::new();
+    let mut checkpoints = open(&disk);
+    checkpoints.set_verify_writes(true);
+    let mut whole = Machine::new();
+    let key = |index: Index| format!("k{index:06}");
+    for index in 1..=4_000 {
+        let op = KvOp::Put {
+            key: key(index),
+            value: format!("{index:04}").repeat(1_000),
+        };
+        let command = Command {
+            origin: None,
+            session: None,
+            op,
+        };
+        whole.apply(index, &command);
+        if [2_500, 3_500, 4_000].contains(&index) {
+            write(&mut checkpoints, &mut whole).unwrap();
+        }
+    }
+    let chain = checkpoints.manifest().chain();
+    let grown: u64 = chain[1..].iter().map(|file| file.bytes).sum();
+    assert!(grown > 5 << 20, "{chain:?}");
+
+    let (read, rest) = load_lazily(&checkpoints);
+    assert!(rest.bytes_read() < 3 << 19, "{}", rest.bytes_read());
+    assert_eq!(read.get(&key(3_000)), whole.get(&key(3_000)));
+    assert!(rest.bytes_read() < 5 << 19, "{}", rest.bytes_read());
+    while rest.load_next() {}
+    assert!(rest.is_loaded() && read.corruption().is_none());
+    assert_eq!(read, whole);
+}
+
 /// Returns entries that write keys throughout the state, including new ones.
 fn log(from: Index, to: Index) -> Vec<Entry> {
     let entries = (from..=to).map(|index| {
