@@ -312,7 +312,7 @@ fn design(args: &TuneArgs, checked: &ValidatedSpec, directory: &Path) -> Result<
     );
     if spec.upkeep == Some(true) && !maintenance.is_empty() {
         conditions.push((
-            "upkeep".into(),
+            "maintenance".into(),
             format!("after the prefill, then {}", maintenance.join(", ")),
         ));
     }

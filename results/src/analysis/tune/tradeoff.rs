@@ -88,9 +88,12 @@ impl Tradeoff {
                 result.p95_ms -= std::mem::take(&mut result.computed_ms);
                 result.misses.push(Miss::Unbounded);
             }
-            let growth_ms = growth_ms(result).unwrap_or(0.0);
-            result.p95_ms += growth_ms;
-            result.computed_ms += growth_ms;
+            // The spread of the recovery times grows in proportion to their median.
+            let scale = 1.0 + growth_ms(result).unwrap_or(0.0) / result.median_ms;
+            let added_ms = (result.p95_ms - result.computed_ms) * (scale - 1.0);
+            result.p95_ms += added_ms;
+            result.computed_ms += added_ms;
+            result.p95_error_ms *= scale;
         });
         // Memory and disk usage also grow with the state, but there is no tested model for them.
         let has_size_limits = tuning

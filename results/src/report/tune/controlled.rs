@@ -49,7 +49,7 @@ impl Wording<VariantResult> for DesignReport<'_> {
 
     fn misses(&self, variant_result: &VariantResult) -> String {
         let mut misses = variant_result.misses.iter().map(|miss| match miss {
-            Miss::Rto => format!("recovery takes {}", estimate(variant_result)),
+            Miss::Rto => format!("recovery takes {}", self.estimate(variant_result)),
             Miss::Unbounded => "its log grows beyond what was measured".to_owned(),
             Miss::Rpo => "the writes between two checkpoints exceed the RPO".to_owned(),
             Miss::Memory => format!("memory is {}", bytes(variant_result.memory_bytes)),
@@ -63,7 +63,7 @@ impl Wording<VariantResult> for DesignReport<'_> {
         let fault = fault_name(self.tuning.after);
         vec![format!(
             "95 of 100 recoveries from {fault} end within {}.",
-            estimate(variant_result)
+            self.estimate(variant_result)
         )]
     }
 }
@@ -88,6 +88,20 @@ impl<'a> DesignReport<'a> {
             sizing,
             tradeoff,
         })
+    }
+
+    /// Formats the 95th percentile. A measured one has its uncertainty and the sample size, which would overstate the
+    /// precision of a predicted one.
+    fn estimate(&self, variant_result: &VariantResult) -> String {
+        let time = p95(variant_result);
+        match self.tradeoff().and_then(|report| report.predicted_state()) {
+            Some(bytes) => format!("a predicted {time} at {}", size(bytes)),
+            None => format!(
+                "{time} (± {}, from {} recoveries)",
+                duration(2.0 * variant_result.p95_error_ms),
+                variant_result.recoveries.len()
+            ),
+        }
     }
 
     pub fn sentences(&self) -> Vec<String> {
@@ -430,14 +444,4 @@ pub(super) fn extrapolation_note(variant_result: &VariantResult) -> Text {
         duration(variant_result.computed_ms),
         p95(variant_result)
     ))
-}
-
-/// Formats the 95th percentile with its uncertainty and the sample size.
-fn estimate(variant_result: &VariantResult) -> String {
-    format!(
-        "{} (± {}, from {} recoveries)",
-        p95(variant_result),
-        duration(2.0 * variant_result.p95_error_ms),
-        variant_result.recoveries.len()
-    )
 }

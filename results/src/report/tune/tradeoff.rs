@@ -38,6 +38,12 @@ impl TradeoffReport<'_> {
         self.base.design.prefill_bytes < self.sizing.state_bytes
     }
 
+    /// Returns the size of the requested state if the 95th percentiles are predictions for it.
+    pub fn predicted_state(&self) -> Option<u64> {
+        let has_prediction = !self.tradeoff.prediction.recoveries.is_empty();
+        (self.is_reduced() && has_prediction).then_some(self.sizing.state_bytes)
+    }
+
     /// Returns the sentence that replaces the recommendation if there is none for the requested state.
     pub fn no_recommendation(&self) -> Option<String> {
         self.tradeoff.is_unpredictable.then(|| {
@@ -108,10 +114,10 @@ impl TradeoffReport<'_> {
                 "No prediction can be made for larger states: too few smaller states were measured to test it.".to_owned(),
             ),
         }
-        if self.is_reduced() && !prediction.recoveries.is_empty() {
+        if let Some(bytes) = self.predicted_state() {
             lines.push(format!(
                 "The 95th percentiles are predictions for your state of {}; the medians and costs are measurements.",
-                size(self.sizing.state_bytes)
+                size(bytes)
             ));
         }
         lines
@@ -140,9 +146,13 @@ impl TradeoffReport<'_> {
         let rows = Rows::new(tested.iter().copied())
             .stacked()
             .text("setting", |row| self.label(row))
-            .text("target", |row| self.base.verdict(row))
-            .group(if self.is_lag() { "catch-up" } else { "cold" })
-            .number("p95", |row| p95(row))
+            .text("target", |row| self.base.verdict(row));
+        let measured = if self.is_lag() { "catch-up" } else { "cold" };
+        let rows = match self.predicted_state() {
+            Some(_) => rows.number("predicted p95", |row| p95(row)).group(measured),
+            None => rows.group(measured).number("p95", |row| p95(row)),
+        };
+        let rows = rows
             .number("median", |row| duration(row.median_ms))
             .number("n", |row| row.recoveries.len())
             .group("");

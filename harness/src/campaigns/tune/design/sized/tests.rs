@@ -288,6 +288,15 @@ fn a_state_that_is_too_large_to_measure_is_predicted() {
     );
     let (tradeoff, report) = case.simulate();
     assert_eq!(recommended(&tradeoff), Some(30_000), "{report}");
+    assert!(
+        report.contains("end within a predicted ") && !report.contains('±'),
+        "{report}"
+    );
+    let tested = &tradeoff.answer.controlled.as_ref().unwrap().tested[0];
+    let predicted = tradeoff.prediction.recovery(0, case.state_bytes).unwrap();
+    let measured_p95_ms = tested.p95_ms - tested.computed_ms;
+    let ratio = (tested.p95_ms / predicted.median_ms) / (measured_p95_ms / tested.median_ms);
+    assert!((ratio - 1.0).abs() < 1e-9, "{tested:?}");
 }
 
 #[test]
