@@ -89,21 +89,29 @@ fn by_commit_order(
     versions: &Versions,
     meter: &mut Meter,
 ) -> Result<Option<SearchResult>, Exhausted> {
-    let level = match constraints.visibility {
-        Visibility::EarlierSources => CommitOrder::ReadCommitted,
-        Visibility::Sources => CommitOrder::ReadAtomic,
-        Visibility::Causes => CommitOrder::Causal,
+    // The model's own level comes first. A causal cycle may depend on sessions or on a long chain of causes, whereas
+    // one of the next weaker level is local and also violates the model.
+    let levels: &[CommitOrder] = match constraints.visibility {
+        Visibility::EarlierSources => &[CommitOrder::ReadCommitted],
+        Visibility::Sources => &[CommitOrder::ReadAtomic],
+        Visibility::Causes => &[CommitOrder::Causal, CommitOrder::ReadAtomic],
         _ => return Ok(None),
     };
-    match meter.scoped(|meter| level.cycle_without_sessions(data, versions, meter))? {
-        None => Ok(Some(SearchResult::Allowed)),
-        Some(cycle) if cycle.len() <= MAX_DIRECT_SIZE => {
-            let result = meter.scoped(|meter| solve(constraints, cycle, data, versions, meter))?;
-            // An order of some transactions says nothing about the others.
-            Ok(result.filter(|result| matches!(result, SearchResult::Forbidden(_))))
+    for level in levels {
+        match meter.scoped(|meter| level.cycle_without_sessions(data, versions, meter))? {
+            None => return Ok((*level == levels[0]).then_some(SearchResult::Allowed)),
+            Some(cycle) if cycle.len() <= MAX_DIRECT_SIZE => {
+                let result =
+                    meter.scoped(|meter| solve(constraints, cycle, data, versions, meter))?;
+                // An order of some transactions says nothing about the others.
+                if matches!(result, Some(SearchResult::Forbidden(_))) {
+                    return Ok(result);
+                }
+            }
+            Some(_) => {}
         }
-        Some(_) => Ok(None),
     }
+    Ok(None)
 }
 
 /// Searches for an order of `members` alone. Returns `None` if the search is inconclusive.
