@@ -102,7 +102,13 @@ fn planted_effects_are_measured_within_a_fifth() {
     let results: Value = serde_json::from_str(&stdout).unwrap();
     let effects = results["effects"].as_array().unwrap();
     let effect = |of: &str| effects.iter().rfind(|effect| effect["of"] == of).unwrap();
-    for (of, planted) in [("every", 0.2 * 4_900.0), ("prefill", 0.3 * 1_024.0)] {
+    // Each log is killed equally far from its next checkpoint, so the logs differ by as much as the intervals.
+    let [from, to] = ["from", "to"].map(|end| {
+        let interval = effect("every")[end].as_str().unwrap();
+        interval.parse::<f64>().unwrap()
+    });
+    assert!(to - from >= 2_000.0, "{from} and {to} are too close");
+    for (of, planted) in [("every", 0.2 * (to - from)), ("prefill", 0.3 * 1_024.0)] {
         let found = effect(of)["difference"].as_f64().unwrap();
         assert!(
             (found / planted - 1.0).abs() < 0.2,
