@@ -39,6 +39,8 @@ pub struct Supervisor {
 #[non_exhaustive]
 pub struct CrashLoop {
     pub exits: Vec<u64>,
+    /// The earliest time at which the process that exited last can have started.
+    pub last_start: u64,
     /// The first exit's error, with the end of the server's log.
     pub first_error: String,
     /// Whether any of the exits was caused by the loss of the host, and not by the server itself.
@@ -68,6 +70,7 @@ impl Supervised {
             self.crash_loop.first_error.clone_from(&exit.error);
         } else {
             self.longest_uptime = self.longest_uptime.max(uptime);
+            self.crash_loop.last_start = self.restart_at;
         }
         let backoff = match self.crash_loop.exits.len() as u32 {
             0 => Duration::ZERO,
@@ -248,6 +251,30 @@ fn nanos(duration: Duration) -> u64 {
 mod tests {
     use super::*;
     use crate::fakes::FakeCluster;
+
+    #[test]
+    fn an_exit_that_is_noticed_late_does_not_move_the_time_of_its_start() {
+        const MS: u64 = 1_000_000;
+        let mut server = Supervised::default();
+        for (pid, exit_ms) in [(1, 1_000), (2, 2_000), (3, 7_000)] {
+            let node = NodeId::new("n2");
+            let exit = UnexpectedExit {
+                node: node.clone(),
+                pid,
+                time: exit_ms * MS,
+                error: String::new(),
+                with_host: false,
+            };
+            let process = Process {
+                node,
+                pid,
+                started: 0,
+            };
+            server.record_exit(process, &exit, Duration::from_secs(5));
+        }
+        assert_eq!(server.crash_loop.exits.len(), 3);
+        assert_eq!(server.crash_loop.last_start, 2_250 * MS);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_server_that_exits_at_every_start_is_restarted_with_backoff_and_journaled_once() {

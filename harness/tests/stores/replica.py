@@ -21,8 +21,13 @@ if node != ("n1" if flaw == "refuses-writes" else "n2") or (start == 1 and not f
 print(f"INFO start {start}", flush=True)
 if flaw == "exits":
     raise ValueError("the manifest is empty")
-if flaw == "starts-late" and start < 5:
-    sys.exit("the lock is still held")
+if flaw == "starts-late":
+    # The lock expires after a time and not after a number of starts, which take longer on a busy machine.
+    held_lock = os.path.join(data, "..", "lock")
+    if start == 2:
+        open(held_lock, "w").close()
+    if start == 2 or time.time() < os.path.getmtime(held_lock) + 2:
+        sys.exit("the lock is still held")
 
 log, lists, lock = [], {}, threading.Lock()
 snapshots = 0

@@ -54,7 +54,8 @@ impl Monitor<'_> {
             + if is_port_busy { TIME_WAIT } else { 0 };
         let since = self.free_since();
         let exits = Vec::from_iter(crash_loop.exits.into_iter().filter(|exit| *exit >= since));
-        exits.len() >= MIN_FAILED_STARTS && exits[exits.len() - 1] - exits[0] >= timeout
+        // Only a start after the timeout proves a failure. An earlier one may take long to exit, or be noticed late.
+        exits.len() >= MIN_FAILED_STARTS && crash_loop.last_start >= exits[0] + timeout
     }
 
     /// Returns why the store may not be to blame for the state of this server.
