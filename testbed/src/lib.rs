@@ -132,6 +132,22 @@ pub struct LinkCounters {
     pub doubled: u64,
 }
 
+/// The progress of [`Network::hold_requests`] on one directed link. The counters start at its latest call.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HeldRequests {
+    /// Number of connections that have been seized.
+    pub connections: u64,
+    /// Number of payload bytes that have been captured, including those that have since been delivered.
+    pub bytes: u64,
+    /// Whether the link may still seize a connection, or has yet to reset the sender of a seized one.
+    pub is_capturing: bool,
+    /// Number of captured bytes that the receiver has acknowledged.
+    pub delivered_bytes: u64,
+    /// Whether released data is still being delivered.
+    pub is_delivering: bool,
+}
+
 /// The loss, duplication and delay of a link that is not cut. The default is a perfect link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -316,11 +332,37 @@ pub trait Network: Send + Sync {
     fn held(&self, _from: &NodeId, _to: &NodeId) -> u64 {
         0
     }
+    /// Resets the link's [`HeldRequests`] and arms it to hold the requests of single TCP connections, while all other
+    /// traffic passes.
+    ///
+    /// The next segment from `from` to `to` with at least `min_bytes` of payload (at least 1) seizes its connection.
+    /// Segments carry less than 64 KiB, and a large request may arrive in segments of only a few kilobytes. The network
+    /// keeps and acknowledges the connection's data until the sender pauses for 20 ms, or for at most 150 ms (50 ms and
+    /// 2 s for bulk data). It then resets the sender's side only, so that the sender reconnects. Up to 4 connections
+    /// are seized, within 100 ms of the first. Connections that are already held stay held.
+    async fn hold_requests(&self, from: &NodeId, to: &NodeId, _min_bytes: u64) -> Result<()> {
+        Err(Error::Unsupported(format!(
+            "cannot hold requests on the link from {from} to {to}: that needs the netns environment"
+        )))
+    }
+    /// Disarms the link and starts to deliver the held requests on their original connections, even if the sender has
+    /// exited. Idempotent.
+    ///
+    /// A delivery is abandoned if the receiver resets the connection or acknowledges nothing for a second, as on a cut
+    /// link. [`Network::shape`] and [`Network::hold`] do not affect it. The receiver's responses are discarded, and its
+    /// side is reset 200 ms after the delivery.
+    async fn release_requests(&self, _from: &NodeId, _to: &NodeId) -> Result<()> {
+        Ok(())
+    }
+    /// Returns the progress of [`Network::hold_requests`] and [`Network::release_requests`].
+    fn held_requests(&self, _from: &NodeId, _to: &NodeId) -> HeldRequests {
+        HeldRequests::default()
+    }
     /// Returns the number of bytes that the link has carried, with headers and retransmissions, if they are counted.
     fn bytes_carried(&self, _from: &NodeId, _to: &NodeId) -> Option<u64> {
         None
     }
-    /// Restores every link and removes all impairments.
+    /// Restores every link, removes all impairments and releases held requests.
     async fn heal(&self) -> Result<()>;
     async fn counters(&self, from: &NodeId, to: &NodeId) -> Result<LinkCounters>;
     /// Cuts several links as simultaneously as possible, and returns when the last cut took effect.

@@ -1,19 +1,25 @@
 //! The state of a directed link: its quality, its counters, and the decision to pass or drop each packet.
 
-use crate::{LinkCounters, LinkQuality};
+use super::request_hold::RequestHold;
+use crate::process::lock;
+use crate::{HeldRequests, LinkCounters, LinkQuality};
 use rand::RngExt;
 use rand_pcg::Pcg64;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// The state of one link. The controller changes it and the switch reads it, through atomics so that neither blocks the
-/// other.
+/// other. Only the request hold has a lock, which the switch takes only while the hold is active.
 #[derive(Debug, Default)]
 pub(super) struct Link {
     cut: AtomicBool,
     resets: AtomicBool,
     holds: AtomicBool,
     held: AtomicU64,
+    request_hold: Mutex<RequestHold>,
+    /// A copy of [`RequestHold::is_active`] that can be read without the lock.
+    holds_requests: AtomicBool,
     loss: Probability,
     duplicate: Probability,
     delay_ns: AtomicU64,
@@ -38,6 +44,10 @@ pub(super) enum PacketAction {
 impl Link {
     pub fn cut(&self) {
         self.cut.store(true, Relaxed);
+    }
+
+    pub fn is_cut(&self) -> bool {
+        self.cut.load(Relaxed)
     }
 
     pub fn heal(&self) {
@@ -69,6 +79,27 @@ impl Link {
 
     pub fn count_held(&self, packets: usize) {
         self.held.store(packets as u64, Relaxed);
+    }
+
+    /// Returns whether the link is armed or has seized connections.
+    pub fn holds_requests(&self) -> bool {
+        self.holds_requests.load(Relaxed)
+    }
+
+    /// Runs `change` on the locked request hold.
+    pub fn with_request_hold<T>(&self, change: impl FnOnce(&mut RequestHold) -> T) -> T {
+        let mut hold = lock(&self.request_hold);
+        let result = change(&mut hold);
+        self.holds_requests.store(hold.is_active(), Relaxed);
+        result
+    }
+
+    pub fn release_requests(&self) {
+        self.with_request_hold(|hold| hold.release(Instant::now()));
+    }
+
+    pub fn held_requests(&self) -> HeldRequests {
+        lock(&self.request_hold).status()
     }
 
     pub fn shape(&self, quality: &LinkQuality) {

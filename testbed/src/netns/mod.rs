@@ -11,7 +11,7 @@
 //!
 //! Start reading at [`enter()`], which moves the whole program into namespaces that guarantee cleanup. Continue with
 //! `links` (the veth pairs), `switch` (the thread that forwards packets) and `link_state` (the decision on each
-//! packet).
+//! packet). `request_hold` holds the requests of single TCP connections.
 
 mod address;
 pub mod clock;
@@ -20,7 +20,9 @@ mod link_state;
 mod links;
 mod packet;
 mod probe;
+mod request_hold;
 mod reset;
+mod segment;
 mod switch;
 mod tether;
 
@@ -31,8 +33,8 @@ use crate::disk::{self, Disk};
 use crate::endpoints::{CONTROLLER, Endpoint, Endpoints, Pairs};
 use crate::process::{Confinement, LaunchContext, Spawner, lock};
 use crate::{
-    ClockOffset, Environment, Error, LinkCounters, LinkQuality, Network, Node, NodeId, Process,
-    Program, Result, Signal,
+    ClockOffset, Environment, Error, HeldRequests, LinkCounters, LinkQuality, Network, Node,
+    NodeId, Process, Program, Result, Signal,
 };
 use async_trait::async_trait;
 use link_state::Link;
@@ -330,11 +332,29 @@ impl Network for Fabric {
         self.link(from, to).map_or(0, Link::held)
     }
 
+    async fn hold_requests(&self, from: &NodeId, to: &NodeId, min_bytes: u64) -> Result<()> {
+        self.link(from, to)?
+            .with_request_hold(|hold| hold.arm(min_bytes));
+        Ok(())
+    }
+
+    async fn release_requests(&self, from: &NodeId, to: &NodeId) -> Result<()> {
+        self.link(from, to)?.release_requests();
+        Ok(())
+    }
+
+    fn held_requests(&self, from: &NodeId, to: &NodeId) -> HeldRequests {
+        self.link(from, to)
+            .map(Link::held_requests)
+            .unwrap_or_default()
+    }
+
     async fn heal(&self) -> Result<()> {
         for link in self.links.iter() {
             link.shape(&LinkQuality::default());
             link.heal();
             link.hold(false);
+            link.release_requests();
         }
         Ok(())
     }

@@ -7,6 +7,8 @@
 use super::address;
 use super::link_state::{Link, PacketAction};
 use super::packet::{self, HEADER};
+use super::request_hold::{RequestHold, Step, Verdict};
+use super::segment::Segment;
 use crate::endpoints::{Endpoint, Endpoints, Pairs};
 use crate::{Error, Result};
 use nix::errno::Errno;
@@ -15,7 +17,7 @@ use nix::sys::socket::{MsgFlags, recv, send};
 use nix::sys::time::TimeSpec;
 use rand::SeedableRng;
 use rand_pcg::Pcg64;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{PipeReader, PipeWriter};
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::sync::{Arc, Mutex};
@@ -27,9 +29,9 @@ const MAX_FRAME_BYTES: usize = HEADER + 14 + 4 + 65_536;
 /// Maximum number of packets read from one interface before the others get their turn.
 const BATCH: usize = 64;
 const SOCKET_BUFFER_BYTES: usize = 16 << 20;
-/// Maximum total size of delayed and held packets. Further packets are dropped, as in any queue.
+/// Maximum total size of delayed packets, held packets and held requests. Further packets are dropped, as in any queue.
 const MAX_QUEUED_BYTES: usize = 64 << 20;
-/// Interval at which links with held packets are checked for their release.
+/// Interval at which links with held packets or requests are checked for their release and their timers.
 const HELD_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Offsets of fields in a frame, after the socket's header.
@@ -99,6 +101,8 @@ struct Forwarding<'a> {
     delayed: Delayed,
     /// Held frames in arrival order, by source and destination port.
     held: BTreeMap<(usize, usize), Vec<Vec<u8>>>,
+    /// The links whose request hold has seized a connection and has timers to run, by source and destination port.
+    seizing: BTreeSet<(usize, usize)>,
 }
 
 /// The queue of delayed packets.
@@ -124,6 +128,7 @@ fn run(ports: &[Port], links: &Pairs<Link>, stopped: &PipeReader) {
         rng: Pcg64::seed_from_u64(std::process::id().into()),
         delayed: Delayed::default(),
         held: BTreeMap::new(),
+        seizing: BTreeSet::new(),
     };
     let mut buffer = vec![0; MAX_FRAME_BYTES];
     let mut poll_fds: Vec<PollFd> = ports
@@ -133,7 +138,11 @@ fn run(ports: &[Port], links: &Pairs<Link>, stopped: &PipeReader) {
         .map(|fd| PollFd::new(fd, PollFlags::POLLIN))
         .collect();
     loop {
-        let held = (!forwarding.held.is_empty()).then_some(HELD_POLL_INTERVAL);
+        // Request holds tick after the ports are drained, with the time from before the poll. Otherwise, a stall of this
+        // thread would look like a pause of the sender.
+        let tick_time = (!forwarding.seizing.is_empty()).then(Instant::now);
+        let held =
+            (!forwarding.held.is_empty() || tick_time.is_some()).then_some(HELD_POLL_INTERVAL);
         let timeout = held
             .into_iter()
             .chain(forwarding.delayed.next())
@@ -159,6 +168,9 @@ fn run(ports: &[Port], links: &Pairs<Link>, stopped: &PipeReader) {
             if ready(socket) {
                 forwarding.drain(from, &mut buffer);
             }
+        }
+        if let Some(now) = tick_time {
+            forwarding.tick_request_holds(now);
         }
     }
 }
@@ -198,6 +210,10 @@ impl<'a> Forwarding<'a> {
             return;
         };
         let link = self.link(from, to);
+        let may_be_seized = link.holds_requests() || !self.seizing.is_empty();
+        if may_be_seized && self.intercept(from, to, frame) == Verdict::Absorb {
+            return;
+        }
         match link.decide(&mut self.rng) {
             PacketAction::Drop if link.resets() => self.reset(from, frame),
             PacketAction::Drop => {}
@@ -215,13 +231,79 @@ impl<'a> Forwarding<'a> {
         }
     }
 
-    /// Aborts the TCP connection of a frame at its sender. The reset crosses no link, so it is not counted.
-    fn reset(&self, sender: usize, frame: &[u8]) {
-        if let Some(reply) = super::reset::reply_to(frame) {
-            // If this fails, the sender's retransmission triggers another reset.
-            let socket = self.ports[sender].socket.as_raw_fd();
-            let _ = send(socket, &reply, MsgFlags::MSG_DONTWAIT);
+    /// Offers a frame to the request holds of both directions.
+    fn intercept(&mut self, from: usize, to: usize, frame: &[u8]) -> Verdict {
+        let Some(segment) = Segment::parse(frame) else {
+            return Verdict::Forward;
+        };
+        // The reverse link comes first, so that a connection is never seized in both directions.
+        if self.link(to, from).holds_requests() {
+            let verdict = self.step_request_hold(to, from, Instant::now(), |hold, step| {
+                hold.on_receiver_segment(&segment, step)
+            });
+            if verdict == Verdict::Absorb {
+                return verdict;
+            }
         }
+        if !self.link(from, to).holds_requests() {
+            return Verdict::Forward;
+        }
+        self.step_request_hold(from, to, Instant::now(), |hold, step| {
+            hold.on_sender_segment(&segment, step)
+        })
+    }
+
+    fn tick_request_holds(&mut self, now: Instant) {
+        for (from, to) in std::mem::take(&mut self.seizing) {
+            self.step_request_hold(from, to, now, RequestHold::tick);
+        }
+    }
+
+    /// Runs one step of a link's request hold, and sends the frames that it produces.
+    fn step_request_hold<T>(
+        &mut self,
+        from: usize,
+        to: usize,
+        now: Instant,
+        advance: impl FnOnce(&mut RequestHold, &mut Step) -> T,
+    ) -> T {
+        let link = self.link(from, to);
+        // The frames are sent under the lock, so that the status never reports a reset that has not been sent.
+        link.with_request_hold(|hold| {
+            let mut step = Step::new(now, link.is_cut(), MAX_QUEUED_BYTES - self.delayed.bytes);
+            self.delayed.bytes -= hold.queued_bytes();
+            let result = advance(hold, &mut step);
+            self.delayed.bytes += hold.queued_bytes();
+            if hold.has_timers() {
+                self.seizing.insert((from, to));
+            }
+            for frame in &step.to_sender {
+                self.reply(from, frame);
+            }
+            for frame in &step.to_receiver {
+                if !link.stops() {
+                    self.send(from, to, frame);
+                }
+            }
+            result
+        })
+    }
+
+    /// Aborts the TCP connection of a frame at its sender.
+    fn reset(&self, sender: usize, frame: &[u8]) {
+        if let Some(reply) = Segment::parse(frame)
+            .as_ref()
+            .and_then(super::reset::reply_to)
+        {
+            self.reply(sender, &reply);
+        }
+    }
+
+    /// Sends a frame from the switch itself to a sender. It crosses no link, so it is not counted.
+    fn reply(&self, sender: usize, frame: &[u8]) {
+        // If this fails, the sender's next segment triggers another reply.
+        let socket = self.ports[sender].socket.as_raw_fd();
+        let _ = send(socket, frame, MsgFlags::MSG_DONTWAIT);
     }
 
     fn hold(&mut self, from: usize, to: usize, frame: &[u8]) {

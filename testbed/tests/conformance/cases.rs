@@ -23,6 +23,7 @@ macro_rules! ensure {
         }
     };
 }
+pub(crate) use ensure;
 
 pub async fn a_process_is_stopped_continued_and_killed(env: Arc<dyn Environment>) -> CaseResult {
     let node = &env.nodes()[0];

@@ -3,6 +3,7 @@
 //! and node programs that the tests start.
 
 mod cases;
+mod held_requests;
 mod lifecycle;
 #[cfg(feature = "ssh")]
 mod machines;

@@ -19,6 +19,21 @@ pub fn chat(node: &dyn Node, peer: SocketAddr) -> Program {
     program(node, &["chat", &peer.to_string()])
 }
 
+/// Returns a program that sends a [`request`] on one new connection after another until it gets a response, and logs
+/// each outcome.
+pub fn retry(node: &dyn Node, peer: SocketAddr, bytes: usize) -> Program {
+    program(node, &["retry", &peer.to_string(), &bytes.to_string()])
+}
+
+/// Returns the request of one attempt, whose first byte is the attempt's number.
+pub fn request(attempt: u8, bytes: usize) -> Vec<u8> {
+    // The period is prime, so that a misplaced segment changes the content.
+    let period: Vec<u8> = (0..251).map(|index| attempt.wrapping_add(index)).collect();
+    let mut request = period.repeat(bytes.div_ceil(period.len()));
+    request.truncate(bytes);
+    request
+}
+
 /// Returns a program that prints the hostname and `/etc/hosts` to `name.log`.
 pub fn name(node: &dyn Node) -> Program {
     program(node, &["name", "0.0.0.0:0"])
@@ -51,6 +66,7 @@ pub fn run_program(args: &[String]) -> std::io::Result<()> {
     match args[0].as_str() {
         "echo" => serve_echo(TcpListener::bind(address)?),
         "chat" => run_chat(address),
+        "retry" => run_retry(address, args[2].parse().map_err(std::io::Error::other)?),
         "name" => {
             println!("I am {}", nix::unistd::gethostname()?.display());
             print!("{}", std::fs::read_to_string("/etc/hosts")?);
@@ -86,6 +102,24 @@ fn run_chat(address: SocketAddr) -> std::io::Result<()> {
         stream.read_exact(&mut response)?;
         println!("{}", u64::from_be_bytes(response));
         std::thread::sleep(Duration::from_millis(5));
+    }
+    Ok(())
+}
+
+fn run_retry(address: SocketAddr, bytes: usize) -> std::io::Result<()> {
+    for attempt in 0..u8::MAX {
+        let mut stream = TcpStream::connect(address)?;
+        let sent = stream.write_all(&request(attempt, bytes));
+        match sent.and_then(|()| stream.read(&mut [0])) {
+            Ok(_) => {
+                println!("ok");
+                // Wait for the test to kill this program.
+                loop {
+                    std::thread::park();
+                }
+            }
+            Err(error) => println!("{:?}", error.kind()),
+        }
     }
     Ok(())
 }

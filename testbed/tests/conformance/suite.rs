@@ -1,7 +1,7 @@
 //! Runs test cases sequentially, prints the result of each, and counts them.
 
 use crate::cases::{self, CaseResult};
-use crate::measurements;
+use crate::{held_requests, measurements};
 use std::path::Path;
 use std::sync::Arc;
 use testbed::Environment;
@@ -52,7 +52,7 @@ impl Suite {
     }
 }
 
-/// Runs every case of [`cases`] and [`measurements`], each in a fresh environment.
+/// Runs every case of [`cases`], [`held_requests`] and [`measurements`], each in a fresh environment.
 pub fn cases(name: &str, directory: &Path, filters: &[&str]) -> CaseResult {
     let mut suite = Suite::new(name, filters);
     macro_rules! each {
@@ -78,6 +78,13 @@ pub fn cases(name: &str, directory: &Path, filters: &[&str]) -> CaseResult {
         a_node_in_namespaces_has_its_hostname_and_knows_the_others,
         a_file_is_written_to_a_node_and_read_back,
         teardown_leaves_no_process,
+    );
+    each!(
+        held_requests:
+        a_held_request_arrives_after_a_newer_one,
+        a_held_request_of_two_megabytes_arrives_whole,
+        a_held_request_is_released_by_heal,
+        a_held_request_does_not_cross_a_cut,
     );
     each!(measurements: info_round_trip, info_throughput, info_bulk);
     #[cfg(feature = "ssh")]
