@@ -40,6 +40,7 @@ pub mod compare {
 pub mod explore {
     pub use crate::analysis::explore::*;
     pub use crate::records::explore::*;
+    pub use crate::records::story::*;
     pub use crate::report::explore::*;
 }
 

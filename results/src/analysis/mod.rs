@@ -6,6 +6,7 @@ pub mod measure;
 pub mod metrics;
 pub(crate) mod recommendation;
 pub mod statistics;
+pub(crate) mod story;
 pub mod suite;
 pub mod sweep;
 pub mod trials;

@@ -5,6 +5,7 @@
 
 use super::campaign::{Campaign, Header};
 use super::recorded::Program;
+use super::story::Story;
 use checker::Validity;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -222,6 +223,9 @@ pub struct Finding {
     pub unsynced_files: Vec<String>,
     /// A sentence about the sync that is missing, if the attempts point to one.
     pub missing_sync: Option<String>,
+    /// What each server did during the faults in `run`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub story: Option<Story>,
     /// The simplest run that failed, and a spec that repeats it.
     pub run: String,
     pub spec: String,

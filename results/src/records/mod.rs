@@ -10,6 +10,7 @@ pub mod reading;
 pub mod recorded;
 pub mod run_dir;
 pub mod run_interval;
+pub mod story;
 pub mod suite;
 pub mod sweep;
 pub mod tune;

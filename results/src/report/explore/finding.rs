@@ -1,6 +1,7 @@
 //! Renders a finding as a bug report. A crash point or a condition is named as the cause only if the reduction has
 //! confirmed it.
 
+use super::story;
 use crate::amounts::pluralize;
 use crate::analysis::explore::MergedFinding;
 use crate::records::explore::{Attempt, Finding};
@@ -65,6 +66,7 @@ fn describe(section: Section, merged: &MergedFinding) -> Section {
     let facts = facts.fold(Facts::default(), |all, (name, value)| all.with(name, value));
     let mut section = section
         .push(strong(&merged.finding.reason))
+        .push_details(merged.finding.story.iter().flat_map(story::blocks))
         .push_detail(facts.clone());
     let mut compact = facts;
     for (name, mut items) in lists(&merged.finding) {

@@ -5,6 +5,7 @@
 mod finding;
 mod junit;
 mod sequence;
+mod story;
 
 pub use finding::finding_section;
 pub use junit::junit;

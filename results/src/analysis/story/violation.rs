@@ -1,0 +1,166 @@
+//! Finds the moment of a violation in the details of the verdicts: a lost write, or else a stale read, or else whatever
+//! has a time.
+
+use crate::amounts::count;
+use crate::analysis::measure::{deciding_check, ms};
+use crate::records::diagnosis::Suspect;
+use crate::records::recorded::Recorded;
+use crate::records::story::{Violation, ViolationKind};
+use checker::explain::Explanation;
+use checker::{Event, Op, Phase, Ret, Validity, Value, Verdict};
+use serde::Deserialize;
+use serde_json::Value as Json;
+
+/// The ledger's counts of the violations that it reports ahead of stale reads.
+const WORSE_THAN_STALE: [&str; 6] = [
+    "lost",
+    "failed_survived",
+    "phantom",
+    "duplicated",
+    "out_of_order",
+    "contradicted_reads",
+];
+
+pub(super) fn find(recorded: &Recorded) -> Option<Violation> {
+    let deciding = deciding_check(&recorded.verdicts, Validity::Invalid);
+    let invalid = deciding.into_iter().chain(&recorded.verdicts);
+    let invalid = Vec::from_iter(invalid.filter(|(_, v)| v.valid == Validity::Invalid));
+    let verdicts = || invalid.iter().map(|(_, verdict)| *verdict);
+    let any_moment = |(check, verdict): &(&String, &Verdict)| {
+        wrong_result(recorded, check, verdict).or_else(|| bad_state(verdict))
+    };
+    verdicts()
+        .find_map(|verdict| lost_write(recorded, verdict))
+        .or_else(|| verdicts().find_map(|verdict| stale_read(recorded, verdict)))
+        .or_else(|| invalid.iter().find_map(any_moment))
+}
+
+fn lost_write(recorded: &Recorded, verdict: &Verdict) -> Option<Violation> {
+    let first = verdict.details.get("first_lost")?.get(0)?;
+    let acknowledgement = event(recorded, first["index"].as_u64()?)?;
+    let mut description = describe(acknowledgement);
+    if let lost @ 2.. = counter(verdict, "lost") {
+        description += &format!(", the first of {}", count(lost));
+    }
+    let kind = ViolationKind::LostWrite;
+    Some(at_event(recorded, acknowledgement, kind, description))
+}
+
+fn stale_read(recorded: &Recorded, verdict: &Verdict) -> Option<Violation> {
+    let read = offending_event(recorded, verdict)?;
+    let is_stale = if verdict.details.contains_key("operation") {
+        returns_earlier_value(recorded, read)
+    } else {
+        let is_absent = |name: &&str| counter(verdict, name) == 0;
+        counter(verdict, "stale_reads") > 0 && WORSE_THAN_STALE.iter().all(is_absent)
+    };
+    is_stale.then(|| at_event(recorded, read, ViolationKind::StaleRead, describe(read)))
+}
+
+/// Returns whether a read returned a value that its register once had. If it is not linearizable, it is then stale.
+fn returns_earlier_value(recorded: &Recorded, read: &Event) -> bool {
+    let (Op::Read { key }, Phase::Ok(Ret::Value(returned))) = (&read.op, &read.phase) else {
+        return false;
+    };
+    let stored_it = |event: &Event| match (&event.op, &event.phase) {
+        (Op::Write { value, .. } | Op::Cas { to: value, .. }, Phase::Ok(_)) => {
+            value == returned && event.op.key() == Some(key)
+        }
+        _ => false,
+    };
+    let events = recorded.history.events.iter();
+    let mut earlier = events.take_while(|event| event.index < read.index);
+    *returned == Value::Nil || earlier.any(stored_it)
+}
+
+fn wrong_result(recorded: &Recorded, check: &str, verdict: &Verdict) -> Option<Violation> {
+    let event = offending_event(recorded, verdict)?;
+    let description = format!("{} ({check})", describe(event));
+    Some(at_event(recorded, event, ViolationKind::Other, description))
+}
+
+/// Returns the operation that could not be linearized, or else the last one that the verdict names.
+fn offending_event<'r>(recorded: &'r Recorded, verdict: &Verdict) -> Option<&'r Event> {
+    let named = || {
+        let indices = verdict.details.get("operations")?.as_array()?;
+        indices.iter().filter_map(Json::as_u64).max()
+    };
+    let drawn = || {
+        let operations = Explanation::from_verdict(verdict)?.operations;
+        Some(operations.iter().max_by_key(|op| (op.stuck, op.to))?.index)
+    };
+    let stuck = verdict.details.get("operation");
+    let stuck = stuck.and_then(|operation| operation["index"].as_u64());
+    event(recorded, stuck.or_else(named).or_else(drawn)?)
+}
+
+/// Returns the moment of a violation that was observed on the servers and not in the history.
+fn bad_state(verdict: &Verdict) -> Option<Violation> {
+    let first = |name: &str| verdict.details.get(name)?.get(0);
+    let suspect = verdict.details.get(Suspect::DETAIL);
+    let (node, time_ms, description) =
+        if let Some(suspect) = suspect.and_then(|json| Suspect::deserialize(json).ok()) {
+            (
+                Some(suspect.node),
+                suspect.first_bad_ms,
+                suspect.description,
+            )
+        } else if let Some(crash) = first("crashes") {
+            let node = crash["node"].as_str().map(str::to_owned);
+            (
+                node,
+                crash["time_ms"].as_f64()?,
+                "exited unexpectedly".into(),
+            )
+        } else {
+            let from_ms = first("outages")?["from_ms"].as_f64()?;
+            (None, from_ms, "an outage began".into())
+        };
+    Some(Violation {
+        kind: ViolationKind::Other,
+        node,
+        time_ms,
+        description,
+    })
+}
+
+/// Returns the event with an index, or its completion if it is an invocation. Verdicts may have renumbered the
+/// processes, so only the index identifies an event.
+fn event(recorded: &Recorded, index: u64) -> Option<&Event> {
+    let events = &recorded.history.events;
+    let position = events.binary_search_by_key(&index, |e| e.index).ok()?;
+    let named = &events[position];
+    let completes = |e: &&Event| e.process == named.process && e.phase != Phase::Invoke;
+    events[position..].iter().find(completes).or(Some(named))
+}
+
+fn at_event(
+    recorded: &Recorded,
+    event: &Event,
+    kind: ViolationKind,
+    description: String,
+) -> Violation {
+    let node = recorded.run.node_of_process(event.process.0);
+    Violation {
+        kind,
+        node: node.map(str::to_owned),
+        time_ms: ms(event.time),
+        description,
+    }
+}
+
+fn describe(event: &Event) -> String {
+    match (&event.op, &event.phase) {
+        (Op::Append { key, value }, _) => format!("append {value} to key {key}"),
+        (Op::Read { key }, Phase::Ok(Ret::Value(value))) => format!("key {key} returned {value}"),
+        (op, _) => match op.key() {
+            Some(key) => format!("{} of key {key}", op.name()),
+            None => op.name().to_owned(),
+        },
+    }
+}
+
+fn counter(verdict: &Verdict, name: &str) -> u64 {
+    let value = verdict.details.get(name);
+    value.and_then(Json::as_u64).unwrap_or_default()
+}
