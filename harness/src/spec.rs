@@ -19,6 +19,7 @@ pub(crate) mod paths;
 pub(crate) mod renamed;
 pub mod repeat;
 mod scalars;
+pub(crate) mod scenario;
 pub mod stored;
 mod system_defaults;
 pub(crate) mod written;
@@ -75,7 +76,7 @@ pub struct Spec {
     pub upgrade_to: Option<PathBuf>,
     /// Whether to skip the rollback to the old release.
     pub upgrade_once: bool,
-    /// Kinds of fault to inject. If empty, no faults are injected.
+    /// Kinds of fault to inject, or one scenario by its name or file. If empty, no faults are injected.
     pub nemesis: Vec<String>,
     /// Maximum number of random faults that are active at the same time. The default is one.
     pub overlap: Option<usize>,

@@ -53,7 +53,7 @@ impl Plan {
         changes
     }
 
-    fn why_not(&self, fault: &PlannedFault) -> Option<String> {
+    pub(crate) fn why_not(&self, fault: &PlannedFault) -> Option<String> {
         self.invalid_variant(fault)
             .or_else(|| unmatched_target(fault.target.nodes(), self.nodes))
             .or_else(|| {

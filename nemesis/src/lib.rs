@@ -4,7 +4,8 @@
 //! it. For each fault it queries the cluster ([`view`]), lets the fault's [`Nemesis`] select its targets, records the
 //! intent ([`journal`]), injects, waits and heals, and reports every step to an observer. A fault that cannot prove its
 //! effect has failed. Each fault has one file with its [`Definition`] in the directory `faults/`, and [`Kind`] lists
-//! them all. The other modules plan and run faults, or implement steps that several faults share.
+//! them all. A [`scenario`] scripts faults by the state of the cluster instead of by time, and [`explore`] chooses
+//! scenarios and their crash points. The other modules plan and run faults, or implement steps that several faults share.
 
 mod adapt;
 pub mod capability;
@@ -34,6 +35,7 @@ mod proc;
 mod rejoin;
 mod restore;
 pub mod runner;
+pub mod scenario;
 pub mod schedule;
 mod servers;
 mod snapshots;

@@ -3,7 +3,7 @@
 //!
 //! Overlapping faults form a `group`, and the cluster gets time to recover between two groups. `targeting` determines
 //! when and where a fault is injected (`at_point` if it waits for a crash point), `injection` injects and heals it, and
-//! a [`Supervisor`] watches the servers. In an exploration, `round` replaces the plan.
+//! a [`Supervisor`] watches the servers. In an exploration and for a scenario, `round` replaces the plan.
 //!
 //! A fault that fails is recorded and the run continues. If it could not be healed, that is retried before the next
 //! fault. A server that exits unexpectedly is recorded as `unexpected-exit`, or as `host-lost` if it went down with its

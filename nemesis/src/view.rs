@@ -81,6 +81,12 @@ impl View {
         Some(leaders.max_by_key(|(_, status)| status.term)?.0)
     }
 
+    /// Returns the highest term that a server reports.
+    pub(crate) fn highest_term(&self) -> u64 {
+        let terms = self.responses().map(|(_, status)| status.term);
+        terms.max().unwrap_or(0)
+    }
+
     /// Returns the leader's commit index, or 0 if it is unknown.
     pub(crate) fn committed(&self) -> u64 {
         let leader = self.leader().and_then(|leader| self.status(leader));

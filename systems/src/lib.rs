@@ -12,6 +12,7 @@
 
 pub mod backups;
 pub mod client_clocks;
+mod cluster;
 #[doc(hidden)]
 mod compat;
 pub mod described;
@@ -31,6 +32,7 @@ mod tuning;
 pub use self::strata::Strata;
 pub use backups::Backups;
 pub use checker::history::observed::ServerStatus;
+pub use cluster::{Clients, Restart};
 pub use guarantees::{Durability, Guarantees, Interval, IntervalSetting, Unit};
 pub use null::Null;
 pub use processes::Processes;
@@ -119,6 +121,14 @@ pub trait System: Send + Sync {
     /// Returns what the chosen settings guarantee, in system-independent terms.
     fn guarantees(&self) -> Guarantees {
         Guarantees::default()
+    }
+    /// Returns what the store needs to serve again after all its servers have crashed.
+    fn restart(&self) -> Restart {
+        Restart::default()
+    }
+    /// Returns which servers accept the clients' requests.
+    fn clients(&self) -> Clients {
+        Clients::default()
     }
     /// Returns the settings that control the interval of automatic checkpoints, the most common one first.
     fn intervals(&self) -> Vec<IntervalSetting> {

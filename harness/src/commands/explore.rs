@@ -1,9 +1,9 @@
 //! `shakedown explore`.
 
-use crate::campaigns::explore;
+use crate::campaigns::explore::{self, library};
 use crate::campaigns::part::Part;
 use crate::campaigns::{lock, new_dir, same_program};
-use crate::exit::{At as _, Failure, Result, code_of};
+use crate::exit::{At as _, Failure, Result, VALID, code_of};
 use crate::flags::{CheckLimits, Deployment, Output, ReportFiles, RunsDir, override_with};
 use crate::run::prepare::{self, ValidatedSpec};
 use crate::run::session::{self, Session};
@@ -11,6 +11,7 @@ use crate::run_store::remove_data_of_unfinished;
 use crate::spec::{Span, Spec};
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
+use nemesis::scenario::Scenario;
 use results::explore::Store;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -41,9 +42,19 @@ pub struct Explore {
     /// Kinds of fault to mix in between the injections, separated by commas, or `none`
     #[arg(long, value_delimiter = ',')]
     pub nemesis: Option<Vec<String>>,
-    /// Faults that the store does not promise to survive, separated by commas: power-loss, disk-error, disk-full, disk-slow
+    /// Faults that the store does not promise to survive, separated by commas: power-loss, disk-error, disk-full, disk-slow,
+    /// or names of scenarios
     #[arg(long, value_name = "FAULTS", value_delimiter = ',')]
     pub without: Vec<String>,
+    /// Add the scenario in this file to the built-in ones; may be repeated
+    #[arg(long = "scenario", value_name = "FILE")]
+    pub scenarios: Vec<PathBuf>,
+    /// Run only these scenarios, separated by commas (see `shakedown list`)
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    pub only: Vec<String>,
+    /// Print the file of a built-in scenario, or of a part that one includes, and exit
+    #[arg(long, value_name = "NAME", exclusive = true)]
+    pub show_scenario: Option<String>,
     /// Target rate, in operations per second
     #[arg(long)]
     pub rate: Option<u64>,
@@ -90,7 +101,22 @@ fn filesystem_parser() -> impl TypedValueParser<Value = Filesystem> {
     })
 }
 
+fn show_scenario(name: &str) -> Result<u8> {
+    let files = Scenario::built_in_files();
+    let Some((_, text)) = files.iter().find(|(known, _)| *known == name) else {
+        let hint = text::similar::hint(name, files.iter().map(|(known, _)| *known));
+        return Err(Failure::usage(format!(
+            "--show-scenario: there is no built-in scenario `{name}`{hint}. `shakedown list` shows them"
+        )));
+    };
+    print!("{text}");
+    Ok(VALID)
+}
+
 pub fn run(args: &Explore) -> Result<u8> {
+    if let Some(name) = &args.show_scenario {
+        return show_scenario(name);
+    }
     if args
         .time
         .is_some_and(|time| time.0 < Duration::from_secs(1))
@@ -103,11 +129,13 @@ pub fn run(args: &Explore) -> Result<u8> {
         None => explore::base_spec(args.resolve()?)?,
     };
     let without = explore::excluded_faults(&args.without, &spec)?;
+    let own = library::read_own(&args.scenarios)?;
+    library::check_names("--only", &args.only, &own)?;
     let checked = prepare::check_explorable(spec.clone(), args.binary.clone())?;
     session::within(&checked, args.output.quiet, async |session| {
         let store = match resumed {
             Some(directory) => Store::at(&directory.canonicalize().usage_at(directory)?),
-            None => args.create(&spec, without, &checked, session)?,
+            None => args.create(&spec, without, &own, &checked, session)?,
         };
         let _lock = lock(store.path())?;
         let mut header = store.header()?;
@@ -175,6 +203,8 @@ impl Explore {
                 self.workload.is_some(),
                 self.nemesis.is_some(),
                 !self.without.is_empty(),
+                !self.scenarios.is_empty(),
+                !self.only.is_empty(),
             ]
             .contains(&true)
             || [
@@ -196,12 +226,18 @@ impl Explore {
         &self,
         spec: &Spec,
         without: Vec<String>,
+        own: &[(Scenario, String)],
         checked: &ValidatedSpec,
         session: &Session,
     ) -> Result<Store> {
         let seed = spec.seed.unwrap_or_else(prepare::fresh_seed);
         let mut header = explore::header(spec, checked.system.as_ref(), seed);
         header.without = without;
+        header.only.clone_from(&self.only);
+        header.own_scenarios = own
+            .iter()
+            .map(|(scenario, _)| scenario.name().to_owned())
+            .collect();
         if let Some(directory) = &self.earlier {
             let earlier = Store::at(directory).summary().map_err(Failure::usage)?;
             if earlier.exploration.system != header.system {
@@ -226,10 +262,10 @@ impl Explore {
             self.binary.as_deref(),
         );
         header.resume = resume;
-        Ok(Store::create(
-            &directory,
-            &serde_yaml::to_string(spec)?,
-            &header,
-        )?)
+        let store = Store::create(&directory, &serde_yaml::to_string(spec)?, &header)?;
+        for (scenario, text) in own {
+            library::store(store.path(), scenario.name(), text)?;
+        }
+        Ok(store)
     }
 }

@@ -1,4 +1,4 @@
-//! `shakedown list`: prints the available systems, workloads, faults, environments, models and metrics.
+//! `shakedown list`: prints the available systems, workloads, faults, scenarios, environments, models and metrics.
 
 mod support;
 
@@ -9,6 +9,7 @@ use nemesis::Kind;
 use nemesis::clock::Jump;
 use nemesis::links::Shape;
 use nemesis::members::Change;
+use nemesis::scenario::Scenario;
 use nemesis::slow_link::Quality;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -50,6 +51,7 @@ fn document(systems: &[systems::registry::SystemDoc]) -> Value {
     json!({
         "systems": systems, "workloads": Vec::from_iter(workloads),
         "faults": Vec::from_iter(faults.map(described)),
+        "scenarios": Vec::from_iter(Scenario::built_in().map(|each| described((each.name(), each.about())))),
         "supported_faults": BTreeMap::from_iter(support::by_system()),
         "partitions": Shape::ALL.map(Shape::name), "members": Change::ALL.map(Change::name),
         "slow_links": Quality::ALL.map(Quality::name), "clocks": Jump::ALL.map(Jump::name),
@@ -87,6 +89,10 @@ fn print_text(systems: &[systems::registry::SystemDoc]) {
     println!("members: {}", Change::ALL.map(Change::name).join(", "));
     println!("slow links: {}", Quality::ALL.map(Quality::name).join(", "));
     println!("clocks: {}", Jump::ALL.map(Jump::name).join(", "));
+    println!("\nscenarios (explore --only, test --scenario)");
+    for scenario in Scenario::built_in() {
+        println!("  {:<21} {}", scenario.name(), scenario.about());
+    }
     println!("\nenvironments (--env)");
     row("auto", "netns where it works, else loopback");
     for known in environments::ALL {

@@ -20,8 +20,8 @@ pub struct Test {
     /// Comma-separated workloads with options, for example bank:accounts=4 (see `shakedown list`)
     #[arg(long, value_delimiter = ',', help_heading = heading::LOAD)]
     pub workload: Option<Vec<String>>,
-    /// Comma-separated kinds of fault; `none` injects no faults
-    #[arg(long, value_delimiter = ',', help_heading = heading::FAULTS)]
+    /// Comma-separated kinds of fault, or the name or file of one scenario to repeat; `none` injects no faults
+    #[arg(long, visible_alias = "scenario", value_delimiter = ',', help_heading = heading::FAULTS)]
     pub nemesis: Option<Vec<String>>,
     /// Maximum number of random faults that are active at the same time
     #[arg(long, value_name = "N", help_heading = heading::FAULTS)]
@@ -174,6 +174,13 @@ pub fn run(args: &Test) -> Result<u8> {
     if args.plan {
         report_differences();
         session::choose(&checked)?;
+        if let Some(scenario) = checked.scenario() {
+            let text = scenario.to_yaml();
+            let steps: serde_yaml::Value = serde_yaml::from_str(&text)?;
+            args.output
+                .print_line(&steps, || print!("{}", text::shown::lines(&text)))?;
+            return Ok(VALID);
+        }
         for seed in seeds {
             let plan =
                 prepare::plan_for(&checked.spec, &checked.kinds, seed, checked.system.as_ref())?;

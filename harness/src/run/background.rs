@@ -7,6 +7,7 @@ use super::recovering::Recovering;
 use crate::spec::load::RECOVERING;
 use crate::spec::{Background, Size};
 use checker::{Key, Op, Outcome, Value};
+use nemesis::scenario::LoadControl;
 use rand::RngExt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,6 +36,7 @@ pub(super) fn start(prepared: &Prepared, recovering: &Recovering) -> JoinSet<()>
                 nodes: prepared.nodes(),
                 node: number,
                 pauses_while: pauses.then(|| recovering.clone()),
+                control: prepared.load_control(),
                 deadline: prepared.spec.deadline.0,
                 every: Duration::from_secs_f64(background.clients as f64 / background.rate as f64),
                 keys: keys(background, prepared.spec.prefill),
@@ -60,6 +62,7 @@ struct Writer {
     /// Index of the current node, modulo the number of nodes.
     node: usize,
     pauses_while: Option<Recovering>,
+    control: Option<Arc<LoadControl>>,
     deadline: Duration,
     every: Duration,
     keys: u64,
@@ -83,11 +86,7 @@ impl Writer {
                 tokio::time::sleep_until(due).await;
                 let earliest = Instant::now().checked_sub(MAX_BACKLOG).unwrap_or(due);
                 due = due.max(earliest) + self.every;
-                if self
-                    .pauses_while
-                    .as_ref()
-                    .is_some_and(Recovering::is_active)
-                {
+                if self.is_paused() {
                     continue;
                 }
                 count += 1;
@@ -100,6 +99,17 @@ impl Writer {
                 }
             }
             self.next_node().await;
+        }
+    }
+
+    fn is_paused(&self) -> bool {
+        match &self.control {
+            Some(control) if control.is_paused() => true,
+            Some(control) if control.is_forced() => false,
+            _ => self
+                .pauses_while
+                .as_ref()
+                .is_some_and(Recovering::is_active),
         }
     }
 

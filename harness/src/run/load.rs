@@ -174,7 +174,10 @@ impl<'a> RunState<'a> {
     async fn load(&mut self) -> Result<nemesis::Summary> {
         let (spec, clock) = (&self.prepared.spec, self.clock);
         let planned = self.prepared.plan.faults.len();
-        let what = format!("{} clients, {planned} faults planned", spec.clients);
+        let what = match self.prepared.scenario() {
+            Some(scenario) => format!("{} clients, scenario {}", spec.clients, scenario.name()),
+            None => format!("{} clients, {planned} faults planned", spec.clients),
+        };
         self.progress.phase("load", &what);
         let active = ActiveFaults::default();
         // The load continues as long as there are faults, so that every recovery is observed under load. The faults
@@ -248,8 +251,8 @@ impl<'a> RunState<'a> {
         self.stored.save(self.directory).await?;
         let summary = summary?;
         loaded?;
-        if self.prepared.explorer.is_some() {
-            faults::adopt_schedule(self.stored, &summary);
+        if let Some(explorer) = &self.prepared.explorer {
+            super::episodes::store(self.stored, explorer, &summary, self.directory)?;
         } else {
             faults::write_replay(self.stored, &summary, self.directory)?;
         }

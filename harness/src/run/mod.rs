@@ -9,6 +9,7 @@ mod client_errors;
 mod consequences;
 mod crash_points;
 mod disk_stops;
+pub(crate) mod episodes;
 pub mod evaluation;
 mod faults;
 mod filesystem;
@@ -154,6 +155,9 @@ async fn begin(
         let copy = directory.path().join("system.yaml");
         std::fs::write(copy, &description.text).context("keep the system's description")?;
         stored.files = files::save(description, &prepared.spec, directory.path())?;
+    }
+    if let Some(scenario) = prepared.scenario() {
+        episodes::adopt_scenario(&mut stored, &scenario, directory)?;
     }
     directory.write_spec(&stored.yaml()?)?;
     progress.phase(

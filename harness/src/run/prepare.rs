@@ -8,6 +8,7 @@ use crate::spec::Spec;
 use crate::watch::requests::Requests;
 use futures::future::try_join_all;
 use nemesis::explore::Explorer;
+use nemesis::scenario::{LoadControl, Scenario};
 use nemesis::{Clock, Context, Kind, Plan, ProcessJournal};
 use std::ops::Range;
 use std::path::Path;
@@ -40,7 +41,8 @@ pub struct Prepared {
     pub(super) binary: Binary,
     /// For each default fault that is unavailable, the reason.
     pub(super) missing: Vec<String>,
-    /// Present if the run is a round of an exploration. `plan` then has only the faults that are mixed in.
+    /// Present if the run is a round of an exploration, or repeats a scenario. `plan` then has only the faults that are
+    /// mixed in.
     pub(super) explorer: Option<Arc<Explorer>>,
 }
 
@@ -54,6 +56,11 @@ impl ValidatedSpec {
         progress: &Progress,
     ) -> Result<Prepared> {
         let (mut kinds, missing) = self.faults_in(&choice.name)?;
+        let scenario = self.scenario();
+        if let Some(scenario) = &scenario {
+            // Alternatives that are impossible here are never drawn.
+            kinds = self.available(&Vec::from_iter(scenario.kinds()), &choice.name)?;
+        }
         for fault in &missing {
             progress.note(&format!(
                 "skipping a fault that is unavailable here: {fault}"
@@ -76,18 +83,21 @@ impl ValidatedSpec {
         for change in Plan::from_faults(seed, spec.nodes, spec.time.0, &spec.schedule).normalize() {
             progress.note(&change);
         }
-        if let Some(warning) = filesystem::unused(&spec, &kinds) {
+        if let Some(warning) = filesystem::unused(&spec, &kinds).filter(|_| scenario.is_none()) {
             progress.note(warning);
         }
         if !prefill::takes_texts(system.as_ref()) && spec.background.take().is_some() {
             progress.note("background: skipped, because this system cannot write string values");
         }
         let plan = match explorer {
+            Some(_) if scenario.is_some() => Plan::quiet(seed, spec.nodes, spec.time.0),
             Some(_) => super::plan::other_faults(&spec, &kinds, seed, system.as_ref())?,
             None => plan_for(&spec, &kinds, seed, system.as_ref())?,
         };
-        // An exploration needs faulty disks, whatever its other faults are.
-        kinds.extend(explorer.as_ref().map(|_| Kind::DiskError));
+        // Crash points need faulty disks, whatever the faults are.
+        if scenario.map_or(explorer.is_some(), |scenario| scenario.uses_crash_points()) {
+            kinds.push(Kind::DiskError);
+        }
         let workload = workload::by_names(&spec.workloads)?;
         // Use a separate instance, because a workload remembers the operations that it has generated.
         let load = workloads::simulate::operations(workload::by_names(&spec.workloads)?.as_ref());
@@ -158,6 +168,16 @@ async fn provision(
 }
 
 impl Prepared {
+    /// Returns the scenario that the run repeats.
+    pub(super) fn scenario(&self) -> Option<Scenario> {
+        self.explorer.as_ref()?.repeated_scenario()
+    }
+
+    /// Returns the state through which scenarios steer the clients, if the run has any.
+    pub(super) fn load_control(&self) -> Option<Arc<LoadControl>> {
+        Some(self.explorer.as_ref()?.load())
+    }
+
     pub fn nodes(&self) -> Vec<NodeId> {
         (1..=self.spec.nodes).map(NodeId::numbered).collect()
     }

@@ -13,6 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use testbed::NodeId;
 
+/// The beginning of the sentence that lists the kinds of fault which a plan lacks.
+pub(super) const NONE_PLANNED: &str = "Faults: none of these was planned";
+
 impl Prepared {
     /// Returns the contents of `spec.yaml`.
     pub fn stored(&self, directory: &RunDir) -> Result<StoredSpec> {
@@ -27,6 +30,7 @@ impl Prepared {
             .chain(self.environment.iter().flat_map(|_| server_checks::CHECKS))
             .chain(self.environment.iter().map(|_| super::recovery::CHECK))
             .chain(self.backups().map(|_| super::backups::CHECK))
+            .chain(self.scenario().map(|_| super::episodes::CHECK))
             .map(str::to_owned)
             .collect();
         let mut host = BTreeMap::new();
@@ -107,7 +111,7 @@ pub(super) fn left_out(plan: &Plan, missing: &[String]) -> Vec<String> {
     let names = kinds.map(|kind| kind.name()).join(", ");
     let mut sentences = Vec::new();
     if !names.is_empty() {
-        sentences.push(format!("Faults: none of these was planned: {names}."));
+        sentences.push(format!("{NONE_PLANNED}: {names}."));
     }
     sentences.extend(missing.iter().map(|fault| format!("Fault {fault}.")));
     sentences

@@ -8,7 +8,7 @@ use super::prepare::Prepared;
 use super::recovery::events::{self, Event, EventKind};
 use super::server_logs::ServerLogs;
 use super::suspect::{Evidence, Fault};
-use super::{backups, client_errors, recovery, replicas};
+use super::{backups, client_errors, episodes, recovery, replicas};
 use crate::exit::Result;
 use checker::availability::{Attempt, Availability};
 use checker::crashes::{self, Exit};
@@ -133,6 +133,10 @@ pub fn check(
         (
             backups::CHECK,
             expected(backups::CHECK).then(|| backups::check(directory, faults)),
+        ),
+        (
+            episodes::CHECK,
+            expected(episodes::CHECK).then(|| episodes::check(directory)),
         ),
         (CLIENTS, uncertainty(&run.misunderstood)),
         (HELPERS, uncertainty(&helpers)),

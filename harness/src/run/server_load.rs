@@ -1,4 +1,4 @@
-//! Applies the `load` rules of a spec.
+//! Applies the `load` rules of a spec, and sends the requests that the steps of a scenario order.
 //!
 //! A server's rate is limited by hiding its clients from the workload. To reach a percentage of reads, operations are
 //! generated until one is of the required kind. The others are reported to the workload as failed, and are neither sent
@@ -10,7 +10,10 @@ use super::recovering::Recovering;
 use crate::spec::load::{LoadRule, RECOVERING};
 use crate::watch::recent::Recent;
 use checker::{Event, Phase, ProcessId, Reason};
+use nemesis::scenario::{LoadControl, RequestKind};
 use rand::RngExt;
+use std::sync::Arc;
+use systems::Clients;
 use testbed::NodeId;
 use workloads::generator::Boxed;
 use workloads::{Context, Generator, Next};
@@ -22,6 +25,9 @@ const POLL_INTERVAL: u64 = 2_000_000;
 /// write.
 const MAX_DRAWS: usize = 64;
 const BACKOFF: u64 = 100_000_000;
+/// Operations per second for each follower of a store that serves only on its leader. A follower that wrongly serves
+/// them is still noticed.
+const FOLLOWER_RATE: u64 = 2;
 
 pub struct ServerLoad {
     workload: Boxed,
@@ -34,6 +40,7 @@ pub struct ServerLoad {
     active: ActiveFaults,
     recent: Recent,
     recovering: Recovering,
+    control: Option<Arc<LoadControl>>,
     /// Randomly decides whether the next operation is a read, given the percentage of reads.
     reads: Box<dyn FnMut(u32) -> bool + Send>,
 }
@@ -47,13 +54,23 @@ impl ServerLoad {
         recovering: &Recovering,
     ) -> Boxed {
         let (spec, workload) = (&prepared.spec, prepared.workload.generator(prepared.seed));
-        if spec.load.is_empty() {
+        let (mut rules, control) = (spec.load.clone(), prepared.load_control());
+        if prepared.system.clients() == Clients::Leader {
+            rules.push(LoadRule {
+                servers: "follower".into(),
+                during: None,
+                rate: Some(FOLLOWER_RATE),
+                read_percent: None,
+            });
+        }
+        if rules.is_empty() && control.is_none() {
             return workload;
         }
         let mut random = workloads::seed::stream(prepared.seed, "load");
         Box::new(Self {
             workload,
-            rules: spec.load.clone(),
+            rules,
+            control,
             nodes: prepared.nodes(),
             last_request: vec![None; spec.nodes],
             backoff_until: vec![0; spec.clients],
@@ -71,7 +88,13 @@ impl ServerLoad {
             (rule.during.is_none() || fault_targets.is_some())
                 && match rule.servers.as_str() {
                     "all" => true,
-                    RECOVERING => self.recovering.is_active(),
+                    RECOVERING => {
+                        let is_forced = self
+                            .control
+                            .as_ref()
+                            .is_some_and(|control| control.is_forced());
+                        self.recovering.is_active() && !is_forced
+                    }
                     "leader" => is_leader(),
                     "follower" => !is_leader(),
                     "hit" => fault_targets.iter().flatten().any(|target| target == node),
@@ -109,25 +132,40 @@ impl ServerLoad {
 
 impl Generator for ServerLoad {
     fn next(&mut self, ctx: &Context<'_>) -> Next {
+        let control = self.control.clone();
         for &process in ctx.free {
             let client = ctx.thread(process) as usize;
             let server = client % self.nodes.len();
+            let ordered = control
+                .as_ref()
+                .and_then(|control| control.wanted(&self.nodes[server]));
+            let is_paused = control.as_ref().is_some_and(|control| control.is_paused());
             let rule = self.rule(self.nodes[server].as_str());
             let (rate, percent) = rule.map_or((None, None), |rule| (rule.rate, rule.read_percent));
             let is_due = rate.is_none_or(|rate| {
                 rate > 0
                     && self.last_request[server].is_none_or(|last| last + SECOND / rate <= ctx.time)
             });
-            if !is_due || ctx.time < self.backoff_until[client] {
+            if ordered.is_none() && (is_paused || !is_due) || ctx.time < self.backoff_until[client]
+            {
                 continue;
             }
-            let read = percent.map(&mut self.reads);
-            match self.draw(ctx, process, read) {
-                Next::Pending { .. } => {}
-                next => {
-                    self.last_request[server] = Some(ctx.time);
-                    return next;
-                }
+            let read = match ordered {
+                Some(kind) => Some(kind == RequestKind::Read),
+                None => percent.map(&mut self.reads),
+            };
+            let next = self.draw(ctx, process, read);
+            if let (Next::Op(_, op), Some(control)) = (&next, &control) {
+                let kind = if op.is_read_only() {
+                    RequestKind::Read
+                } else {
+                    RequestKind::Write
+                };
+                control.record_invocation(client, kind, ordered.is_some(), ctx.time);
+            }
+            if !matches!(next, Next::Pending { .. }) {
+                self.last_request[server] = Some(ctx.time);
+                return next;
             }
         }
         Next::Pending {
@@ -136,6 +174,14 @@ impl Generator for ServerLoad {
     }
 
     fn observe(&mut self, event: &Event) {
+        if let Some(control) = self
+            .control
+            .as_ref()
+            .filter(|_| event.phase != Phase::Invoke)
+        {
+            let client = event.process.0 as usize % self.backoff_until.len();
+            control.record_completion(client, matches!(event.phase, Phase::Ok(_)));
+        }
         self.workload.observe(event);
     }
 }

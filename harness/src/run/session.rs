@@ -128,7 +128,8 @@ impl Session {
             .await
     }
 
-    /// Like [`Self::run`], with its own progress. With an explorer, the run is a round of its search.
+    /// Like [`Self::run`], with its own progress. With an explorer, the run is a round of its search, or repeats
+    /// the spec's scenario with it.
     pub(crate) async fn run_with(
         &self,
         spec: Spec,
@@ -139,11 +140,12 @@ impl Session {
         explorer: Option<Arc<Explorer>>,
     ) -> Result<CheckedRun> {
         // Validate first, so that a rejected spec leaves no directory behind.
-        let mut checked = match explorer {
-            Some(_) => prepare::check_explorable(spec, binary)?,
-            None => prepare::check(spec, binary)?,
+        let mut checked = if explorer.is_some() && spec.scenario_entry().is_none() {
+            prepare::check_explorable(spec, binary)?
+        } else {
+            prepare::check(spec, binary)?
         };
-        checked.explorer = explorer;
+        checked.explorer = explorer.or(checked.explorer);
         let directory = RunDir::create(runs, &checked.spec.name, seed)?;
         // Keep `gc` from removing the directory until the run has been checked.
         let _lock = DirLock::take(directory.path())?;

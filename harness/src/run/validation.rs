@@ -8,6 +8,7 @@ use crate::spec::repeat::Repeat;
 use crate::spec::{Setting, Size, Span, Spec};
 use itertools::Itertools;
 use nemesis::explore::Explorer;
+use nemesis::scenario::Scenario;
 use nemesis::{Capabilities, Kind};
 use results::Program;
 use std::collections::BTreeMap;
@@ -36,7 +37,7 @@ pub struct ValidatedSpec {
     /// For each default fault that is unavailable, the reason.
     missing: Vec<String>,
     pub(super) binary: Binary,
-    /// Present if the run is a round of an exploration.
+    /// Present if the run is a round of an exploration, or repeats a scenario.
     pub(super) explorer: Option<Arc<Explorer>>,
 }
 
@@ -88,7 +89,9 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
     upgrade::add_fault(&mut spec);
     let environment_kind = requested_environment(&spec)?;
     let described = systems::registry::described(&spec.system).map_err(Failure::usage)?;
+    let scenario = spec.scenario()?;
     let mut kinds: Vec<Kind> = match spec.schedule.as_slice() {
+        [] if scenario.is_some() => Vec::new(),
         [] => spec.nemesis.iter().map(|name| kind(name)).try_collect()?,
         faults => faults
             .iter()
@@ -156,7 +159,7 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
     {
         spec.prefill = Size(0);
     }
-    if system.servers().is_none() && !kinds.is_empty() {
+    if system.servers().is_none() && (!kinds.is_empty() || scenario.is_some()) {
         return Err(Failure::usage(format!(
             "nemesis: system {} has no servers to inject faults into; use --nemesis none",
             spec.system
@@ -176,6 +179,14 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
         ));
     }
     let capabilities = capabilities(&spec, environment_kind);
+    if let Some(scenario) = &scenario
+        && let Some(why) = scenario.why_unavailable(&capabilities, system.as_ref())
+    {
+        let name = scenario.name();
+        return Err(Failure::usage(format!(
+            "nemesis: cannot run the scenario `{name}`: {why}"
+        )));
+    }
     let uses_default_faults =
         described.is_some() && spec.schedule.is_empty() && spec.nemesis == Spec::default().nemesis;
     let mut missing = Vec::new();
@@ -213,7 +224,7 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
         uses_default_faults,
         missing,
         binary,
-        explorer: None,
+        explorer: scenario.map(|scenario| Arc::new(Explorer::repeating(scenario))),
     })
 }
 
@@ -290,11 +301,23 @@ pub fn requested_environment(spec: &Spec) -> Result<EnvironmentKind> {
 }
 
 fn kind(name: &str) -> Result<Kind> {
-    name.parse()
-        .map_err(|error| Failure::usage(format!("nemesis: {error}")))
+    name.parse().map_err(|error| {
+        let scenarios = Scenario::built_in().map(Scenario::name);
+        Failure::usage(match text::similar::closest(name, scenarios) {
+            Some(scenario) => {
+                format!("nemesis: unknown fault `{name}`; did you mean the scenario `{scenario}`?")
+            }
+            None => format!("nemesis: {error}"),
+        })
+    })
 }
 
 impl ValidatedSpec {
+    /// Returns the scenario that the run repeats.
+    pub(crate) fn scenario(&self) -> Option<Scenario> {
+        self.explorer.as_ref()?.repeated_scenario()
+    }
+
     /// Returns the kinds of fault that a run uses in this environment, and the reasons why other default faults are
     /// unavailable.
     pub fn faults_in(&self, environment: &str) -> Result<(Vec<Kind>, Vec<String>)> {

@@ -35,7 +35,9 @@ impl Watchers {
                 every: prepared.spec.probe_every.0,
                 observations: observations.clone(),
             };
-            tasks.spawn(prober.run(stopped.clone()));
+            let control = prepared.load_control();
+            let is_paused = move || control.as_ref().is_some_and(|control| control.is_paused());
+            tasks.spawn(prober.run_unless(Arc::new(is_paused), stopped.clone()));
         }
         if let Some(environment) = &prepared.environment {
             let offsets = Arc::new(server_logs::create_offsets(directory)?);

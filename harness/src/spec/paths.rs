@@ -3,7 +3,7 @@
 //! A relative path is resolved against the directory of the file that contains it. Earlier releases used the current
 //! directory, so that is the fallback. Stored runs follow different rules: see [`super::repeat`].
 
-use super::Spec;
+use super::{Spec, scenario};
 use serde_yaml::{Mapping, Value};
 use std::path::{Path, PathBuf};
 use systems::registry;
@@ -15,13 +15,20 @@ impl Spec {
         for path in self.inventory.iter_mut().chain(&mut self.upgrade_to) {
             *path = resolve(path, file);
         }
+        for entry in &mut self.nemesis {
+            *entry = resolve_scenario(entry, file);
+        }
     }
 
     /// Returns the spec with absolute paths, so that it can be saved in any directory.
     pub(crate) fn with_absolute_paths(&self) -> Self {
         let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
         let description = registry::file(&self.system).map(absolute);
+        let with_absolute_file = |entry: &String| {
+            scenario::file(entry).map_or(entry.clone(), |path| absolute(path).display().to_string())
+        };
         Self {
+            nemesis: self.nemesis.iter().map(with_absolute_file).collect(),
             system: description.map_or(self.system.clone(), |path| path.display().to_string()),
             inventory: self.inventory.as_deref().map(absolute),
             upgrade_to: self.upgrade_to.as_deref().map(absolute),
@@ -45,8 +52,20 @@ pub(crate) fn resolve_field(name: &str, value: &Value, file: &Path) -> Value {
         ("inventory" | "upgrade_to", Some(path)) => {
             resolve(Path::new(path), file).display().to_string().into()
         }
+        ("nemesis", None) if let Some(entries) = value.as_sequence() => {
+            let resolved = |entry: &Value| match entry.as_str() {
+                Some(entry) => resolve_scenario(entry, file).into(),
+                None => entry.clone(),
+            };
+            entries.iter().map(resolved).collect()
+        }
         _ => value.clone(),
     }
+}
+
+fn resolve_scenario(entry: &str, file: &Path) -> String {
+    let scenario = scenario::file(entry).map(|path| resolve(path, file));
+    scenario.map_or(entry.to_owned(), |path| path.display().to_string())
 }
 
 fn resolve_system(system: &str, file: &Path) -> String {

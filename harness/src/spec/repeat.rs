@@ -2,7 +2,7 @@
 //! and reports any differences.
 
 use super::stored::StoredSpec;
-use super::{Span, Spec};
+use super::{Span, Spec, scenario};
 use nemesis::Plan;
 use results::Program;
 use std::path::{Path, PathBuf};
@@ -33,6 +33,10 @@ impl Repeat {
         };
         repeat.schedule();
         repeat.system();
+        if repeat.spec.nemesis == [scenario::STORED] {
+            let copy = repeat.directory.join(scenario::STORED);
+            repeat.spec.nemesis = vec![copy.display().to_string()];
+        }
         if let Some(found) = repeat
             .spec
             .inventory

@@ -24,6 +24,8 @@ const NEW_CONNECTION_TIMEOUT: Duration = Duration::from_secs(1);
 /// Minimum timeout of a probe on a persistent connection. It lets TCP recover from a partition of a few seconds.
 const PERSISTENT_TIMEOUT: Duration = Duration::from_secs(8);
 
+type IsPaused = Arc<dyn Fn() -> bool + Send + Sync>;
+
 /// Sends the probes of one run.
 #[derive(Clone)]
 pub struct Prober {
@@ -39,16 +41,29 @@ pub struct Prober {
 impl Prober {
     /// Sends probes until `stop`, and then waits for those in flight.
     pub async fn run(self, stop: watch::Receiver<bool>) {
+        self.run_unless(Arc::new(|| false), stop).await;
+    }
+
+    /// Like [`Self::run`], but skips the probes that are due while `is_paused` holds.
+    pub(crate) async fn run_unless(self, is_paused: IsPaused, stop: watch::Receiver<bool>) {
         let mut tasks = tokio::task::JoinSet::new();
         for position in 0..self.nodes.len() {
-            tasks.spawn(self.clone().probe_persistent(position, stop.clone()));
+            tasks.spawn(
+                self.clone()
+                    .probe_persistent(position, is_paused.clone(), stop.clone()),
+            );
         }
-        tasks.spawn(self.clone().probe_new(stop));
+        tasks.spawn(self.clone().probe_new(is_paused, stop));
         while tasks.join_next().await.is_some() {}
     }
 
     /// Probes one node over a persistent connection. The nodes take turns in the schedule.
-    async fn probe_persistent(self, position: usize, stop: watch::Receiver<bool>) {
+    async fn probe_persistent(
+        self,
+        position: usize,
+        is_paused: IsPaused,
+        stop: watch::Receiver<bool>,
+    ) {
         let node = self.nodes[position].clone();
         let Ok(mut client) = self.system.connect(&node).await else {
             return;
@@ -59,21 +74,27 @@ impl Prober {
         while !*stop.borrow() {
             tokio::time::sleep_until(self.clock.instant(intended)).await;
             let op = self.requests.op(position, count);
-            self.probe(client.as_mut(), &node, &op, intended, Connection::Kept)
-                .await;
+            if !is_paused() {
+                self.probe(client.as_mut(), &node, &op, intended, Connection::Kept)
+                    .await;
+            }
             intended += step.as_nanos() as u64;
             count += 1;
         }
     }
 
     /// Probes the nodes round-robin, with a new connection for each probe.
-    async fn probe_new(self, stop: watch::Receiver<bool>) {
+    async fn probe_new(self, is_paused: IsPaused, stop: watch::Receiver<bool>) {
         let mut in_flight = tokio::task::JoinSet::new();
         // Offset by half an interval from the persistent probes, so that the two kinds sample different moments.
         let mut intended = self.clock.now() + (self.every / 2).as_nanos() as u64;
         let mut count = 0;
         while !*stop.borrow() {
             tokio::time::sleep_until(self.clock.instant(intended)).await;
+            if is_paused() {
+                intended += self.every.as_nanos() as u64;
+                continue;
+            }
             let position = (count % self.nodes.len() as u64) as usize;
             let op = self
                 .requests

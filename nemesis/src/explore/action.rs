@@ -5,7 +5,7 @@ use crate::hold::Packets;
 use crate::links::Shape;
 use crate::names::named;
 use crate::power_loss::Survivors;
-use crate::{Kind, PlannedFault, Stream, Target};
+use crate::{Kind, PlannedFault, Stream, Target, Variant};
 
 /// Most crashed servers are restarted at once, before their peers have noticed. Some stay down for an election.
 const DOWNTIMES_MS: [u64; 8] = [0, 0, 0, 0, 0, 0, 0, 600];
@@ -34,30 +34,57 @@ named! {
         CutLink = "cut-link",
         /// The leader's packets to that follower are held while another server takes over, and arrive afterwards.
         HoldLink = "hold-link",
+        /// A kill of a server that then holds the only copy of some acknowledged writes. The next three are alike.
+        WitnessKill = "witness-kill",
+        WitnessPowerLoss = "witness-power-loss",
+        WitnessTornWrite = "witness-torn-write",
+        WitnessIoError = "witness-eio",
+        /// All servers are killed. Only a reduction uses this, in place of `power-loss-all`.
+        KillAll = "kill-all",
     }
 }
+
+/// Each action that can precede a hand-over, with the action under which it is then counted.
+const WITNESS_ACTIONS: [(Action, Action); 4] = [
+    (Action::Kill, Action::WitnessKill),
+    (Action::PowerLoss, Action::WitnessPowerLoss),
+    (Action::TornWrite, Action::WitnessTornWrite),
+    (Action::IoError, Action::WitnessIoError),
+];
 
 impl Action {
     /// Returns whether the action applies at this site.
     pub fn applies_at(self, site: &Site) -> bool {
         let point = &site.point;
-        site.phase != Phase::Start
-            && match self {
-                Self::Kill | Self::PowerLoss | Self::PowerLossAll => true,
+        let is_in_phase = match site.phase {
+            Phase::Start => false,
+            Phase::Maintenance | Phase::Join | Phase::Election => !self.is_on_witness(),
+            Phase::Truncation => self.is_on_witness(),
+            Phase::Steady | Phase::CatchUp | Phase::Recovery => true,
+        };
+        is_in_phase
+            && match self.base() {
                 Self::TornWrite => {
                     point.operation() == if point.is_before() { "sync" } else { "write" }
                 }
                 Self::IoError | Self::NoSpace | Self::Delay => point.is_before(),
                 Self::KillSender | Self::CutLink | Self::HoldLink => site.phase == Phase::CatchUp,
+                Self::PowerLossAll => site.phase != Phase::Election,
+                Self::KillAll => false,
+                _ => true,
             }
     }
 
     /// Returns the kind of fault that injects it.
     pub fn kind(self) -> Kind {
         match self {
-            Self::Kill | Self::KillSender => Kind::Kill,
-            Self::PowerLoss | Self::PowerLossAll | Self::TornWrite => Kind::PowerLoss,
-            Self::IoError => Kind::DiskError,
+            Self::Kill | Self::KillSender | Self::KillAll | Self::WitnessKill => Kind::Kill,
+            Self::PowerLoss
+            | Self::PowerLossAll
+            | Self::TornWrite
+            | Self::WitnessPowerLoss
+            | Self::WitnessTornWrite => Kind::PowerLoss,
+            Self::IoError | Self::WitnessIoError => Kind::DiskError,
             Self::NoSpace => Kind::DiskFull,
             Self::Delay => Kind::DiskSlow,
             Self::CutLink => Kind::Partition,
@@ -68,19 +95,39 @@ impl Action {
     /// Returns the minimum size of a cluster in which it differs from the other actions.
     pub fn min_nodes(self) -> usize {
         match self {
-            Self::PowerLossAll => 2,
-            _ if self.hits_transfer() => 3,
+            Self::PowerLossAll | Self::KillAll => 2,
+            _ if self.hits_transfer() || self.is_on_witness() => 3,
             _ => 1,
         }
     }
 
     /// Returns whether the action kills the server that is at the site.
     pub fn is_crash(self) -> bool {
-        self == Self::Kill || self.kind() == Kind::PowerLoss
+        matches!(self.base(), Self::Kill | Self::KillAll) || self.kind() == Kind::PowerLoss
+    }
+
+    /// Returns the same action without a hand-over.
+    pub(crate) fn base(self) -> Self {
+        let pair = WITNESS_ACTIONS.iter().find(|(_, witness)| *witness == self);
+        pair.map_or(self, |(base, _)| *base)
+    }
+
+    /// Returns whether a hand-over follows.
+    pub(crate) fn is_on_witness(self) -> bool {
+        self.base() != self
+    }
+
+    /// Returns this action with a hand-over if `other` has one.
+    pub(crate) fn like(self, other: Self) -> Self {
+        let pair = WITNESS_ACTIONS.iter().find(|(base, _)| *base == self);
+        match pair {
+            Some((_, witness)) if other.is_on_witness() => *witness,
+            _ => self,
+        }
     }
 
     pub(crate) fn is_error(self) -> bool {
-        matches!(self, Self::IoError | Self::NoSpace)
+        matches!(self.base(), Self::IoError | Self::NoSpace)
     }
 
     pub(crate) fn hits_transfer(self) -> bool {
@@ -90,20 +137,29 @@ impl Action {
     /// Draws a fault that injects it. The caller adds the crash point.
     pub(crate) fn draw_fault(self, stream: &mut Stream) -> PlannedFault {
         let durations: &[u64] = match self {
-            Self::IoError | Self::NoSpace => &ERRORS_MS,
+            _ if self.is_error() => &ERRORS_MS,
+            _ if self.is_on_witness() => &[0],
             Self::Delay => &DELAYS_MS,
             Self::CutLink => &CUTS_MS,
             Self::HoldLink => &[HOLD_MS],
             _ => &DOWNTIMES_MS,
         };
         let duration_ms = stream.pick(durations).copied().unwrap_or_default();
+        let survivors = stream.pick(&Survivors::ALL).map(|way| (*way).into());
+        self.fault(
+            duration_ms,
+            survivors.filter(|_| self.base() == Self::TornWrite),
+        )
+    }
+
+    /// Returns the fault that injects it. `variant` is for a torn write.
+    pub(crate) fn fault(self, duration_ms: u64, variant: Option<Variant>) -> PlannedFault {
         let mut fault = fault(self.kind(), Target::Matched, duration_ms);
-        match self {
-            Self::PowerLossAll => fault.target = Target::All,
+        fault.variant = variant;
+        match self.base() {
+            Self::PowerLossAll | Self::KillAll => fault.target = Target::All,
             Self::KillSender => fault.target = Target::Leader,
-            Self::TornWrite => {
-                fault.variant = stream.pick(&Survivors::ALL).map(|way| (*way).into())
-            }
+            Self::TornWrite => fault.variant = variant.or(Some(Survivors::Torn.into())),
             Self::Delay => fault.details.delay_ms = Some(duration_ms),
             Self::CutLink => fault.variant = Some(Shape::One.into()),
             Self::HoldLink => {

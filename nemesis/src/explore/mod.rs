@@ -1,8 +1,8 @@
 //! The search for crash-safety bugs: which crash points a store has, and which fault to inject at which of them next.
 //!
-//! A *site* is a crash point in one phase and role. An *episode* begins with a healthy cluster, injects an [`Action`] at one
-//! site or at several in a row, and ends when the servers have recovered and their data have been checked. A *round* is one run
-//! full of episodes.
+//! A *site* is a crash point in one phase and role. An *episode* is one execution of a [`Scenario`]. It begins with a
+//! healthy cluster, may inject an [`Action`] at one site or at several in a row, and ends when the servers have recovered and
+//! their data have been checked. A *round* is one run full of episodes.
 //!
 //! This module makes the decisions and does no I/O. [`runner::explore`](crate::runner::explore) carries them out.
 //!
@@ -10,25 +10,31 @@
 //! |---|---|
 //! | `action` | the actions, and the scheduled fault that stands for each |
 //! | `sites` | the known sites, how often each was tried, and which to arm |
-//! | `scenario` | how the time is divided among the kinds of episode |
+//! | `shares` | how the time is divided among the scenarios |
+//! | `pace` | how long the store takes to start, to elect a leader and to compact its log |
 //! | `masking` | which faults fail so often that most rounds leave them out |
 
 mod action;
 mod masking;
-pub(crate) mod scenario;
+pub(crate) mod pace;
+mod shares;
 pub(crate) mod sites;
 
 pub use action::Action;
 pub(crate) use action::fault;
 
 use crate::names::named;
+use crate::scenario::draw::SnapshotRate;
+use crate::scenario::{LoadControl, Scenario};
 use crate::{Kind, PlannedFault};
 use masking::Masking;
+use pace::Pace;
 use parking_lot::{Mutex, MutexGuard};
-use scenario::Scenarios;
 use serde::{Deserialize, Serialize};
+use shares::Shares;
 use sites::Sites;
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 use testbed::disk::Point;
 
@@ -48,6 +54,10 @@ named! {
         Join = "join",
         /// It is starting after a crash.
         Recovery = "recovery",
+        /// The leader is gone, and it takes part in the election of the next.
+        Election = "election",
+        /// It is a deposed leader, and its successor overwrites its unreplicated entries.
+        Truncation = "truncation",
     }
 }
 
@@ -91,11 +101,29 @@ pub struct Hit {
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Episode {
-    /// A schedule that repeats it, with the times and numbers of its run.
+    /// Its faults as a schedule, with the times and numbers of its run.
     pub faults: Vec<PlannedFault>,
+    /// Whether that schedule does not repeat it, because it has also steered the clients or waited for an election.
+    pub needs_scenario: bool,
+    /// The steps that it has taken, with their choices filled in.
+    pub scenario: Option<Scenario>,
+    /// Why its scenario did not run to the end, although the run went on.
+    pub abandoned: Option<String>,
+    pub situations: Vec<Situation>,
+    /// Its duration, including the verification.
+    pub took: Duration,
     pub hits: Vec<Hit>,
     /// Whether the servers recovered from it and their data were checked.
     pub is_verified: bool,
+}
+
+/// A state of the cluster that an episode has provably reached.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Situation {
+    pub name: String,
+    /// A sentence such as `n2 alone held 9 acknowledged writes`.
+    pub proof: String,
 }
 
 /// The episodes and sites of one round.
@@ -109,14 +137,23 @@ pub struct RoundLog {
     pub snapshots_installed: Option<u64>,
     /// Present if the store's writes bypass the faulty disks, with an explanation.
     pub bypass: Option<String>,
+    /// The scenarios of the search, each with the reason if the cluster does not allow it in any round.
+    pub scenarios: Vec<(Scenario, Option<String>)>,
 }
 
 /// The state of a search. It outlives the rounds, and may be queried while one is running.
-pub struct Explorer(Mutex<State>);
+pub struct Explorer {
+    state: Mutex<State>,
+    load: Arc<LoadControl>,
+}
 
 pub(crate) struct State {
     pub sites: Sites,
-    pub scenarios: Scenarios,
+    pub shares: Shares,
+    pub pace: Pace,
+    pub snapshots: SnapshotRate,
+    /// Whether it only repeats one scenario, as a test does.
+    pub is_repeating: bool,
     pub masking: Masking,
     pub log: RoundLog,
     pub injections: u64,
@@ -129,15 +166,82 @@ pub(crate) struct State {
 impl Explorer {
     /// Starts a search. `is_own` selects the sites that it tries first, so that several machines can share the work.
     pub fn new(is_own: impl Fn(&Site) -> bool + Send + 'static) -> Self {
-        Self(Mutex::new(State {
+        let state = Mutex::new(State {
             sites: Sites::new(Box::new(is_own)),
-            scenarios: Scenarios::default(),
+            shares: Shares::new(Scenario::built_in().cloned()),
+            pace: Pace::default(),
+            snapshots: SnapshotRate::Fixed,
+            is_repeating: false,
             masking: Masking::default(),
             log: RoundLog::default(),
             injections: 0,
             recovery: Duration::ZERO,
             actions: Vec::new(),
-        }))
+        });
+        let load = Arc::default();
+        Self { state, load }
+    }
+
+    /// Returns an explorer that repeats one scenario. It fills in the choices that are left open.
+    pub fn repeating(scenario: Scenario) -> Self {
+        let explorer = Self::new(|_| true);
+        explorer.set_scenarios([scenario]);
+        explorer.state().is_repeating = true;
+        explorer
+    }
+
+    /// Returns the scenario of an explorer that was created by [`Self::repeating`].
+    pub fn repeated_scenario(&self) -> Option<Scenario> {
+        let state = self.state();
+        let scenario = state.shares.scenarios().next();
+        scenario.filter(|_| state.is_repeating).cloned()
+    }
+
+    /// Replaces the built-in scenarios.
+    pub fn set_scenarios(&self, scenarios: impl IntoIterator<Item = Scenario>) {
+        self.state().shares = Shares::new(scenarios);
+    }
+
+    /// Declares whether the next round has a long checkpoint interval or a short one. Without this call, every scenario
+    /// runs in every round.
+    pub fn set_rare_snapshots(&self, are_rare: bool) {
+        self.state().snapshots = if are_rare {
+            SnapshotRate::Rare
+        } else {
+            SnapshotRate::Frequent
+        };
+    }
+
+    /// Returns whether any scenario can run in a round with a long, or with a short checkpoint interval.
+    pub fn has_scenario_for(&self, rare_snapshots: bool) -> bool {
+        let rate = if rare_snapshots {
+            SnapshotRate::Rare
+        } else {
+            SnapshotRate::Frequent
+        };
+        self.state().shares.has_scenario_for(rate)
+    }
+
+    /// Adds the time that an earlier search has spent on a scenario, in this many episodes.
+    pub fn remember_scenario(&self, name: &str, time: Duration, episodes: u32) {
+        self.state().shares.remember(name, time, episodes);
+    }
+
+    /// Returns the state through which the scenarios steer the clients.
+    pub fn load(&self) -> Arc<LoadControl> {
+        self.load.clone()
+    }
+
+    /// Returns why the cluster allows none of the scenarios, if that is so.
+    pub fn why_idle(&self) -> Option<String> {
+        let scenarios = &self.state().log.scenarios;
+        let reasons = Option::<Vec<_>>::from_iter(scenarios.iter().map(|(_, why)| why.clone()))?;
+        reasons.into_iter().next()
+    }
+
+    /// Returns the episodes since the last call of [`Self::take_round`].
+    pub fn episodes(&self) -> Vec<Episode> {
+        self.state().log.episodes.clone()
     }
 
     /// The kinds of fault that can be excluded. Kills and network faults are needed to reach all phases.
@@ -189,6 +293,6 @@ impl Explorer {
     }
 
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock()
+        self.state.lock()
     }
 }

@@ -34,6 +34,8 @@ pub(crate) struct Sites {
     draws: BTreeMap<(Phase, Action), u32>,
     /// How often the files of each masked name were seen closed and unsynced.
     losses: BTreeMap<Point, u32>,
+    /// In a round with rare snapshots, the steady points that it has passed. The others are not worth waiting for.
+    reachable: Option<BTreeSet<Point>>,
     is_own: Box<dyn Fn(&Site) -> bool + Send>,
 }
 
@@ -82,13 +84,9 @@ impl Choice {
         }
     }
 
-    /// Returns the action for a site that was hit. Those that were armed for being new or rare get a kill.
-    pub fn action_at(&self, site: &Site) -> Action {
-        if self.armed.contains(site) {
-            self.action
-        } else {
-            Action::Kill
-        }
+    /// Returns the action for a site that was hit, or `None` if it was armed only for being new or rare.
+    pub fn action_at(&self, site: &Site) -> Option<Action> {
+        self.armed.contains(site).then_some(self.action)
     }
 }
 
@@ -100,8 +98,26 @@ impl Sites {
             steady_time: Duration::ZERO,
             draws: BTreeMap::new(),
             losses: BTreeMap::new(),
+            reachable: None,
             is_own,
         }
+    }
+
+    pub fn begin_round(&mut self, has_rare_snapshots: bool) {
+        self.reachable = has_rare_snapshots.then(BTreeSet::new);
+    }
+
+    /// Returns whether the steady phase must be observed before anything can be chosen in it.
+    pub fn needs_observation(&self) -> bool {
+        !self.has_seen(Phase::Steady) || self.reachable.as_ref().is_some_and(BTreeSet::is_empty)
+    }
+
+    fn is_reachable(&self, site: &Site) -> bool {
+        let reachable = self
+            .reachable
+            .as_ref()
+            .filter(|_| site.phase == Phase::Steady);
+        reachable.is_none_or(|points| points.contains(&site.point))
     }
 
     pub fn remember(&mut self, site: Site, tries: impl IntoIterator<Item = (Action, u32)>) {
@@ -131,7 +147,7 @@ impl Sites {
             Phase::Join if !is_steady && self.is_known_in(Phase::Start, point) => {
                 (Phase::Start, Role::Server)
             }
-            Phase::CatchUp | Phase::Join
+            Phase::CatchUp | Phase::Join | Phase::Truncation
                 if !is_steady && self.is_known_in(Phase::Recovery, point) =>
             {
                 (Phase::Recovery, Role::Server)
@@ -152,6 +168,9 @@ impl Sites {
             if site.phase != phase || is_new && free_slots == 0 {
                 continue;
             }
+            if let (Phase::Steady, Some(reachable)) = (phase, &mut self.reachable) {
+                reachable.insert(point.clone());
+            }
             if is_new {
                 let at = position.map_or(self.order.len(), |position| position + 1);
                 self.order.insert(at, site.clone());
@@ -165,7 +184,10 @@ impl Sites {
     }
 
     pub fn record_steady_time(&mut self, time: Duration) {
-        self.steady_time += time;
+        // The rates of the other points would seem lower than they are.
+        if self.reachable.is_none() {
+            self.steady_time += time;
+        }
     }
 
     pub fn record_try(&mut self, site: &Site, action: Action) {
@@ -204,7 +226,7 @@ impl Sites {
     ) -> Choice {
         let sites = || {
             self.in_phase(phase)
-                .filter(|(site, _)| roles.contains(&site.role))
+                .filter(|(site, _)| roles.contains(&site.role) && self.is_reachable(site))
         };
         let has_unkilled = sites().any(|(site, known)| {
             known.misses == 0 && known.tries(Action::Kill) == 0 && (self.is_own)(site)
@@ -243,16 +265,6 @@ impl Sites {
         choice.skips = self.skips(&choice);
         *self.draws.entry((phase, action)).or_default() += 1;
         choice
-    }
-
-    /// Chooses an action for all sites of a phase.
-    pub fn everywhere(&self, phase: Phase, action: Action) -> Choice {
-        let armed = self.in_phase(phase).map(|(site, _)| site.clone()).collect();
-        Choice {
-            action,
-            armed,
-            ..Choice::only_rare(phase)
-        }
     }
 
     /// Returns whether any of these unsynced files has triggered fewer than `MAX_LOSSES` power losses, and increments

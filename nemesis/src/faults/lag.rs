@@ -15,8 +15,8 @@
 //! snapshot exposes real bugs. If no attempt succeeds, the fault is healed with `images_installed: 0`, which fails the gate
 //! `lag-installs-snapshot`.
 
-mod compaction;
-mod filler;
+pub(crate) mod compaction;
+pub(crate) mod filler;
 mod witness;
 
 pub(crate) use compaction::by_amount as write_filler;

@@ -12,6 +12,7 @@ pub mod disk_full;
 pub mod disk_hang;
 pub mod disk_slow;
 pub mod hold;
+pub(crate) mod hold_requests;
 mod join;
 pub mod kill;
 pub mod lag;

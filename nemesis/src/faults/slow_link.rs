@@ -116,6 +116,7 @@ impl Nemesis for SlowLink {
                 .into_iter()
                 .filter(|link| nodes.contains(&link.from))
                 .collect(),
+            _ if nodes == all => links::all(&all),
             _ => links::isolate(&nodes, &all),
         };
         let links = with_peers(links, &nodes, fault, view, stream)?;

@@ -14,11 +14,17 @@ pub(super) struct Injection {
     pub nemesis: Box<dyn Nemesis>,
     pub fault: PlannedFault,
     pub target: FaultTarget,
+    /// The variant to record, if it is not one that a schedule can name.
+    pub variant: Option<&'static str>,
 }
 
 impl Injection {
     fn record(&self, step: Step, effect: Effect) -> FaultRecord {
-        record(&self.fault, &self.target, step, effect)
+        let mut record = record(&self.fault, &self.target, step, effect);
+        if let Some(variant) = self.variant {
+            record.variant = variant.to_owned();
+        }
+        record
     }
 }
 
@@ -56,12 +62,23 @@ impl Run<'_> {
         target: FaultTarget,
         in_force: impl FnOnce(),
     ) -> Result<Option<(Injection, Instant)>> {
-        let intention = Effect::now(self.ctx, target.shape.clone());
-        let mut active = Injection {
+        let injection = Injection {
             nemesis: crate::create(fault),
             fault: fault.clone(),
             target,
+            variant: None,
         };
+        self.start_injection(injection, in_force).await
+    }
+
+    /// Like [`Self::start`], with the caller's nemesis.
+    pub(super) async fn start_injection(
+        &self,
+        mut active: Injection,
+        in_force: impl FnOnce(),
+    ) -> Result<Option<(Injection, Instant)>> {
+        let intention = Effect::now(self.ctx, active.target.shape.clone());
+        let fault = &active.fault.clone();
         self.record_step(&active.record(Step::Intend, intention))
             .await?;
 

@@ -1,8 +1,12 @@
 //! Derives the verdict, the coverage and the merged findings of an exploration from its records.
 
+mod scenarios;
+
+pub use scenarios::{ScenarioCoverage, SituationCoverage};
+
 use crate::amounts::pluralize;
 use crate::records::explore::{
-    Entry, Exploration, Finding, Outcome, Round, Site, SiteCoverage, Store, Tally,
+    Entry, Exploration, Finding, Outcome, Round, ScenarioRecord, Site, SiteCoverage, Store, Tally,
 };
 use crate::records::run_dir::Result;
 use checker::Validity;
@@ -27,13 +31,18 @@ pub struct Summary {
     pub undecided: usize,
     /// The coverage of each site, in the order of the store's file operations.
     pub sites: Vec<SiteCoverage>,
+    #[serde(default)]
+    pub scenarios: Vec<ScenarioCoverage>,
+    /// Every situation that a scenario can lead to, reached or not.
+    #[serde(default)]
+    pub situations: Vec<SituationCoverage>,
     /// The phases that the store allows, but in which no file operation was seen.
     pub phases_not_seen: Vec<String>,
     /// Snapshots that followers installed in their catch-ups; `None` if the store does not count them.
     pub snapshots_installed: Option<u64>,
     pub other_faults: BTreeMap<String, u32>,
     pub findings: Vec<MergedFinding>,
-    /// The rounds, without their injections.
+    /// The rounds, without their injections and episodes.
     pub rounds: Vec<Round>,
 }
 
@@ -58,10 +67,20 @@ impl Summary {
     pub fn new(exploration: &Exploration, entries: &[Entry]) -> Self {
         let (mut rounds, mut findings) = (Vec::new(), Vec::<Finding>::new());
         let mut sites = exploration.earlier.clone();
+        let (mut known_scenarios, mut episodes) = (Vec::<ScenarioRecord>::new(), Vec::new());
         for entry in entries {
             match entry {
+                Entry::Scenarios { scenarios } => {
+                    known_scenarios
+                        .retain(|known| scenarios.iter().all(|newer| newer.name != known.name));
+                    known_scenarios.extend(scenarios.iter().cloned());
+                }
                 Entry::Sites { sites: known } => add_sites(&mut sites, known),
-                Entry::Round(round) => rounds.push(round.clone()),
+                Entry::Round(round) => {
+                    let mut round = round.clone();
+                    episodes.append(&mut round.episodes);
+                    rounds.push(round);
+                }
                 Entry::Finding(finding) => {
                     match findings
                         .iter_mut()
@@ -92,6 +111,8 @@ impl Summary {
                 .cloned()
                 .collect(),
             sites,
+            scenarios: scenarios::scenarios(&known_scenarios, &episodes),
+            situations: scenarios::situations(&known_scenarios, &episodes),
             snapshots_installed: None,
             other_faults: BTreeMap::new(),
             findings: merge(findings),
@@ -100,6 +121,26 @@ impl Summary {
         rounds.into_iter().for_each(|round| summary.add(round));
         (summary.valid, summary.reason) = summary.verdict();
         summary
+    }
+
+    /// Returns whether a fault was injected at a crash point, or by a scenario.
+    pub fn has_injected(&self) -> bool {
+        self.injections > 0 || self.scenarios.iter().any(|scenario| scenario.episodes > 0)
+    }
+
+    /// Returns why the cluster allows none of the scenarios, if that is so.
+    pub fn why_nothing_can_run(&self) -> Option<String> {
+        let reasons = self
+            .scenarios
+            .iter()
+            .map(|ScenarioCoverage { scenario, .. }| {
+                Some(format!(
+                    "cannot run the scenario `{}`: {}",
+                    scenario.name,
+                    scenario.unavailable.as_ref()?
+                ))
+            });
+        Option::<Vec<_>>::from_iter(reasons)?.into_iter().next()
     }
 
     /// Returns the sites at which something can be injected.
@@ -175,7 +216,22 @@ impl Summary {
             .map(|round| format!(": {}", round.reason))
             .unwrap_or_default();
         let injections = pluralize(self.injections, "injection");
-        if self.injections == 0 {
+        if let Some(why) = self.why_nothing_can_run() {
+            return (Validity::Unknown, why);
+        }
+        let sum = |field: fn(&ScenarioCoverage) -> u32| {
+            self.scenarios.iter().map(field).sum::<u32>() as usize
+        };
+        let (episodes, survived) = (sum(|each| each.episodes), sum(|each| each.survived));
+        let reached = self
+            .situations
+            .iter()
+            .filter(|situation| situation.survived > 0)
+            .count();
+        // With `--only`, the scenarios may have no crash points.
+        let has_completed =
+            !self.exploration.only.is_empty() && episodes > sum(|each| each.abandoned);
+        if self.injections == 0 && !has_completed {
             return (
                 Validity::Unknown,
                 format!("nothing was injected at any crash point{why}"),
@@ -187,13 +243,35 @@ impl Summary {
                 format!("{} of {injections} are undecided{why}", self.undecided),
             );
         }
+        if (episodes - survived) as f64 > MAX_UNDECIDED_SHARE * episodes as f64 {
+            let reason = format!(
+                "{} of {} are undecided{why}",
+                episodes - survived,
+                pluralize(episodes, "episode")
+            );
+            return (Validity::Unknown, reason);
+        }
         let (tried, all) = (self.sites_tried(|_| true), self.injectable().count());
-        let mut reason = format!(
-            "no violation in {injections} at {tried} of {}",
-            pluralize(all, "crash point")
-        );
+        let mut reason = match self.injections {
+            0 => format!("no violation in {}", pluralize(episodes, "episode")),
+            _ => format!(
+                "no violation in {injections} at {tried} of {}",
+                pluralize(all, "crash point")
+            ),
+        };
         if self.undecided > 0 {
             reason += &format!(", of which {} could not be decided", self.undecided);
+        }
+        let possible = self
+            .situations
+            .iter()
+            .filter(|situation| situation.unavailable.is_none())
+            .count();
+        if possible > 0 {
+            reason += &format!(
+                "; {reached} of {} reached",
+                pluralize(possible, "situation")
+            );
         }
         (Validity::Valid, reason)
     }

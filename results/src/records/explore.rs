@@ -26,8 +26,14 @@ pub struct Exploration {
     pub environment: String,
     /// `ordered` or `posix`.
     pub filesystem: String,
-    /// The kinds of fault that the user has excluded, sorted.
+    /// The kinds of fault and the scenarios that the user has excluded, sorted.
     pub without: Vec<String>,
+    /// The scenarios that the user has selected. Empty selects all.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub only: Vec<String>,
+    /// The names of the user's own scenarios, whose files are in the directory `scenarios`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub own_scenarios: Vec<String>,
     /// The settings that the user has fixed.
     pub settings: BTreeMap<String, String>,
     /// The version of shakedown, and the start time of the exploration.
@@ -79,6 +85,10 @@ pub enum Entry {
     /// All sites that are known so far, in the order of the store's operations, each with the actions that apply there.
     Sites {
         sites: Vec<(Site, Vec<String>)>,
+    },
+    /// The scenarios of the search.
+    Scenarios {
+        scenarios: Vec<ScenarioRecord>,
     },
     Round(Round),
     /// A later line for the same run replaces an earlier one.
@@ -153,6 +163,8 @@ pub struct Round {
     /// The settings that were drawn for it.
     pub settings: BTreeMap<String, String>,
     pub injections: Vec<Injection>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub episodes: Vec<EpisodeRecord>,
     /// Number of faults of each kind that did not target a crash point.
     pub other_faults: BTreeMap<String, u32>,
     /// Snapshots that followers installed in their catch-ups; `None` if the store does not count them.
@@ -185,6 +197,52 @@ pub enum Outcome {
     Undecided,
 }
 
+/// A scenario of the search.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct ScenarioRecord {
+    pub name: String,
+    pub about: String,
+    /// The situations that it can reach.
+    pub situations: Vec<String>,
+    /// Why the cluster does not allow it.
+    pub unavailable: Option<String>,
+}
+
+/// One execution of a scenario.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct EpisodeRecord {
+    pub scenario: String,
+    pub seconds: f64,
+    /// Why it did not run to its end.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub abandoned: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub situations: Vec<Situation>,
+    pub outcome: Outcome,
+}
+
+/// A state of the cluster that an episode has reached.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Situation {
+    pub name: String,
+    /// A sentence such as `n2 alone held 9 acknowledged writes`.
+    pub proof: String,
+}
+
+impl Situation {
+    pub fn new(name: impl ToString, proof: impl ToString) -> Self {
+        Self {
+            name: name.to_string(),
+            proof: proof.to_string(),
+        }
+    }
+}
+
 /// A violation, with what is known of its cause. Paths are relative to the directory of the exploration.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -201,7 +259,12 @@ pub struct Finding {
     /// first injection in the episode. `None` if there was no injection.
     pub site: Option<Site>,
     pub action: Option<String>,
-    /// The faults that lead to it, one per line.
+    /// The scenario that leads to it, and the situations that it reached in `run`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub scenario: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub situations: Vec<Situation>,
+    /// The steps that lead to it, one per line.
     pub steps: Vec<String>,
     /// Whether these faults failed again on a fresh cluster. If they did not, `spec` repeats the whole round.
     pub is_reproduced: bool,
@@ -240,17 +303,24 @@ pub struct Attempt {
     /// Number of times that the faults were injected before the run failed or ended.
     pub repetitions: u32,
     pub failed: bool,
+    /// Whether it proves nothing, because it could not run, never completed its steps, or had an undecided check.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_undecided: bool,
     pub run: String,
 }
 
 impl Finding {
     /// Returns whether both findings have the same symptom at the same crash point. A finding that does not depend on
-    /// its point matches any point.
+    /// its point matches any point. Two that have no point must come from the same scenario.
     pub fn is_like(&self, other: &Self) -> bool {
         let point = |finding: &Self| finding.site.as_ref().map(|site| site.point.clone());
         let is_anywhere = [self, other]
             .iter()
             .any(|finding| finding.needs_point == Some(false));
-        self.symptom == other.symptom && (is_anywhere || point(self) == point(other))
+        let is_same_cause = match (point(self), point(other)) {
+            (None, None) => self.scenario == other.scenario,
+            (own, others) => is_anywhere || own == others,
+        };
+        self.symptom == other.symptom && is_same_cause
     }
 }

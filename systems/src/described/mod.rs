@@ -299,6 +299,14 @@ impl System for Described {
         named.filter(|(_, values)| !values.is_empty()).collect()
     }
 
+    fn restart(&self) -> crate::Restart {
+        self.extensions.cluster.restart
+    }
+
+    fn clients(&self) -> crate::Clients {
+        self.extensions.cluster.clients
+    }
+
     fn upkeep(&self) -> Vec<(&'static str, Duration)> {
         let tasks = self.description.upkeep.iter();
         tasks

@@ -1,41 +1,53 @@
 //! Describes a finding from the run that failed: its last file operations, what was lost, and which sync is missing.
 
 use super::outcome;
-use super::scenario::Scenario;
+use super::replay::Replay;
+use crate::run::episodes;
 use crate::run::evaluation::CheckedRun;
 use checker::history::faults::{FaultRecord, Step};
 use itertools::Itertools;
-use results::explore::Finding;
+use nemesis::explore::Episode;
+use results::explore::{Finding, Story};
 
 /// Maximum number of files that the sentence about a missing sync names.
 const MAX_NAMED_FILES: usize = 3;
 
-/// Builds the finding for a scenario from the run in which it failed. If `is_mildest` is set, all shorter and milder
-/// variants have passed, so the finding names the last injection, which is necessary. Otherwise it names the first,
-/// which led to the others.
-pub(super) fn describe(scenario: &Scenario, failed: &CheckedRun, is_mildest: bool) -> Finding {
+/// Builds the finding for a replay from the run and the episode in which it failed. If `is_mildest` is set, all shorter
+/// and milder variants have passed, so the finding names the last injection, which is necessary. Otherwise it names the
+/// first, which led to the others.
+pub(super) fn describe(
+    replay: &Replay,
+    failed: &CheckedRun,
+    episode: Option<&Episode>,
+    is_mildest: bool,
+) -> Finding {
     let mut finding = Finding::default();
     let (symptom, reason) = outcome::symptoms(&failed.results)
         .first()
         .copied()
         .unwrap_or(("", &failed.results.reason));
     (finding.symptom, finding.reason) = (symptom.to_owned(), reason.to_owned());
-    (finding.steps, finding.conditions) = (scenario.describe(), scenario.conditions());
+    (finding.steps, finding.conditions) = (replay.scenario.describe(), replay.conditions());
+    let hits = replay.hits();
     let hit = if is_mildest {
-        scenario.hits().next_back()
+        hits.last()
     } else {
-        scenario.hits().next()
+        hits.first()
     };
-    finding.site = hit.map(|hit| outcome::site(&hit.site));
-    finding.action = hit.map(|hit| hit.action.to_string());
+    finding.site = hit.map(|(site, _)| outcome::site(site));
+    finding.action = hit.map(|(_, action)| action.to_string());
+    let faults = episode.map_or(&[][..], |episode| &episode.faults);
+    let (Some(episode), Some(first), Some(last)) = (episode, faults.first(), faults.last()) else {
+        return finding;
+    };
+    finding.scenario = Some(replay.scenario.name().to_owned());
+    finding.situations = episodes::record(episode).situations;
+    finding.story = Story::new(&failed.recorded, first.number);
 
     let effective = || {
-        failed
-            .recorded
-            .faults
-            .iter()
-            .rev()
-            .filter(|record| record.step == Step::Effective)
+        failed.recorded.faults.iter().rev().filter(|record| {
+            record.step == Step::Effective && (first.number..=last.number).contains(&record.fault)
+        })
     };
     let point = finding.site.as_ref().map(|site| site.point.as_str());
     if let Some(record) = effective()
@@ -44,12 +56,7 @@ pub(super) fn describe(scenario: &Scenario, failed: &CheckedRun, is_mildest: boo
         finding.last_operations = proof_strings(record, "last_operations");
         finding.operation = proof_string(record, "operation");
     }
-    let power_losses = scenario
-        .steps
-        .iter()
-        .filter(|(fault, _)| fault.kind == nemesis::Kind::PowerLoss);
-    let records = effective().filter(|record| record.kind == nemesis::Kind::PowerLoss.name());
-    for record in records.take(power_losses.count()) {
+    for record in effective().filter(|record| record.kind == nemesis::Kind::PowerLoss.name()) {
         finding
             .lost_operations
             .splice(..0, proof_strings(record, "lost_operations"));
@@ -59,18 +66,6 @@ pub(super) fn describe(scenario: &Scenario, failed: &CheckedRun, is_mildest: boo
     }
     finding.missing_sync = missing_sync(&finding).filter(|_| is_mildest);
     finding
-}
-
-/// Returns how often a run has injected the last fault of a scenario.
-pub(super) fn repetitions(scenario: &Scenario, checked: &CheckedRun) -> u32 {
-    let steps = scenario.steps.len() as u32;
-    let effective = checked
-        .recorded
-        .faults
-        .iter()
-        .filter(|record| record.step == Step::Effective);
-    let repetitions = effective.filter_map(|record| (record.fault - 1).checked_div(steps));
-    repetitions.unique().count() as u32
 }
 
 /// Names the sync whose absence caused the failure. Assumes that the store survives the same crash without data loss.

@@ -1,24 +1,28 @@
-//! An exploration: rounds in which [`nemesis::explore`] crashes the store at every file operation that it sees.
+//! An exploration: rounds in which [`nemesis::explore`] runs scenarios, and crashes the store at the file operations that it
+//! sees.
 //!
 //! Each round is an ordinary run on a fresh cluster, with a directory, checks and a report of its own. A round ends at its first
 //! violation, which is then reduced to a finding by further runs.
 //!
 //! | module | job |
 //! |---|---|
+//! | `library` | the built-in and the user's scenarios |
 //! | `variation` | the settings, load and other faults that are drawn for a round |
 //! | `outcome` | the record of a checked round, and the episode that a violation is attributed to |
 //! | `triage` | which violations are known, and when the others are reduced |
-//! | `scenario` | the faults of a finding, the spec that repeats them, and their milder variants |
+//! | `replay` | the steps of a finding, the specs that repeat them, and their milder variants |
 //! | `reduce` | the runs that find the mildest variant that still fails |
 //! | `finding` | the bug report |
 
 mod finding;
+pub(crate) mod library;
 mod outcome;
 mod reduce;
-mod scenario;
+mod replay;
 mod triage;
 mod variation;
 
+pub(crate) use reduce::{FINDING_SPEC, TIMED_SPEC};
 pub(crate) use variation::{base_spec, default_spec};
 
 use super::ConsecutiveErrors;
@@ -32,6 +36,7 @@ use crate::spec::{Span, Spec};
 use checker::Validity;
 use itertools::Itertools;
 use nemesis::explore::{Action, Explorer, Site};
+use nemesis::scenario::Scenario;
 use results::amounts::pluralize;
 use results::explore::{Entry, Exploration, Round, Store, Summary};
 use results::report::Document;
@@ -69,7 +74,8 @@ pub(crate) fn header(spec: &Spec, system: &dyn System, seed: u64) -> Exploration
     use nemesis::explore::Phase;
     let is_possible = |phase: &Phase| match phase {
         Phase::Maintenance => !system.maintenance().is_empty(),
-        Phase::CatchUp => spec.nodes >= 3,
+        Phase::CatchUp | Phase::Election => spec.nodes >= 3,
+        Phase::Truncation => spec.nodes >= 3 && spec.nodes % 2 == 1,
         Phase::Join => {
             let rejoins = system
                 .servers()
@@ -98,14 +104,16 @@ pub(crate) fn header(spec: &Spec, system: &dyn System, seed: u64) -> Exploration
     header
 }
 
-/// Returns the excluded fault kinds in the form that the header stores, or an error if one of them cannot be excluded.
+/// Returns the excluded fault kinds and scenarios in the form that the header stores, or an error if one of them cannot be excluded.
 pub(crate) fn excluded_faults(names: &[String], spec: &Spec) -> Result<Vec<String>> {
     let excludable = Explorer::EXCLUDABLE.map(nemesis::Kind::name);
     for name in names {
-        if !excludable.contains(&name.as_str()) {
+        if !excludable.contains(&name.as_str())
+            && Scenario::built_in().all(|each| each.name() != name)
+        {
             let choices = excludable.join(", ");
             return Err(Failure::usage(format!(
-                "without: cannot exclude `{name}`. Choose from {choices}"
+                "without: cannot exclude `{name}`. Choose from {choices}, or name a scenario"
             )));
         }
         if spec.nemesis.contains(name) {
@@ -172,10 +180,16 @@ impl<'a> Search<'a> {
             let hash = workloads::seed::derive(0, &site.to_string());
             part.is_none_or(|part| part.has(hash as usize))
         });
-        for name in &header.without {
-            explorer.exclude(name.parse().map_err(Failure::usage)?);
+        // The other names are those of scenarios.
+        for kind in header.without.iter().filter_map(|name| name.parse().ok()) {
+            explorer.exclude(kind);
         }
+        explorer.set_scenarios(library::selected(store, &header)?);
         let summary = Summary::new(&header, &entries);
+        for known in &summary.scenarios {
+            let time = Duration::try_from_secs_f64(known.seconds).unwrap_or_default();
+            explorer.remember_scenario(&known.scenario.name, time, known.episodes);
+        }
         for known in &summary.sites {
             // Skip sites that a later release wrote in a format that this one cannot parse.
             let Ok(site) = serde_json::from_value::<Site>(serde_json::json!(known.site)) else {
@@ -221,6 +235,7 @@ impl<'a> Search<'a> {
                 || self.header.fail_fast && !summary.findings.is_empty()
                 || is_done(&summary)
                 || summary.rounds.last().is_some_and(|round| round.bypassed)
+                || summary.why_nothing_can_run().is_some()
                 || self.session.interrupt().happened();
             if is_over {
                 self.reduce_findings(true).await?;
@@ -231,7 +246,7 @@ impl<'a> Search<'a> {
             match self.round(seed, remaining, &summary).await {
                 Ok(()) => drop(errors.should_stop(true)),
                 // If a round fails to run before any injection, the setup is wrong, so do not retry.
-                Err(failure) if summary.injections == 0 || errors.should_stop(false) => {
+                Err(failure) if !summary.has_injected() || errors.should_stop(false) => {
                     return Err(failure);
                 }
                 Err(failure) => {
@@ -271,7 +286,7 @@ impl<'a> Search<'a> {
             self.session.environment(),
             seed,
             summary_before.rounds.len(),
-            self.explorer.recovery_time(),
+            &self.explorer,
         )?;
         let default_time = (ROUND_TIME * spec.stretch.unwrap_or(1))
             .max(self.overhead.unwrap_or_default() * LOAD_PER_OVERHEAD);
@@ -308,7 +323,11 @@ impl<'a> Search<'a> {
         if last_sites != Some(&sites) {
             self.append(sites)?;
         }
-        let suspects = outcome::suspects(&checked, &log);
+        let scenarios = outcome::scenarios(&log);
+        if !log.scenarios.is_empty() && !self.entries.contains(&scenarios) {
+            self.append(scenarios)?;
+        }
+        let suspects = outcome::suspects(&checked, &log.episodes);
         let mut round = outcome::round(&checked, &log, suspects.last().copied());
         (round.run, round.seconds) = (
             self.relative(checked.folder.path()),

@@ -1,11 +1,12 @@
 //! Derives the record of a checked round, and selects the episodes that may have caused its violation.
 
+use crate::run::episodes;
 use crate::run::evaluation::CheckedRun;
-use checker::Validity;
-use nemesis::explore::{Explorer, RoundLog};
+use checker::{Validity, Verdict};
+use nemesis::explore::{Episode, Explorer, RoundLog};
 use results::Results;
 use results::diagnosis::Suspect;
-use results::explore::{Entry, Injection, Outcome, Round, Site};
+use results::explore::{Entry, Injection, Outcome, Round, ScenarioRecord, Site};
 use results::suite::Blame;
 
 /// Maximum number of suspect episodes. Damage can take a few episodes to become visible.
@@ -73,37 +74,53 @@ pub(super) fn sites(log: &RoundLog, explorer: &Explorer) -> Entry {
     Entry::Sites { sites }
 }
 
+/// Returns the record that lists the scenarios.
+pub(super) fn scenarios(log: &RoundLog) -> Entry {
+    let scenarios = log.scenarios.iter().map(|(scenario, unavailable)| {
+        let mut record = ScenarioRecord::default();
+        (record.name, record.about) = (scenario.name().to_owned(), scenario.about().to_owned());
+        record.situations = scenario
+            .situations()
+            .into_iter()
+            .map(str::to_owned)
+            .collect();
+        record.unavailable.clone_from(unavailable);
+        record
+    });
+    let scenarios = scenarios.collect();
+    Entry::Scenarios { scenarios }
+}
+
 /// Returns the positions of the episodes that may have caused the violation, the most likely last.
-pub(super) fn suspects(checked: &CheckedRun, log: &RoundLog) -> Vec<usize> {
+pub(super) fn suspects(checked: &CheckedRun, episodes: &[Episode]) -> Vec<usize> {
     let results = &checked.results;
     if results.valid != Validity::Invalid {
         return Vec::new();
     }
     // A round stops as soon as it detects a violation. A violation that only the final checks found may come from an
     // earlier episode.
-    let ended_early = log
-        .episodes
-        .last()
-        .is_some_and(|episode| !episode.is_verified);
+    let ended_early = episodes.last().is_some_and(|episode| !episode.is_verified);
     let first_bad_ms = Suspect::find(&results.checks).map(|(_, suspect)| suspect.first_bad_ms);
     let limit_ms = first_bad_ms.filter(|_| !ended_early).unwrap_or(f64::MAX);
-    let before = log
-        .episodes
-        .iter()
-        .take_while(|episode| episode.faults[0].start_ms as f64 <= limit_ms);
+    let before = episodes.iter().take_while(|episode| {
+        let first = episode.faults.first();
+        first.is_none_or(|fault| fault.start_ms as f64 <= limit_ms)
+    });
     let count = before.count();
     (count.saturating_sub(MAX_SUSPECTS)..count).collect()
+}
+
+/// Returns a check of the store that could not decide. Gates and the check of a scenario only verify that a run followed
+/// its plan, whereas an exploration simply does not count a fault that had no effect.
+pub(super) fn undecided_check(results: &Results) -> Option<(&String, &Verdict)> {
+    let mut checks = results.checks.iter();
+    checks.find(|(name, verdict)| verdict.valid == Validity::Unknown && *name != episodes::CHECK)
 }
 
 /// Returns the record of a round, given the index of the episode that its violation is attributed to.
 pub(super) fn round(checked: &CheckedRun, log: &RoundLog, culprit: Option<usize>) -> Round {
     let results = &checked.results;
-    // Ignore gates, which verify that a run followed its fault schedule. An exploration simply does not count a fault
-    // that had no effect.
-    let undecided = results
-        .checks
-        .iter()
-        .find(|(_, verdict)| verdict.valid == Validity::Unknown);
+    let undecided = undecided_check(results);
     let mut round = Round::default();
     let (valid, reason) = match (results.valid, &log.bypass, undecided) {
         (Validity::Invalid, ..) => (Validity::Invalid, results.reason.clone()),
@@ -123,6 +140,9 @@ pub(super) fn round(checked: &CheckedRun, log: &RoundLog, culprit: Option<usize>
             Validity::Invalid if Some(position) < culprit => Outcome::Survived,
             _ => Outcome::Undecided,
         };
+        let mut record = episodes::record(episode);
+        record.outcome = outcome;
+        round.episodes.push(record);
         round.injections.extend(episode.hits.iter().map(|hit| {
             let mut injection = Injection::default();
             (injection.site, injection.action, injection.outcome) =
@@ -146,7 +166,6 @@ pub(super) fn round(checked: &CheckedRun, log: &RoundLog, culprit: Option<usize>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use checker::Verdict;
 
     #[test]
     fn only_an_outage_is_excused_and_only_by_an_overload() {

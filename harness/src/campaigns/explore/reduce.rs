@@ -4,14 +4,16 @@
 //! A round has many faults, so its last episode is only a suspect. It becomes the cause when it fails again alone. Likewise, a
 //! sync is called missing only if a run in which nothing but that loss differed has passed.
 
-use super::scenario::{Scenario, Variant};
+use super::replay::{Replay, Variant};
 use super::triage::Violation;
 use super::{Search, finding, outcome};
 use crate::exit::{At as _, Result};
 use crate::run::evaluation::CheckedRun;
 use crate::run_store::remove_data;
 use crate::spec::Spec;
+use nemesis::explore::{Episode, Explorer};
 use results::explore::{Attempt, Finding};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// The duration and the number of repetitions for confirming a scenario, for trying a variant, and for the spec of a
@@ -20,8 +22,20 @@ const CONFIRMATION_BUDGET: (Duration, u32) = (Duration::from_secs(15), 5);
 const VARIANT_BUDGET: (Duration, u32) = (Duration::from_secs(8), 3);
 const FINDING_BUDGET: (Duration, u32) = (Duration::from_secs(60), 20);
 
-/// A scenario, and a run in which it has failed.
-type Failing = (Scenario, CheckedRun);
+/// The files of a finding, in the directory of the run that failed. The spec repeats the scenario. The timed spec has the
+/// same faults as a schedule, and exists only if a schedule can express them.
+pub(crate) const FINDING_SPEC: &str = "finding.yaml";
+const FINDING_SCENARIO: &str = "finding-scenario.yaml";
+pub(crate) const TIMED_SPEC: &str = "finding-timed.yaml";
+/// The scenario of the current attempt, in the directory of the exploration. Each run keeps a copy.
+const ATTEMPT_SCENARIO: &str = "attempt.yaml";
+
+/// A replay, with the run and the episode in which it has failed.
+struct Failing {
+    replay: Replay,
+    run: CheckedRun,
+    episode: Option<Episode>,
+}
 
 struct Reduction<'a> {
     search: &'a Search<'a>,
@@ -36,7 +50,7 @@ pub(super) async fn reduce(search: &Search<'_>, violation: Violation) -> Result<
     let (began, suspects) = (Instant::now(), &violation.suspects[..]);
     let candidate = |change: &str, episodes| Variant {
         change: change.to_owned(),
-        scenario: Scenario::new(episodes, violation.round.filesystem()),
+        replay: Replay::new(episodes, violation.round.filesystem()),
     };
     let mut candidates = vec![candidate(
         "the last episode alone",
@@ -72,17 +86,30 @@ pub(super) async fn reduce(search: &Search<'_>, violation: Violation) -> Result<
 }
 
 impl Search<'_> {
-    /// Writes the spec that repeats a scenario into the directory of the run in which it failed, and returns its path.
-    pub(super) fn write_finding_spec(
+    /// Writes the files of a finding into the directory of the run that failed, and returns the path of its spec.
+    pub(super) fn write_finding_specs(
         &self,
-        scenario: &Scenario,
+        replay: &Replay,
         round: &Spec,
         failed: &CheckedRun,
+        episode: Option<&Episode>,
     ) -> Result<String> {
-        let (spec, _) = scenario.spec(round, FINDING_BUDGET.0, FINDING_BUDGET.1);
-        let path = failed.folder.path().join("finding.yaml");
-        std::fs::write(&path, serde_yaml::to_string(&spec)?).harness_at(&path)?;
-        Ok(self.relative(&path))
+        let (time, repetitions) = FINDING_BUDGET;
+        let write = |name: &str, text: String| {
+            let path = failed.folder.path().join(name);
+            std::fs::write(&path, text).harness_at(&path)
+        };
+        if !replay.scenario.is_empty() {
+            write(FINDING_SCENARIO, replay.scenario.to_yaml())?;
+        }
+        if let Some(timed) =
+            episode.and_then(|episode| replay.timed_spec(round, episode, repetitions))
+        {
+            write(TIMED_SPEC, serde_yaml::to_string(&timed)?)?;
+        }
+        let spec = replay.spec(round, FINDING_SCENARIO, time, repetitions);
+        write(FINDING_SPEC, serde_yaml::to_string(&spec)?)?;
+        Ok(self.relative(&failed.folder.path().join(FINDING_SPEC)))
     }
 }
 
@@ -90,45 +117,65 @@ impl Reduction<'_> {
     async fn simplify(&mut self, mut failing: Failing) -> Result<Finding> {
         let (search, violation) = (self.search, self.violation);
         for variants in [
-            Scenario::shorter,
-            Scenario::without_network_faults,
-            Scenario::milder,
+            Replay::shorter,
+            Replay::without_network_faults,
+            Replay::milder,
         ] {
             failing = self
-                .first_failing(variants(&failing.0), VARIANT_BUDGET)
+                .first_failing(variants(&failing.replay), VARIANT_BUDGET)
                 .await?
                 .unwrap_or(failing);
         }
-        let ((scenario, failed), is_complete) =
-            (failing, || !search.session.interrupt().happened());
-        let mut finding = finding::describe(&scenario, &failed, is_complete());
+        let Failing {
+            replay,
+            run,
+            episode,
+        } = failing;
+        let is_complete = !search.session.interrupt().happened() && self.are_all_decided();
+        let mut finding = finding::describe(&replay, &run, episode.as_ref(), is_complete);
         (finding.round, finding.found_after_s) = (
             violation.finding.round.clone(),
             violation.finding.found_after_s,
         );
-        finding.run = search.relative(failed.folder.path());
-        finding.spec = search.write_finding_spec(&scenario, &violation.round, &failed)?;
+        finding.run = search.relative(run.folder.path());
+        finding.spec =
+            search.write_finding_specs(&replay, &violation.round, &run, episode.as_ref())?;
         finding.is_reproduced = true;
 
         // The control runs only affect the report. The spec keeps its crash point, where the violation is most likely.
-        if let Some(untargeted) = scenario.without_points() {
+        if let Some(untargeted) = replay.without_points() {
+            let attempts = self.attempts.len();
             let fails = self
                 .first_failing(vec![untargeted], VARIANT_BUDGET)
                 .await?
                 .is_some();
-            finding.needs_point = (fails || is_complete()).then_some(!fails);
+            let has_passed = self
+                .attempts
+                .get(attempts)
+                .is_some_and(|control| !control.is_undecided);
+            finding.needs_point = (fails || has_passed).then_some(!fails);
         } else if finding.site.is_none() {
             finding.needs_point = Some(false);
         }
         if finding.needs_point == Some(false)
-            && !scenario.steps.is_empty()
-            && let Some((control, _)) = self
-                .first_failing(vec![scenario.without_faults()], VARIANT_BUDGET)
+            && !replay.scenario.is_empty()
+            && let Some(control) = self
+                .first_failing(vec![Replay::without_faults()], VARIANT_BUDGET)
                 .await?
         {
-            (finding.conditions, finding.missing_sync) = (control.conditions(), None);
+            (finding.conditions, finding.missing_sync) = (control.replay.conditions(), None);
         }
         Ok(finding)
+    }
+
+    /// Returns whether every variant since the last one that failed has really been tried.
+    fn are_all_decided(&self) -> bool {
+        let mut since_failure = self
+            .attempts
+            .iter()
+            .rev()
+            .take_while(|attempt| !attempt.failed);
+        since_failure.all(|attempt| !attempt.is_undecided)
     }
 
     /// Runs variants until one shows a symptom of the violation.
@@ -138,41 +185,82 @@ impl Reduction<'_> {
         (time, repetitions): (Duration, u32),
     ) -> Result<Option<Failing>> {
         let (search, session, violation) = (self.search, self.search.session, self.violation);
-        for Variant { change, scenario } in variants {
+        for Variant { change, replay } in variants {
             if session.interrupt().happened() {
                 break;
             }
             session.progress().phase("reduce", &change);
-            let (spec, _) = scenario.spec(
-                &violation.round,
-                time,
-                repetitions.max(3 * self.repetitions_needed),
-            );
-            let seed = workloads::seed::derive(violation.seed, &change) % 1_000_000_000;
-            let checked = match search.run_once(spec, seed, None).await {
-                Ok(checked) => checked,
+            let mut attempt = Attempt::default();
+            attempt.change = change;
+            let repetitions = repetitions.max(3 * self.repetitions_needed);
+            let (run, mut episodes) = match self
+                .attempt(&replay, &attempt.change, time, repetitions)
+                .await
+            {
+                Ok(attempted) => attempted,
                 Err(failure) => {
                     session
                         .progress()
-                        .note(&format!("cannot try {change}: {failure}"));
+                        .note(&format!("cannot try {}: {failure}", attempt.change));
+                    attempt.is_undecided = true;
+                    self.attempts.push(attempt);
                     continue;
                 }
             };
-            let mut symptoms = outcome::symptoms(&checked.results).into_iter();
-            let has_failed = symptoms.any(|(symptom, _)| violation.symptoms.contains(&symptom));
-            let repetitions = finding::repetitions(&scenario, &checked);
-            let mut attempt = Attempt::default();
-            (attempt.change, attempt.run) = (change, search.relative(checked.folder.path()));
-            (attempt.failed, attempt.repetitions) = (has_failed, repetitions);
+            let mut symptoms = outcome::symptoms(&run.results).into_iter();
+            attempt.failed = symptoms.any(|(symptom, _)| violation.symptoms.contains(&symptom));
+            let culprit = outcome::suspects(&run, &episodes).last().copied();
+            episodes.truncate(culprit.map_or(episodes.len(), |culprit| culprit + 1));
+            let completed = episodes
+                .iter()
+                .filter(|episode| episode.abandoned.is_none());
+            attempt.repetitions = completed.count() as u32;
+            let is_exercised = attempt.repetitions > 0 || replay.scenario.is_empty();
+            attempt.is_undecided = !attempt.failed
+                && (!is_exercised || outcome::undecided_check(&run.results).is_some());
+            attempt.run = search.relative(run.folder.path());
+            if attempt.failed {
+                self.repetitions_needed = attempt.repetitions.min(CONFIRMATION_BUDGET.1);
+                self.attempts.push(attempt);
+                let episode = episodes.pop();
+                return Ok(Some(Failing {
+                    replay,
+                    run,
+                    episode,
+                }));
+            }
             // A run that was cut short has not shown that its variant passes.
             self.attempts
-                .extend((has_failed || !session.interrupt().happened()).then_some(attempt));
-            if has_failed {
-                self.repetitions_needed = repetitions.min(CONFIRMATION_BUDGET.1);
-                return Ok(Some((scenario, checked)));
-            }
-            remove_data(checked.folder.path())?;
+                .extend((!session.interrupt().happened()).then_some(attempt));
+            remove_data(run.folder.path())?;
         }
         Ok(None)
+    }
+
+    /// Repeats a replay on a fresh cluster.
+    async fn attempt(
+        &self,
+        replay: &Replay,
+        change: &str,
+        time: Duration,
+        repetitions: u32,
+    ) -> Result<(CheckedRun, Vec<Episode>)> {
+        let (search, violation) = (self.search, self.violation);
+        let seed = workloads::seed::derive(violation.seed, change) % 1_000_000_000;
+        let file = search.store.path().join(ATTEMPT_SCENARIO);
+        let spec = replay.spec(
+            &violation.round,
+            &file.display().to_string(),
+            time,
+            repetitions,
+        );
+        if replay.scenario.is_empty() {
+            return Ok((search.run_once(spec, seed, None).await?, Vec::new()));
+        }
+        std::fs::write(&file, replay.scenario.to_yaml()).harness_at(&file)?;
+        let explorer = Arc::new(Explorer::repeating(replay.scenario.clone()));
+        let run = search.run_once(spec, seed, Some(explorer.clone())).await;
+        std::fs::remove_file(&file).harness_at(&file)?;
+        Ok((run?, explorer.episodes()))
     }
 }

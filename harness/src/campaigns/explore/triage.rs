@@ -4,7 +4,7 @@
 //! only a share of the time. The first finding of a symptom in a phase has priority, and is reduced after the search if
 //! necessary.
 
-use super::scenario::Scenario;
+use super::replay::Replay;
 use super::{Search, finding, outcome, reduce};
 use crate::exit::Result;
 use crate::run::evaluation::CheckedRun;
@@ -64,18 +64,14 @@ impl Search<'_> {
         spec: Spec,
         suspects: Vec<Episode>,
     ) -> Result<()> {
-        let scenario = Scenario::new(
-            &suspects[suspects.len().saturating_sub(1)..],
-            spec.filesystem(),
-        );
-        let mut finding = finding::describe(&scenario, checked, false);
+        let last = &suspects[suspects.len().saturating_sub(1)..];
+        let replay = Replay::new(last, spec.filesystem());
+        let mut finding = finding::describe(&replay, checked, last.first(), false);
         (finding.round, finding.run) = (round.run.clone(), round.run.clone());
-        finding.spec = self.write_finding_spec(&scenario, &spec, checked)?;
+        finding.spec = self.write_finding_specs(&replay, &spec, checked, last.first())?;
         finding.found_after_s = self.began.elapsed().as_secs_f64();
-        let culprit_start_ms = scenario
-            .steps
-            .first()
-            .map_or(0, |(fault, _)| fault.start_ms);
+        let first_fault = last.first().and_then(|episode| episode.faults.first());
+        let culprit_start_ms = first_fault.map_or(0, |fault| fault.start_ms);
         let time_to_fail = Duration::from_secs_f64(round.seconds)
             .saturating_sub(Duration::from_millis(culprit_start_ms));
         let mut violation = Violation {
@@ -97,7 +93,10 @@ impl Search<'_> {
         let at = finding.action.as_ref().zip(finding.site.as_ref());
         let cause = at
             .map(|(action, site)| format!("{action} at `{site}`"))
-            .or(finding.steps.first().cloned());
+            .or(finding
+                .scenario
+                .as_ref()
+                .map(|name| format!("scenario {name}")));
         self.session.progress().note(&format!(
             "violation{} after {:.0} s{}: {}",
             if is_known { " again" } else { "" },

@@ -9,6 +9,7 @@ use crate::run::{prefill, prepare};
 use crate::spec::load::{LoadRule, RECOVERING};
 use crate::spec::{Background, Setting, Size, Span, Spec};
 use nemesis::Kind;
+use nemesis::explore::Explorer;
 use nemesis::stream::Stream;
 use results::explore::Exploration;
 use std::path::PathBuf;
@@ -31,6 +32,10 @@ const OTHER_FAULTS: [Kind; 9] = [
 /// Time between two snapshots, in tenths of a second. Rounds cycle through these values: short intervals reach the
 /// crash points of a snapshot sooner, and long ones keep the next snapshot from repairing the damage.
 const INTERVAL_TENTHS: [u64; 5] = [3, 8, 5, 15, 2];
+/// The same for the rounds with rare snapshots, in which no snapshot repairs a damaged log. It outlasts any round.
+const RARE_INTERVAL_TENTHS: u64 = 6_000;
+/// One in this many rounds has rare snapshots, beginning with the second.
+const RARE_SNAPSHOTS_PERIOD: usize = 3;
 const BACKGROUND_KEYS: u64 = 200;
 /// A server that recovers more slowly than this under load nearly always needs a snapshot.
 const SLOW_RECOVERY: Duration = Duration::from_secs(1);
@@ -60,6 +65,11 @@ pub(crate) fn base_spec(mut spec: Spec) -> Result<Spec> {
             "schedule: an exploration chooses its own faults. Remove the schedule, or run it with `shakedown test`",
         ));
     }
+    if let Some(entry) = spec.scenario_entry() {
+        return Err(Failure::usage(format!(
+            "nemesis: `{entry}` is a scenario. Add its file to an exploration with --scenario, or select it with --only"
+        )));
+    }
     if spec.upgrade_to.is_some() {
         return Err(Failure::usage(
             "upgrade_to: an exploration cannot upgrade servers. Use `shakedown test` for that",
@@ -87,14 +97,14 @@ pub(super) fn round_seed(header: &Exploration, index: usize) -> u64 {
     workloads::seed::derive(header.seed, &name) % 1_000_000_000
 }
 
-/// Draws the spec of the round with this index.
+/// Draws the spec of the round with this index, and tells the explorer how often it has snapshots.
 pub(super) fn draw(
     base: &Spec,
     binary: Option<PathBuf>,
     environment: &str,
     seed: u64,
     index: usize,
-    recovery_time: Duration,
+    explorer: &Explorer,
 ) -> Result<Spec> {
     let check = |spec: &Spec| prepare::check_explorable(spec.clone(), binary.clone());
     let (mut spec, mut stream) = (base.clone(), Stream::derive(seed, "explore/variation"));
@@ -132,7 +142,11 @@ pub(super) fn draw(
         });
     }
     // Some bugs need writes during a recovery. But those writes can force a snapshot transfer, which masks other bugs.
-    let loaded_every = if recovery_time > SLOW_RECOVERY { 4 } else { 2 };
+    let loaded_every = if explorer.recovery_time() > SLOW_RECOVERY {
+        4
+    } else {
+        2
+    };
     if spec.nodes >= 3 && index % loaded_every != 1 {
         let rule = LoadRule {
             servers: RECOVERING.into(),
@@ -145,10 +159,30 @@ pub(super) fn draw(
     }
     // About half of the workload's operations write.
     let writes = spec.rate / 2 + spec.background.as_ref().map_or(0, |writes| writes.rate);
-    let tenths = INTERVAL_TENTHS[index % INTERVAL_TENTHS.len()];
-    for (position, interval) in system.intervals().iter().enumerate() {
+    let mut tenths = INTERVAL_TENTHS[index % INTERVAL_TENTHS.len()];
+    let intervals = system.intervals();
+    if intervals
+        .first()
+        .is_some_and(|interval| !spec.settings.contains_key(interval.key))
+    {
+        let is_due = spec.nodes >= 3 && index % RARE_SNAPSHOTS_PERIOD == 1;
+        let are_rare = if explorer.has_scenario_for(is_due) {
+            is_due
+        } else {
+            !is_due
+        };
+        explorer.set_rare_snapshots(are_rare);
+        if are_rare {
+            tenths = RARE_INTERVAL_TENTHS;
+        }
+    }
+    for (position, interval) in intervals.iter().enumerate() {
         if position == 0 || stream.below(3) == 0 {
-            set_unless_given(&mut spec, interval.key, low_value(interval, writes, tenths));
+            set_unless_given(
+                &mut spec,
+                interval.key,
+                interval_value(interval, writes, tenths),
+            );
         }
     }
     let optional_settings = system
@@ -174,7 +208,7 @@ fn set_unless_given(spec: &mut Spec, key: &str, value: String) {
 }
 
 /// Returns a value of the setting that triggers a snapshot after `tenths` tenths of a second.
-fn low_value(interval: &IntervalSetting, writes_per_second: u64, tenths: u64) -> String {
+fn interval_value(interval: &IntervalSetting, writes_per_second: u64, tenths: u64) -> String {
     /// Approximate size of one write's log entry, in bytes.
     const ENTRY_BYTES: u64 = 400;
     let entries = writes_per_second * tenths / 10;
@@ -197,7 +231,7 @@ mod tests {
     fn an_interval_is_low_but_within_the_range_of_its_setting() {
         let value = |unit, from| {
             let (key, to, never) = ("interval", 1_000_000, None);
-            low_value(
+            interval_value(
                 &IntervalSetting {
                     key,
                     unit,

@@ -1,6 +1,7 @@
 //! Merges the explorations of one store that ran on several machines.
 
 use super::{BUILD_ONCE, copy_run};
+use crate::campaigns::explore::library;
 use crate::campaigns::{new_dir, same_program};
 use crate::exit::{At as _, Failure, Result};
 use crate::spec;
@@ -24,6 +25,9 @@ pub(crate) fn exploration(directories: &[PathBuf], runs: &Path) -> Result<Store>
     // Mark the merged exploration as finished only after all runs have been copied.
     let finished = std::mem::take(&mut merged.finished);
     let store = Store::create(&path, &spec, &merged)?;
+    for (scenario, text) in library::stored(&directories[0], &merged)? {
+        library::store(&path, scenario.name(), &text)?;
+    }
     for (directory, entries) in directories.iter().zip(lines) {
         let mut copied = BTreeMap::new();
         for mut entry in entries {

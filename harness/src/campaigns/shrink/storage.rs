@@ -3,6 +3,7 @@
 use super::search::describe_size;
 use super::{Attempts, Search, Shrunk, StopReason};
 use crate::campaigns::command_line;
+use crate::campaigns::explore::TIMED_SPEC;
 use crate::exit::{At as _, Result};
 use crate::run::prepare::{self, ValidatedSpec};
 use crate::spec::Spec;
@@ -24,6 +25,16 @@ pub fn base(directory: &RunDir, binary: Option<PathBuf>) -> Result<ValidatedSpec
     // Read the spec as a repeat would, with the store description that was saved with the run.
     let mut spec = Spec::read(&directory.spec())?;
     spec.seed = Some(run.seed);
+    if spec.scenario_entry().is_some() {
+        let timed = directory.path().join(TIMED_SPEC);
+        if !timed.exists() {
+            let why = "this run follows a scenario, which has no schedule to shrink. `shakedown explore --scenario FILE` \
+                       reduces the violations that a scenario causes";
+            return Err(why).usage_at(directory.path());
+        }
+        let timed = Spec::read(&timed)?;
+        (spec.nemesis, spec.schedule, spec.time) = (Vec::new(), timed.schedule, timed.time);
+    }
     let checked = prepare::check(spec.clone(), binary.clone())?;
     spec.schedule =
         prepare::plan_for(&spec, &checked.kinds, run.seed, checked.system.as_ref())?.faults;

@@ -51,6 +51,8 @@ struct Tenure {
     last: Sample,
     /// The first index that it reported beyond those known at the start.
     new_index: Option<u64>,
+    /// The applied index of the report before it, if that had a lower term.
+    applied_in_earlier_term: Option<u64>,
 }
 
 impl Tenure {
@@ -62,6 +64,14 @@ impl Tenure {
     fn is_confirmed(&self) -> bool {
         let applied = self.last.applied.or(self.last.commit);
         self.duration() >= CONFIRMED_AFTER && self.new_index.is_some() && applied > self.new_index
+    }
+
+    /// Returns whether the term is the server's current one although it has committed nothing in it: the term rose
+    /// while the applied index stood still, so it cannot be that of an applied entry.
+    fn is_current_without_entries(&self) -> bool {
+        self.duration() >= CONFIRMED_AFTER
+            && self.applied_in_earlier_term.is_some()
+            && self.applied_in_earlier_term == self.last.applied
     }
 }
 
@@ -113,8 +123,14 @@ impl Invariants {
         let claim = |server: &'_ Server| -> Option<(u64, bool)> {
             let tenure = server.tenure.as_ref()?;
             let last = &tenure.last;
-            (last.role == "leader" && last.term == term && last.time + FRESH >= sample.time)
-                .then(|| (tenure.first.time, tenure.is_confirmed()))
+            (last.role == "leader" && last.term == term && last.time + FRESH >= sample.time).then(
+                || {
+                    (
+                        tenure.first.time,
+                        tenure.is_confirmed() || tenure.is_current_without_entries(),
+                    )
+                },
+            )
         };
         let (since, is_confirmed) = claim(&self.servers[node]).filter(|_| term > 0)?;
         let earlier =
@@ -141,10 +157,21 @@ impl Server {
     fn extend_tenure(&mut self, sample: &Sample) {
         let same =
             |tenure: &Tenure| (tenure.last.term, &tenure.last.role) == (sample.term, &sample.role);
+        let applied_in_earlier_term = self.tenure.as_ref().and_then(|before| {
+            if before.last.term == sample.term {
+                before.applied_in_earlier_term
+            } else {
+                before
+                    .last
+                    .applied
+                    .filter(|_| (1..sample.term).contains(&before.last.term))
+            }
+        });
         let mut tenure = self.tenure.take().filter(same).unwrap_or_else(|| Tenure {
             first: sample.clone(),
             last: sample.clone(),
             new_index: None,
+            applied_in_earlier_term,
         });
         let index = |sample: &Sample| sample.commit.max(sample.applied);
         if tenure.new_index.is_none() && index(sample) > index(&tenure.first) {

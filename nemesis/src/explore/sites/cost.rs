@@ -31,6 +31,7 @@ impl Sites {
         let is_tried_with_other_error =
             [Action::IoError, Action::NoSpace].into_iter().any(|other| {
                 action.is_error()
+                    && !action.is_on_witness()
                     && self
                         .known
                         .get(site)
@@ -48,7 +49,7 @@ impl Sites {
             Action::PowerLoss => site.phase == Phase::Steady && site.role == Role::Server,
             _ => action.kind() == Kind::PowerLoss,
         };
-        let tries_cost = match rank(point, action) {
+        let tries_cost = match rank(point, action.base()) {
             _ if loses_appends && self.is_frequent_sync(site) => {
                 (tries(site) / 2).max(TRY_COST * tries(site).saturating_sub(APPEND_REPEATS))
             }
@@ -95,9 +96,11 @@ fn rank(point: &Point, action: Action) -> u32 {
 pub(super) fn weight(action: Action, has_unkilled: bool) -> u64 {
     match action {
         Action::Kill if has_unkilled => 16,
-        Action::Kill | Action::PowerLoss => 6,
+        Action::WitnessKill => 8,
+        Action::Kill | Action::PowerLoss | Action::WitnessTornWrite => 6,
         Action::PowerLossAll | Action::TornWrite | Action::IoError => 4,
+        Action::WitnessPowerLoss | Action::WitnessIoError => 4,
         Action::KillSender | Action::CutLink | Action::NoSpace => 2,
-        Action::HoldLink | Action::Delay => 1,
+        Action::HoldLink | Action::Delay | Action::KillAll => 1,
     }
 }

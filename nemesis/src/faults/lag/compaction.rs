@@ -37,9 +37,10 @@ pub(super) async fn by_indexes(
         let follower_status = view.status(follower);
         if let (Some(leader_status), Some(follower_status)) = (leader_status, follower_status)
             && began.elapsed() >= hold
-            && has_passed(leader_status, follower_status)
+            && let Some(last) = follower_status.last_index
             // Check all servers, since any of them may be the leader when the follower returns.
-            && view.responses().all(|(node, peer)| node == follower || has_passed(peer, follower_status))
+            && let peers = view.responses().filter(|(node, _)| *node != follower)
+            && have_discarded(peers.map(|(_, status)| status), last + 1) == Some(true)
         {
             return Ok((follower_status.clone(), leader_status.first_index));
         }
@@ -138,8 +139,31 @@ async fn take_snapshots(ctx: &Context, follower: &NodeId) {
     }
 }
 
-/// Returns whether the log of `peer` no longer holds the next entry that `follower` needs.
-fn has_passed(peer: &ServerStatus, follower: &ServerStatus) -> bool {
-    let indices = peer.first_index.zip(follower.last_index);
-    indices.is_some_and(|(first, last)| first > last + 1)
+/// Returns whether these servers have all discarded the entry at `index`. Returns `None` if there are none, or one does
+/// not report its first index.
+pub(crate) fn have_discarded<'s>(
+    statuses: impl Iterator<Item = &'s ServerStatus>,
+    index: u64,
+) -> Option<bool> {
+    let first_indexes = Option::<Vec<u64>>::from_iter(statuses.map(|status| status.first_index))?;
+    Some(first_indexes.into_iter().min()? > index)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_reported_indexes_prove_a_compaction() {
+        let discarded = |first_indexes: &[Option<u64>]| {
+            let statuses = Vec::from_iter(first_indexes.iter().map(|first_index| ServerStatus {
+                first_index: *first_index,
+                ..ServerStatus::default()
+            }));
+            have_discarded(statuses.iter(), 10)
+        };
+        assert_eq!(discarded(&[Some(11), Some(30)]), Some(true));
+        assert_eq!(discarded(&[Some(10), Some(30)]), Some(false));
+        assert_eq!([discarded(&[]), discarded(&[Some(11), None])], [None, None]);
+    }
 }

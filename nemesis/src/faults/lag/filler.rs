@@ -89,6 +89,23 @@ pub(super) fn is_supported(system: &dyn System) -> bool {
     })
 }
 
+/// Sends one small write on a connection of its own, and ignores the outcome.
+pub(crate) async fn send_one(ctx: Context, node: NodeId, number: u64) {
+    let op = Op::Write {
+        key: key(number as usize),
+        value: if is_supported(ctx.system.as_ref()) {
+            Value::Text(format!("filler-{number}").into())
+        } else {
+            Value::Int(number as i64)
+        },
+    };
+    if ctx.system.supports(&op)
+        && let Ok(mut client) = ctx.system.connect(&node).await
+    {
+        client.invoke(&op, request_timeout(&ctx)).await;
+    }
+}
+
 fn key(writer: usize) -> Key {
     Key::Int(FIRST_KEY + 1 + (writer % KEYS) as i64)
 }

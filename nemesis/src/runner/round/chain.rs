@@ -1,21 +1,63 @@
 //! A chain of injections: each crash opens a window on the following recovery, in which the next fault may be injected.
 
-use super::window::{Reached, Window};
-use super::{Round, Victim};
+use super::Round;
+use super::window::{Armed, Reached, Window};
 use crate::crash_point::trap::Trap;
 use crate::explore::{Action, Hit, Phase, Role, fault};
 use crate::runner::injection::Injection;
 use crate::runner::targeting::WHEN;
+use crate::scenario::step::PlannedHit;
 use crate::{Error, FaultTarget, Kind, PlannedFault, Result, Target, View};
+use std::collections::VecDeque;
 use std::time::Duration;
+use testbed::NodeId;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// After this many consecutive injections, only new and rare sites are armed. After twice as many, the chain ends.
 const MAX_ROUTINE_INJECTIONS: usize = 3;
-/// A replay waits for each point this many times as long as the exploration did, and at least `MIN_REPLAY_WAIT`.
+/// How often the window after a crash arms ordinary sites. Making a follower lag is slow, so its catch-up is
+/// interrupted more often than a recovery.
+const CATCH_UP_CHAIN_PERCENT: u64 = 70;
+const RECOVERY_CHAIN_PERCENT: u64 = 35;
+/// How often the leader is replaced after a crash in a catch-up, because it would resend the same snapshot and so repair
+/// the damage. That is most promising when the follower has just published a file by a rename.
+const REPLACE_AFTER_RENAME_PERCENT: u64 = 80;
+const REPLACE_PERCENT: u64 = 20;
+/// A schedule waits for each point this many times as long as the exploration did, and at least `MIN_REPLAY_WAIT`.
 const REPLAY_WAIT_FACTOR: u32 = 3;
 const MIN_REPLAY_WAIT: Duration = Duration::from_secs(2);
+
+/// What a chain may inject.
+pub(super) struct Chain {
+    /// The actions that the search chooses from.
+    pub actions: Vec<Action>,
+    /// The remaining injections, if they are filled in.
+    pub planned: Option<VecDeque<PlannedHit>>,
+    /// Whether the chain ends at its first crash, and leaves the server down.
+    pub stays_down: bool,
+}
+
+/// What a chain has done.
+#[derive(Default)]
+pub(super) struct Chained {
+    pub hits: Vec<PlannedHit>,
+    /// The node of the last injection.
+    pub victim: Option<NodeId>,
+    /// Whether its server got an I/O error and kept running.
+    pub has_survived_error: bool,
+    /// The crash that the caller must heal.
+    pub left_down: Option<Injection>,
+}
+
+/// A fault that has been injected at a site.
+struct Injected {
+    reached: Reached,
+    injection: Injection,
+    /// The end of its planned duration.
+    end: Instant,
+    hit: PlannedHit,
+}
 
 impl Round<'_, '_> {
     /// Injects in this window and in those that follow from it, and heals everything. `in_force` is a fault whose healing
@@ -25,39 +67,49 @@ impl Round<'_, '_> {
         window: Window,
         mut in_force: Option<Injection>,
         view: &View,
-    ) -> Result<Option<Victim>> {
+        mut chain: Chain,
+    ) -> Result<Chained> {
         let run = self.run;
-        let (mut next, mut interrupted, mut last) = (Some(window), Vec::new(), None);
-        let mut change = None;
+        let (mut next, mut interrupted, mut chained) =
+            (Some(window), Vec::new(), Chained::default());
+        let (mut change, mut process_with_error) = (None, None);
         for injections in 1..=2 * MAX_ROUTINE_INJECTIONS {
             let Some(mut window) = next.take() else { break };
-            let injected = self.inject_in(&mut window, in_force.take(), &mut interrupted, view);
-            let Some((reached, injection, end)) = injected.await? else {
+            let injected = self.inject_in(
+                &mut window,
+                in_force.take(),
+                &mut interrupted,
+                view,
+                &mut chain,
+            );
+            let Some(Injected {
+                reached,
+                injection,
+                end,
+                mut hit,
+            }) = injected.await?
+            else {
                 break;
             };
-            last = Some((
-                reached.node.clone(),
-                reached.action,
-                run.ctx.process(&reached.node),
-            ));
+            chained.victim = Some(reached.node.clone());
+            process_with_error = run
+                .ctx
+                .process(&reached.node)
+                .filter(|_| hit.action.is_error());
+            if chain.stays_down && hit.action.is_crash() {
+                chained.left_down = Some(injection);
+                chained.hits.push(hit);
+                break;
+            }
             in_force = Some(injection);
-            // Sometimes replace the leader, because it would resend the same snapshot and so repair the damage of the
-            // crash.
-            let is_receiver_down = window.phase == Phase::CatchUp
-                && reached.action.is_crash()
-                && reached.action != Action::PowerLossAll;
-            let is_published = (
-                reached.site.point.is_before(),
-                reached.site.point.operation(),
-            ) == (false, "rename");
-            let percent = if is_published { 80 } else { 20 };
-            let changes_sender = reached.action == Action::HoldLink
-                || is_receiver_down && self.stream.lock().below(100) < percent;
-            if changes_sender {
+            hit.replace_leader |=
+                chain.planned.is_none() && self.draws_new_leader(&window, &reached);
+            if hit.replace_leader {
                 change = self.change_sender(&reached).await?;
             } else {
                 next = self.next_window(&window, reached, injections);
             }
+            chained.hits.push(hit);
             run.wait(end, None).await?;
         }
         if let Some(change) = change {
@@ -76,10 +128,25 @@ impl Round<'_, '_> {
             }
         }
         run.unwatched.lock().clear();
-        Ok(last.map(|(node, action, process)| Victim {
-            swallowed_error: action.is_error() && run.ctx.process(&node) == process,
-            node,
-        }))
+        chained.has_survived_error = process_with_error
+            .is_some_and(|process| run.ctx.process(&process.node) == Some(process));
+        Ok(chained)
+    }
+
+    /// Decides whether the leader is replaced during this injection.
+    fn draws_new_leader(&self, window: &Window, reached: &Reached) -> bool {
+        let is_receiver_down = window.phase == Phase::CatchUp
+            && !window.is_degraded
+            && reached.action.is_crash()
+            && reached.action != Action::PowerLossAll;
+        let point = &reached.site.point;
+        let percent = if !point.is_before() && point.operation() == "rename" {
+            REPLACE_AFTER_RENAME_PERCENT
+        } else {
+            REPLACE_PERCENT
+        };
+        reached.action == Action::HoldLink
+            || is_receiver_down && self.stream.lock().below(100) < percent
     }
 
     /// Returns the window that follows a crash, and decides whether it arms only rare sites. Other actions end the
@@ -92,10 +159,13 @@ impl Round<'_, '_> {
             .continued()
             .unwrap_or_else(|| Window::recovery(reached.node));
         next.is_degraded = window.is_degraded;
-        // Making a follower lag is slow, so its catch-up is interrupted more often than a recovery.
-        let percent = if next.phase == Phase::CatchUp { 70 } else { 35 };
-        let is_costly =
-            next.phase == Phase::CatchUp && self.explorer.state().scenarios.is_catch_up_costly();
+        let is_catch_up = next.phase == Phase::CatchUp;
+        let percent = if is_catch_up {
+            CATCH_UP_CHAIN_PERCENT
+        } else {
+            RECOVERY_CHAIN_PERCENT
+        };
+        let is_costly = is_catch_up && self.explorer.state().pace.is_catch_up_costly();
         next.only_rare = !is_costly
             && (injections >= MAX_ROUTINE_INJECTIONS || self.stream.lock().below(100) >= percent);
         Some(next)
@@ -109,9 +179,10 @@ impl Round<'_, '_> {
         in_force: Option<Injection>,
         interrupted: &mut Vec<Injection>,
         view: &View,
-    ) -> Result<Option<(Reached, Injection, Instant)>> {
+        chain: &mut Chain,
+    ) -> Result<Option<Injected>> {
         let (run, mut trap) = (self.run, Trap::new(self.run.ctx));
-        let choice = self.arm(window, &mut trap).await;
+        let armed = self.arm(window, &mut trap, chain).await;
         let (window, follows_fault) = (&*window, in_force.is_some());
         let (healed, is_healed) = watch::channel(!follows_fault);
         let heal = async {
@@ -129,22 +200,46 @@ impl Round<'_, '_> {
         let inject = async {
             let began = Instant::now();
             let targeted = async {
-                let Some(reached) = self.watch(window, &choice?, &trap, is_healed).await? else {
+                let armed = armed?;
+                let Some(reached) = self.watch(window, &armed, &trap, is_healed).await? else {
                     return Ok(None);
                 };
-                let mut fault = self.plan_at(&reached, window, follows_fault, began.elapsed());
+                let (fault, replace_leader) = match armed {
+                    Armed::Planned(hit) => (
+                        hit.action.fault(hit.duration_ms, hit.variant),
+                        hit.replace_leader,
+                    ),
+                    _ => (reached.action.draw_fault(&mut self.stream.lock()), false),
+                };
+                let hit = PlannedHit {
+                    action: reached.action,
+                    at: reached.site.point.clone(),
+                    role: reached.site.role,
+                    phase: reached.site.phase,
+                    skip: trap.skips,
+                    variant: fault.variant.filter(|_| fault.kind == Kind::PowerLoss),
+                    duration_ms: fault.duration_ms,
+                    replace_leader,
+                };
+                let mut fault = at_site(fault, &reached, window, follows_fault, began.elapsed());
                 fault.details.set_when_skip(trap.skips);
                 let target = self
                     .select_target_at(&fault, &reached, view, &mut trap)
                     .await?;
-                Ok::<_, Error>(Some((reached, fault, target)))
+                Ok::<_, Error>(Some((reached, fault, target, hit)))
             };
             match targeted.await {
-                Ok(Some((reached, fault, target))) => {
+                Ok(Some((reached, fault, target, hit))) => {
                     // A maintenance task has no planned duration, so a fault that interrupts it also starts at its end.
                     let fault =
                         self.schedule(fault, follows_fault || window.phase == Phase::Maintenance);
-                    return self.inject_at(reached, &fault, target).await;
+                    let started = self.inject_at(&reached, &fault, target).await?;
+                    return Ok(started.map(|(injection, end)| Injected {
+                        reached,
+                        injection,
+                        end,
+                        hit,
+                    }));
                 }
                 Ok(None) => {}
                 Err(error) => tracing::warn!(%error, "cannot inject at a crash point"),
@@ -156,28 +251,6 @@ impl Round<'_, '_> {
         };
         let (healed, injected) = tokio::join!(heal, inject);
         healed.and(injected)
-    }
-
-    /// Returns the fault for a site, in the form used by schedules.
-    fn plan_at(
-        &self,
-        reached: &Reached,
-        window: &Window,
-        follows_fault: bool,
-        waited: Duration,
-    ) -> PlannedFault {
-        let role = window.nodes.iter().find(|(node, _)| *node == reached.node);
-        let on = match role.map(|(_, role)| role) {
-            _ if follows_fault || window.is_on_victim => Target::Same,
-            Some(Role::Leader) => Target::Leader,
-            _ if window.is_degraded => Target::Others,
-            Some(Role::Follower) => Target::Follower,
-            _ => Target::One,
-        };
-        let mut fault = reached.action.draw_fault(&mut self.stream.lock());
-        let within = MIN_REPLAY_WAIT.max(waited * REPLAY_WAIT_FACTOR);
-        fault.details.wait_for(&reached.site.point, &on, within);
-        fault
     }
 
     async fn select_target_at(
@@ -207,10 +280,10 @@ impl Round<'_, '_> {
 
     async fn inject_at(
         &self,
-        reached: Reached,
+        reached: &Reached,
         fault: &PlannedFault,
         target: FaultTarget,
-    ) -> Result<Option<(Reached, Injection, Instant)>> {
+    ) -> Result<Option<(Injection, Instant)>> {
         if fault.traits().ends_servers {
             self.run
                 .unwatched
@@ -233,14 +306,14 @@ impl Round<'_, '_> {
             action: reached.action,
             fault: fault.number,
         });
-        Ok(Some((reached, injection, end)))
+        Ok(Some((injection, end)))
     }
 
     /// Replaces the leader while the fault on its follower is active: by a transfer if possible, otherwise by a kill.
     async fn change_sender(&self, reached: &Reached) -> Result<Option<Injection>> {
         let view = View::without(self.run.ctx, std::slice::from_ref(&reached.node)).await;
         let mut change = fault(
-            if self.can_transfer {
+            if self.can_transfer() {
                 Kind::Transfer
             } else {
                 Kind::Kill
@@ -249,7 +322,7 @@ impl Round<'_, '_> {
             0,
         );
         let mut resolved = change.clone();
-        if self.can_transfer {
+        if self.can_transfer() {
             let others = view
                 .nodes()
                 .into_iter()
@@ -266,11 +339,11 @@ impl Round<'_, '_> {
         };
         let change = self.schedule(change, false);
         if let [.., first, change] = &mut self.episode.lock().faults[..] {
-            // A replay heals a fault only after those that start within it.
+            // A schedule heals a fault only after those that start within it.
             first.duration_ms = first.duration_ms.max(2);
             change.start_ms = first.start_ms + 1;
         }
-        if !self.can_transfer {
+        if !self.can_transfer() {
             self.run
                 .unwatched
                 .lock()
@@ -279,4 +352,25 @@ impl Round<'_, '_> {
         let started = self.run.start(&change, target, || ()).await?;
         Ok(started.map(|(injection, _)| injection))
     }
+}
+
+/// Adds a site to a fault, in the form used by schedules.
+fn at_site(
+    mut fault: PlannedFault,
+    reached: &Reached,
+    window: &Window,
+    follows_fault: bool,
+    waited: Duration,
+) -> PlannedFault {
+    let role = window.nodes.iter().find(|(node, _)| *node == reached.node);
+    let on = match role.map(|(_, role)| role) {
+        _ if follows_fault || window.is_on_victim => Target::Same,
+        Some(Role::Leader) => Target::Leader,
+        _ if window.is_degraded => Target::Others,
+        Some(Role::Follower) => Target::Follower,
+        _ => Target::One,
+    };
+    let within = MIN_REPLAY_WAIT.max(waited * REPLAY_WAIT_FACTOR);
+    fault.details.wait_for(&reached.site.point, &on, within);
+    fault
 }

@@ -1,17 +1,18 @@
 //! Cuts the power of a node that has closed a file without syncing it, before a later snapshot replaces that file.
 //!
-//! The power loss is injected at the next crash point. If the file is from a catch-up, a replay cannot wait for that
-//! point, because the follower also passes it before its snapshot. The replay instead waits for the last point that
+//! The power loss is injected at the next crash point. If the file is from a catch-up, a schedule cannot wait for that
+//! point, because the follower also passes it before its snapshot. The schedule instead waits for the last point that
 //! only a catch-up passes.
 
+use super::Round;
+use super::chain::{Chain, Chained};
 use super::window::Window;
-use super::{Round, Victim};
-use crate::explore::Site;
-use crate::{Kind, Result, Target, View, disks};
+use crate::explore::{Action, Site};
+use crate::{Result, Target, View, disks};
 use std::time::Duration;
 use testbed::NodeId;
 
-/// How long a replay waits for the crash point.
+/// How long a schedule waits for the crash point.
 const REPLAY_WAIT: Duration = Duration::from_secs(15);
 
 /// A catch-up that has completed.
@@ -24,44 +25,49 @@ pub(super) struct CaughtUp {
 }
 
 impl Round<'_, '_> {
-    pub(super) async fn lose_unsynced_files(
-        &self,
-        victim: Option<Victim>,
-    ) -> Result<Option<Victim>> {
-        if victim.as_ref().is_some_and(|victim| victim.swallowed_error)
-            || self.omitted.contains(&Kind::PowerLoss)
-            || !self.run.unhealed.lock().is_empty()
-        {
-            return Ok(victim);
-        }
-        for node in self.run.ctx.node_ids() {
-            let Ok(Ok(files)) =
-                disks::run_blocking(&disks::for_node(self.run.ctx, &node)?, |disk| {
-                    disk.unsynced_files()
-                })
-                .await
+    /// Returns a node that has closed a file without syncing it. Unless `is_replay`, names that have been lost often
+    /// enough are ignored.
+    pub(super) async fn node_with_unsynced_files(&self, is_replay: bool) -> Result<Option<NodeId>> {
+        let mut nodes = self.run.ctx.node_ids();
+        // The last victim has most likely just written the file that matters.
+        nodes.sort_by_key(|node| !self.run.last_hit.lock().contains(node));
+        for node in nodes {
+            let disk = disks::for_node(self.run.ctx, &node)?;
+            let Ok(Ok(files)) = disks::run_blocking(&disk, |disk| disk.unsynced_files()).await
             else {
                 continue;
             };
-            let closed = files
-                .into_iter()
-                .filter(|(_, is_open)| !is_open)
-                .map(|(path, _)| path);
-            if self.explorer.state().sites.is_worth_losing(closed) {
-                let view = View::take(self.run.ctx).await;
-                let is_victim = victim.as_ref().is_some_and(|victim| victim.node == node);
-                let faults = self.episode.lock().faults.len();
-                let hit = self
-                    .chain(Window::power_loss(&view, &node, is_victim), None, &view)
-                    .await?;
-                let precedes =
-                    |caught_up: &CaughtUp| caught_up.node == node && caught_up.faults == faults;
-                let caught_up = self.caught_up.lock().take().filter(precedes);
-                *self.lost_after.lock() = caught_up.filter(|_| hit.is_some());
-                return Ok(hit.or(victim));
+            let closed = files.into_iter().filter(|(_, is_open)| !is_open);
+            let mut paths = closed.map(|(path, _)| path).peekable();
+            if is_replay && paths.peek().is_some()
+                || self.explorer.state().sites.is_worth_losing(paths)
+            {
+                return Ok(Some(node));
             }
         }
-        Ok(victim)
+        Ok(None)
+    }
+
+    /// Crashes a server at its next file operation.
+    pub(super) async fn crash_at_next_point(
+        &self,
+        node: &NodeId,
+        action: Action,
+        is_victim: bool,
+        view: &View,
+    ) -> Result<Chained> {
+        let faults = self.episode.lock().faults.len();
+        let window = Window::next_point(view, node, action, is_victim);
+        let only_this = Chain {
+            actions: Vec::new(),
+            planned: Some([].into()),
+            stays_down: false,
+        };
+        let chained = self.chain(window, None, view, only_this).await?;
+        let precedes = |caught_up: &CaughtUp| caught_up.node == *node && caught_up.faults == faults;
+        let caught_up = self.caught_up.lock().take().filter(precedes);
+        *self.lost_after.lock() = caught_up.filter(|_| chained.victim.is_some());
+        Ok(chained)
     }
 
     /// Moves the power loss that followed a catch-up to the end of that catch-up. Only a failed episode is changed, so

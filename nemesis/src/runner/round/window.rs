@@ -2,11 +2,13 @@
 //! are recorded.
 
 use super::Round;
+use super::chain::Chain;
 use super::unsynced::CaughtUp;
 use crate::crash_point::trap::Trap;
 use crate::explore::sites::Choice;
 use crate::explore::{Action, Phase, Role, Site};
 use crate::runner::{SETTLE_POLL_INTERVAL, stopped};
+use crate::scenario::step::PlannedHit;
 use crate::servers::STATUS_TIMEOUT;
 use crate::{Result, View, disks};
 use std::time::Duration;
@@ -19,6 +21,8 @@ use tokio::time::{Instant, sleep};
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a catch-up is watched if the store reports no applied index.
 const BLIND_CATCH_UP_TIME: Duration = Duration::from_secs(2);
+/// Maximum time to wait for a steady point that is filled in.
+const PLANNED_TIMEOUT: Duration = Duration::from_secs(10);
 /// A phase is watched for this much longer, since servers clean up after they report that they are done.
 const CLEANUP_TIME: Duration = Duration::from_millis(40);
 
@@ -46,6 +50,18 @@ enum End {
     Healed,
     /// When the server has also applied this index.
     Applied(u64),
+    /// When one of the window's servers leads, or after this time.
+    Elected(Duration),
+}
+
+/// What a window injects.
+pub(super) enum Armed {
+    /// The search has chosen. A site that is only armed for being new or rare gets the second action.
+    Chosen(Choice, Action),
+    Planned(PlannedHit),
+    /// This action hits the next point, whichever that is.
+    Anywhere(Action),
+    Nothing,
 }
 
 /// A node that is frozen at a site.
@@ -69,36 +85,47 @@ impl Window {
         }
     }
 
-    pub fn steady(view: &View, idle: Option<Duration>) -> Self {
+    pub fn steady(nodes: Vec<(NodeId, Role)>, idle: Option<Duration>) -> Self {
         Self {
             only_rare: idle.is_some(),
-            ..Self::new(Phase::Steady, roles(view), End::After(idle))
+            ..Self::new(Phase::Steady, nodes, End::After(idle))
         }
     }
 
-    pub fn steady_without(view: &View, removed: &NodeId) -> Self {
-        let mut window = Self::steady(view, None);
-        window.nodes.retain(|(node, _)| node != removed);
-        window.is_degraded = true;
-        window
+    /// Returns a window in which the next file operation of a node gets this action.
+    pub fn next_point(view: &View, node: &NodeId, action: Action, is_on_victim: bool) -> Self {
+        Self {
+            action: Some(action),
+            is_on_victim,
+            ..Self::steady(roles(view, std::slice::from_ref(node)), None)
+        }
     }
 
-    pub fn power_loss(view: &View, node: &NodeId, is_on_victim: bool) -> Self {
-        let mut window = Self::steady(view, None);
-        window.nodes.retain(|(other, _)| other == node);
-        (window.action, window.is_on_victim) = (Some(Action::PowerLoss), is_on_victim);
-        window
-    }
-
-    pub fn maintenance(
-        view: &View,
+    /// Makes a steady window last until a maintenance task is done.
+    pub fn during_maintenance(
+        self,
         armed: oneshot::Sender<()>,
         is_done: watch::Receiver<bool>,
     ) -> Self {
         Self {
+            phase: Phase::Maintenance,
+            end: End::Signal(is_done),
             armed: Some(armed),
-            ..Self::new(Phase::Maintenance, roles(view), End::Signal(is_done))
+            ..self
         }
+    }
+
+    pub fn election(nodes: &[NodeId], timeout: Duration) -> Self {
+        let nodes = nodes.iter().map(|node| (node.clone(), Role::Server));
+        Self::new(Phase::Election, nodes.collect(), End::Elected(timeout))
+    }
+
+    pub fn truncation(node: NodeId, goal: u64) -> Self {
+        Self::new(
+            Phase::Truncation,
+            vec![(node, Role::Server)],
+            End::Applied(goal),
+        )
     }
 
     pub fn recovery(node: NodeId) -> Self {
@@ -110,10 +137,7 @@ impl Window {
     }
 
     pub fn join(node: NodeId, goal: u64) -> Self {
-        Self {
-            is_degraded: true,
-            ..Self::new(Phase::Join, vec![(node, Role::Server)], End::Applied(goal))
-        }
+        Self::new(Phase::Join, vec![(node, Role::Server)], End::Applied(goal))
     }
 
     /// Returns the window that continues this catch-up after a fault, or `None` if this is not a catch-up.
@@ -129,10 +153,10 @@ impl Window {
     }
 }
 
-pub(super) fn roles(view: &View) -> Vec<(NodeId, Role)> {
-    let nodes = view.nodes();
+/// Returns these nodes with their roles.
+pub(super) fn roles(view: &View, nodes: &[NodeId]) -> Vec<(NodeId, Role)> {
     let role = |node: &NodeId| match view.leader() {
-        Some(leader) if nodes.len() > 1 && leader == node => Role::Leader,
+        Some(leader) if view.nodes().len() > 1 && leader == node => Role::Leader,
         Some(leader) if leader != node => Role::Follower,
         _ => Role::Server,
     };
@@ -144,34 +168,56 @@ pub(super) fn roles(view: &View) -> Vec<(NodeId, Role)> {
 
 impl Round<'_, '_> {
     /// Opens a window, and returns the injection to make in it.
-    pub(super) async fn arm(&self, window: &mut Window, trap: &mut Trap<'_>) -> Result<Choice> {
+    pub(super) async fn arm(
+        &self,
+        window: &mut Window,
+        trap: &mut Trap<'_>,
+        chain: &mut Chain,
+    ) -> Result<Armed> {
+        // A frequent site is hit on the node that is armed first.
+        self.stream.lock().shuffle(&mut window.nodes);
+        self.discard_passes(&window.nodes).await;
+        let armed = match (window.action, &mut chain.planned) {
+            (Some(action), _) => {
+                trap.arm_all_except(&window.nodes[0].0, Vec::new()).await?;
+                Armed::Anywhere(action)
+            }
+            (None, Some(planned)) => match planned.pop_front() {
+                Some(hit) => arm_planned(window, trap, hit).await?,
+                None => Armed::Nothing,
+            },
+            (None, None) => self.arm_least_tried(window, trap, &chain.actions).await?,
+        };
+        if let Some(armed) = window.armed.take() {
+            let _ = armed.send(());
+        }
+        Ok(armed)
+    }
+
+    async fn arm_least_tried(
+        &self,
+        window: &Window,
+        trap: &mut Trap<'_>,
+        actions: &[Action],
+    ) -> Result<Armed> {
         let (phase, roles) = (
             window.phase,
             Vec::from_iter(window.nodes.iter().map(|(_, role)| *role)),
         );
-        let mut actions = self.actions.clone();
-        actions.retain(|action| !window.is_degraded || *action != Action::PowerLossAll);
-        let (choice, has_seen) = {
+        let choice = {
             let sites = &mut self.explorer.state().sites;
-            let has_seen = sites.has_seen(phase);
-            if let Some(action) = window.action {
-                (sites.everywhere(phase, action), has_seen)
-            } else if window.only_rare || !has_seen {
-                (Choice::only_rare(phase), has_seen)
+            // A phase is first only observed, so that its whole sequence is learned.
+            if !sites.has_seen(phase) || actions.is_empty() {
+                return Ok(Armed::Nothing);
+            }
+            if window.only_rare {
+                Choice::only_rare(phase)
             } else {
-                (
-                    sites.choose(phase, &roles, &actions, &mut self.stream.lock()),
-                    true,
-                )
+                sites.choose(phase, &roles, actions, &mut self.stream.lock())
             }
         };
-        // A frequent site is hit on the node that is armed first.
-        self.stream.lock().shuffle(&mut window.nodes);
-        for (node, _) in &window.nodes {
-            self.drain_points(node).await?;
-        }
         trap.skips = choice.skips;
-        for (node, role) in window.nodes.iter().filter(|_| has_seen) {
+        for (node, role) in &window.nodes {
             let (listed, unarmed) = {
                 let sites = &self.explorer.state().sites;
                 (
@@ -184,10 +230,7 @@ impl Round<'_, '_> {
                 None => trap.arm_all_except(node, unarmed).await?,
             }
         }
-        if let Some(armed) = window.armed.take() {
-            let _ = armed.send(());
-        }
-        Ok(choice)
+        Ok(Armed::Chosen(choice, Action::Kill.like(actions[0])))
     }
 
     /// Waits until a node is frozen at a site, or the window ends. `is_healed` becomes true when the previous fault is
@@ -195,7 +238,7 @@ impl Round<'_, '_> {
     pub(super) async fn watch(
         &self,
         window: &Window,
-        choice: &Choice,
+        armed: &Armed,
         trap: &Trap<'_>,
         is_healed: watch::Receiver<bool>,
     ) -> Result<Option<Reached>> {
@@ -205,7 +248,7 @@ impl Round<'_, '_> {
             () = stopped(self.run.stop.clone()) => None,
             node = trap.await_freeze() => Some(node?),
             // Poll once more, because a slow machine may not have reported its freeze yet.
-            () = self.await_end(window, choice, is_healed) => trap.first_frozen().await?,
+            () = self.await_end(window, armed, is_healed) => trap.first_frozen().await?,
         };
         let disk = frozen
             .as_ref()
@@ -233,31 +276,63 @@ impl Round<'_, '_> {
             .find(|(node, _)| Some(node) == frozen.as_ref());
         let Some(((node, role), freeze)) = node.zip(freeze) else {
             // A task without file operations of its own gives no information about the sites of the other tasks.
-            if window.phase != Phase::Maintenance || sites.passes(window.phase) > passes_before {
+            if let Armed::Chosen(choice, _) = armed
+                && (window.phase != Phase::Maintenance
+                    || sites.passes(window.phase) > passes_before)
+            {
                 sites.record_miss(choice);
             }
             return Ok(None);
         };
         let site = sites.site(window.phase, *role, &freeze.point);
-        let (node, action) = (node.clone(), choice.action_at(&site));
+        let (site, action) = match armed {
+            Armed::Chosen(choice, default) => {
+                let action = choice.action_at(&site).unwrap_or(*default);
+                (site, action)
+            }
+            Armed::Planned(hit) => (hit.site(), hit.action),
+            Armed::Anywhere(action) => (site, *action),
+            Armed::Nothing => return Ok(None),
+        };
+        let node = node.clone();
         Ok(Some(Reached { node, site, action }))
     }
 
-    async fn await_end(&self, window: &Window, choice: &Choice, is_healed: watch::Receiver<bool>) {
+    async fn await_end(&self, window: &Window, armed: &Armed, is_healed: watch::Receiver<bool>) {
         stopped(is_healed).await;
         match &window.end {
             End::After(time) => {
-                let overdue = self.explorer.state().sites.steady_wait(choice);
+                let overdue = match armed {
+                    Armed::Chosen(choice, _) => self.explorer.state().sites.steady_wait(choice),
+                    Armed::Planned(_) | Armed::Anywhere(_) => PLANNED_TIMEOUT,
+                    Armed::Nothing => Duration::ZERO,
+                };
                 sleep(time.unwrap_or(overdue)).await;
             }
             End::Signal(is_done) => stopped(is_done.clone()).await,
             End::Healed => {}
+            End::Elected(timeout) => {
+                let _ = tokio::time::timeout(*timeout, self.await_election(window)).await;
+            }
             End::Applied(goal) => {
                 let caught_up = self.await_applied(&window.nodes[0].0, *goal);
                 let _ = tokio::time::timeout(CATCH_UP_TIMEOUT, caught_up).await;
             }
         }
         sleep(CLEANUP_TIME).await;
+    }
+
+    /// Returns when one of the window's servers leads.
+    async fn await_election(&self, window: &Window) {
+        let mut others = self.run.ctx.node_ids();
+        others.retain(|other| window.nodes.iter().all(|(node, _)| node != other));
+        while View::without(self.run.ctx, &others)
+            .await
+            .leader()
+            .is_none()
+        {
+            sleep(SETTLE_POLL_INTERVAL / 2).await;
+        }
     }
 
     /// Returns when the server has applied this index, or has exited.
@@ -301,6 +376,13 @@ impl Round<'_, '_> {
         last_rare
     }
 
+    /// Forgets the points that these nodes have passed before a window. An unreachable disk fails when it is armed.
+    pub(super) async fn discard_passes(&self, nodes: &[(NodeId, Role)]) {
+        for (node, _) in nodes {
+            let _ = self.drain_points(node).await;
+        }
+    }
+
     async fn drain_points(&self, node: &NodeId) -> Result<Vec<(Point, u64)>> {
         Ok(
             disks::run_blocking(&disks::for_node(self.run.ctx, node)?, |disk| {
@@ -309,4 +391,19 @@ impl Round<'_, '_> {
             .await??,
         )
     }
+}
+
+/// Arms a point that is filled in, on the servers that have its role, or else on all of the window.
+async fn arm_planned(window: &Window, trap: &mut Trap<'_>, hit: PlannedHit) -> Result<Armed> {
+    let has_role = |(_, role): &&(NodeId, Role)| *role == hit.role;
+    let any_has_role = window.nodes.iter().any(|node| has_role(&node));
+    trap.skips = hit.skip;
+    for (node, _) in window
+        .nodes
+        .iter()
+        .filter(|node| !any_has_role || has_role(node))
+    {
+        trap.arm(node, vec![hit.at.clone()]).await?;
+    }
+    Ok(Armed::Planned(hit))
 }

@@ -10,6 +10,7 @@ use crate::report::document::{Block, Facts, Section, Text, code, heading, link, 
 /// Maximum number of lines of one list in a terminal. The page has all.
 const MAX_TERMINAL_LINES: usize = 8;
 const STEPS: &str = "steps";
+const SITUATIONS: &str = "situations";
 const LAST_OPERATIONS: &str = "last operations";
 const ATTEMPTS: &str = "attempts";
 
@@ -73,7 +74,7 @@ fn describe(section: Section, merged: &MergedFinding) -> Section {
         section = section.push_detail(heading(text::shown::capitalize(name)));
         section = match name {
             STEPS => section.push_details(items.iter().map(|step| with_code(step))),
-            ATTEMPTS => section.push_detail(Block::List(
+            ATTEMPTS | SITUATIONS => section.push_detail(Block::List(
                 items.iter().map(|line| with_code(line)).collect(),
             )),
             _ => section.push_detail(Block::List(items.iter().map(code).collect())),
@@ -81,7 +82,7 @@ fn describe(section: Section, merged: &MergedFinding) -> Section {
         let excess = items.len().saturating_sub(MAX_TERMINAL_LINES);
         if name == LAST_OPERATIONS {
             items.drain(..excess);
-        } else if excess > 0 {
+        } else if excess > 0 && name != STEPS {
             items.truncate(MAX_TERMINAL_LINES);
             items.push(format!("and {excess} more"));
         }
@@ -126,6 +127,7 @@ fn facts(merged: &MergedFinding) -> Vec<(&'static str, String)> {
         finding.found_after_s
     );
     let facts = [
+        ("scenario", finding.scenario.clone()),
         (point, finding.site.as_ref().map(ToString::to_string)),
         ("action", finding.action.clone()),
         (conditions, Some(explain_conditions(&finding.conditions))),
@@ -167,6 +169,14 @@ fn lists(finding: &Finding) -> Vec<(&'static str, Vec<String>)> {
     }
     let lists = [
         (STEPS, steps.collect()),
+        (
+            SITUATIONS,
+            finding
+                .situations
+                .iter()
+                .map(|each| each.proof.clone())
+                .collect(),
+        ),
         (LAST_OPERATIONS, operations),
         ("lost operations", finding.lost_operations.clone()),
         ("unsynced files", finding.unsynced_files.clone()),
@@ -179,6 +189,8 @@ fn lists(finding: &Finding) -> Vec<(&'static str, Vec<String>)> {
 fn attempt(attempt: &Attempt) -> String {
     let outcome = if attempt.failed {
         "failed"
+    } else if attempt.is_undecided {
+        "undecided"
     } else {
         "did not fail this way"
     };

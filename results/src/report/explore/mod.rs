@@ -1,9 +1,10 @@
 //! The report of an exploration: its findings first, then what it has covered and what it has not.
 //!
-//! `finding` writes the bug reports, `sequence` draws the store's file operations, and `junit` is for build servers.
+//! `finding` writes the bug reports, `scenarios` lists the situations, `sequence` draws the store's file operations, and `junit` is for build servers.
 
 mod finding;
 mod junit;
+mod scenarios;
 mod sequence;
 mod story;
 
@@ -35,8 +36,10 @@ pub fn document(summary: &Summary, directory: &Path) -> Document {
     });
     let others = [
         coverage(summary),
+        scenarios::situations(summary),
         Section::new("untested", "Not tested").push(Block::List(untested(summary))),
         undecided(summary),
+        scenarios::scenarios(summary),
         Section::new("sequence", "Observed sequence").push_details(sequence::draw(summary)),
         rounds(summary),
     ];
@@ -258,6 +261,14 @@ fn untested(summary: &Summary) -> Vec<Text> {
         _ => None,
     };
     lines.extend(transfers.map(str::to_owned));
+    lines.extend(scenarios::untested(summary));
+    let only = &summary.exploration.only;
+    if !only.is_empty() {
+        lines.push(format!(
+            "Only these scenarios were selected: {}.",
+            only.join(", ")
+        ));
+    }
     let without = &summary.exploration.without;
     if !without.is_empty() {
         lines.push(format!("Excluded on request: {}.", without.join(", ")));

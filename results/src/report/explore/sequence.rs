@@ -8,7 +8,7 @@ use itertools::Itertools;
 use maud::{Markup, PreEscaped, html};
 
 /// The order of the columns, and what each action does. Actions of a later release follow these.
-const ACTIONS: [(&str, &str); 10] = [
+const ACTIONS: [(&str, &str); 14] = [
     ("kill", "kills the server"),
     ("power-loss", "cuts the power of its node"),
     ("power-loss-all", "cuts the power of all nodes"),
@@ -24,6 +24,19 @@ const ACTIONS: [(&str, &str); 10] = [
     (
         "hold-link",
         "holds the leader's packets until another server leads",
+    ),
+    (
+        "witness-kill",
+        "kills a server that is then the only holder of some acknowledged writes",
+    ),
+    ("witness-power-loss", "cuts the power of such a server"),
+    (
+        "witness-torn-write",
+        "does the same, and keeps a part of the unsynced data",
+    ),
+    (
+        "witness-eio",
+        "fails an operation of such a server with EIO",
     ),
 ];
 

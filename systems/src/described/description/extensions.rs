@@ -16,7 +16,7 @@ use std::sync::OnceLock;
 use text::yaml::Document;
 
 /// Keys of the fields of [`Extensions`].
-const SECTIONS: [&str; 7] = [
+const SECTIONS: [&str; 8] = [
     "logs",
     "snapshots",
     "members",
@@ -24,6 +24,7 @@ const SECTIONS: [&str; 7] = [
     "backup",
     "nodes",
     "tuning",
+    "cluster",
 ];
 
 /// The sections of a description that were added after [`Description`] was released.
@@ -45,6 +46,8 @@ pub struct Extensions {
     pub(crate) nodes: nodes::Section,
     /// Lets `shakedown tune` clone the data directories, load them in batches and measure the log.
     pub(crate) tuning: Option<tuning::Section>,
+    /// What the store needs to restart, and which servers accept requests.
+    pub(crate) cluster: crate::cluster::Section,
 }
 
 /// A store's own rules for the check `log-patterns`. Patterns are plain, case-sensitive substrings of a line.
@@ -238,6 +241,7 @@ mod tests {
                 "nodes: [{start: ['{nodes.0.addr}']}]\nimage: a",
                 "is not defined here",
             ),
+            ("cluster: {restart: everyone}", "all-nodes"),
             ("logs: {allow: ['']}", "non-empty"),
             ("snapshots: {installed: ['']}", "non-empty"),
             ("snapshots: {retains: much}", "not a size"),

@@ -1,6 +1,7 @@
 //! The part of `replay.json` that `crashes.py` follows: a schedule with crash points or power losses.
 
 use super::super::Case;
+use crate::campaigns::explore::{FINDING_SPEC, TIMED_SPEC};
 use crate::campaigns::shrink::search::invalid_checks;
 use crate::spec::Spec;
 use nemesis::{Kind, PlannedFault, Target};
@@ -14,11 +15,17 @@ const CATCH_UP_TIME: Duration = Duration::from_secs(30);
 
 /// Returns the spec whose schedule the script should follow, unless the recorded requests and faults can be repeated by time.
 pub(super) fn spec(case: &Case) -> Result<Option<Spec>, String> {
-    let path = case.directory.join("finding.yaml");
-    let spec = match std::fs::read_to_string(&path) {
-        Ok(text) => Spec::parse(&text, "finding.yaml").map_err(|error| error.to_string())?,
-        Err(_) => case.stored.spec.clone(),
-    };
+    // The findings of earlier releases have their schedule in the second file.
+    let stored = [TIMED_SPEC, FINDING_SPEC].into_iter().find_map(|name| {
+        let text = std::fs::read_to_string(case.directory.join(name)).ok()?;
+        Some(Spec::parse(&text, name).map_err(|error| error.to_string()))
+    });
+    let spec = stored
+        .transpose()?
+        .unwrap_or_else(|| case.stored.spec.clone());
+    if spec.scenario_entry().is_some() {
+        return Err("the script cannot follow the steps of this scenario".into());
+    }
     let needs_tracer =
         |fault: &PlannedFault| fault.kind == Kind::PowerLoss || fault.details.when_file().is_some();
     Ok(spec.schedule.iter().any(needs_tracer).then_some(spec))

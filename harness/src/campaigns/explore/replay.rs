@@ -1,0 +1,276 @@
+//! The steps that lead to a violation, the specs that repeat them, and their milder variants. No I/O.
+
+use crate::spec::{Span, Spec};
+use nemesis::explore::{Action, Episode, Site};
+use nemesis::scenario::Scenario;
+use nemesis::{Kind, PlannedFault};
+use std::time::Duration;
+use testbed::disk::Filesystem;
+
+/// The load runs for this long before the first fault, so that there are snapshots.
+const WARM_UP_MS: u64 = 2_000;
+/// Minimum pause between two repetitions, in which the replicas are compared.
+const MIN_PAUSE_MS: u64 = 600;
+/// Maximum estimate for the verification after a repetition. A failure takes much longer to prove.
+const MAX_VERIFICATION_MS: u64 = 2_000;
+
+/// A scenario whose choices are filled in, and the file system that it runs on.
+#[derive(Clone, Debug)]
+pub(super) struct Replay {
+    pub scenario: Scenario,
+    pub filesystem: Option<Filesystem>,
+    /// The estimated duration of one repetition.
+    duration: Duration,
+}
+
+/// A replay that differs from another in one respect.
+pub(super) struct Variant {
+    pub change: String,
+    pub replay: Replay,
+}
+
+impl Replay {
+    pub fn new(episodes: &[Episode], filesystem: Option<Filesystem>) -> Self {
+        let duration_ms = |episode: &Episode| {
+            let (first, last) = episode.faults.first().zip(episode.faults.last())?;
+            let pause_ms = last.pause_ms.clamp(MIN_PAUSE_MS, MAX_VERIFICATION_MS);
+            let end_ms = episode
+                .faults
+                .iter()
+                .map(|fault| fault.start_ms + fault.duration_ms)
+                .max()?;
+            Some(end_ms.saturating_sub(first.start_ms) + pause_ms)
+        };
+        Self {
+            scenario: Scenario::concat(episodes.iter().flat_map(|episode| &episode.scenario)),
+            filesystem,
+            duration: Duration::from_millis(episodes.iter().filter_map(duration_ms).sum()),
+        }
+    }
+
+    pub fn hits(&self) -> Vec<(Site, Action)> {
+        self.scenario.hits()
+    }
+
+    fn loses_power(&self) -> bool {
+        self.scenario.kinds().contains(&Kind::PowerLoss)
+    }
+
+    /// Returns the name of the harshest conditions among its faults.
+    pub fn conditions(&self) -> String {
+        let kinds = self.scenario.kinds();
+        // The faults that prepare an injection or follow it do not count.
+        let injected = self.hits().last().map(|(_, action)| action.kind());
+        let harshest = kinds.iter().copied().max_by_key(|kind| match kind {
+            Kind::Transfer => 0,
+            Kind::Kill => 1,
+            _ => 2,
+        });
+        match self.filesystem {
+            _ if kinds.contains(&Kind::DiskError) || kinds.contains(&Kind::DiskFull) => "io-error",
+            Some(level) if self.loses_power() => level.name(),
+            _ if self.scenario.tears_writes() => "torn-write",
+            _ if self.loses_power() => "lost-data",
+            _ => injected.or(harshest).map_or("no-fault", Kind::name),
+        }
+        .to_owned()
+    }
+
+    /// Returns a spec that repeats the scenario in `file` for at least `time`, and about `min_repetitions` times or more.
+    pub fn spec(&self, round: &Spec, file: &str, time: Duration, min_repetitions: u32) -> Spec {
+        let mut spec = self.spec_without_faults(round);
+        spec.nemesis
+            .extend((!self.scenario.is_empty()).then(|| file.to_owned()));
+        let needed = Duration::from_millis(WARM_UP_MS) + self.duration * min_repetitions;
+        spec.time = Span::whole_seconds(time.max(needed));
+        spec
+    }
+
+    /// Returns a spec whose schedule repeats the faults of an episode by time, or `None` if no schedule can.
+    pub fn timed_spec(&self, round: &Spec, episode: &Episode, repetitions: u32) -> Option<Spec> {
+        if episode.needs_scenario || episode.faults.is_empty() {
+            return None;
+        }
+        let mut spec = self.spec_without_faults(round);
+        let end_ms = (0..repetitions).fold(WARM_UP_MS, |now_ms, _| {
+            append_repetition(&mut spec.schedule, &episode.faults, now_ms)
+        });
+        spec.time = Span(Duration::from_secs(end_ms.div_ceil(1_000)));
+        Some(spec)
+    }
+
+    fn spec_without_faults(&self, round: &Spec) -> Spec {
+        let mut spec = round.clone();
+        spec.set_filesystem(self.filesystem.filter(|_| self.loses_power()));
+        (spec.name, spec.nemesis, spec.schedule) = ("finding".into(), Vec::new(), Vec::new());
+        spec
+    }
+
+    fn variant(&self, change: &str, scenario: Scenario, filesystem: Option<Filesystem>) -> Variant {
+        let replay = Self {
+            scenario,
+            filesystem,
+            duration: self.duration,
+        };
+        let change = change.to_owned();
+        Variant { change, replay }
+    }
+
+    fn with_steps(&self, steps: nemesis::scenario::Variant) -> Variant {
+        self.variant(&steps.change, steps.scenario, self.filesystem)
+    }
+
+    /// Returns the variants with fewer faults, shortest first.
+    pub fn shorter(&self) -> Vec<Variant> {
+        let shorter = self.scenario.shorter().into_iter();
+        shorter.map(|steps| self.with_steps(steps)).collect()
+    }
+
+    pub fn without_network_faults(&self) -> Vec<Variant> {
+        let steps = self.scenario.without_network_faults();
+        Vec::from_iter(steps.map(|steps| self.with_steps(steps)))
+    }
+
+    /// Returns the variants under milder conditions, mildest first.
+    pub fn milder(&self) -> Vec<Variant> {
+        if !self.loses_power() {
+            return Vec::new();
+        }
+        let with_faults =
+            |change, kind| self.variant(change, self.scenario.with_power_losses_as(kind), None);
+        let with_filesystem = |change, level| self.variant(change, self.scenario.clone(), level);
+        let variants = [
+            Some(with_faults("kills instead of power losses", Kind::Kill)),
+            (self.scenario.tears_writes())
+                .then(|| with_faults("no torn writes and no lost names", Kind::PowerLoss)),
+            (self.filesystem.is_some()).then(|| with_filesystem("no lost names", None)),
+            (self.filesystem == Some(Filesystem::Posix))
+                .then(|| with_filesystem("the file system `ordered`", Some(Filesystem::Ordered))),
+        ];
+        variants.into_iter().flatten().collect()
+    }
+
+    pub fn without_points(&self) -> Option<Variant> {
+        Some(self.with_steps(self.scenario.without_points()?))
+    }
+
+    pub fn without_faults() -> Variant {
+        let change = "no faults".to_owned();
+        let replay = Self::new(&[], None);
+        Variant { change, replay }
+    }
+}
+
+/// Appends one repetition of `faults`, and returns the earliest start of the next. Faults that overlap or interrupt each
+/// other keep their relative timing. The others follow after the pause.
+fn append_repetition(
+    schedule: &mut Vec<PlannedFault>,
+    faults: &[PlannedFault],
+    mut free_ms: u64,
+) -> u64 {
+    let mut previous: Option<(&PlannedFault, u64)> = None;
+    for original in faults {
+        let mut fault = original.clone();
+        fault.start_ms = match previous {
+            Some((before, start_ms))
+                if original.start_ms <= before.start_ms + before.duration_ms =>
+            {
+                start_ms + original.start_ms.saturating_sub(before.start_ms)
+            }
+            _ => free_ms,
+        };
+        fault.number = schedule.len() as u32 + 1;
+        free_ms = free_ms.max(fault.start_ms + fault.duration_ms + fault.pause_ms + 1);
+        previous = Some((original, fault.start_ms));
+        schedule.push(fault);
+    }
+    let Some(last) = schedule.last_mut() else {
+        return free_ms;
+    };
+    last.pause_ms = last.pause_ms.max(MIN_PAUSE_MS);
+    free_ms.max(last.start_ms + last.duration_ms + last.pause_ms)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use nemesis::Plan;
+    use serde_json::json;
+
+    /// Returns an episode in which a follower lags, loses power with torn writes while catching up, is killed again,
+    /// and becomes the leader.
+    fn episode() -> Episode {
+        let when = |point: &str| json!({"file": point, "on": "same", "optional": true});
+        let faults = json!([
+            {"number": 7, "kind": "kill", "target": "follower", "start_ms": 9000, "duration_ms": 1500},
+            {"number": 8, "kind": "power-loss", "variant": "torn", "target": "matched", "start_ms": 10500, "duration_ms": 0,
+             "when": when("after write snap")},
+            {"number": 9, "kind": "kill", "target": "matched", "start_ms": 10500, "duration_ms": 0, "pause_ms": 900,
+             "when": when("after unlink log")},
+            {"number": 10, "kind": "transfer", "target": "leader", "peers": "same", "start_ms": 12000, "duration_ms": 0},
+        ]);
+        let steps = "steps:
+            - name: {as: absent, from: followers}
+            - fault: {kind: kill, target: absent}
+            - inject: {phase: catch-up, on: absent, healing: absent, hits: [
+                {action: torn-write, at: after write snap}, {action: kill, at: after unlink log}]}
+            - verify
+            - fault: {kind: transfer, peers: absent}";
+        let mut episode = Episode::default();
+        episode.faults = serde_json::from_value(faults).unwrap();
+        episode.scenario = Some(Scenario::parse("catch-up", steps, "test").unwrap());
+        episode
+    }
+
+    fn replay() -> Replay {
+        Replay::new(&[episode()], Some(Filesystem::Posix))
+    }
+
+    #[test]
+    fn a_spec_names_the_scenario_and_lasts_for_its_repetitions() {
+        let spec = replay().spec(&Spec::default(), "steps.yaml", Duration::from_secs(1), 5);
+        assert_eq!(
+            (&spec.nemesis[..], spec.time.0.as_secs()),
+            (&["steps.yaml".to_owned()][..], 20)
+        );
+        let control = Replay::without_faults().replay;
+        assert!(
+            control
+                .spec(&spec, "steps.yaml", spec.time.0, 1)
+                .nemesis
+                .is_empty()
+        );
+    }
+
+    #[test]
+    fn a_timed_spec_keeps_the_faults_together_that_interrupt_each_other() {
+        let spec = replay()
+            .timed_spec(&Spec::default(), &episode(), 2)
+            .unwrap();
+        let starts = Vec::from_iter(spec.schedule.iter().map(|fault| fault.start_ms));
+        assert_eq!(starts, [2000, 3500, 3500, 4401, 5001, 6501, 6501, 7402]);
+        Plan::from_faults(1, 3, spec.time.0, &spec.schedule)
+            .check()
+            .unwrap();
+        let text = serde_yaml::to_string(&spec).unwrap();
+        assert_eq!(Spec::parse(&text, "timed.yaml").unwrap(), spec);
+
+        let mut with_election = episode();
+        with_election.needs_scenario = true;
+        assert_eq!(replay().timed_spec(&spec, &with_election, 2), None);
+    }
+
+    #[test]
+    fn milder_variants_come_mildest_first() {
+        let conditions = replay()
+            .milder()
+            .into_iter()
+            .map(|variant| variant.replay.conditions());
+        assert_eq!(
+            Vec::from_iter(conditions),
+            ["kill", "lost-data", "torn-write", "ordered"]
+        );
+        assert_eq!(replay().conditions(), "posix");
+        assert_eq!(Replay::without_faults().replay.conditions(), "no-fault");
+    }
+}

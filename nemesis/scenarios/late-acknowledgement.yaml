@@ -1,0 +1,27 @@
+about: a follower's old messages reach a deposed leader that has a new read waiting
+weight: 2
+steps:
+  - needs: [leader, three-nodes]
+  - load: pause
+  - name: {as: old-leader, from: leader}
+  - name: {as: slow, from: followers, count: minority}
+  - name: {as: new-side, except: old-leader, count: all}
+  - name: {as: others, from: new-side, except: slow, count: all}
+  # The follower waits long enough to repeat a request. Its repetition and its acknowledgements are then held.
+  - fault: {kind: hold, variant: incoming, target: slow, peers: old-leader, as: requests}
+  - send: {to: slow, reads: 1}
+  - wait: {ms: 100}
+  - fault: {kind: hold, variant: outgoing, target: slow, peers: old-leader, as: acknowledgements}
+  - wait: {ms: 450}
+  - heal: requests
+  - wait: {ms: 30}
+  - fault: {kind: pause, target: old-leader}
+  - fault: {kind: hold, variant: both-ways, target: others, peers: old-leader, as: cut}
+  - fault: {kind: hold, variant: outgoing, target: old-leader, peers: slow, as: second-cut}
+  - wait: {leader: {among: new-side, as: new-leader}}
+  - write: {to: new-leader, count: 12}
+  - heal: old-leader
+  - send: {to: old-leader, reads: 2, wait_ms: 100}
+  - situation: {name: late-acknowledgement, proof: {deposed: old-leader}}
+  - heal: acknowledgements
+  - wait: {ms: 100}

@@ -1,0 +1,5 @@
+about: a server reaches a crash point under load
+weight: 16
+steps:
+  - inject: {phase: steady, as: victim, survivor: survivor}
+  - include: expose

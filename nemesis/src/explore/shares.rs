@@ -1,0 +1,142 @@
+//! Divides the time of a search among its scenarios.
+//!
+//! The shares apply to time and not to episodes, because making a follower lag takes a second in one store and a minute
+//! in another.
+
+use super::Phase;
+use crate::Stream;
+use crate::scenario::Scenario;
+use crate::scenario::draw::{Choices, Conditions, SnapshotRate};
+use crate::scenario::step::Step;
+use std::time::Duration;
+
+/// Every scenario begins as if it had used this much time, so that those with the largest shares come first.
+const HEAD_START: Duration = Duration::from_secs(2);
+/// A scenario's time is divided by this while the coverage of its sites lags behind that of the steady phase.
+const LAGGING_DISCOUNT: u32 = 4;
+/// A scenario without crash points has few variants. After this many episodes it can only find what depends on timing,
+/// and its time counts `ROUTINE_SURCHARGE` times.
+const NOVEL_EPISODES: u32 = 6;
+const ROUTINE_SURCHARGE: u32 = 3;
+
+pub(crate) struct Shares {
+    entries: Vec<Entry>,
+    /// Those of the last round.
+    conditions: Option<Conditions>,
+}
+
+struct Entry {
+    scenario: Scenario,
+    choices: Choices,
+    spent: Duration,
+    episodes: u32,
+}
+
+impl Shares {
+    pub fn new(scenarios: impl IntoIterator<Item = Scenario>) -> Self {
+        let entries = scenarios.into_iter().map(|scenario| Entry {
+            scenario,
+            choices: Choices::default(),
+            spent: Duration::ZERO,
+            episodes: 0,
+        });
+        Self {
+            entries: entries.collect(),
+            conditions: None,
+        }
+    }
+
+    pub fn scenarios(&self) -> impl Iterator<Item = &Scenario> {
+        self.entries.iter().map(|entry| &entry.scenario)
+    }
+
+    pub fn remember(&mut self, name: &str, time: Duration, episodes: u32) {
+        if let Some(entry) = self.entry(name) {
+            entry.spent += time;
+            entry.episodes += episodes;
+        }
+    }
+
+    /// Returns whether a scenario is possible at this rate of snapshots. Before the first round, only the rate counts.
+    pub fn has_scenario_for(&self, snapshots: SnapshotRate) -> bool {
+        let conditions = Conditions {
+            snapshots,
+            ..self
+                .conditions
+                .clone()
+                .unwrap_or_else(Conditions::permissive)
+        };
+        self.scenarios()
+            .any(|scenario| conditions.why_not(&scenario.steps).is_none())
+    }
+
+    /// Returns the possible scenario that is furthest behind its share, with its alternatives chosen.
+    pub fn next(&mut self, conditions: &Conditions, stream: &mut Stream) -> Option<Scenario> {
+        self.conditions = Some(conditions.clone());
+        let possible = (self.entries.iter_mut())
+            .filter(|entry| conditions.why_not(&entry.scenario.steps).is_none());
+        let entry =
+            possible.min_by_key(|entry| (entry.spent + HEAD_START) / entry.scenario.weight)?;
+        let steps = entry
+            .choices
+            .draw(&entry.scenario.steps, conditions, stream);
+        Some(entry.scenario.with_steps(steps))
+    }
+
+    /// Charges an episode's duration to its scenario. `is_lagging` returns whether the coverage of a phase lags far
+    /// behind that of the steady phase.
+    pub fn charge(&mut self, name: &str, took: Duration, is_lagging: impl Fn(Phase) -> bool) {
+        let Some(entry) = self.entry(name) else {
+            return;
+        };
+        entry.episodes += 1;
+        let own_injection = entry.scenario.steps.iter().find_map(|step| match step {
+            Step::Inject(inject) => Some(inject),
+            _ => None,
+        });
+        entry.spent += match own_injection {
+            Some(inject)
+                if has_own_phase(inject.phase) && !inject.witness && is_lagging(inject.phase) =>
+            {
+                took / LAGGING_DISCOUNT
+            }
+            None if entry.episodes > NOVEL_EPISODES => took * ROUTINE_SURCHARGE,
+            _ => took,
+        };
+    }
+
+    fn entry(&mut self, name: &str) -> Option<&mut Entry> {
+        (self.entries.iter_mut()).find(|entry| entry.scenario.name() == name)
+    }
+}
+
+/// Returns whether a phase has file operations that the steady phase does not reach.
+fn has_own_phase(phase: Phase) -> bool {
+    matches!(phase, Phase::CatchUp | Phase::Maintenance | Phase::Join)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_scenario_gets_its_share_of_the_time_and_more_only_while_it_lags() {
+        assert_eq!(count_catch_ups(false), 9);
+        assert!(count_catch_ups(true) > 25);
+    }
+
+    fn count_catch_ups(is_lagging: bool) -> u32 {
+        let both = Scenario::built_in()
+            .filter(|scenario| ["steady", "catch-up"].contains(&scenario.name()));
+        let (mut shares, mut catch_ups) = (Shares::new(both.cloned()), 0);
+        let mut stream = Stream::derive(1, "shares");
+        for _ in 0..143 {
+            let next = shares.next(&Conditions::permissive(), &mut stream).unwrap();
+            let is_catch_up = next.name() == "catch-up";
+            catch_ups += u32::from(is_catch_up);
+            let took = Duration::from_secs(if is_catch_up { 10 } else { 1 });
+            shares.charge(next.name(), took, |_| is_lagging);
+        }
+        catch_ups
+    }
+}

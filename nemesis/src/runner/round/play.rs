@@ -1,0 +1,285 @@
+//! Executes the steps of one episode, and records them with their choices filled in.
+//!
+//! A step that cannot complete, such as a wait for a leader that is never elected, *abandons* the scenario up to its
+//! next `verify`. That is no violation: a store need not serve while faults are active. Whatever happens, all faults are
+//! healed and the servers are verified.
+//!
+//! | module | steps |
+//! |---|---|
+//! | `faults` | `fault`, `hold-requests`, `heal`, and the faults of a schedule |
+//! | `inject` | `inject` and `lose-unsynced-files` |
+//! | `requests` | `load`, `write`, `send` and `fill` |
+//! | `waits` | `wait` |
+//! | `proofs` | `situation` |
+
+mod faults;
+mod inject;
+mod proofs;
+mod requests;
+mod waits;
+
+use super::Round;
+use crate::runner::Flow;
+use crate::scenario::Scenario;
+use crate::scenario::step::{ALL, Count, FOLLOWERS, LEADER, Names, Naming, Step};
+use crate::{Error, Result, View};
+use faults::{Active, Restarting};
+use proofs::Evidence;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use testbed::NodeId;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+/// Interval at which a step checks its condition. A new leader must be noticed before its first request has crossed a
+/// delayed link.
+const POLL_INTERVAL: Duration = Duration::from_millis(8);
+
+pub(super) struct Play<'p, 'r, 'a> {
+    round: &'p Round<'r, 'a>,
+    /// The state of the cluster when it was last queried. It may lack the servers that were not needed then.
+    view: View,
+    /// Whether `view` is of all servers, and no fault has begun since.
+    is_view_current: bool,
+    /// All nodes in a random order, in which names are drawn.
+    order: Vec<NodeId>,
+    names: BTreeMap<String, Vec<NodeId>>,
+    active: Vec<Active>,
+    restarting: Vec<Restarting>,
+    /// Whether there has been a fault since the servers were last verified.
+    needs_verification: bool,
+    evidence: Evidence,
+    /// The writes of `fill` that are in flight.
+    fillers: JoinSet<()>,
+}
+
+/// Why a step has not completed.
+enum Halt {
+    Abandoned(String),
+    /// The run is stopping, or the servers have not recovered.
+    Stopped,
+    /// The journal cannot be written.
+    Failed(Error),
+}
+
+impl From<Error> for Halt {
+    fn from(error: Error) -> Self {
+        Self::Failed(error)
+    }
+}
+
+type Played<T = ()> = std::result::Result<T, Halt>;
+
+/// Whether a step belongs in the scenario that repeats the episode.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Acted {
+    Yes,
+    /// It had nothing to do.
+    No,
+}
+
+impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
+    pub fn new(round: &'p Round<'r, 'a>, view: View) -> Self {
+        let mut order = view.nodes();
+        round.stream.lock().shuffle(&mut order);
+        Self {
+            evidence: Evidence::new(round.run.ctx, &view),
+            round,
+            view,
+            is_view_current: true,
+            order,
+            names: BTreeMap::new(),
+            active: Vec::new(),
+            restarting: Vec::new(),
+            needs_verification: false,
+            fillers: JoinSet::new(),
+        }
+    }
+
+    /// Runs a scenario whose alternatives are chosen, and returns whether the servers were verified afterwards.
+    pub async fn run(mut self, scenario: &Scenario) -> Result<bool> {
+        let (mut filled, mut is_skipping, mut is_stopped) = (Vec::new(), false, false);
+        for mut step in scenario.steps.iter().cloned() {
+            is_skipping &= step != Step::Verify;
+            if is_skipping {
+                continue;
+            }
+            tracing::debug!(?step, "step");
+            match self.step(&mut step).await {
+                Ok(Acted::Yes) => filled.push(step),
+                Ok(Acted::No) => {}
+                Err(Halt::Abandoned(why)) => {
+                    tracing::info!(scenario = scenario.name(), why, "the scenario is abandoned");
+                    self.round.episode.lock().abandoned.get_or_insert(why);
+                    is_skipping = true;
+                }
+                Err(Halt::Stopped) => {
+                    filled.push(step);
+                    is_stopped = true;
+                    break;
+                }
+                Err(Halt::Failed(error)) => return Err(error),
+            }
+        }
+        self.round.episode.lock().scenario = Some(scenario.with_steps(filled));
+        self.heal_all().await?;
+        Ok(!is_stopped && (!self.needs_verification || self.round.verify().await?))
+    }
+
+    /// Executes a step, and fills in its choices.
+    async fn step(&mut self, step: &mut Step) -> Played<Acted> {
+        self.sleep(Duration::ZERO).await?;
+        match step {
+            Step::Name(naming) => self.name(naming).await?,
+            Step::Fault(fault) => return self.fault(fault).await,
+            Step::HoldRequests(hold) => self.hold_requests(hold).await?,
+            Step::Heal(names) => return self.heal(names).await,
+            Step::Inject(inject) => self.inject(inject).await?,
+            Step::LoseUnsyncedFiles(loss) => return self.lose_unsynced_files(loss).await,
+            Step::RandomFault => {
+                let Some(fault) = self.next_other_fault() else {
+                    return Ok(Acted::No);
+                };
+                *step = Step::Scheduled(Box::new(fault.clone()));
+                self.run_scheduled(fault).await?;
+            }
+            Step::Scheduled(fault) => self.run_scheduled((**fault).clone()).await?,
+            Step::Load(load) => self.set_load(*load).await?,
+            Step::Write(write) => self.write(write).await?,
+            Step::Send(send) => self.send(send).await?,
+            Step::Fill(fill) => self.fill(fill).await?,
+            Step::Wait(wait) => self.wait(wait).await?,
+            Step::Situation(situation) => self.prove(situation).await?,
+            Step::Verify => return self.verify().await,
+            Step::Needs(_)
+            | Step::Choose(_)
+            | Step::Try(_)
+            | Step::Repeat(_)
+            | Step::Include(_) => {
+                unreachable!("drawing a scenario replaces {step:?}")
+            }
+        }
+        Ok(Acted::Yes)
+    }
+
+    async fn verify(&mut self) -> Played<Acted> {
+        self.heal_all().await?;
+        if !std::mem::take(&mut self.needs_verification) {
+            return Ok(Acted::No);
+        }
+        if self.round.verify().await? {
+            Ok(Acted::Yes)
+        } else {
+            Err(Halt::Stopped)
+        }
+    }
+
+    async fn name(&mut self, naming: &Naming) -> Played {
+        let from = self.servers(&naming.from).await?;
+        let except = self.servers(&naming.except).await?;
+        let mut chosen = self.servers(&naming.with).await?;
+        let count = match naming.count {
+            Count::One => 1,
+            Count::Minority => (self.order.len() - 1) / 2,
+            Count::All => self.order.len(),
+        };
+        for node in &self.order {
+            let is_free = from.contains(node) && !except.contains(node) && !chosen.contains(node);
+            if is_free && chosen.len() < count {
+                chosen.push(node.clone());
+            }
+        }
+        self.names.insert(naming.name.clone(), chosen);
+        Ok(())
+    }
+
+    /// Resolves names to nodes, in the cluster's order. A name whose step was skipped has none.
+    async fn servers(&mut self, names: &Names) -> Played<Vec<NodeId>> {
+        let mut leader = None;
+        if names.has(LEADER) || names.has(FOLLOWERS) {
+            leader = Some(self.leader().await?);
+        }
+        let is_named = |node: &NodeId, name: &str| match name {
+            ALL => true,
+            LEADER => leader.as_ref() == Some(node),
+            FOLLOWERS => leader.as_ref() != Some(node),
+            name => self
+                .names
+                .get(name)
+                .is_some_and(|nodes| nodes.contains(node)),
+        };
+        let mut nodes = self.round.run.ctx.node_ids();
+        nodes.retain(|node| names.0.iter().any(|name| is_named(node, name)));
+        Ok(nodes)
+    }
+
+    /// Resolves names to their first node.
+    async fn server(&mut self, names: &Names) -> Played<NodeId> {
+        let first = self.servers(names).await?.into_iter().next();
+        first.ok_or_else(|| Halt::Abandoned(format!("{names} names no server")))
+    }
+
+    /// Returns the current leader, and waits for one if necessary. Without roles, one node stands in for it.
+    async fn leader(&mut self) -> Played<NodeId> {
+        if !self.evidence.reports_roles {
+            return Ok(self.order[0].clone());
+        }
+        let deadline = Instant::now() + self.timeout();
+        loop {
+            if !self.is_view_current {
+                self.refresh().await?;
+            }
+            if let Some(leader) = self.view.leader() {
+                return Ok(leader.clone());
+            }
+            if Instant::now() >= deadline {
+                return Err(Halt::Abandoned(format!(
+                    "there is no leader: {}",
+                    self.view.summary()
+                )));
+            }
+            self.sleep(POLL_INTERVAL).await?;
+            self.is_view_current = false;
+        }
+    }
+
+    /// Queries all servers that can respond.
+    async fn refresh(&mut self) -> Played {
+        self.query(&self.order.clone()).await?;
+        self.is_view_current = true;
+        Ok(())
+    }
+
+    /// Queries those of these servers that can respond, and completes the restarts of those that do.
+    async fn query(&mut self, nodes: &[NodeId]) -> Played {
+        let mut skipped = self.order.clone();
+        skipped.retain(|node| !nodes.contains(node) || self.is_silenced(node));
+        self.view = View::without(self.round.run.ctx, &skipped).await;
+        self.is_view_current = false;
+        self.evidence.observe(&self.view);
+        Ok(self.complete_restarts().await?)
+    }
+
+    /// Waits while supervising the servers.
+    async fn sleep(&self, time: Duration) -> Played {
+        match self.round.run.wait(Instant::now() + time, None).await? {
+            Flow::Continue => Ok(()),
+            Flow::Stop => Err(Halt::Stopped),
+        }
+    }
+
+    /// Returns how long a step waits for a leader or a write.
+    fn timeout(&self) -> Duration {
+        self.round.explorer.state().pace.timeout()
+    }
+
+    /// Records that a schedule cannot repeat this episode.
+    fn needs_scenario(&self) {
+        self.round.episode.lock().needs_scenario = true;
+    }
+}
+
+/// Formats nodes as `n1 and n2`.
+fn listed(nodes: &[NodeId]) -> String {
+    Vec::from_iter(nodes.iter().map(NodeId::as_str)).join(" and ")
+}

@@ -1,0 +1,334 @@
+//! The steps that inject and heal faults.
+//!
+//! Healing a kill only starts the server, because some stores do not respond without a quorum. The fault counts as
+//! healed when a later step sees a response, or at the end of the episode.
+
+use super::{Acted, Halt, Play, Played};
+use crate::explore::fault;
+use crate::faults::hold_requests::{self, HoldRequests};
+use crate::links::Link;
+use crate::members::Change;
+use crate::runner::RETRY_TIMEOUT;
+use crate::runner::injection::Injection;
+use crate::scenario::RequestKind;
+use crate::scenario::load::Goal;
+use crate::scenario::step::{self, Names};
+use crate::{FaultTarget, Kind, PlannedFault, Result, Target};
+use std::time::Duration;
+use systems::RemovedMember;
+use testbed::NodeId;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+/// One in this many of the plan's own faults is extended by `LONG_FAULT_FACTOR`.
+const LONG_FAULT_ODDS: u64 = 6;
+const LONG_FAULT_FACTOR: u64 = 5;
+/// Number of writes that are sent while a link waits for requests to hold.
+const WRITES_TO_HOLD: u64 = 2;
+
+/// A fault that a step has injected, and that is not being healed yet.
+pub(super) struct Active {
+    pub label: Option<String>,
+    pub injection: Injection,
+    pub since: Instant,
+}
+
+/// A kill or a power loss whose servers have been started, and have not responded yet.
+pub(super) struct Restarting {
+    injection: Injection,
+    pub since: Instant,
+}
+
+impl Play<'_, '_, '_> {
+    pub(super) async fn fault(&mut self, step: &mut step::Fault) -> Played<Acted> {
+        let round = self.round;
+        if round.omitted.contains(&step.kind) {
+            if step.kind != Kind::PowerLoss {
+                return Ok(Acted::No);
+            }
+            (step.kind, step.variant) = (Kind::Kill, None);
+        }
+        let mut planned = fault(step.kind, Target::One, 0);
+        planned.variant = step.variant.or_else(|| self.default_variant(step.kind));
+        let mut peers = None;
+        if let Some(names) = &step.peers {
+            peers = Some(self.servers(names).await?);
+        }
+        if peers.as_ref().is_some_and(Vec::is_empty) {
+            return Ok(Acted::No);
+        }
+        let mut nodes = self.servers(&step.target).await?;
+        nodes.retain(|node| !step.kind.stops_servers() || !self.is_down(node));
+        if nodes.is_empty() || peers.as_ref() == Some(&nodes) {
+            // On another cluster, the same names may stand for servers that it applies to.
+            let applies_elsewhere = step.kind == Kind::Transfer || !self.active.is_empty();
+            return Ok(if applies_elsewhere {
+                Acted::Yes
+            } else {
+                Acted::No
+            });
+        }
+        let mut resolved = planned.clone();
+        resolved.target = Target::Nodes(nodes.clone());
+        resolved.details.peers = peers.clone().map(Target::Nodes);
+        let target = crate::create(&resolved).aim(&resolved, &self.view, &mut round.stream.lock());
+        let target = target.map_err(|error| Halt::Abandoned(error.to_string()))?;
+
+        planned.target = match step.kind {
+            Kind::Transfer => Target::Leader,
+            _ => self.relative_target(&nodes),
+        };
+        planned.details.peers = peers.map(|peers| self.relative_target(&peers));
+        let planned = self.begin(planned, &target);
+        let started = round.run.start(&planned, target, || ()).await?;
+        self.keep(started, step.label.clone())?;
+        Ok(Acted::Yes)
+    }
+
+    /// Returns the variant of a membership change that the store supports.
+    fn default_variant(&self, kind: Kind) -> Option<crate::Variant> {
+        let admin = self.round.run.ctx.system.admin();
+        match admin.filter(|_| kind == Kind::Members)?.removed_member() {
+            RemovedMember::LosesData => Some(Change::Replace.into()),
+            _ => Some(Change::RemoveAdd.into()),
+        }
+    }
+
+    /// Returns the target with which a schedule hits the corresponding servers of another cluster.
+    fn relative_target(&self, nodes: &[NodeId]) -> Target {
+        let has_earlier_fault = !self.round.episode.lock().faults.is_empty();
+        match nodes {
+            _ if has_earlier_fault && *self.round.run.last_hit.lock() == nodes => Target::Same,
+            _ if nodes.len() == self.order.len() => Target::All,
+            [node] if self.view.leader() == Some(node) => Target::Leader,
+            [_] => Target::Follower,
+            _ => Target::Nodes(nodes.to_vec()),
+        }
+    }
+
+    /// Numbers a fault that is about to be injected.
+    fn begin(&mut self, planned: PlannedFault, target: &FaultTarget) -> PlannedFault {
+        if !self.active.is_empty() {
+            self.needs_scenario();
+        }
+        self.needs_verification |= planned.kind != Kind::Transfer;
+        self.is_view_current = false;
+        self.round.run.last_hit.lock().clone_from(&target.nodes);
+        self.round.schedule(planned, false)
+    }
+
+    /// Keeps an injected fault until a step heals it.
+    pub(super) fn keep(
+        &mut self,
+        started: Option<(Injection, Instant)>,
+        label: Option<String>,
+    ) -> Played {
+        let Some((injection, since)) = started else {
+            let summary = self.round.run.summary.lock();
+            let error = summary.failed.last().map(|(_, error)| error.as_str());
+            return Err(Halt::Abandoned(format!(
+                "a fault failed: {}",
+                error.unwrap_or_default()
+            )));
+        };
+        self.evidence
+            .record_fault(&injection, self.round.run.ctx.clock.now());
+        self.active.push(Active {
+            label,
+            injection,
+            since,
+        });
+        Ok(())
+    }
+
+    pub(super) async fn hold_requests(&mut self, step: &step::HoldRequests) -> Played {
+        let link = Link {
+            from: self.server(&step.from).await?,
+            to: self.server(&step.to).await?,
+        };
+        let healed = self.take_active(&step.healing).await?;
+        let (round, (armed, is_armed)) = (self.round, oneshot::channel());
+        let target = FaultTarget {
+            links: vec![link.clone()],
+            ..FaultTarget::for_serving_nodes(vec![link.to.clone()], &self.view)
+        };
+        self.needs_scenario();
+        let injection = Injection {
+            fault: self.begin(fault(Kind::Hold, Target::Follower, 0), &target),
+            nemesis: Box::new(HoldRequests {
+                link: link.clone(),
+                min_bytes: step.min_bytes.max(1),
+                timeout: self.timeout(),
+                armed: Some(armed),
+            }),
+            target,
+            variant: Some(hold_requests::VARIANT),
+        };
+        let provoke = async {
+            let _ = is_armed.await;
+            (round.load).order(
+                vec![link.from.clone()],
+                RequestKind::Write,
+                Goal::Sent(WRITES_TO_HOLD),
+            );
+            for active in healed {
+                self.heal_one(active).await?;
+            }
+            Result::Ok(())
+        };
+        let (started, provoked) =
+            tokio::join!(round.run.start_injection(injection, || ()), provoke);
+        round.load.cancel();
+        provoked?;
+        self.evidence
+            .record_held(&step.label, link, round.run.ctx.clock.now());
+        self.keep(started?, Some(step.label.clone()))
+    }
+
+    /// Returns the next of the plan's own faults, unless the round leaves its kind out.
+    pub(super) fn next_other_fault(&self) -> Option<PlannedFault> {
+        let (round, used) = (self.round, &mut *self.round.other_faults_used.lock());
+        let mut fault = round.run.plan.faults.iter().cycle().nth(*used)?.clone();
+        *used += 1;
+        (fault.number, fault.start_ms, fault.pause_ms) = (0, 0, 0);
+        if round.stream.lock().below(LONG_FAULT_ODDS) == 0 {
+            fault.duration_ms *= LONG_FAULT_FACTOR;
+        } else if fault.kind.stops_servers() && fault.kind != Kind::Pause {
+            fault.duration_ms = 0;
+        }
+        Some(fault).filter(|fault| !round.omitted.contains(&fault.kind))
+    }
+
+    pub(super) async fn run_scheduled(&mut self, fault: PlannedFault) -> Played {
+        if !self.is_view_current {
+            self.refresh().await?;
+        }
+        (self.needs_verification, self.is_view_current) = (true, false);
+        let group = [self.round.schedule(fault, false)];
+        Ok(self.round.run.run_group(&group, self.view.clone()).await?)
+    }
+
+    pub(super) async fn heal(&mut self, names: &Names) -> Played<Acted> {
+        let healed = self.take_active(names).await?;
+        let acted = if healed.is_empty() {
+            Acted::No
+        } else {
+            Acted::Yes
+        };
+        for active in healed {
+            self.heal_one(active).await?;
+        }
+        Ok(acted)
+    }
+
+    /// Removes the faults with these labels, and the unlabelled ones of these servers, from the active faults.
+    pub(super) async fn take_active(&mut self, names: &Names) -> Played<Vec<Active>> {
+        let nodes = self.servers(names).await?;
+        let is_named = |active: &mut Active| match &active.label {
+            Some(label) => names.has(label),
+            None => active
+                .injection
+                .target
+                .nodes
+                .iter()
+                .all(|node| nodes.contains(node)),
+        };
+        let taken = Vec::from_iter(self.active.extract_if(.., is_named));
+        for active in &taken {
+            let faults = &mut self.round.episode.lock().faults;
+            let number = active.injection.fault.number;
+            if let Some(fault) = faults.iter_mut().find(|fault| fault.number == number) {
+                fault.duration_ms = fault
+                    .duration_ms
+                    .max(active.since.elapsed().as_millis() as u64);
+            }
+        }
+        Ok(taken)
+    }
+
+    pub(super) async fn heal_one(&mut self, Active { injection, .. }: Active) -> Result<()> {
+        let run = self.round.run;
+        self.is_view_current = false;
+        run.announce_healing(&injection).await?;
+        if !kills(&injection) {
+            // If a crashed server has not returned, there is no majority that could add a member.
+            let limit = (!run.unhealed.lock().is_empty()).then_some(RETRY_TIMEOUT);
+            return self.finish_healing(injection, limit).await;
+        }
+        for node in &injection.target.nodes {
+            // The end of the healing starts it again, and reports the error.
+            if let Err(error) = run.ctx.running_or_started(node).await {
+                tracing::warn!(%node, %error, "cannot start the server");
+            }
+        }
+        let since = Instant::now();
+        self.restarting.push(Restarting { injection, since });
+        Ok(())
+    }
+
+    async fn finish_healing(&self, injection: Injection, limit: Option<Duration>) -> Result<()> {
+        let run = self.round.run;
+        match run.heal(injection, limit).await? {
+            Some((unhealed, error)) => run.leave_unhealed(unhealed, &error).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Records the faults whose servers respond in the current view as healed.
+    pub(super) async fn complete_restarts(&mut self) -> Result<()> {
+        let view = &self.view;
+        let responds = |restart: &mut Restarting| {
+            let nodes = &restart.injection.target.nodes;
+            nodes.iter().all(|node| view.status(node).is_some())
+        };
+        for restart in Vec::from_iter(self.restarting.extract_if(.., responds)) {
+            (self.round.explorer.state().pace).record_start(restart.since.elapsed());
+            self.finish_healing(restart.injection, None).await?;
+        }
+        Ok(())
+    }
+
+    /// Heals the links and resumes the load first, and starts all servers before it waits for any.
+    pub(super) async fn heal_all(&mut self) -> Result<()> {
+        self.round.load.cancel();
+        let mut active = std::mem::take(&mut self.active);
+        let waits_for_cluster = |active: &mut Active| {
+            matches!(
+                active.injection.fault.kind,
+                Kind::Transfer | Kind::Members | Kind::Wipe
+            )
+        };
+        let last = Vec::from_iter(active.extract_if(.., waits_for_cluster));
+        active.sort_by_key(|active| kills(&active.injection));
+        for active in active {
+            self.heal_one(active).await?;
+        }
+        self.round.load.set_load(None);
+        for restart in std::mem::take(&mut self.restarting).into_iter().rev() {
+            self.finish_healing(restart.injection, None).await?;
+        }
+        for active in last {
+            self.heal_one(active).await?;
+        }
+        Ok(())
+    }
+
+    fn active_on(&self, node: &NodeId) -> impl Iterator<Item = &Injection> {
+        let injections = self.active.iter().map(|active| &active.injection);
+        injections.filter(move |injection| injection.target.nodes.contains(node))
+    }
+
+    /// Returns whether an active fault has killed this node's server.
+    pub(super) fn is_down(&self, node: &NodeId) -> bool {
+        self.active_on(node).any(kills)
+    }
+
+    /// Returns whether an active fault keeps this node's server from responding.
+    pub(super) fn is_silenced(&self, node: &NodeId) -> bool {
+        (self.active_on(node)).any(|injection| injection.fault.kind.stops_servers())
+    }
+}
+
+fn kills(injection: &Injection) -> bool {
+    matches!(injection.fault.kind, Kind::Kill | Kind::PowerLoss)
+}

@@ -1,0 +1,108 @@
+//! The steps that steer the clients.
+
+use super::{Halt, POLL_INTERVAL, Play, Played, listed};
+use crate::lag::filler;
+use crate::scenario::RequestKind;
+use crate::scenario::load::Goal;
+use crate::scenario::step::{Fill, Load, Send, Write};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Maximum time for the operations in flight to complete after the load has paused. A fault may block them.
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(300);
+/// Time for the last entries to reach all followers, and for the writes of `fill` to reach the log.
+const PROPAGATION_TIME: Duration = Duration::from_millis(40);
+/// Maximum time that `send` waits for an idle client.
+const DISPATCH_TIMEOUT: Duration = Duration::from_millis(100);
+/// Maximum number of writes of `fill` through client programs, whose processes also serve the status requests.
+const MAX_FILL_THROUGH_PROGRAMS: u64 = 8;
+
+impl Play<'_, '_, '_> {
+    pub(super) async fn set_load(&mut self, load: Load) -> Played {
+        self.needs_scenario();
+        let control = &self.round.load;
+        control.set_load(Some(load));
+        if load == Load::Pause {
+            self.until(DRAIN_TIMEOUT, || control.in_flight() == 0)
+                .await?;
+            self.sleep(PROPAGATION_TIME).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn write(&mut self, step: &Write) -> Played {
+        self.needs_scenario();
+        let mut nodes = self.servers(&step.to).await?;
+        nodes.retain(|node| !self.is_silenced(node));
+        let (control, timeout) = (&self.round.load, self.timeout());
+        control.order(
+            nodes.clone(),
+            RequestKind::Write,
+            Goal::Succeeded(step.count),
+        );
+        let mut acknowledged = 0;
+        // The timeout applies to each write, since `count` may be large.
+        while acknowledged < step.count
+            && self
+                .until(timeout, || control.tally().succeeded > acknowledged)
+                .await?
+        {
+            acknowledged = control.tally().succeeded;
+        }
+        control.cancel();
+        if acknowledged < step.count {
+            return Err(Halt::Abandoned(format!(
+                "{} acknowledged {acknowledged} of {} writes, and no more within {timeout:.0?}",
+                listed(&nodes),
+                step.count
+            )));
+        }
+        Ok(())
+    }
+
+    pub(super) async fn send(&mut self, step: &Send) -> Played {
+        self.needs_scenario();
+        let nodes = self.servers(&step.to).await?;
+        let (kind, count) = match step.reads {
+            0 => (RequestKind::Write, step.writes),
+            reads => (RequestKind::Read, reads),
+        };
+        let (control, wait) = (&self.round.load, Duration::from_millis(step.wait_ms));
+        let deadline = Instant::now() + wait;
+        control.order(nodes.clone(), kind, Goal::Sent(count));
+        self.until(DISPATCH_TIMEOUT.max(wait), || control.tally().sent >= count)
+            .await?;
+        let sent = control.tally().sent;
+        let remaining = deadline.saturating_duration_since(Instant::now());
+        self.until(remaining, || control.tally().completed >= sent)
+            .await?;
+        self.evidence
+            .record_sent(&nodes, kind, control.cancel().sent);
+        Ok(())
+    }
+
+    pub(super) async fn fill(&mut self, step: &Fill) -> Played {
+        self.needs_scenario();
+        let (node, ctx) = (self.server(&step.to).await?, self.round.run.ctx);
+        let mut writes = step.writes;
+        if ctx.system.clients_are_programs() {
+            writes = writes.min(MAX_FILL_THROUGH_PROGRAMS);
+        }
+        for number in 0..writes {
+            self.fillers
+                .spawn(filler::send_one(ctx.clone(), node.clone(), number));
+        }
+        self.evidence
+            .record_sent(&[node], RequestKind::Write, writes);
+        self.sleep(PROPAGATION_TIME).await
+    }
+
+    /// Waits up to `timeout` for a condition, and returns whether it holds.
+    async fn until(&self, timeout: Duration, holds: impl Fn() -> bool) -> Played<bool> {
+        let deadline = Instant::now() + timeout;
+        while !holds() && Instant::now() < deadline {
+            self.sleep(POLL_INTERVAL / 2).await?;
+        }
+        Ok(holds())
+    }
+}

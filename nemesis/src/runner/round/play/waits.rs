@@ -1,0 +1,214 @@
+//! The step `wait`. Each condition uses what the status reports, and falls back on time where it reports too little.
+
+use super::{Halt, POLL_INTERVAL, Play, Played, listed};
+use crate::catch_up::highest_index;
+use crate::explore::pace::MAX_ABSENCE;
+use crate::lag::FillerAmount;
+use crate::lag::compaction::have_discarded;
+use crate::runner::{SETTLE_POLL_INTERVAL, stopped};
+use crate::scenario::step::Wait;
+use std::time::Duration;
+use testbed::NodeId;
+use tokio::time::Instant;
+
+/// Entries that a follower may have received beyond what was committed when it left.
+const ENTRIES_IN_FLIGHT: u64 = 10;
+/// Minimum time over which the log's growth rate is measured.
+const RATE_SAMPLE: Duration = Duration::from_secs(3);
+/// Maximum number of a candidate's terms to wait for, until it has the term that is wanted.
+const MAX_CAMPAIGNS: u32 = 5;
+/// Maximum time for a new leader to commit, with delayed links. A leader without a no-op entry may never do so.
+const COMMIT_TIMEOUT: Duration = Duration::from_millis(1_500);
+
+impl Play<'_, '_, '_> {
+    pub(super) async fn wait(&mut self, wait: &mut Wait) -> Played {
+        if !matches!(wait, Wait::Ms(_) | Wait::Compaction { .. }) {
+            self.needs_scenario();
+        }
+        match wait {
+            Wait::Ms(ms) => self.sleep(Duration::from_millis(*ms)).await,
+            Wait::Leader { among, name } => {
+                let among = self.servers(among).await?;
+                let leader = self.await_leader(&among).await?;
+                self.names
+                    .extend(name.clone().map(|name| (name, vec![leader])));
+                Ok(())
+            }
+            Wait::Campaign { by, against } => {
+                let against = self.servers(against).await?;
+                let term = against
+                    .first()
+                    .and_then(|leader| self.evidence.term_led_by(leader));
+                let term = term.unwrap_or(self.evidence.highest_term + 1);
+                let candidates = self.servers(by).await?;
+                self.await_campaign(&candidates, term).await
+            }
+            Wait::Response(servers) => {
+                let nodes = self.servers(servers).await?;
+                self.await_responses(&nodes).await
+            }
+            Wait::Commit(server) => {
+                let node = self.server(server).await?;
+                self.await_commit(&node).await
+            }
+            Wait::Compaction { on, blind_ms } => {
+                let nodes = self.servers(on).await?;
+                let absence = self.round.explorer.state().pace.absence;
+                let blind = blind_ms.get_or_insert(absence.as_millis() as u64);
+                self.await_compaction(&nodes, Duration::from_millis(*blind))
+                    .await
+            }
+        }
+    }
+
+    async fn await_leader(&mut self, among: &[NodeId]) -> Played<NodeId> {
+        let (began, timeout) = (Instant::now(), self.timeout());
+        // Only the first election of an episode runs on timers that began with the last fault.
+        let since = self.active.last().map(|active| active.since);
+        let timed_since =
+            since.filter(|_| !self.evidence.has_seen_election() && self.restarting.is_empty());
+        loop {
+            self.query(among).await?;
+            let leader = self.view.leader().filter(|leader| {
+                let status = self.view.status(leader);
+                status.is_some_and(|status| self.evidence.is_new_leader(leader, status))
+            });
+            let any = among.first().filter(|_| !self.evidence.reports_roles);
+            if let Some(leader) = leader.or(any).cloned() {
+                if let Some(since) = timed_since.filter(|_| any.is_none()) {
+                    self.round
+                        .explorer
+                        .state()
+                        .pace
+                        .record_election(since.elapsed());
+                }
+                self.evidence.record_leader(&leader, &self.view);
+                return Ok(leader);
+            }
+            if began.elapsed() >= timeout {
+                self.round.explorer.state().pace.record_election(timeout);
+                let among = listed(among);
+                return Err(Halt::Abandoned(format!(
+                    "{among} elected no leader within {timeout:.0?}"
+                )));
+            }
+            self.sleep(POLL_INTERVAL).await?;
+        }
+    }
+
+    /// Waits until these servers respond, or should have. Some do not without a quorum.
+    async fn await_responses(&mut self, nodes: &[NodeId]) -> Played {
+        let deadline = Instant::now() + self.round.explorer.state().pace.start_timeout();
+        loop {
+            self.query(nodes).await?;
+            let all_respond = nodes.iter().all(|node| self.view.status(node).is_some());
+            if all_respond || Instant::now() >= deadline {
+                return Ok(());
+            }
+            self.sleep(POLL_INTERVAL).await?;
+        }
+    }
+
+    /// Waits until a candidate has reached `term`. With pre-votes, a candidate without a quorum keeps its term, so the
+    /// wait also ends when an election timeout has passed without a new term.
+    async fn await_campaign(&mut self, candidates: &[NodeId], term: u64) -> Played {
+        self.await_responses(candidates).await?;
+        if !self.evidence.reports_roles {
+            return Ok(());
+        }
+        let election = self.round.explorer.state().pace.election() * 5 / 4;
+        let (mut current, mut campaigns) = (self.view.highest_term(), 0);
+        let mut deadline = Instant::now() + election;
+        while current < term && campaigns < MAX_CAMPAIGNS && Instant::now() < deadline {
+            self.sleep(POLL_INTERVAL).await?;
+            self.query(candidates).await?;
+            if self.view.highest_term() > current {
+                (current, campaigns) = (self.view.highest_term(), campaigns + 1);
+                deadline = Instant::now() + 2 * election;
+            }
+        }
+        Ok(())
+    }
+
+    async fn await_commit(&mut self, node: &NodeId) -> Played {
+        let deadline = Instant::now() + COMMIT_TIMEOUT;
+        let mut first = None;
+        while Instant::now() < deadline {
+            self.query(std::slice::from_ref(node)).await?;
+            let commit = self
+                .view
+                .status(node)
+                .and_then(|status| status.commit.or(status.applied));
+            first = first.or(commit);
+            if commit > first {
+                break;
+            }
+            self.sleep(POLL_INTERVAL).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until these servers should have discarded the entries that exist now.
+    ///
+    /// Unlike the fault `lag`, this gives up quietly: a follower then catches up from the log. If the store retains more
+    /// of its log than the load writes quickly, filler is written meanwhile.
+    async fn await_compaction(&mut self, nodes: &[NodeId], blind: Duration) -> Played {
+        let (ctx, began) = (self.round.run.ctx, Instant::now());
+        self.refresh().await?;
+        let needed = highest_index(&self.view) + ENTRIES_IN_FLIGHT;
+        self.write_filler().await;
+        let retained_entries = ctx
+            .system
+            .monitor()
+            .and_then(|monitor| monitor.entries_kept());
+        loop {
+            self.query(nodes).await?;
+            let (index, elapsed) = (highest_index(&self.view), began.elapsed());
+            let statuses = self.view.responses().map(|(_, status)| status);
+            let is_compacted = match (have_discarded(statuses, needed), retained_entries) {
+                (Some(have_discarded), _) => have_discarded,
+                _ if self.view.responses().next().is_none() => false,
+                (None, Some(retained)) if index > 0 => {
+                    index > needed + retained && elapsed >= blind
+                }
+                (None, _) => elapsed >= blind,
+            };
+            let progress =
+                index.saturating_sub(needed) as f64 / retained_entries.unwrap_or(0).max(1) as f64;
+            let is_too_slow = retained_entries.is_some()
+                && index > 0
+                && elapsed >= RATE_SAMPLE
+                && MAX_ABSENCE.mul_f64(progress) < elapsed;
+            if is_compacted || is_too_slow || elapsed >= MAX_ABSENCE {
+                break;
+            }
+            self.sleep(SETTLE_POLL_INTERVAL).await?;
+        }
+        self.round.explorer.state().pace.last_absence = began.elapsed();
+        // A schedule cannot wait for the compaction, so its fault lasts longer.
+        if let Some(absence) = self.round.episode.lock().faults.last_mut() {
+            absence.duration_ms = began.elapsed().as_millis() as u64 * 3 / 2;
+        }
+        Ok(())
+    }
+
+    /// Writes more than the store retains of its log, to the servers that the newest fault has not hit.
+    async fn write_filler(&self) {
+        let run = self.round.run;
+        let amount = FillerAmount::beyond_retained_log(run.ctx.system.as_ref());
+        let absent = self
+            .active
+            .last()
+            .and_then(|active| active.injection.target.nodes.first());
+        let Some((amount, absent)) = amount.zip(absent) else {
+            return;
+        };
+        if let Some(absence) = self.round.episode.lock().faults.last_mut() {
+            absence.details.set_filler(Some(amount));
+        }
+        tokio::select! {
+            () = stopped(run.stop.clone()) => {}
+            () = crate::lag::write_filler(run.ctx, absent, amount) => {}
+        }
+    }
+}

@@ -1,0 +1,180 @@
+//! Decides whether a cluster allows a scenario, and flattens one into the steps of an episode.
+
+use super::step::{Need, Step};
+use crate::{Capabilities, Kind, Stream};
+use std::collections::BTreeMap;
+use systems::{Restart, System};
+
+/// How often a round's servers write snapshots.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum SnapshotRate {
+    /// The search has no setting with which to vary it.
+    #[default]
+    Fixed,
+    Frequent,
+    Rare,
+}
+
+/// What a cluster and a round allow.
+#[derive(Clone, Debug)]
+pub(crate) struct Conditions {
+    pub nodes: usize,
+    pub reports_roles: bool,
+    pub restart: Restart,
+    pub snapshots: SnapshotRate,
+    /// The kinds of fault that cannot be used, each with the reason.
+    pub unavailable: BTreeMap<Kind, String>,
+    /// Why there are no crash points, if the nodes have no simulated disks.
+    pub no_disks: Option<String>,
+    pub has_other_faults: bool,
+}
+
+impl Conditions {
+    /// Returns what is known before the cluster runs.
+    pub fn new(capabilities: &Capabilities, system: &dyn System) -> Self {
+        let unavailable = Kind::ALL.into_iter().filter_map(|kind| {
+            let error = crate::check_at(&[kind], capabilities, system).err()?;
+            Some((kind, error.to_string()))
+        });
+        Self {
+            nodes: capabilities.nodes,
+            reports_roles: true,
+            restart: system.restart(),
+            snapshots: SnapshotRate::Fixed,
+            unavailable: unavailable.collect(),
+            no_disks: capabilities.no_disks.clone(),
+            has_other_faults: false,
+        }
+    }
+
+    /// Returns conditions that allow every scenario.
+    pub fn permissive() -> Self {
+        Self {
+            nodes: 3,
+            reports_roles: true,
+            restart: Restart::Majority,
+            snapshots: SnapshotRate::Fixed,
+            unavailable: BTreeMap::new(),
+            no_disks: None,
+            has_other_faults: true,
+        }
+    }
+
+    /// Returns why these steps are impossible, or `None` if some choice of their alternatives is possible.
+    pub fn why_not(&self, steps: &[Step]) -> Option<String> {
+        steps.iter().find_map(|step| match step {
+            Step::Needs(needs) => needs.iter().find_map(|need| self.why_unmet(*need)),
+            Step::Try(_) => None,
+            Step::Choose(alternatives) => {
+                let reasons = alternatives.iter().map(|steps| self.why_not(steps));
+                Option::<Vec<_>>::from_iter(reasons)?.into_iter().next()
+            }
+            Step::Repeat(_) | Step::Include(_) => step
+                .blocks()
+                .into_iter()
+                .find_map(|steps| self.why_not(steps)),
+            Step::RandomFault if !self.has_other_faults => {
+                Some("`random-fault` needs the other faults of an exploration".into())
+            }
+            Step::Inject(_) | Step::LoseUnsyncedFiles(_) if self.no_disks.is_some() => {
+                let why = self.no_disks.as_ref()?;
+                Some(format!("crash points need simulated disks, but {why}"))
+            }
+            _ => (step.kinds().iter()).find_map(|kind| self.unavailable.get(kind).cloned()),
+        })
+    }
+
+    /// Returns whether a minority can be kept stale, and then be started with one more server.
+    pub fn allows_hand_over(&self) -> bool {
+        let mut needs = [Need::OddNodes, Need::MajorityRestart].into_iter();
+        needs.all(|need| self.why_unmet(need).is_none())
+    }
+
+    fn why_unmet(&self, need: Need) -> Option<String> {
+        let why = match (need, self.restart) {
+            (Need::Leader, _) if !self.reports_roles => "the servers do not report a leader",
+            (Need::ThreeNodes | Need::OddNodes, _) if self.nodes < 3 => "it needs at least 3 nodes",
+            (Need::OddNodes, _) if self.nodes.is_multiple_of(2) => {
+                "it needs an odd number of nodes"
+            }
+            (Need::MajorityRestart, Restart::AllNodes) => {
+                "the store needs all its nodes to restart"
+            }
+            (Need::MajorityRestart, Restart::Operator) => "the store needs an operator to restart",
+            (Need::FrequentSnapshots, _) if self.snapshots == SnapshotRate::Rare => {
+                "it needs frequent snapshots"
+            }
+            (Need::RareSnapshots, _) if self.snapshots == SnapshotRate::Frequent => {
+                "it needs rare snapshots"
+            }
+            _ => return None,
+        };
+        Some(why.to_owned())
+    }
+}
+
+/// Counts how often each alternative of one scenario was chosen, so that all get their turn.
+#[derive(Default)]
+pub(crate) struct Choices {
+    /// By the path of indexes that leads to the alternative.
+    counts: BTreeMap<Vec<usize>, u32>,
+}
+
+impl Choices {
+    /// Returns steps without alternatives, repetitions and includes. The conditions must allow `steps`.
+    pub fn draw(
+        &mut self,
+        steps: &[Step],
+        conditions: &Conditions,
+        stream: &mut Stream,
+    ) -> Vec<Step> {
+        let mut drawn = Vec::new();
+        self.flatten(steps, &[], conditions, stream, &mut drawn);
+        drawn
+    }
+
+    fn flatten(
+        &mut self,
+        steps: &[Step],
+        path: &[usize],
+        conditions: &Conditions,
+        stream: &mut Stream,
+        drawn: &mut Vec<Step>,
+    ) {
+        for (index, step) in steps.iter().enumerate() {
+            let blocks = step.blocks();
+            let path_to = |block: usize| [path, &[index, block]].concat();
+            let mut possible = Vec::from_iter(0..blocks.len());
+            possible.retain(|block| conditions.why_not(blocks[*block]).is_none());
+            let chosen = match step {
+                Step::Needs(_) | Step::Try(_) | Step::Include(_) => possible,
+                Step::Repeat(repeat) => vec![0; repeat.times as usize],
+                Step::Choose(_) => Vec::from_iter(self.least_tried(possible, path_to, stream)),
+                _ => {
+                    drawn.push(step.clone());
+                    continue;
+                }
+            };
+            for block in chosen {
+                self.flatten(blocks[block], &path_to(block), conditions, stream, drawn);
+            }
+        }
+    }
+
+    /// Chooses an alternative. The first pass follows the order of the file. Later passes are shuffled, so that the
+    /// choices of one scenario meet in all combinations.
+    fn least_tried(
+        &mut self,
+        mut possible: Vec<usize>,
+        path_to: impl Fn(usize) -> Vec<usize>,
+        stream: &mut Stream,
+    ) -> Option<usize> {
+        let count = |block: &usize| self.counts.get(&path_to(*block)).copied().unwrap_or(0);
+        if possible.iter().all(|block| count(block) > 0) {
+            stream.shuffle(&mut possible);
+        }
+        let chosen = possible.into_iter().min_by_key(count)?;
+        *self.counts.entry(path_to(chosen)).or_default() += 1;
+        Some(chosen)
+    }
+}

@@ -1,0 +1,165 @@
+//! Formats a scenario as a YAML file with one step on each line, and as sentences for a report.
+
+use super::Scenario;
+use super::step::{Fault, Load, Names, PlannedHit, Step, Wait};
+use crate::explore::Action;
+use crate::{Kind, Target};
+use itertools::Itertools;
+use serde_yaml::Value;
+use serde_yaml::with::singleton_map_recursive;
+use std::fmt;
+
+impl Scenario {
+    /// Returns a file that [`Scenario::parse`] reads.
+    pub fn to_yaml(&self) -> String {
+        let about = flow(&Value::from(self.about.as_str()));
+        let mut text = format!("about: {about}\nweight: {}\nsteps:\n", self.weight);
+        for step in &self.steps {
+            let value = singleton_map_recursive::serialize(step, serde_yaml::value::Serializer);
+            let line = match value.expect("a step can be written as YAML") {
+                Value::Mapping(fields) => entries(&fields),
+                unit => flow(&unit),
+            };
+            text += &format!("  - {line}\n");
+        }
+        text
+    }
+
+    /// Describes the steps that act on the cluster, one in each line. The choices must be filled in.
+    pub fn describe(&self) -> Vec<String> {
+        self.steps.iter().flat_map(describe).collect()
+    }
+}
+
+fn entries(fields: &serde_yaml::Mapping) -> String {
+    let entry = |(key, value)| format!("{}: {}", flow(key), flow(value));
+    fields.iter().map(entry).join(", ")
+}
+
+/// Formats a value in YAML's flow style, which includes JSON's strings.
+fn flow(value: &Value) -> String {
+    let is_plain = |text: &str| {
+        text.starts_with(|first: char| first.is_ascii_lowercase())
+            && (text.chars()).all(|letter| letter.is_ascii_alphanumeric() || "-_".contains(letter))
+            && !["true", "false", "null"].contains(&text)
+    };
+    match value {
+        Value::Mapping(fields) => format!("{{{}}}", entries(fields)),
+        Value::Sequence(items) => format!("[{}]", items.iter().map(flow).join(", ")),
+        Value::String(text) if is_plain(text) => text.clone(),
+        scalar => serde_json::json!(scalar).to_string(),
+    }
+}
+
+fn describe(step: &Step) -> Vec<String> {
+    let line = match step {
+        Step::Fault(fault) => describe_fault(fault),
+        Step::Scheduled(fault) => {
+            let seconds = fault.duration_ms as f64 / 1e3;
+            format!("{} of `{}` for {seconds:.1} s", fault.title(), fault.target)
+        }
+        Step::HoldRequests(hold) => {
+            let after = healing(&hold.healing).map(|heal| heal + ", and ");
+            let (after, from, to) = (after.unwrap_or_default(), &hold.from, &hold.to);
+            format!(
+                "{after}hold requests from {from} to {to} (`{}`)",
+                hold.label
+            )
+        }
+        Step::Heal(names) => format!("heal {names}"),
+        Step::Inject(inject) => {
+            let task = inject
+                .task
+                .iter()
+                .map(|task| format!("maintenance task `{task}`"));
+            let on = Some(&inject.on).filter(|on| !on.is_all());
+            let hits = step.hits().iter().flat_map(|hit| describe_hit(hit, on));
+            return healing(&inject.healing)
+                .into_iter()
+                .chain(task)
+                .chain(hits)
+                .collect();
+        }
+        Step::LoseUnsyncedFiles(_) => {
+            "power-loss of a node that has closed a file without a sync".into()
+        }
+        Step::Load(Load::Pause) => "pause the load".into(),
+        Step::Load(Load::Resume) => "resume the load".into(),
+        Step::Write(write) => format!(
+            "{} acknowledged by {}",
+            counted(write.count, "write"),
+            write.to
+        ),
+        Step::Send(send) if send.reads > 0 => {
+            format!("send {} to {}", counted(send.reads, "read"), send.to)
+        }
+        Step::Send(send) => format!("send {} to {}", counted(send.writes, "write"), send.to),
+        Step::Fill(fill) => format!(
+            "send {} to {}",
+            counted(fill.writes, "unchecked write"),
+            fill.to
+        ),
+        Step::Wait(Wait::Leader { among, name }) => {
+            let name = name.as_ref().map(|name| format!(" (`{name}`)"));
+            format!(
+                "wait for a leader among {among}{}",
+                name.unwrap_or_default()
+            )
+        }
+        Step::Wait(Wait::Campaign { by, .. }) => format!("wait until {by} asks for votes"),
+        Step::Wait(Wait::Commit(server)) => format!("wait until {server} commits"),
+        Step::Wait(Wait::Compaction { on, .. }) => format!("wait for a log compaction on {on}"),
+        _ => return Vec::new(),
+    };
+    vec![line]
+}
+
+fn healing(names: &Names) -> Option<String> {
+    (!names.is_empty()).then(|| format!("heal {names}"))
+}
+
+fn describe_fault(fault: &Fault) -> String {
+    let mut planned = crate::explore::fault(fault.kind, Target::One, 0);
+    planned.variant = fault.variant;
+    let label = fault.label.as_ref().map(|label| format!(" (`{label}`)"));
+    let (title, target, label) = (planned.title(), &fault.target, label.unwrap_or_default());
+    match &fault.peers {
+        Some(peers) if fault.kind == Kind::Transfer => format!("leadership transfer to {peers}"),
+        Some(peers) => format!("{title} between {target} and {peers}{label}"),
+        None => format!("{title} of {target}{label}"),
+    }
+}
+
+fn describe_hit(hit: &PlannedHit, on: Option<&Names>) -> Vec<String> {
+    let pass = (hit.skip > 0).then(|| format!(", pass {}", hit.skip + 1));
+    let action = match (hit.action.base(), on) {
+        (Action::KillAll, _) => "kill of all nodes".to_owned(),
+        (action @ (Action::PowerLossAll | Action::KillSender), _) | (action, None) => {
+            action.to_string()
+        }
+        (action, Some(on)) => format!("{action} on {on}"),
+    };
+    let mut lines = vec![format!(
+        "{action} at `{}`{}",
+        hit.site(),
+        pass.unwrap_or_default()
+    )];
+    lines.extend(hit.replace_leader.then(|| "replace the leader".to_owned()));
+    lines
+}
+
+/// Returns a number with its noun, as in `1 write` or `9 writes`.
+pub(crate) fn counted(count: u64, noun: &str) -> String {
+    match (count, noun.strip_suffix('y')) {
+        (1, _) => format!("1 {noun}"),
+        (_, Some(stem)) => format!("{count} {stem}ies"),
+        (_, None) => format!("{count} {noun}s"),
+    }
+}
+
+impl fmt::Display for Names {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut names = self.0.iter().map(|name| format!("`{name}`"));
+        f.write_str(&names.join(" and "))
+    }
+}

@@ -1,0 +1,190 @@
+//! The state through which a scenario steers the clients.
+//!
+//! The requests that a step orders are ordinary operations of the run's workload, so they are recorded and checked like
+//! all others. The harness asks [`LoadControl::wanted`] what an idle client should send, and reports each operation.
+
+use super::step::Load;
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, VecDeque};
+use testbed::NodeId;
+
+/// Number of acknowledged writes that are remembered. A proof counts no more than these.
+const MAX_REMEMBERED_WRITES: usize = 100_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RequestKind {
+    Read,
+    Write,
+}
+
+/// Shared by a scenario and the clients of its run.
+#[derive(Default)]
+pub struct LoadControl(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    /// `None` leaves the load to the spec.
+    load: Option<Load>,
+    order: Option<Order>,
+    /// Number of orders so far, which identifies the current one.
+    orders: u64,
+    /// The operation that each client has in flight.
+    open: BTreeMap<usize, Open>,
+    /// The invocation times of the acknowledged writes.
+    acknowledged: VecDeque<u64>,
+}
+
+struct Order {
+    nodes: Vec<NodeId>,
+    kind: RequestKind,
+    goal: Goal,
+    tally: Tally,
+}
+
+/// When an order is complete.
+#[derive(Clone, Copy)]
+pub(crate) enum Goal {
+    Sent(u64),
+    Succeeded(u64),
+}
+
+/// What has become of the requests of an order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Tally {
+    pub sent: u64,
+    pub completed: u64,
+    pub succeeded: u64,
+}
+
+struct Open {
+    kind: RequestKind,
+    invoked_at: u64,
+    order: Option<u64>,
+}
+
+impl LoadControl {
+    /// Returns whether nothing but ordered requests may be sent.
+    pub fn is_paused(&self) -> bool {
+        self.0.lock().load == Some(Load::Pause)
+    }
+
+    /// Returns whether the load runs even during recoveries.
+    pub fn is_forced(&self) -> bool {
+        self.0.lock().load == Some(Load::Resume)
+    }
+
+    /// Returns the kind of request that a step has ordered from the clients of this node.
+    pub fn wanted(&self, node: &NodeId) -> Option<RequestKind> {
+        let state = self.0.lock();
+        let order = state.order.as_ref()?;
+        let is_open = match order.goal {
+            Goal::Sent(count) => order.tally.sent < count,
+            Goal::Succeeded(count) => order.tally.succeeded < count,
+        };
+        (is_open && order.nodes.contains(node)).then_some(order.kind)
+    }
+
+    /// Records an invocation, at `time` nanoseconds since the start of the run.
+    pub fn record_invocation(&self, client: usize, kind: RequestKind, is_ordered: bool, time: u64) {
+        let state = &mut *self.0.lock();
+        let order = state.order.as_mut().filter(|_| is_ordered).map(|order| {
+            order.tally.sent += 1;
+            state.orders
+        });
+        let open = Open {
+            kind,
+            invoked_at: time,
+            order,
+        };
+        state.open.insert(client, open);
+    }
+
+    /// Records the completion of a client's operation.
+    pub fn record_completion(&self, client: usize, has_succeeded: bool) {
+        let state = &mut *self.0.lock();
+        let Some(open) = state.open.remove(&client) else {
+            return;
+        };
+        if has_succeeded && open.kind == RequestKind::Write {
+            if state.acknowledged.len() == MAX_REMEMBERED_WRITES {
+                state.acknowledged.pop_front();
+            }
+            state.acknowledged.push_back(open.invoked_at);
+        }
+        if let (Some(order), true) = (&mut state.order, open.order == Some(state.orders)) {
+            order.tally.completed += 1;
+            order.tally.succeeded += u64::from(has_succeeded);
+        }
+    }
+
+    /// Forgets the previous run.
+    pub(crate) fn reset(&self) {
+        *self.0.lock() = State::default();
+    }
+
+    pub(crate) fn set_load(&self, load: Option<Load>) {
+        self.0.lock().load = load;
+    }
+
+    /// Replaces the current order.
+    pub(crate) fn order(&self, nodes: Vec<NodeId>, kind: RequestKind, goal: Goal) {
+        let mut state = self.0.lock();
+        state.orders += 1;
+        state.order = Some(Order {
+            nodes,
+            kind,
+            goal,
+            tally: Tally::default(),
+        });
+    }
+
+    pub(crate) fn tally(&self) -> Tally {
+        let order = &self.0.lock().order;
+        order.as_ref().map(|order| order.tally).unwrap_or_default()
+    }
+
+    /// Withdraws the current order, and returns its tally.
+    pub(crate) fn cancel(&self) -> Tally {
+        let order = self.0.lock().order.take();
+        order.map(|order| order.tally).unwrap_or_default()
+    }
+
+    pub(crate) fn in_flight(&self) -> usize {
+        self.0.lock().open.len()
+    }
+
+    /// Returns the number of acknowledged writes that were invoked after `time`.
+    pub(crate) fn writes_since(&self, time: u64) -> u64 {
+        let writes = &self.0.lock().acknowledged;
+        writes.iter().filter(|invoked| **invoked > time).count() as u64
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_order_counts_only_its_own_requests_and_ends_at_its_goal() {
+        let (control, node) = (LoadControl::default(), NodeId::new("n1"));
+        control.order(vec![node.clone()], RequestKind::Write, Goal::Sent(1));
+        assert_eq!(control.wanted(&NodeId::new("n2")), None);
+        control.record_invocation(0, RequestKind::Write, true, 10);
+        assert_eq!(control.wanted(&node), None);
+
+        control.order(vec![node.clone()], RequestKind::Write, Goal::Succeeded(1));
+        control.record_completion(0, true);
+        for (has_succeeded, wanted) in [(false, Some(RequestKind::Write)), (true, None)] {
+            control.record_invocation(1, RequestKind::Write, true, 20);
+            control.record_completion(1, has_succeeded);
+            assert_eq!(control.wanted(&node), wanted);
+        }
+        let tally = control.cancel();
+        assert_eq!((tally.sent, tally.completed, tally.succeeded), (2, 2, 1));
+        assert_eq!(
+            [5, 15, 25].map(|time| control.writes_since(time)),
+            [2, 1, 0]
+        );
+    }
+}

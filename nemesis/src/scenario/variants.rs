@@ -1,0 +1,198 @@
+//! Shorter and milder forms of a scenario whose choices are filled in. A reduction runs them to find what a violation
+//! needs.
+
+use super::Scenario;
+use super::step::{Count, FOLLOWERS, Fault, Inject, LEADER, Names, Naming, Step, Wait};
+use crate::explore::{Action, Phase, Role};
+use crate::{Kind, Variant as FaultVariant};
+
+/// A scenario that differs from another in one respect.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Variant {
+    pub change: String,
+    pub scenario: Scenario,
+}
+
+impl Scenario {
+    fn variant(&self, change: impl Into<String>, steps: Vec<Step>) -> Variant {
+        Variant {
+            change: change.into(),
+            scenario: self.with_steps(steps),
+        }
+    }
+
+    /// Returns the scenarios with fewer faults, shortest first: each prefix that ends with an injection, and the last
+    /// injection of a step without the crashes that it interrupted.
+    pub fn shorter(&self) -> Vec<Variant> {
+        let (mut variants, lines) = (Vec::new(), self.describe().len());
+        for (index, step) in self.steps.iter().enumerate() {
+            for count in 1..=step.hits().len() {
+                let mut steps = self.steps[..=index].to_vec();
+                if let Step::Inject(Inject {
+                    hits: Some(hits), ..
+                }) = &mut steps[index]
+                {
+                    hits.truncate(count);
+                    hits[count - 1].replace_leader &= hits[count - 1].action == Action::HoldLink;
+                }
+                let kept = self.with_steps(steps.clone()).describe().len();
+                if kept < lines {
+                    variants.push(self.variant(format!("nothing after step {kept}"), steps));
+                }
+            }
+        }
+        let mut steps = self.steps.clone();
+        for step in &mut steps {
+            // A recovery needs the crash before it.
+            if let Step::Inject(Inject {
+                hits: Some(hits),
+                healing,
+                ..
+            }) = step
+                && !healing.is_empty()
+            {
+                hits.drain(..hits.len().saturating_sub(1));
+            }
+        }
+        if steps != self.steps {
+            variants.push(self.variant("only the last injection", steps));
+        }
+        variants
+    }
+
+    /// Returns a variant that makes a follower lag with a kill, if this scenario uses a network fault for that. A kill
+    /// needs no namespaces, so the script that `shakedown evidence` writes can reproduce it.
+    pub fn without_network_faults(&self) -> Option<Variant> {
+        let absent = self.steps.iter().find_map(|step| match step {
+            Step::Inject(inject) if inject.phase == Phase::CatchUp => Some(&inject.healing),
+            _ => None,
+        })?;
+        let mut steps = self.steps.clone();
+        let fault = steps.iter_mut().find_map(|step| match step {
+            Step::Fault(fault) if fault.target == *absent => Some(fault),
+            _ => None,
+        })?;
+        if ![Kind::Partition, Kind::Hold].contains(&fault.kind) {
+            return None;
+        }
+        let change = format!("a kill instead of the {}", fault.kind);
+        (fault.kind, fault.variant, fault.peers) = (Kind::Kill, None, None);
+        Some(self.variant(change, steps))
+    }
+
+    /// Returns whether a power loss keeps a part of the unsynced data.
+    pub fn tears_writes(&self) -> bool {
+        *self != self.with_power_losses_as(Kind::PowerLoss)
+    }
+
+    /// Replaces all power losses by plain faults of this kind, which is a kill or a power loss.
+    pub fn with_power_losses_as(&self, kind: Kind) -> Self {
+        let replace = |own: &mut Kind, variant: &mut Option<FaultVariant>| {
+            if *own == Kind::PowerLoss {
+                (*own, *variant) = (kind, None);
+            }
+        };
+        let mut steps = self.steps.clone();
+        for step in &mut steps {
+            match step {
+                Step::Fault(fault) => replace(&mut fault.kind, &mut fault.variant),
+                Step::Scheduled(fault) => replace(&mut fault.kind, &mut fault.variant),
+                _ => {}
+            }
+            let hits = match step {
+                Step::Inject(inject) => inject.hits.as_deref_mut().unwrap_or_default(),
+                Step::LoseUnsyncedFiles(loss) => loss.hit.as_mut_slice(),
+                _ => &mut [],
+            };
+            for hit in hits
+                .iter_mut()
+                .filter(|hit| hit.action.kind() == Kind::PowerLoss)
+            {
+                let action = match (kind, hit.action) {
+                    (Kind::Kill, Action::PowerLossAll) => Action::KillAll,
+                    (Kind::Kill, _) => Action::Kill,
+                    (_, Action::PowerLossAll) => Action::PowerLossAll,
+                    _ => Action::PowerLoss,
+                };
+                (hit.action, hit.variant) = (action.like(hit.action), None);
+            }
+        }
+        self.with_steps(steps)
+    }
+
+    /// Returns the same faults at arbitrary moments, one after the other. Returns `None` if no fault has a crash point,
+    /// or if one cannot do without it.
+    pub fn without_points(&self) -> Option<Variant> {
+        self.hits().first()?;
+        let mut steps = Vec::new();
+        for step in &self.steps {
+            match step {
+                Step::Inject(inject) => steps.extend(without_points(inject)?),
+                Step::LoseUnsyncedFiles(loss) => {
+                    // The delay is arbitrary. It lets the store sync or replace the file, if it is about to.
+                    steps.extend([
+                        Step::Wait(Wait::Ms(ARBITRARY_DELAY_MS)),
+                        Step::LoseUnsyncedFiles(loss.clone()),
+                    ]);
+                }
+                other => steps.push(other.clone()),
+            }
+        }
+        Some(self.variant("at any moment instead of the crash point", steps))
+    }
+}
+
+/// Time from the end of a phase to a fault that no longer waits for its point.
+const ARBITRARY_DELAY_MS: u64 = 130;
+
+fn without_points(inject: &Inject) -> Option<Vec<Step>> {
+    let hits = inject.hits.as_deref().unwrap_or_default();
+    let mut steps = vec![Step::Inject(Inject {
+        hits: Some(Vec::new()),
+        ..inject.clone()
+    })];
+    let Some(first) = hits.first() else {
+        return Some(steps);
+    };
+    let victim = inject.victim.as_deref().unwrap_or("crashed");
+    let other_role = match first.role {
+        _ if !inject.healing.is_empty() || inject.phase == Phase::Election => Names::default(),
+        Role::Leader => Names::one(FOLLOWERS),
+        Role::Follower => Names::one(LEADER),
+        Role::Server => Names::default(),
+    };
+    steps.push(Step::Name(Naming {
+        name: victim.to_owned(),
+        from: inject.on.clone(),
+        except: other_role,
+        with: Names::default(),
+        count: Count::One,
+    }));
+    for hit in hits {
+        let planned = hit.action.fault(hit.duration_ms, hit.variant);
+        if !hit.action.is_crash() && !hit.action.hits_transfer() {
+            return None;
+        }
+        let target = match hit.action {
+            Action::PowerLossAll | Action::KillAll => Names::all(),
+            Action::KillSender => Names::one(LEADER),
+            _ => Names::one(victim),
+        };
+        let label = (!inject.stay_down).then(|| "crash".to_owned());
+        steps.push(Step::Wait(Wait::Ms(ARBITRARY_DELAY_MS)));
+        steps.push(Step::Fault(Fault {
+            kind: planned.kind,
+            variant: planned.variant,
+            target: target.clone(),
+            peers: planned.details.peers.map(|_| Names::one(LEADER)),
+            label: label.clone(),
+        }));
+        if let Some(label) = label {
+            steps.push(Step::Wait(Wait::Ms(hit.duration_ms)));
+            steps.push(Step::Heal(Names::one(&label)));
+            steps.push(Step::Wait(Wait::Response(target)));
+        }
+    }
+    Some(steps)
+}

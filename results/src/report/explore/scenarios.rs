@@ -1,0 +1,81 @@
+//! The sections on the scenarios of an exploration, and on the situations that they have reached.
+
+use crate::amounts::duration;
+use crate::analysis::explore::{ScenarioCoverage, SituationCoverage, Summary};
+use crate::report::document::{Rows, Section, Text, bad};
+use itertools::Itertools;
+
+pub(super) fn situations(summary: &Summary) -> Section {
+    let section = Section::new("situations", "Situations");
+    let possible = Vec::from_iter(
+        summary
+            .situations
+            .iter()
+            .filter(|each| each.unavailable.is_none()),
+    );
+    if possible.is_empty() {
+        return section;
+    }
+    let rows = Rows::new(possible)
+        .text("situation", |each: &&SituationCoverage| &each.name)
+        .number("reached", |each| each.reached)
+        .meaning("Episodes in which the servers' status or the clients' results proved it")
+        .number("failed", |each| failures(each.failed))
+        .text("first proof", |each| {
+            each.proof.as_deref().unwrap_or("not reached")
+        })
+        .stacked();
+    section.push(rows)
+}
+
+pub(super) fn scenarios(summary: &Summary) -> Section {
+    let section = Section::new("scenarios", "Scenarios");
+    let possible = Vec::from_iter(
+        summary
+            .scenarios
+            .iter()
+            .filter(|each| each.scenario.unavailable.is_none()),
+    );
+    if possible.is_empty() {
+        return section;
+    }
+    let rows = Rows::new(possible)
+        .text("scenario", |each: &&ScenarioCoverage| &each.scenario.name)
+        .number("episodes", |each| each.episodes)
+        .number("failed", |each| failures(each.failed))
+        .number("abandoned", |each| each.abandoned)
+        .meaning("Episodes in which a step could not complete, such as a wait for a leader. That is no violation")
+        .number("took", |each| duration(each.seconds * 1e3))
+        .text("what happens", |each| &each.scenario.about)
+        .stacked();
+    section.push_detail(rows)
+}
+
+/// Returns a sentence for each reason for which scenarios were left out, or never ran to their end.
+pub(super) fn untested(summary: &Summary) -> Vec<String> {
+    let scenarios = || summary.scenarios.iter();
+    let reasons = scenarios()
+        .filter_map(|each| each.scenario.unavailable.as_ref())
+        .unique();
+    let unavailable = reasons.map(|reason| {
+        let affected =
+            scenarios().filter(|each| each.scenario.unavailable.as_ref() == Some(reason));
+        let names = affected.map(|each| &each.scenario.name).join(", ");
+        format!("Scenarios left out ({reason}): {names}.")
+    });
+    let abandoned = scenarios()
+        .filter(|each| each.abandoned == each.episodes)
+        .filter_map(|each| {
+            let (name, why) = (&each.scenario.name, each.last_abandoned.as_ref()?);
+            Some(format!("The scenario {name} never ran to its end: {why}."))
+        });
+    unavailable.chain(abandoned).collect()
+}
+
+fn failures(count: u32) -> Text {
+    if count == 0 {
+        Text::from("0")
+    } else {
+        bad(count)
+    }
+}
