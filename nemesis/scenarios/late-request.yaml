@@ -1,7 +1,7 @@
 about: a request of the leader reaches a follower after newer ones, when the leader is gone
 weight: 3
 steps:
-  - needs: [leader]
+  - needs: [leader, rare-snapshots]
   - load: pause
   - name: {as: sender, from: leader}
   - name: {as: victim, from: followers}

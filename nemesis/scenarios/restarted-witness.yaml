@@ -9,8 +9,10 @@ steps:
   - load: resume
   # Only some torn writes leave a partial record, and some damage takes a second restart to show.
   - repeat:
-      times: 3
+      times: 2
       steps:
         - inject: {phase: steady, on: victim, witness: true, actions: [torn-write, kill]}
         - write: {to: holders, count: 3}
+  - inject: {phase: steady, on: victim, witness: true, actions: [eio, torn-write]}
+  - write: {to: holders, count: 3}
   - include: hand-over

@@ -1,7 +1,7 @@
 about: three leaders in a row each reach only a part of the cluster (figure 8 of the Raft paper)
 weight: 3
 steps:
-  - needs: [leader, odd-nodes]
+  - needs: [leader, odd-nodes, rare-snapshots]
   - load: pause
   - name: {as: first-leader, from: leader}
   - name: {as: first-side, with: first-leader, count: minority}

@@ -1,5 +1,6 @@
 about: a server reaches a crash point under load
 weight: 16
 steps:
+  - needs: [frequent-snapshots]
   - inject: {phase: steady, as: victim, survivor: survivor}
   - include: expose

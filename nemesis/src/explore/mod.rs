@@ -202,24 +202,12 @@ impl Explorer {
         self.state().shares = Shares::new(scenarios);
     }
 
-    /// Declares whether the next round has a long checkpoint interval or a short one. Without this call, every scenario
-    /// runs in every round.
-    pub fn set_rare_snapshots(&self, are_rare: bool) {
-        self.state().snapshots = if are_rare {
-            SnapshotRate::Rare
-        } else {
-            SnapshotRate::Frequent
-        };
-    }
-
-    /// Returns whether any scenario can run in a round with a long, or with a short checkpoint interval.
-    pub fn has_scenario_for(&self, rare_snapshots: bool) -> bool {
-        let rate = if rare_snapshots {
-            SnapshotRate::Rare
-        } else {
-            SnapshotRate::Frequent
-        };
-        self.state().shares.has_scenario_for(rate)
+    /// Decides whether the next round has a long checkpoint interval, which the caller then sets. Without this call,
+    /// every scenario runs in every round.
+    pub fn choose_rare_snapshots(&self) -> bool {
+        let mut state = self.state();
+        state.snapshots = state.shares.next_snapshot_rate();
+        state.snapshots == SnapshotRate::Rare
     }
 
     /// Adds the time that an earlier search has spent on a scenario, in this many episodes.

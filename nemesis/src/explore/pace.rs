@@ -56,7 +56,12 @@ impl Pace {
         self.election.unwrap_or(ASSUMED_ELECTION)
     }
 
-    /// Returns how long to wait for a leader, or for an acknowledged write.
+    /// Returns how long to wait for the next acknowledged write. There usually is a leader already.
+    pub fn write_timeout(&self) -> Duration {
+        self.election.map_or(2 * MIN_TIMEOUT, |_| self.timeout())
+    }
+
+    /// Returns how long to wait for a leader.
     pub fn timeout(&self) -> Duration {
         self.election.map_or(MAX_TIMEOUT, |election| {
             (5 * election + self.start_timeout()).clamp(MIN_TIMEOUT, MAX_TIMEOUT)

@@ -7,16 +7,19 @@ use super::Phase;
 use crate::Stream;
 use crate::scenario::Scenario;
 use crate::scenario::draw::{Choices, Conditions, SnapshotRate};
-use crate::scenario::step::Step;
+use crate::scenario::step::{Inject, Step};
 use std::time::Duration;
 
 /// Every scenario begins as if it had used this much time, so that those with the largest shares come first.
 const HEAD_START: Duration = Duration::from_secs(2);
+/// The built-in scenarios for a whole cluster begin this much later for each unit of weight, which is after about two
+/// rounds. Plain injections are several times cheaper, and find the shallow bugs that would end those scenarios anyway.
+const CLUSTER_DELAY: Duration = Duration::from_millis(500);
 /// A scenario's time is divided by this while the coverage of its sites lags behind that of the steady phase.
 const LAGGING_DISCOUNT: u32 = 4;
 /// A scenario without crash points has few variants. After this many episodes it can only find what depends on timing,
 /// and its time counts `ROUTINE_SURCHARGE` times.
-const NOVEL_EPISODES: u32 = 6;
+const NOVEL_EPISODES: u32 = 4;
 const ROUTINE_SURCHARGE: u32 = 3;
 
 pub(crate) struct Shares {
@@ -35,9 +38,9 @@ struct Entry {
 impl Shares {
     pub fn new(scenarios: impl IntoIterator<Item = Scenario>) -> Self {
         let entries = scenarios.into_iter().map(|scenario| Entry {
+            spent: initial_time(&scenario),
             scenario,
             choices: Choices::default(),
-            spent: Duration::ZERO,
             episodes: 0,
         });
         Self {
@@ -57,17 +60,35 @@ impl Shares {
         }
     }
 
-    /// Returns whether a scenario is possible at this rate of snapshots. Before the first round, only the rate counts.
-    pub fn has_scenario_for(&self, snapshots: SnapshotRate) -> bool {
-        let conditions = Conditions {
-            snapshots,
-            ..self
+    /// Returns the rate of snapshots whose own scenarios are further behind their shares.
+    pub fn next_snapshot_rate(&self) -> SnapshotRate {
+        let allows = |snapshots, entry: &Entry| {
+            let known = self
                 .conditions
                 .clone()
-                .unwrap_or_else(Conditions::permissive)
+                .unwrap_or_else(Conditions::permissive);
+            let conditions = Conditions { snapshots, ..known };
+            conditions.why_not(&entry.scenario.steps).is_none()
         };
-        self.scenarios()
-            .any(|scenario| conditions.why_not(&scenario.steps).is_none())
+        let time_per_weight = |rate, other| {
+            let own = || {
+                (self.entries.iter()).filter(|entry| allows(rate, entry) && !allows(other, entry))
+            };
+            let weight = own().map(|entry| entry.scenario.weight).sum();
+            own()
+                .map(|entry| entry.spent)
+                .sum::<Duration>()
+                .checked_div(weight)
+        };
+        let (rare, frequent) = (SnapshotRate::Rare, SnapshotRate::Frequent);
+        match (
+            time_per_weight(rare, frequent),
+            time_per_weight(frequent, rare),
+        ) {
+            (Some(own), Some(other)) if own < other => rare,
+            (Some(_), None) => rare,
+            _ => frequent,
+        }
     }
 
     /// Returns the possible scenario that is furthest behind its share, with its alternatives chosen.
@@ -75,8 +96,7 @@ impl Shares {
         self.conditions = Some(conditions.clone());
         let possible = (self.entries.iter_mut())
             .filter(|entry| conditions.why_not(&entry.scenario.steps).is_none());
-        let entry =
-            possible.min_by_key(|entry| (entry.spent + HEAD_START) / entry.scenario.weight)?;
+        let entry = possible.min_by_key(|entry| entry.spent / entry.scenario.weight)?;
         let steps = entry
             .choices
             .draw(&entry.scenario.steps, conditions, stream);
@@ -90,11 +110,7 @@ impl Shares {
             return;
         };
         entry.episodes += 1;
-        let own_injection = entry.scenario.steps.iter().find_map(|step| match step {
-            Step::Inject(inject) => Some(inject),
-            _ => None,
-        });
-        entry.spent += match own_injection {
+        entry.spent += match own_injection(&entry.scenario) {
             Some(inject)
                 if has_own_phase(inject.phase) && !inject.witness && is_lagging(inject.phase) =>
             {
@@ -108,6 +124,23 @@ impl Shares {
     fn entry(&mut self, name: &str) -> Option<&mut Entry> {
         (self.entries.iter_mut()).find(|entry| entry.scenario.name() == name)
     }
+}
+
+fn initial_time(scenario: &Scenario) -> Duration {
+    let is_plain = own_injection(scenario).is_some_and(|inject| !inject.witness);
+    if is_plain || Scenario::built_in().all(|built_in| built_in != scenario) {
+        HEAD_START
+    } else {
+        HEAD_START + CLUSTER_DELAY * scenario.weight
+    }
+}
+
+/// Returns the first `inject` of a scenario, not counting those of its parts and alternatives.
+fn own_injection(scenario: &Scenario) -> Option<&Inject> {
+    scenario.steps.iter().find_map(|step| match step {
+        Step::Inject(inject) => Some(inject),
+        _ => None,
+    })
 }
 
 /// Returns whether a phase has file operations that the steady phase does not reach.

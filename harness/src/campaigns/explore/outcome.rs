@@ -6,7 +6,9 @@ use checker::{Validity, Verdict};
 use nemesis::explore::{Episode, Explorer, RoundLog};
 use results::Results;
 use results::diagnosis::Suspect;
-use results::explore::{Entry, Injection, Outcome, Round, ScenarioRecord, Site};
+use results::explore::{
+    Entry, Injection, Outcome, Round, ScenarioRecord, Site, Story, ViolationKind,
+};
 use results::suite::Blame;
 
 /// Maximum number of suspect episodes. Damage can take a few episodes to become visible.
@@ -101,7 +103,12 @@ pub(super) fn suspects(checked: &CheckedRun, episodes: &[Episode]) -> Vec<usize>
     // earlier episode.
     let ended_early = episodes.last().is_some_and(|episode| !episode.is_verified);
     let first_bad_ms = Suspect::find(&results.checks).map(|(_, suspect)| suspect.first_bad_ms);
-    let limit_ms = first_bad_ms.filter(|_| !ended_early).unwrap_or(f64::MAX);
+    // A stale read has an exact time, but can take several episodes to be noticed.
+    let violation = Story::new(&checked.recorded, 0).and_then(|story| story.violation);
+    let stale_read = violation.filter(|violation| violation.kind == ViolationKind::StaleRead);
+    let limit_ms = (stale_read.map(|read| read.time_ms))
+        .or(first_bad_ms.filter(|_| !ended_early))
+        .unwrap_or(f64::MAX);
     let before = episodes.iter().take_while(|episode| {
         let first = episode.faults.first();
         first.is_none_or(|fault| fault.start_ms as f64 <= limit_ms)

@@ -34,8 +34,6 @@ const OTHER_FAULTS: [Kind; 9] = [
 const INTERVAL_TENTHS: [u64; 5] = [3, 8, 5, 15, 2];
 /// The same for the rounds with rare snapshots, in which no snapshot repairs a damaged log. It outlasts any round.
 const RARE_INTERVAL_TENTHS: u64 = 6_000;
-/// One in this many rounds has rare snapshots, beginning with the second.
-const RARE_SNAPSHOTS_PERIOD: usize = 3;
 const BACKGROUND_KEYS: u64 = 200;
 /// A server that recovers more slowly than this under load nearly always needs a snapshot.
 const SLOW_RECOVERY: Duration = Duration::from_secs(1);
@@ -97,7 +95,7 @@ pub(super) fn round_seed(header: &Exploration, index: usize) -> u64 {
     workloads::seed::derive(header.seed, &name) % 1_000_000_000
 }
 
-/// Draws the spec of the round with this index, and tells the explorer how often it has snapshots.
+/// Draws the spec of the round with this index, with the rate of snapshots that the explorer chooses.
 pub(super) fn draw(
     base: &Spec,
     binary: Option<PathBuf>,
@@ -132,8 +130,16 @@ pub(super) fn draw(
         spec.nemesis.reverse();
     }
 
+    let intervals = system.intervals();
+    let can_vary =
+        (intervals.first()).is_some_and(|interval| !spec.settings.contains_key(interval.key));
+    let has_rare_snapshots = can_vary && explorer.choose_rare_snapshots();
+
     // Large values make log records span sectors, and make snapshots and their transfers take many writes.
-    if spec.background.is_none() && prefill::takes_texts(system) && index % 3 != 2 {
+    if spec.background.is_none()
+        && prefill::takes_texts(system)
+        && (has_rare_snapshots || index % 3 != 2)
+    {
         spec.background = Some(Background {
             rate: (spec.rate / 4).max(1),
             clients: 2,
@@ -159,23 +165,11 @@ pub(super) fn draw(
     }
     // About half of the workload's operations write.
     let writes = spec.rate / 2 + spec.background.as_ref().map_or(0, |writes| writes.rate);
-    let mut tenths = INTERVAL_TENTHS[index % INTERVAL_TENTHS.len()];
-    let intervals = system.intervals();
-    if intervals
-        .first()
-        .is_some_and(|interval| !spec.settings.contains_key(interval.key))
-    {
-        let is_due = spec.nodes >= 3 && index % RARE_SNAPSHOTS_PERIOD == 1;
-        let are_rare = if explorer.has_scenario_for(is_due) {
-            is_due
-        } else {
-            !is_due
-        };
-        explorer.set_rare_snapshots(are_rare);
-        if are_rare {
-            tenths = RARE_INTERVAL_TENTHS;
-        }
-    }
+    let tenths = if has_rare_snapshots {
+        RARE_INTERVAL_TENTHS
+    } else {
+        INTERVAL_TENTHS[index % INTERVAL_TENTHS.len()]
+    };
     for (position, interval) in intervals.iter().enumerate() {
         if position == 0 || stream.below(3) == 0 {
             set_unless_given(

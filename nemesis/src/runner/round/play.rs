@@ -268,7 +268,7 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
         }
     }
 
-    /// Returns how long a step waits for a leader or a write.
+    /// Returns how long a step waits for a leader.
     fn timeout(&self) -> Duration {
         self.round.explorer.state().pace.timeout()
     }

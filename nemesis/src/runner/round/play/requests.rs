@@ -34,7 +34,10 @@ impl Play<'_, '_, '_> {
         self.needs_scenario();
         let mut nodes = self.servers(&step.to).await?;
         nodes.retain(|node| !self.is_silenced(node));
-        let (control, timeout) = (&self.round.load, self.timeout());
+        let (control, timeout) = (
+            &self.round.load,
+            self.round.explorer.state().pace.write_timeout(),
+        );
         control.order(
             nodes.clone(),
             RequestKind::Write,
