@@ -4,6 +4,8 @@ about: MariaDB with Galera, whose servers all take writes
 written-for: "10.11, Galera 26.4"
 package: mariadb-server galera-4 rsync lsof python3
 port: 3306
+# After a crash of all servers, the last primary component forms again only when all its members have returned.
+cluster: {restart: all-nodes}
 
 settings:
   snapshot-isolation:

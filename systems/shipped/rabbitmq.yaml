@@ -4,6 +4,8 @@ about: a message broker whose quorum queues are replicated by Raft
 written-for: "3.10"
 package: rabbitmq-server python3
 port: 5672
+# A starting node waits for the Mnesia tables of the nodes that were running when it stopped.
+cluster: {restart: all-nodes}
 
 server:
   paths: [/usr/lib/rabbitmq/bin]

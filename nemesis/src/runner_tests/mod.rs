@@ -2,6 +2,7 @@
 
 mod disks;
 mod each_fault;
+mod scenarios;
 mod schedules;
 mod whole_run;
 

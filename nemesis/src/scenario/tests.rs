@@ -1,1 +1,168 @@
+use super::draw::{Choices, Conditions, SnapshotRate};
+use super::*;
+use crate::Stream;
+use systems::Restart;
 
+pub(crate) fn parse(steps: &str) -> Scenario {
+    Scenario::parse("test", &format!("steps: {steps}"), "test.yaml").unwrap()
+}
+
+fn built_in(name: &str) -> &'static Scenario {
+    Scenario::built_in().find(|each| each.name == name).unwrap()
+}
+
+fn draw(choices: &mut Choices, scenario: &Scenario, conditions: &Conditions) -> Scenario {
+    let mut stream = Stream::derive(1, "test");
+    scenario.with_steps(choices.draw(&scenario.steps, conditions, &mut stream))
+}
+
+#[test]
+fn every_built_in_scenario_is_valid_and_survives_being_written_and_read() {
+    assert!(Scenario::built_in().count() >= 20);
+    for scenario in Scenario::built_in() {
+        assert!(!scenario.about.is_empty(), "{}", scenario.name);
+        let mut choices = Choices::default();
+        let drawn = (0..8).map(|_| draw(&mut choices, scenario, &Conditions::permissive()));
+        for form in drawn.chain([scenario.clone()]) {
+            let read = Scenario::parse(&form.name, &form.to_yaml(), &form.name);
+            assert_eq!(read.unwrap(), form);
+        }
+    }
+}
+
+#[test]
+fn every_part_is_included_by_a_scenario() {
+    let steps = Vec::from_iter(Scenario::built_in().flat_map(Scenario::all_steps));
+    for part in BUILT_IN.iter().filter(|file| file.weight == 0) {
+        let include = Step::Include(part.name.clone());
+        assert!(steps.contains(&&include), "{}", part.name);
+    }
+}
+
+#[test]
+fn a_mistake_is_rejected_with_its_line_and_cause() {
+    for (step, cause) in [
+        ("heal: victm", "did you mean `victim`"),
+        ("name: {as: leader}", "`leader` is predefined"),
+        ("fault: {kind: clock}", "with the step `scheduled`"),
+        ("fault: {kind: kill, varient: torn}", "`varient`"),
+        ("fault: {kind: kill, variant: torn}", "torn"),
+        ("wait: {ms: 999999999}", "600000"),
+        ("send: {to: victim}", "either `reads` or `writes`"),
+        ("inject: {phase: catch-up}", "Name it under `healing`"),
+        ("include: hand-over", "in `hand-over`: no earlier step"),
+        ("include: handover", "did you mean `hand-over`"),
+        ("choose: []", "at least one alternative"),
+        ("kill: victim", "`kill`"),
+    ] {
+        let text = format!("steps:\n  - name: {{as: victim}}\n  - {step}\n");
+        let error = Scenario::parse("test", &text, "test.yaml").unwrap_err();
+        let error = error.to_string();
+        assert!(error.contains(cause), "{step}: {error}");
+        assert!(error.contains("test.yaml:3"), "{step}: {error}");
+    }
+}
+
+#[test]
+fn nested_repetitions_are_refused_without_being_expanded() {
+    let repeat = |steps: String| format!("[{{repeat: {{times: 1000000, steps: {steps}}}}}]");
+    let steps = repeat(repeat(repeat(repeat("[verify]".into()))));
+    let error = Scenario::parse("test", &format!("steps: {steps}"), "test.yaml").unwrap_err();
+    assert!(error.to_string().contains("more than 10000"), "{error}");
+}
+
+#[test]
+fn every_possible_alternative_gets_its_turn() {
+    let scenario = parse(
+        "[{choose: [[{wait: {ms: 1}}], [{needs: [leader]}, {wait: {ms: 2}}], [{wait: {ms: 3}}]]},
+          {try: [{needs: [leader]}, verify]}]",
+    );
+    let leaderless = Conditions {
+        reports_roles: false,
+        ..Conditions::permissive()
+    };
+    let mut choices = Choices::default();
+    let drawn = (0..6).map(|_| draw(&mut choices, &scenario, &leaderless).to_yaml());
+    let expected = [1, 3].map(|ms| (parse(&format!("[{{wait: {{ms: {ms}}}}}]")).to_yaml(), 3));
+    assert_eq!(drawn.counts(), expected.into());
+}
+
+#[test]
+fn a_store_gets_only_the_scenarios_that_are_fair_to_it() {
+    let why_not = |name, change: fn(&mut Conditions)| {
+        let mut conditions = Conditions::permissive();
+        change(&mut conditions);
+        conditions.why_not(&built_in(name).steps)
+    };
+    let needs_all: fn(&mut Conditions) = |cluster| cluster.restart = Restart::AllNodes;
+    let leaderless: fn(&mut Conditions) = |cluster| cluster.reports_roles = false;
+    let refused = [
+        why_not("sole-witness", needs_all),
+        why_not("sole-witness", |cluster| cluster.nodes = 4),
+        why_not("ask-deposed", leaderless),
+        why_not("catch-up", |cluster| cluster.nodes = 1),
+        why_not("catch-up", |round| round.snapshots = SnapshotRate::Rare),
+    ];
+    assert_eq!(
+        refused.map(Option::unwrap),
+        [
+            "the store needs all its nodes to restart",
+            "it needs an odd number of nodes",
+            "the servers do not report a leader",
+            "it needs at least 3 nodes",
+            "it needs frequent snapshots",
+        ]
+    );
+    let allowed = [
+        why_not("ask-deposed", needs_all),
+        why_not("maintenance-task", needs_all),
+        why_not("sole-witness", leaderless),
+        why_not("steady", |cluster| cluster.nodes = 1),
+    ];
+    assert_eq!(allowed, [None, None, None, None]);
+}
+
+/// Returns a catch-up whose choices are filled in.
+fn filled() -> Scenario {
+    parse(
+        "[{name: {as: absent, from: followers}},
+          {fault: {kind: partition, target: absent}},
+          {inject: {phase: catch-up, on: absent, healing: absent, hits: [
+            {action: torn-write, at: after write snap, phase: catch-up},
+            {action: kill, at: after unlink log, phase: recovery}]}},
+          {fault: {kind: power-loss, target: absent}}]",
+    )
+}
+
+#[test]
+fn shorter_variants_end_after_each_injection_or_keep_only_the_last() {
+    let variants = filled().shorter().into_iter();
+    let lengths = variants.map(|each| (each.change, each.scenario.hits().len()));
+    assert_eq!(
+        Vec::from_iter(lengths),
+        [
+            ("nothing after step 3".to_owned(), 1),
+            ("nothing after step 4".to_owned(), 2),
+            ("only the last injection".to_owned(), 1),
+        ]
+    );
+}
+
+#[test]
+fn each_milder_variant_changes_one_thing_and_is_a_valid_scenario() {
+    let with_kills = filled().with_power_losses_as(Kind::Kill);
+    let untorn = filled().with_power_losses_as(Kind::PowerLoss);
+    let without_network = filled().without_network_faults().unwrap().scenario;
+    let without_points = filled().without_points().unwrap().scenario;
+    assert_eq!(with_kills.kinds(), [Kind::Kill, Kind::Partition].into());
+    assert!(filled().tears_writes() && !untorn.tears_writes());
+    assert_eq!(untorn.kinds(), filled().kinds());
+    assert_eq!(
+        without_network.kinds(),
+        [Kind::Kill, Kind::PowerLoss].into()
+    );
+    assert!(without_points.hits().is_empty() && without_points.tears_writes());
+    for variant in [with_kills, untorn, without_network, without_points] {
+        check::scenario(&variant).unwrap();
+    }
+}

@@ -327,6 +327,20 @@ mod tests {
     }
 
     #[test]
+    fn two_leaders_that_commit_nothing_count_if_their_terms_rose_without_an_entry() {
+        let elected = |applied_after: u64| {
+            first_finding(move |node, tick| match (node, tick) {
+                (_, 0..50) | ("n2", 50..90) => status("follower", 2, 40),
+                ("n1", 70..) => Value::Null,
+                _ => status("leader", 3, applied_after),
+            })
+        };
+        assert!(elected(40).unwrap().ends_with("both leaders in term 3"));
+        // The store may report the term of its last applied entry.
+        assert_eq!(elected(41), None);
+    }
+
+    #[test]
     fn a_new_leader_that_still_applies_the_old_term_is_no_second_leader() {
         let report = |node: &str, tick| match (node, tick) {
             ("n1", 0..55) => status("leader", 3, tick.min(50)),

@@ -242,10 +242,16 @@ fn coverage(summary: &Summary) -> Section {
 
 /// Returns a sentence for each phase or fault that the verdict does not cover.
 fn untested(summary: &Summary) -> Vec<Text> {
-    let unseen_phases = summary.phases_not_seen.iter();
-    let mut lines = Vec::from_iter(unseen_phases.map(|phase| {
-        format!("The phase {phase} never happened: no file operation was seen in it.")
-    }));
+    let mut lines = Vec::from_iter(match &summary.phases_not_seen[..] {
+        [] => None,
+        [phase] => Some(format!(
+            "The phase {phase} never happened: no file operation was seen in it."
+        )),
+        phases => Some(format!(
+            "These phases never happened, since no file operation was seen in them: {}.",
+            phases.join(", ")
+        )),
+    });
     let is_catch_up = |site_coverage: &SiteCoverage| site_coverage.site.phase == CATCH_UP;
     let has_caught_up = summary.sites.iter().any(is_catch_up);
     let transfers = match summary.snapshots_installed {

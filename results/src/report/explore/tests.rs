@@ -54,6 +54,32 @@ fn a_clean_exploration_shows_its_coverage_and_what_never_happened() {
 }
 
 #[test]
+fn every_situation_is_listed_reached_or_not_and_left_out_scenarios_have_a_reason() {
+    let entries = serde_json::json!([
+        {"entry": "scenarios", "scenarios": [
+            {"name": "tail", "situations": ["longer", "shorter"]},
+            {"name": "stuck"},
+            {"name": "witness", "situations": ["alone"], "unavailable": "it needs an odd number of nodes"},
+        ]},
+        {"entry": "round", "valid": "valid", "episodes": [
+            {"scenario": "tail", "outcome": "survived", "situations": [{"name": "longer", "proof": "n1 had 14 entries"}]},
+            {"scenario": "stuck", "outcome": "survived", "abandoned": "n2 elected no leader"},
+        ]},
+    ]);
+    let entries: Vec<Entry> = serde_json::from_value(entries).unwrap();
+    let text = terminal(&Summary::new(&header(), &entries));
+    assert_has(
+        &text,
+        &[
+            "longer 1 0 n1 had 14 entries shorter 0 0 not reached",
+            "Scenarios left out (it needs an odd number of nodes): witness.",
+            "The scenario stuck never ran to its end: n2 elected no leader.",
+        ],
+    );
+    assert!(!text.contains("alone"), "{text}");
+}
+
+#[test]
 fn an_unfinished_exploration_does_not_look_passed() {
     let summary = clean(&Exploration {
         finished: false,

@@ -124,6 +124,9 @@ impl Play<'_, '_, '_> {
         label: Option<String>,
     ) -> Played {
         let Some((injection, since)) = started else {
+            if *self.round.run.stop.borrow() {
+                return Err(Halt::Stopped);
+            }
             let summary = self.round.run.summary.lock();
             let error = summary.failed.last().map(|(_, error)| error.as_str());
             return Err(Halt::Abandoned(format!(

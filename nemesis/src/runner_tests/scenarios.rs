@@ -1,0 +1,91 @@
+//! Plays scenarios on the fake cluster, which has five nodes led by n1 and no clients.
+
+use super::*;
+use crate::explore::{Episode, Explorer};
+use crate::scenario::tests::parse;
+
+/// Plays one episode, and returns it with the faults that took effect.
+async fn play(steps: &str, flaws: &[Fault], stop_after: Duration) -> (Episode, Vec<FaultRecord>) {
+    let (cluster, dir) = (FakeCluster::new(5), tempfile::tempdir().unwrap());
+    flaws.iter().for_each(|flaw| cluster.enable_flaw(*flaw));
+    let (ctx, explorer) = (
+        cluster.context(dir.path()),
+        Explorer::repeating(parse(steps)),
+    );
+    let journal = FaultJournal::create(dir.path()).unwrap();
+    let (plan, supervisor) = (
+        Plan::quiet(42, 5, Duration::from_millis(2_010)),
+        Supervisor::default(),
+    );
+    let ((sender, stop), mut script) = (watch::channel(false), Script::default());
+    let running = explore(
+        &explorer,
+        &plan,
+        &ctx,
+        &journal,
+        stop,
+        &mut script,
+        &supervisor,
+    );
+    let signal = async {
+        tokio::time::sleep(stop_after).await;
+        sender.send_replace(true);
+    };
+    tokio::join!(running, signal);
+    assert!(cluster.is_whole(), "{}", cluster.done());
+    (script.records).retain(|record| record.step == Step::Effective);
+    (explorer.episodes().remove(0), script.records)
+}
+
+const NEVER: Duration = Duration::from_secs(600);
+
+#[tokio::test(start_paused = true)]
+async fn names_stay_with_their_servers_when_the_leader_changes() {
+    let steps = "[
+        {name: {as: first, from: leader}},
+        {name: {as: old-side, with: first, count: minority}},
+        {name: {as: new-side, except: old-side, count: all}},
+        {fault: {kind: kill, target: old-side}},
+        {wait: {leader: {among: new-side, as: second}}},
+        {situation: {name: succession, proof: {led-in-turn: [first, second]}}},
+        {situation: {name: unproved, proof: {sole-copy: {on: second, missing_on: first}}}},
+        {heal: old-side},
+        {fault: {kind: pause, target: second}},
+        {wait: {ms: 100}}]";
+    let (episode, faults) = play(steps, &[], NEVER).await;
+    let (killed, second) = (&faults[0].targets, &faults[1].targets[0]);
+    assert!(killed.len() == 2 && killed.contains(&"n1".to_owned()) && !killed.contains(second));
+    let proofs = Vec::from_iter(episode.situations.iter().map(|each| each.proof.clone()));
+    assert_eq!(proofs, [format!("n1 led in turn, and then {second}")]);
+    assert!(episode.is_verified && episode.needs_scenario && episode.abandoned.is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wait_in_vain_skips_to_the_next_verification_and_heals_everything() {
+    let steps = "[
+        {name: {as: alone, from: followers}},
+        {fault: {kind: partition, target: alone}},
+        {wait: {leader: {among: alone}}},
+        {fault: {kind: kill}},
+        verify,
+        {fault: {kind: pause}}]";
+    let (episode, faults) = play(steps, &[], NEVER).await;
+    let kinds = Vec::from_iter(faults.iter().map(|record| record.kind.to_string()));
+    assert_eq!(kinds, ["partition", "pause"]);
+    assert!(episode.abandoned.unwrap().contains("elected no leader"));
+    assert!(episode.is_verified);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_fault_without_effect_abandons_the_scenario() {
+    let steps = "[{fault: {kind: partition}}, {fault: {kind: kill}}]";
+    let (episode, faults) = play(steps, &[Fault::LeakyCuts], NEVER).await;
+    assert!(faults.is_empty() && episode.abandoned.unwrap().starts_with("a fault failed"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stopped_episode_is_healed_and_neither_verified_nor_abandoned() {
+    let steps = "[{fault: {kind: kill, target: all}}, {wait: {ms: 60000}}]";
+    let (episode, _) = play(steps, &[], Duration::from_secs(5)).await;
+    assert!(!episode.is_verified && episode.abandoned.is_none());
+}
