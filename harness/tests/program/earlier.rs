@@ -1,7 +1,7 @@
 //! Tests that the output of earlier versions can still be read, with the same verdicts and metrics except where those
 //! were wrong.
 
-use crate::fixtures::{self, CUT_SHORT, OTHER_RUN, RUN, SUITE, SUITE_RUN, SWEEP, third};
+use crate::fixtures::{self, CUT_SHORT, OTHER_RUN, RUN, SUITE, SUITE_RUN, SWEEP, fourth, third};
 use crate::sandbox::Sandbox;
 use serde_json::Value;
 use std::fs;
@@ -453,4 +453,21 @@ fn directories_of_7a924fa_are_served_with_their_stored_verdicts() {
             "{path} lacks {expected}: {response}"
         );
     }
+}
+
+#[test]
+fn an_exploration_of_d0c0bd62_keeps_its_coverage_and_its_finding_still_has_a_plan() {
+    let sandbox = Sandbox::new();
+    fixtures::copy_fourth_to(&sandbox.dir.path().join("runs"));
+    let before = results(&sandbox, fourth::EXPLORATION);
+    let directory = format!("runs/{}", fourth::EXPLORATION);
+    succeed(&sandbox, &["report", &directory]);
+    assert_preserved(&before, &results(&sandbox, fourth::EXPLORATION), "results");
+
+    let spec = before["findings"][0]["spec"].as_str().unwrap();
+    let plan = succeed(
+        &sandbox,
+        &["test", &format!("{directory}/{spec}"), "--plan"],
+    );
+    assert!(plan.contains("after unlink checkpoint/*.ckp"), "{plan}");
 }

@@ -167,7 +167,7 @@ fn slow_a_finding_names_its_mildest_conditions_and_the_missing_sync_and_fails_ag
 #[test]
 #[ignore = "slow: CONTRIBUTING.md"]
 fn slow_strata_survives_crashes_in_every_phase() {
-    let Some(explored) = Explored::new(None, "--for 30s", VALID) else {
+    let Some(explored) = Explored::new(None, "--for 90s", VALID) else {
         return;
     };
     // Only some rounds have the fault `wipe`.

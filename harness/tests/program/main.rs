@@ -25,6 +25,7 @@ mod recovery;
 mod replicas;
 mod runs;
 mod sandbox;
+mod scenarios;
 mod serve;
 mod shipper;
 mod slow;
