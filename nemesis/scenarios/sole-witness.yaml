@@ -3,8 +3,15 @@ weight: 10
 steps:
   - name: {as: stale, from: followers, count: minority}
   - name: {as: holders, except: stale, count: all}
+  # A follower has acknowledged entries that it has not applied, and so has more to lose than the leader.
+  - choose:
+      - [{name: {as: candidates, from: followers, except: stale}}]
+      - [{name: {as: candidates, from: holders, count: all}}]
   - fault: {kind: kill, target: stale}
   - write: {to: holders, count: 3}
-  - inject: {phase: steady, on: holders, as: victim, witness: true, stay_down: true}
-  - name: {as: victim, from: holders, with: victim}
+  - inject: {phase: steady, on: candidates, as: victim, witness: true, stay_down: true}
+  - name: {as: victim, from: candidates, with: victim}
+  - include: hand-over
+  # Some damage only affects what the server writes after its restart. The others have missed those writes.
+  - name: {as: stale, from: others, count: all}
   - include: hand-over

@@ -69,6 +69,10 @@ pub trait Observer: Send {
     fn has_verified(&mut self) -> bool {
         true
     }
+    /// Returns why the checks behind the last `has_verified` were inconclusive, if they were.
+    fn why_unchecked(&mut self) -> Option<String> {
+        None
+    }
     fn unexpected_exit(&mut self, _exit: &UnexpectedExit) {}
 }
 

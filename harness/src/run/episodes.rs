@@ -36,6 +36,7 @@ pub(crate) fn record(episode: &Episode) -> EpisodeRecord {
         .to_owned();
     record.seconds = episode.took.as_secs_f64();
     record.abandoned.clone_from(&episode.abandoned);
+    record.unchecked.clone_from(&episode.unchecked);
     let situations = episode.situations.iter();
     record.situations = situations
         .map(|each| Situation::new(&each.name, &each.proof))

@@ -212,6 +212,10 @@ impl nemesis::Observer for StepForwarder {
         self.listeners.recovery.has_verified()
     }
 
+    fn why_unchecked(&mut self) -> Option<String> {
+        self.listeners.recovery.why_unchecked().map(str::to_owned)
+    }
+
     fn unexpected_exit(&mut self, exit: &nemesis::UnexpectedExit) {
         tracing::error!(node = %exit.node, pid = exit.pid, error = exit.error, "a server exited unexpectedly");
     }

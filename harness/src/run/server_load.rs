@@ -9,7 +9,7 @@ use super::prepare::Prepared;
 use super::recovering::Recovering;
 use crate::spec::load::{LoadRule, RECOVERING};
 use crate::watch::recent::Recent;
-use checker::{Event, Phase, ProcessId, Reason};
+use checker::{Event, Op, Phase, ProcessId, Reason};
 use nemesis::scenario::{LoadControl, RequestKind};
 use rand::RngExt;
 use std::sync::Arc;
@@ -24,6 +24,8 @@ const POLL_INTERVAL: u64 = 2_000_000;
 /// After this many consecutive operations of the wrong kind, the client backs off. Some clients only read or only
 /// write.
 const MAX_DRAWS: usize = 64;
+/// After this many draws without an append, any write will do.
+const MAX_APPEND_DRAWS: usize = 16;
 const BACKOFF: u64 = 100_000_000;
 /// Operations per second for each follower of a store that serves only on its leader. A follower that wrongly serves
 /// them is still noticed.
@@ -103,15 +105,22 @@ impl ServerLoad {
         })
     }
 
-    /// Generates the next operation of one process. If `read` is set, it specifies whether the operation must be a
-    /// read.
-    fn draw(&mut self, ctx: &Context<'_>, process: ProcessId, read: Option<bool>) -> Next {
-        for _ in 0..MAX_DRAWS {
+    /// Generates the next operation of one process, which must be of this kind if one is given.
+    fn draw(&mut self, ctx: &Context<'_>, process: ProcessId, kind: Option<RequestKind>) -> Next {
+        for draws in 0..MAX_DRAWS {
+            let fits = |op: &Op| match kind {
+                None => true,
+                Some(RequestKind::Read) => op.is_read_only(),
+                Some(RequestKind::Append) if draws < MAX_APPEND_DRAWS => {
+                    matches!(op, Op::Append { .. })
+                }
+                Some(_) => !op.is_read_only(),
+            };
             match self.workload.next(&Context {
                 free: &[process],
                 ..*ctx
             }) {
-                Next::Op(process, op) if read.is_some_and(|read| read != op.is_read_only()) => {
+                Next::Op(process, op) if !fits(&op) => {
                     for phase in [Phase::Invoke, Phase::Fail(Reason::new("not-sent"))] {
                         self.workload.observe(&Event {
                             index: 0,
@@ -127,6 +136,14 @@ impl ServerLoad {
         }
         self.backoff_until[ctx.thread(process) as usize] = ctx.time + BACKOFF;
         Next::Pending { until: None }
+    }
+}
+
+fn request_kind(is_read: bool) -> RequestKind {
+    if is_read {
+        RequestKind::Read
+    } else {
+        RequestKind::Write
     }
 }
 
@@ -150,17 +167,10 @@ impl Generator for ServerLoad {
             {
                 continue;
             }
-            let read = match ordered {
-                Some(kind) => Some(kind == RequestKind::Read),
-                None => percent.map(&mut self.reads),
-            };
-            let next = self.draw(ctx, process, read);
+            let kind = ordered.or_else(|| percent.map(&mut self.reads).map(request_kind));
+            let next = self.draw(ctx, process, kind);
             if let (Next::Op(_, op), Some(control)) = (&next, &control) {
-                let kind = if op.is_read_only() {
-                    RequestKind::Read
-                } else {
-                    RequestKind::Write
-                };
+                let kind = request_kind(op.is_read_only());
                 control.record_invocation(client, kind, ordered.is_some(), ctx.time);
             }
             if !matches!(next, Next::Pending { .. }) {

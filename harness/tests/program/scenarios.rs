@@ -111,6 +111,8 @@ fn slow_each_scenario_exposes_its_mistake() {
         ("restarted-witness", "torn-tail-kept"),
         ("deposed-tail", "vote-by-log-length"),
         ("overwritten-tail", "truncation-in-memory"),
+        ("overwritten-witness", "truncation-in-place"),
+        ("unsynced-witness", "recovered-log-not-synced"),
         ("ask-deposed", "lease-survives-pause"),
         ("beside-deposed", "term-not-stored"),
         ("late-request", "append-always-truncates"),

@@ -115,6 +115,8 @@ pub struct Episode {
     pub hits: Vec<Hit>,
     /// Whether the servers recovered from it and their data were checked.
     pub is_verified: bool,
+    /// Why those checks were inconclusive. A later episode may then hide the damage of this one.
+    pub unchecked: Option<String>,
 }
 
 /// A state of the cluster that an episode has provably reached.

@@ -96,7 +96,12 @@ impl Shares {
         self.conditions = Some(conditions.clone());
         let possible = (self.entries.iter_mut())
             .filter(|entry| conditions.why_not(&entry.scenario.steps).is_none());
-        let entry = possible.min_by_key(|entry| entry.spent / entry.scenario.weight)?;
+        // Few rounds have rare snapshots, so a scenario that has not run yet must not wait for the next one.
+        let is_rare = conditions.snapshots == SnapshotRate::Rare;
+        let entry = possible.min_by_key(|entry| {
+            let can_wait = !is_rare || entry.episodes > 0;
+            (can_wait, entry.spent / entry.scenario.weight)
+        })?;
         let steps = entry
             .choices
             .draw(&entry.scenario.steps, conditions, stream);

@@ -56,7 +56,7 @@ impl SiteStats {
 
     /// Returns whether the site was missed before and has had no kill yet, in which case it always stays armed.
     fn is_rare_and_unkilled(&self) -> bool {
-        self.tries(Action::Kill) == 0 && self.misses > 0
+        self.tries(Action::Kill) + self.tries(Action::WitnessKill) == 0 && self.misses > 0
     }
 }
 

@@ -200,6 +200,9 @@ impl<'r, 'a> Round<'r, 'a> {
                 };
             let is_over = run.wait(until, None).await? == Flow::Stop || began.elapsed() >= timeout;
             if is_verified || is_over {
+                if is_verified {
+                    self.episode.lock().unchecked = run.observer.lock().why_unchecked();
+                }
                 if let Some(last) = self.episode.lock().faults.last_mut() {
                     // Cap the pause: detecting a failure can take much longer than a passing schedule needs.
                     let pause = if is_over {

@@ -10,12 +10,16 @@ use testbed::NodeId;
 
 /// Number of acknowledged writes that are remembered. A proof counts no more than these.
 const MAX_REMEMBERED_WRITES: usize = 100_000;
+/// The first writes of an order are appends. The loss of one always shows, whereas a register is soon overwritten.
+const FIRST_APPENDS: u64 = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RequestKind {
     Read,
     Write,
+    /// An append if the workload has them, or else any write.
+    Append,
 }
 
 /// Shared by a scenario and the clients of its run.
@@ -78,11 +82,15 @@ impl LoadControl {
     pub fn wanted(&self, node: &NodeId) -> Option<RequestKind> {
         let state = self.0.lock();
         let order = state.order.as_ref()?;
-        let is_open = match order.goal {
-            Goal::Sent(count) => order.tally.sent < count,
-            Goal::Succeeded(count) => order.tally.succeeded < count,
+        let (done, goal) = match order.goal {
+            Goal::Sent(count) => (order.tally.sent, count),
+            Goal::Succeeded(count) => (order.tally.succeeded, count),
         };
-        (is_open && order.nodes.contains(node)).then_some(order.kind)
+        let kind = match order.kind {
+            RequestKind::Write if done < FIRST_APPENDS => RequestKind::Append,
+            kind => kind,
+        };
+        (done < goal && order.nodes.contains(node)).then_some(kind)
     }
 
     /// Records an invocation, at `time` nanoseconds since the start of the run.
@@ -175,7 +183,7 @@ mod tests {
 
         control.order(vec![node.clone()], RequestKind::Write, Goal::Succeeded(1));
         control.record_completion(0, true);
-        for (has_succeeded, wanted) in [(false, Some(RequestKind::Write)), (true, None)] {
+        for (has_succeeded, wanted) in [(false, Some(RequestKind::Append)), (true, None)] {
             control.record_invocation(1, RequestKind::Write, true, 20);
             control.record_completion(1, has_succeeded);
             assert_eq!(control.wanted(&node), wanted);

@@ -150,7 +150,7 @@ pub(crate) struct Inject {
     /// The actions to choose from, if not all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub actions: Vec<Action>,
-    /// If set, only new and rare points are armed, for this long.
+    /// If set, only new and rare points are armed, or those of `hits`, for this long.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observe_ms: Option<u64>,
     /// The maintenance task, unless it is drawn.

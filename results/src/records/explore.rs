@@ -220,6 +220,9 @@ pub struct EpisodeRecord {
     /// Why it did not run to its end.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub abandoned: Option<String>,
+    /// Why the servers' data could not be checked after it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unchecked: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub situations: Vec<Situation>,
     pub outcome: Outcome,

@@ -14,6 +14,8 @@ use std::str::FromStr;
 
 /// Separates the two paths of a rename or a link.
 const ARROW: &str = " -> ";
+/// Stands for all paths of an operation. No masked path equals it.
+const ANY_PATH: &str = "**";
 
 /// The moment before or after a file operation. It is parsed from its name, and displayed as its name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -102,6 +104,11 @@ impl Point {
         self.side == Side::Before
     }
 
+    /// Returns whether it stands for its operation on any file, as `before sync **` does.
+    pub fn has_any_path(&self) -> bool {
+        self.masked_paths == ANY_PATH
+    }
+
     /// Returns the name of its operation, such as `rename` or `sync-dir`.
     pub fn operation(&self) -> &'static str {
         self.kind.name()
@@ -134,11 +141,15 @@ impl FromStr for Point {
                 "it must end with a path relative to the data directory",
             ));
         }
-        if matches!(kind, OperationKind::Rename | OperationKind::Link) && !paths.contains(ARROW) {
-            return Err(error("it needs two paths, as in `old -> new`"));
-        }
+        let masked_paths = match kind {
+            _ if paths == ANY_PATH => ANY_PATH.to_owned(),
+            OperationKind::Rename | OperationKind::Link if !paths.contains(ARROW) => {
+                return Err(error("it needs two paths, as in `old -> new`"));
+            }
+            _ => mask::mask(paths),
+        };
         Ok(Self {
-            masked_paths: mask::mask(paths),
+            masked_paths,
             kind,
             side,
         })
@@ -174,6 +185,21 @@ mod tests {
     fn a_name_is_parsed_with_its_paths_masked() {
         let point: Point = "after rename snap/7.tmp -> snap/*.db".parse().unwrap();
         assert_eq!(point.to_string(), "after rename snap/*.tmp -> snap/*.db");
+    }
+
+    #[test]
+    fn only_two_stars_stand_for_any_path() {
+        for (name, is_any) in [
+            ("after rename **", true),
+            ("after sync *", false),
+            ("after sync a/**", false),
+        ] {
+            assert_eq!(
+                name.parse::<Point>().unwrap().has_any_path(),
+                is_any,
+                "{name}"
+            );
+        }
     }
 
     #[test]

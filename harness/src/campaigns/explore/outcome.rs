@@ -141,12 +141,7 @@ pub(super) fn round(checked: &CheckedRun, log: &RoundLog, culprit: Option<usize>
     (round.seed, round.valid, round.reason) = (results.seed, Some(valid), reason);
     (round.snapshots_installed, round.bypassed) = (log.snapshots_installed, log.bypass.is_some());
     for (position, episode) in log.episodes.iter().enumerate() {
-        let outcome = match valid {
-            Validity::Valid => Outcome::Survived,
-            Validity::Invalid if Some(position) == culprit => Outcome::Failed,
-            Validity::Invalid if Some(position) < culprit => Outcome::Survived,
-            _ => Outcome::Undecided,
-        };
+        let outcome = episode_outcome(valid, &log.episodes, position, culprit);
         let mut record = episodes::record(episode);
         record.outcome = outcome;
         round.episodes.push(record);
@@ -170,9 +165,54 @@ pub(super) fn round(checked: &CheckedRun, log: &RoundLog, culprit: Option<usize>
     round
 }
 
+/// Returns what a round with this verdict has shown about one of its episodes.
+fn episode_outcome(
+    valid: Validity,
+    episodes: &[Episode],
+    position: usize,
+    culprit: Option<usize>,
+) -> Outcome {
+    let episode = &episodes[position];
+    let is_checked = episode.is_verified && episode.unchecked.is_none();
+    // The final checks of a round see what its last episode has left.
+    let is_last = position + 1 == episodes.len();
+    match valid {
+        Validity::Valid if is_checked || is_last => Outcome::Survived,
+        Validity::Invalid if Some(position) == culprit => Outcome::Failed,
+        Validity::Invalid if is_checked && Some(position) < culprit => Outcome::Survived,
+        _ => Outcome::Undecided,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_an_episode_whose_data_were_checked_has_survived() {
+        use Outcome::{Failed, Survived, Undecided};
+        let episodes = [None, Some("no response"), None, Some("no response")].map(|why| {
+            let mut episode = Episode::default();
+            (episode.is_verified, episode.unchecked) = (true, why.map(str::to_owned));
+            episode
+        });
+        for (valid, culprit, expected) in [
+            (
+                Validity::Valid,
+                None,
+                [Survived, Undecided, Survived, Survived],
+            ),
+            (
+                Validity::Invalid,
+                Some(2),
+                [Survived, Undecided, Failed, Undecided],
+            ),
+            (Validity::Unknown, None, [Undecided; 4]),
+        ] {
+            let outcomes = [0, 1, 2, 3].map(|at| episode_outcome(valid, &episodes, at, culprit));
+            assert_eq!(outcomes, expected);
+        }
+    }
 
     #[test]
     fn only_an_outage_is_excused_and_only_by_an_overload() {

@@ -1,20 +1,21 @@
 //! Watches the servers recover, from the start of the load until they have recovered from the last fault.
 
 mod failure;
+mod verification;
 
+use super::SECOND;
 use super::events::EventKind;
 use super::observer::Observer;
 use super::progress::{Cluster, Progress, Symptom};
 use super::task::{Control, Reporter};
-use super::{SECOND, acknowledged};
 use crate::exit::Result;
-use crate::run::replicas::{Comparison, LiveComparison, Written};
+use crate::run::replicas::{LiveComparison, Written};
 use itertools::Itertools;
 use nemesis::Context;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use testbed::{NodeId, Process};
 use tokio::time::sleep;
+use verification::Attempts;
 
 pub const TICK: Duration = Duration::from_millis(100);
 /// Longer interval between measurements during a slow recovery, so that they do not slow it down further.
@@ -36,6 +37,8 @@ pub struct Settings {
     pub is_scheduled: bool,
     /// Interval between measurements. It is shorter in an exploration, which waits for each result.
     pub tick: Duration,
+    /// How often the data are checked after one fault, as long as the checks are inconclusive.
+    pub max_verifications: u32,
 }
 
 pub struct Monitor<'a> {
@@ -48,9 +51,9 @@ pub struct Monitor<'a> {
     ledgers: Option<Written>,
     servers: Vec<Server>,
     settings: Settings,
-    /// The fault-free period that `servers` describes, and the last one in which replicas were compared.
+    /// The fault-free period that `servers` describes.
     period: Option<u32>,
-    compared_period: u32,
+    attempts: Attempts,
     measured_at: u64,
 }
 
@@ -112,7 +115,7 @@ impl<'a> Monitor<'a> {
             ledgers,
             settings,
             period: None,
-            compared_period: 0,
+            attempts: Attempts::new(settings.max_verifications),
             measured_at: 0,
         }
     }
@@ -316,80 +319,9 @@ impl<'a> Monitor<'a> {
         let is_due = self.comparison.is_some()
             && self
                 .period
-                .is_some_and(|period| period > self.compared_period);
+                .is_some_and(|period| self.attempts.is_due(period));
         (is_due && !self.settings.is_scheduled && free_for < COMPARISON_WAIT)
             .then(|| "replicas are being compared".into())
-    }
-
-    /// Checks the data of servers that have all recovered, once in each fault-free period.
-    async fn verify(&mut self, period: u32) -> Result<()> {
-        if period <= self.compared_period {
-            return Ok(());
-        }
-        self.compared_period = period;
-        let (ctx, ledgers) = (self.ctx, self.ledgers.clone());
-        let node = self
-            .observer
-            .leader()
-            .unwrap_or_else(|| self.servers[0].node.clone());
-        let read_back = async {
-            match &ledgers {
-                Some(written) => acknowledged::are_damaged(ctx, written, &node).await,
-                None => false,
-            }
-        };
-        let (compared, is_damaged) = tokio::join!(self.compare_replicas(period), read_back);
-        if is_damaged {
-            self.ledgers = None;
-            self.reporter
-                .announce("a ledger lacks an acknowledged write, or has one twice");
-        }
-        // After a violation, the run is about to stop.
-        if !self.reporter.has_announced() {
-            self.control
-                .verified_period
-                .store(period, Ordering::Relaxed);
-        }
-        compared
-    }
-
-    async fn compare_replicas(&mut self, period: u32) -> Result<()> {
-        let Some(comparison) = self.comparison.as_mut() else {
-            return Ok(());
-        };
-        let control = self.control;
-        let outcome = tokio::select! {
-            outcome = comparison.compare(&control.is_confirming_divergence) => outcome,
-            () = async {
-                // Do not postpone the next fault for longer than `COMPARISON_WAIT`.
-                while control.fault_free_period() == Some(period) {
-                    if self.ctx.clock.now() >= control.faults.lock().free_since + COMPARISON_WAIT {
-                        *control.postponement.lock() = None;
-                    }
-                    sleep(TICK / 5).await;
-                }
-            } => Comparison::Inconclusive,
-        };
-        let is_undisturbed = control.fault_free_period() == Some(period)
-            && self
-                .servers
-                .iter()
-                .all(|server| self.ctx.process(&server.node) == server.process);
-        let recorded = match outcome {
-            Comparison::Agreed { nodes, keys } => self
-                .reporter
-                .record(EventKind::ReplicasAgreed { nodes, keys }),
-            Comparison::Diverged(finding) if is_undisturbed => {
-                self.comparison = None;
-                self.reporter.record(EventKind::ReplicaDiverged(finding))
-            }
-            _ => Ok(()),
-        };
-        control
-            .is_confirming_divergence
-            .store(false, Ordering::Relaxed);
-        *control.postponement.lock() = None;
-        recorded
     }
 
     fn show_waiting(&self) {

@@ -17,9 +17,20 @@ use parking_lot::Mutex;
 use results::RunDir;
 use results::lines::Lines;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::watch;
 use tokio::time::sleep;
+
+/// How often an exploration checks the data after one fault, as long as the checks are inconclusive.
+const MAX_VERIFICATIONS: u32 = 3;
+
+/// The last fault-free period in which all servers had recovered, and the checks of their data have ended.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Verification {
+    pub period: u32,
+    /// Why those checks were inconclusive.
+    pub unchecked: Option<&'static str>,
+}
 
 /// The state that the monitor shares with the rest of the run.
 #[derive(Default)]
@@ -28,8 +39,7 @@ pub struct Control {
     pub(super) faults: Mutex<FaultState>,
     pub(super) postponement: Mutex<Option<String>>,
     pub(super) is_confirming_divergence: AtomicBool,
-    /// The last fault-free period in which all servers had recovered and their data were checked.
-    pub(super) verified_period: AtomicU32,
+    pub(super) verification: Mutex<Verification>,
     nemesis_has_finished: AtomicBool,
     is_lost: AtomicBool,
     /// Set when the load is over. The value is true if the monitor should finish quickly because the verdict no longer
@@ -74,7 +84,13 @@ impl Control {
 
     /// Returns whether all servers have recovered from the last fault, and their data have been checked.
     pub fn has_verified(&self) -> bool {
-        self.fault_free_period() == Some(self.verified_period.load(Ordering::Relaxed))
+        let period = self.verification.lock().period;
+        self.fault_free_period() == Some(period)
+    }
+
+    /// Returns why the last checks of the data were inconclusive, if they were.
+    pub fn why_unchecked(&self) -> Option<&'static str> {
+        self.verification.lock().unchecked
     }
 
     /// Makes the monitor take over the restarting of servers.
@@ -135,6 +151,7 @@ impl RecoveryMonitor {
             } else {
                 TICK
             },
+            max_verifications: prepared.explorer.as_ref().map_or(1, |_| MAX_VERIFICATIONS),
         };
         let (journal, shared) = (FaultJournal::create(directory.path())?, control.clone());
         let mut task = tokio::task::JoinSet::new();

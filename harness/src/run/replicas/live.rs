@@ -46,7 +46,9 @@ pub enum Comparison {
         keys: usize,
     },
     Diverged(Finding),
-    /// A server did not respond or did not advance, or there was nothing to read.
+    /// The store has no local reads for anything that was written.
+    NothingToRead,
+    /// A server did not respond or did not advance.
     Inconclusive,
 }
 
@@ -80,13 +82,16 @@ impl LiveComparison {
     }
 
     async fn try_compare(&self, is_confirming: &AtomicBool) -> Option<Comparison> {
-        let mut clients = BTreeMap::new();
+        let (objects, mut clients) = (self.choose(), BTreeMap::new());
+        if objects.is_empty() {
+            return Some(Comparison::NothingToRead);
+        }
         for node in self.ctx.env.nodes() {
             let client = self.ctx.system.connect(node.id()).await.ok()?;
             clients.insert(node.id().to_string(), client);
         }
         let (started_at, mut keys, mut suspects) = (Instant::now(), 0, Vec::new());
-        for object in self.choose() {
+        for object in objects {
             let read_at = self.ctx.clock.now();
             let first = self.read(&mut clients, &object).await?;
             if first.values().all_equal() {
@@ -133,7 +138,7 @@ impl LiveComparison {
             }
         }
         let nodes = clients.into_keys().collect();
-        (keys > 0).then_some(Comparison::Agreed { nodes, keys })
+        Some(Comparison::Agreed { nodes, keys })
     }
 
     /// Chooses the objects that were written since they were last compared, lists and recent ones first, because a recovery

@@ -290,6 +290,7 @@ impl Round<'_, '_> {
                 let action = choice.action_at(&site).unwrap_or(*default);
                 (site, action)
             }
+            Armed::Planned(hit) if hit.at.has_any_path() => (site, hit.action),
             Armed::Planned(hit) => (hit.site(), hit.action),
             Armed::Anywhere(action) => (site, *action),
             Armed::Nothing => return Ok(None),

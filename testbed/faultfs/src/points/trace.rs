@@ -85,7 +85,7 @@ impl Operation {
 
     pub fn is_at(&self, side: Side, point: &Point) -> bool {
         (point.side, point.kind) == (side, self.kind)
-            && point.masked_paths == self.label.masked_paths
+            && (point.masked_paths == self.label.masked_paths || point.has_any_path())
     }
 }
 

@@ -89,6 +89,8 @@ fn why_unsupported(fault: &PlannedFault) -> Option<String> {
         ))
     } else if fault.details.when.is_some() && !at_point || !fault.settings.is_empty() {
         Some("the script neither waits for a status nor changes settings".into())
+    } else if (fault.details.when_file()).is_some_and(|point| point.ends_with(" **")) {
+        Some("the script needs the path of a crash point, not `**`".into())
     } else {
         None
     }

@@ -133,7 +133,9 @@ impl Play<'_, '_, '_> {
     fn conclude(&mut self, chained: Chained, wanted: &[PlannedHit]) {
         self.needs_verification = true;
         self.is_view_current = false;
-        if let Some(missed) = wanted.get(chained.hits.len()) {
+        // A store need not have the operation that a point with any path stands for.
+        let missed = wanted.get(chained.hits.len());
+        if let Some(missed) = missed.filter(|hit| !hit.at.has_any_path()) {
             let why = format!("no server reached `{}`", missed.at);
             self.round.episode.lock().abandoned.get_or_insert(why);
         }

@@ -80,7 +80,7 @@ impl Evidence {
     pub fn record_sent(&mut self, nodes: &[NodeId], kind: RequestKind, count: u64) {
         let sent = match kind {
             RequestKind::Read => &mut self.reads_sent,
-            RequestKind::Write => &mut self.writes_sent,
+            RequestKind::Write | RequestKind::Append => &mut self.writes_sent,
         };
         if let [node] = nodes {
             *sent.entry(node.clone()).or_default() += count;

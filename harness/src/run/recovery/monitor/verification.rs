@@ -1,0 +1,143 @@
+//! Checks the data of servers that have all recovered, before the next fault or snapshot can hide a difference.
+//!
+//! A check that could not be completed has verified nothing. Its usual cause is a server that had reached its goal and is
+//! stuck there, so the servers must prove their recovery again before the next attempt.
+
+use super::{COMPARISON_WAIT, Monitor, TICK};
+use crate::exit::Result;
+use crate::run::recovery::acknowledged::{self, ReadBack};
+use crate::run::recovery::events::EventKind;
+use crate::run::recovery::task::Verification;
+use crate::run::replicas::Comparison;
+use std::sync::atomic::Ordering;
+use tokio::time::sleep;
+
+/// Counts the attempts to verify each fault-free period.
+pub(super) struct Attempts {
+    max: u32,
+    period: u32,
+    remaining: u32,
+}
+
+impl Attempts {
+    /// Period 0, which precedes the first fault, needs no verification.
+    pub fn new(max: u32) -> Self {
+        Self {
+            max,
+            period: 0,
+            remaining: 0,
+        }
+    }
+
+    pub fn is_due(&self, period: u32) -> bool {
+        period > self.period || self.remaining > 0
+    }
+
+    /// Records an attempt, with the reason if it was inconclusive. Returns the result once there will be no other attempt.
+    fn record(&mut self, period: u32, unchecked: Option<&'static str>) -> Option<Verification> {
+        if std::mem::replace(&mut self.period, period) != period {
+            self.remaining = self.max;
+        }
+        self.remaining = unchecked.map_or(0, |_| self.remaining.saturating_sub(1));
+        (self.remaining == 0).then_some(Verification { period, unchecked })
+    }
+}
+
+impl Monitor<'_> {
+    pub(super) async fn verify(&mut self, period: u32) -> Result<()> {
+        if !self.attempts.is_due(period) {
+            return Ok(());
+        }
+        let (ctx, ledgers, leader) = (self.ctx, self.ledgers.clone(), self.observer.leader());
+        let read_back = async {
+            match &ledgers {
+                Some(written) => acknowledged::read_back(ctx, written, leader).await,
+                None => ReadBack::Intact,
+            }
+        };
+        let (is_compared, read_back) = tokio::join!(self.compare_replicas(period), read_back);
+        let unchecked = match (read_back, is_compared?) {
+            (ReadBack::Damaged, _) => {
+                self.ledgers = None;
+                self.reporter
+                    .announce("a ledger lacks an acknowledged write, or has one twice");
+                None
+            }
+            (ReadBack::Failed, _) => Some("no server returned the acknowledged appends"),
+            (ReadBack::Intact, false) => Some("the replicas could not be compared"),
+            (ReadBack::Intact, true) => None,
+        };
+        match self.attempts.record(period, unchecked) {
+            // After a violation, the run is about to stop.
+            Some(_) if self.reporter.has_announced() => {}
+            Some(verification) => *self.control.verification.lock() = verification,
+            None => (self.servers.iter_mut()).for_each(|server| server.progress.verify_again()),
+        }
+        Ok(())
+    }
+
+    /// Returns false if the comparison was inconclusive.
+    async fn compare_replicas(&mut self, period: u32) -> Result<bool> {
+        let Some(comparison) = self.comparison.as_mut() else {
+            return Ok(true);
+        };
+        let control = self.control;
+        let outcome = tokio::select! {
+            outcome = comparison.compare(&control.is_confirming_divergence) => outcome,
+            () = async {
+                // Do not postpone the next fault for longer than `COMPARISON_WAIT`.
+                while control.fault_free_period() == Some(period) {
+                    if self.ctx.clock.now() >= control.faults.lock().free_since + COMPARISON_WAIT {
+                        *control.postponement.lock() = None;
+                    }
+                    sleep(TICK / 5).await;
+                }
+            } => Comparison::Inconclusive,
+        };
+        let is_undisturbed = control.fault_free_period() == Some(period)
+            && self
+                .servers
+                .iter()
+                .all(|server| self.ctx.process(&server.node) == server.process);
+        let is_conclusive = match outcome {
+            Comparison::Agreed { nodes, keys } => {
+                self.reporter
+                    .record(EventKind::ReplicasAgreed { nodes, keys })?;
+                true
+            }
+            Comparison::Diverged(finding) if is_undisturbed => {
+                self.comparison = None;
+                self.reporter.record(EventKind::ReplicaDiverged(finding))?;
+                true
+            }
+            Comparison::NothingToRead => true,
+            Comparison::Diverged(_) | Comparison::Inconclusive => false,
+        };
+        control
+            .is_confirming_divergence
+            .store(false, Ordering::Relaxed);
+        *control.postponement.lock() = None;
+        Ok(is_conclusive)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_inconclusive_check_is_repeated_and_never_passes() {
+        let mut attempts = Attempts::new(2);
+        let result = |period, unchecked| Some(Verification { period, unchecked });
+        assert!(!attempts.is_due(0) && attempts.is_due(1));
+        assert_eq!(attempts.record(1, Some("stuck")), None);
+        assert!(attempts.is_due(1));
+        assert_eq!(attempts.record(1, None), result(1, None));
+        assert!(!attempts.is_due(1));
+
+        assert_eq!(attempts.record(2, Some("stuck")), None);
+        assert_eq!(attempts.record(3, Some("stuck")), None);
+        assert_eq!(attempts.record(3, Some("stuck")), result(3, Some("stuck")));
+        assert!(!attempts.is_due(3));
+    }
+}
