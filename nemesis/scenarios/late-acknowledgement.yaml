@@ -1,5 +1,5 @@
 about: a follower's old messages reach a deposed leader that has a new read waiting
-weight: 2
+weight: 3
 steps:
   - needs: [leader, three-nodes]
   - load: pause
@@ -14,7 +14,7 @@ steps:
   - fault: {kind: hold, variant: outgoing, target: slow, peers: old-leader, as: acknowledgements}
   - wait: {ms: 450}
   - heal: requests
-  - wait: {ms: 30}
+  - wait: {ms: 60}
   - fault: {kind: pause, target: old-leader}
   - fault: {kind: hold, variant: both-ways, target: others, peers: old-leader, as: cut}
   - fault: {kind: hold, variant: outgoing, target: old-leader, peers: slow, as: second-cut}

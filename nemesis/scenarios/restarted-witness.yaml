@@ -1,5 +1,5 @@
-about: a follower crashes and restarts several times, acknowledges more writes, and is then their only holder
-weight: 4
+about: a follower's appends are torn and fail, it acknowledges more writes, and is then their only holder
+weight: 6
 steps:
   - needs: [rare-snapshots]
   - name: {as: stale, from: followers, count: minority}
@@ -7,12 +7,31 @@ steps:
   - name: {as: holders, except: stale, count: all}
   - fault: {kind: kill, target: stale}
   - load: resume
-  # Only some torn writes leave a partial record, and some damage takes a second restart to show.
+  # Entries queue up during a pause, so that one of the next appends spans several sectors. Only some tears split a record.
   - repeat:
-      times: 2
+      times: 3
       steps:
-        - inject: {phase: steady, on: victim, witness: true, actions: [torn-write, kill]}
+        - fault: {kind: pause, target: victim}
+        - wait: {ms: 100}
+        - inject:
+            phase: steady
+            on: victim
+            healing: victim
+            witness: true
+            observe_ms: 1000
+            hits: [{action: witness-torn-write, at: "before sync **", skip: 1}]
         - write: {to: holders, count: 3}
-  - inject: {phase: steady, on: victim, witness: true, actions: [eio, torn-write]}
+  # The error comes last, because the leader would repair its damage at the next restart.
+  - fault: {kind: pause, target: victim}
+  - wait: {ms: 100}
+  - choose:
+      - - inject:
+            phase: steady
+            on: victim
+            healing: victim
+            witness: true
+            observe_ms: 1000
+            hits: [{action: witness-eio, at: "before sync **", skip: 1, duration_ms: 50}]
+      - - inject: {phase: steady, on: victim, healing: victim, witness: true, actions: [eio]}
   - write: {to: holders, count: 3}
   - include: hand-over

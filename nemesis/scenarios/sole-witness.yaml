@@ -9,7 +9,8 @@ steps:
       - [{name: {as: candidates, from: holders, count: all}}]
   - fault: {kind: kill, target: stale}
   - write: {to: holders, count: 3}
-  - inject: {phase: steady, on: candidates, as: victim, witness: true, stay_down: true}
+  # A snapshot that is written in the background grows stale during the stall.
+  - inject: {phase: steady, on: candidates, as: victim, witness: true, stay_down: true, stall_ms: 250}
   - name: {as: victim, from: candidates, with: victim}
   - include: hand-over
   # Some damage only affects what the server writes after its restart. The others have missed those writes.

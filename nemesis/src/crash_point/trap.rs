@@ -66,6 +66,13 @@ impl<'c> Trap<'c> {
         Ok(disks::run_blocking(&disk, move |disk| disk.arm_all_except(&points)).await??)
     }
 
+    /// Delays the operation at which an armed node is frozen, and arms another point meanwhile.
+    pub async fn delay(&self, node: &NodeId, delay: Duration, next: &Point) -> Result<()> {
+        disks::act(self.ctx, node, PointAction::Delay(delay)).await?;
+        let (disk, points) = (disks::for_node(self.ctx, node)?, [next.clone()]);
+        Ok(disks::run_blocking(&disk, move |disk| disk.arm(&points)).await??)
+    }
+
     /// Records that a node is about to be armed, and returns its disk.
     async fn add(&mut self, node: &NodeId) -> Result<Arc<dyn Disk>> {
         let (disk, skips) = (disks::for_node(self.ctx, node)?, self.skips);

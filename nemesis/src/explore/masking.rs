@@ -2,8 +2,11 @@
 //!
 //! A round ends at its first violation. If a store fails at nearly every power loss, each round would end after a few injections
 //! with the same bug at another point. Such faults are therefore left out of most rounds. The user can also exclude faults from all.
+//!
+//! Power losses at crash points and those of a scenario's own steps are counted apart. A store may fail whenever a write is torn,
+//! and yet survive the power losses of an idle server that a scenario needs.
 
-use crate::Kind;
+use crate::{Kind, PlannedFault};
 
 /// Groups of faults that tend to expose the same bugs. Kills are not listed, because every site must get one.
 const GROUPS: [&[Kind]; 2] = [&[Kind::PowerLoss], &[Kind::DiskError, Kind::DiskFull]];
@@ -16,10 +19,20 @@ const PERIOD: u32 = 4;
 
 #[derive(Default)]
 pub(crate) struct Masking {
-    tallies: [Tally; GROUPS.len()],
+    at_points: Tallies,
+    in_steps: Tallies,
     /// The kinds that every round leaves out.
     pub excluded: Vec<Kind>,
 }
+
+/// The kinds of fault that a round leaves out.
+pub(crate) struct Omitted {
+    pub at_points: Vec<Kind>,
+    pub in_steps: Vec<Kind>,
+}
+
+#[derive(Default)]
+struct Tallies([Tally; GROUPS.len()]);
 
 #[derive(Default)]
 struct Tally {
@@ -30,9 +43,27 @@ struct Tally {
 }
 
 impl Masking {
-    /// Records an episode with faults of these kinds.
-    pub fn record_episode(&mut self, kinds: &[Kind], has_failed: bool) {
-        for (group, tally) in GROUPS.iter().zip(&mut self.tallies) {
+    /// Records an episode with these faults.
+    pub fn record_episode(&mut self, faults: &[PlannedFault], has_failed: bool) {
+        let kinds = |at_point: bool| {
+            let has_point = |fault: &&PlannedFault| fault.details.when_file().is_some() == at_point;
+            Vec::from_iter(faults.iter().filter(has_point).map(|fault| fault.kind))
+        };
+        self.at_points.record(&kinds(true), has_failed);
+        self.in_steps.record(&kinds(false), has_failed);
+    }
+
+    pub fn begin_round(&mut self) -> Omitted {
+        Omitted {
+            at_points: [self.excluded.clone(), self.at_points.begin_round()].concat(),
+            in_steps: [self.excluded.clone(), self.in_steps.begin_round()].concat(),
+        }
+    }
+}
+
+impl Tallies {
+    fn record(&mut self, kinds: &[Kind], has_failed: bool) {
+        for (group, tally) in GROUPS.iter().zip(&mut self.0) {
             if kinds.iter().any(|kind| group.contains(kind)) {
                 tally.episodes += 1;
                 tally.failures += u32::from(has_failed);
@@ -41,9 +72,9 @@ impl Masking {
     }
 
     /// Returns the kinds of fault that the next round leaves out.
-    pub fn begin_round(&mut self) -> Vec<Kind> {
-        let mut omitted = self.excluded.clone();
-        for (group, tally) in GROUPS.iter().zip(&mut self.tallies) {
+    fn begin_round(&mut self) -> Vec<Kind> {
+        let mut omitted = Vec::new();
+        for (group, tally) in GROUPS.iter().zip(&mut self.0) {
             if tally.failures >= MIN_FAILURES
                 && tally.episodes <= tally.failures * MAX_EPISODES_PER_FAILURE
             {
@@ -60,24 +91,43 @@ impl Masking {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Target;
+    use crate::explore::fault;
+    use std::time::Duration;
 
     #[test]
     fn faults_that_fail_nearly_everywhere_take_part_in_every_fourth_round() {
-        let mut masking = Masking::default();
-        masking.record_episode(&[Kind::Kill, Kind::PowerLoss], true);
-        assert_eq!(masking.begin_round(), []);
-        masking.record_episode(&[Kind::DiskFull, Kind::PowerLoss], true);
-        let rounds = Vec::from_iter((0..5).map(|_| masking.begin_round() == [Kind::PowerLoss]));
+        let mut tallies = Tallies::default();
+        tallies.record(&[Kind::Kill, Kind::PowerLoss], true);
+        assert_eq!(tallies.begin_round(), []);
+        tallies.record(&[Kind::DiskFull, Kind::PowerLoss], true);
+        let rounds = Vec::from_iter((0..5).map(|_| tallies.begin_round() == [Kind::PowerLoss]));
         assert_eq!(rounds, [true, true, true, false, true]);
     }
 
     #[test]
     fn faults_that_seldom_fail_and_kills_are_never_left_out() {
-        let mut masking = Masking::default();
+        let mut tallies = Tallies::default();
         for episode in 0..50 {
-            masking.record_episode(&[Kind::DiskError], episode % 10 == 0);
-            masking.record_episode(&[Kind::Kill], true);
+            tallies.record(&[Kind::DiskError], episode % 10 == 0);
+            tallies.record(&[Kind::Kill], true);
         }
-        assert_eq!(masking.begin_round(), []);
+        assert_eq!(tallies.begin_round(), []);
+    }
+
+    #[test]
+    fn failures_at_crash_points_leave_the_power_losses_of_steps_in_place() {
+        let (mut masking, step) = (Masking::default(), fault(Kind::PowerLoss, Target::One, 0));
+        let (mut at_point, point) = (step.clone(), "before sync log".parse().unwrap());
+        (at_point.details).wait_for(&point, &Target::One, Duration::from_secs(1));
+        for _ in 0..2 {
+            masking.record_episode(std::slice::from_ref(&at_point), true);
+            masking.record_episode(std::slice::from_ref(&step), false);
+        }
+        let omitted = masking.begin_round();
+        assert_eq!(
+            (omitted.at_points, omitted.in_steps),
+            (vec![Kind::PowerLoss], vec![])
+        );
     }
 }

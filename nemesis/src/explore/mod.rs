@@ -22,6 +22,7 @@ pub(crate) mod sites;
 
 pub use action::Action;
 pub(crate) use action::fault;
+pub(crate) use masking::Omitted;
 
 use crate::names::named;
 use crate::scenario::draw::SnapshotRate;

@@ -18,6 +18,8 @@ const MAX_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) struct Pace {
     start: Option<Duration>,
     election: Option<Duration>,
+    /// Whether the last wait for a started server was in vain. Some stores do not respond without a quorum.
+    pub is_silent_alone: bool,
     /// Downtime of the next follower, unless the store reports when it has fallen far enough behind.
     pub absence: Duration,
     /// Downtime of the last follower.
@@ -29,6 +31,7 @@ impl Default for Pace {
         Self {
             start: None,
             election: None,
+            is_silent_alone: false,
             absence: FIRST_ABSENCE,
             last_absence: Duration::ZERO,
         }
@@ -36,7 +39,7 @@ impl Default for Pace {
 }
 
 impl Pace {
-    /// Records the time from a server's start to its first response.
+    /// Records the time from a server's start to its first response. It must not have waited for other servers to start.
     pub fn record_start(&mut self, took: Duration) {
         self.start = Some(slow_average(self.start, took));
     }
@@ -46,9 +49,10 @@ impl Pace {
         self.election = Some(slow_average(self.election, took));
     }
 
-    /// Returns how long to wait for a started server. Some do not respond without a quorum.
+    /// Returns how long to wait for a started server.
     pub fn start_timeout(&self) -> Duration {
-        self.start.map_or(ASSUMED_START, |start| 2 * start)
+        let factor = if self.is_silent_alone { 1 } else { 2 };
+        self.start.map_or(ASSUMED_START, |start| factor * start)
     }
 
     /// Returns the time within which a server without a leader should ask for votes.

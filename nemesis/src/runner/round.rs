@@ -10,7 +10,7 @@ mod unsynced;
 mod window;
 
 use super::{Flow, Run};
-use crate::explore::{Action, Episode, Explorer, Phase, Role, fault};
+use crate::explore::{Action, Episode, Explorer, Omitted, Phase, Role, fault};
 use crate::scenario::draw::{Conditions, SnapshotRate};
 use crate::scenario::{LoadControl, Scenario};
 use crate::{Capabilities, Kind, PlannedFault, Result, Stream, Target, View, disks};
@@ -45,7 +45,7 @@ pub(super) struct Round<'r, 'a> {
     /// The actions that this cluster allows and this round uses.
     actions: Vec<Action>,
     /// The kinds of fault that this round leaves out: excluded ones, and those that would end it with a known violation.
-    omitted: Vec<Kind>,
+    omitted: Omitted,
     /// Number of the plan's own faults that have been used.
     other_faults_used: Mutex<usize>,
     episode: Mutex<Episode>,
@@ -72,7 +72,7 @@ impl<'r, 'a> Round<'r, 'a> {
         let mut actions = Vec::from_iter(Action::ALL.into_iter().filter(is_possible));
         state.actions.clone_from(&actions);
         let omitted = state.masking.begin_round();
-        actions.retain(|action| !omitted.contains(&action.kind()));
+        actions.retain(|action| !omitted.at_points.contains(&action.kind()));
         state
             .sites
             .begin_round(state.snapshots == SnapshotRate::Rare);
@@ -254,8 +254,7 @@ impl<'r, 'a> Round<'r, 'a> {
         summary.planned += episode.faults.len();
         summary.replay.extend(episode.faults.iter().cloned());
         let state = &mut *self.explorer.state();
-        let kinds = Vec::from_iter(episode.faults.iter().map(|fault| fault.kind));
-        state.masking.record_episode(&kinds, !is_verified);
+        state.masking.record_episode(&episode.faults, !is_verified);
         // A scenario that fails at once would otherwise end every round.
         state
             .shares

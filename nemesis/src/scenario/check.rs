@@ -180,6 +180,10 @@ impl Scope {
             _ => {}
         }
         in_range("observe_ms", inject.observe_ms.unwrap_or(0), 0, MAX_WAIT_MS)?;
+        in_range("stall_ms", inject.stall_ms, 0, MAX_WAIT_MS)?;
+        if inject.stall_ms > 0 && phase != Phase::Steady {
+            return Err("`stall_ms` is for the phase `steady`".into());
+        }
         inject.hits.iter().flatten().try_for_each(check_hit)?;
         let mut names = inject.victim.iter().chain(&inject.survivor);
         names.try_for_each(|name| self.define(name))

@@ -147,6 +147,9 @@ pub(crate) struct Inject {
     /// Whether a crashed server stays down until it is healed.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub stay_down: bool,
+    /// If a point after a rename is hit, that rename is first delayed for this long.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub stall_ms: u64,
     /// The actions to choose from, if not all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub actions: Vec<Action>,

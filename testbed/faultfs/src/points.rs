@@ -104,6 +104,14 @@ impl Point {
         self.side == Side::Before
     }
 
+    /// Returns the point before the same operation.
+    pub fn before(&self) -> Self {
+        Self {
+            side: Side::Before,
+            ..self.clone()
+        }
+    }
+
     /// Returns whether it stands for its operation on any file, as `before sync **` does.
     pub fn has_any_path(&self) -> bool {
         self.masked_paths == ANY_PATH

@@ -27,6 +27,8 @@ const REPLACE_PERCENT: u64 = 20;
 /// A schedule waits for each point this many times as long as the exploration did, and at least `MIN_REPLAY_WAIT`.
 const REPLAY_WAIT_FACTOR: u32 = 3;
 const MIN_REPLAY_WAIT: Duration = Duration::from_secs(2);
+/// Maximum time to wait for a rename to recur. Snapshots are more frequent than this.
+const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What a chain may inject.
 pub(super) struct Chain {
@@ -36,6 +38,8 @@ pub(super) struct Chain {
     pub planned: Option<VecDeque<PlannedHit>>,
     /// Whether the chain ends at its first crash, and leaves the server down.
     pub stays_down: bool,
+    /// How long a steady rename is delayed before the point after it is hit.
+    pub stall: Duration,
 }
 
 /// What a chain has done.
@@ -188,11 +192,17 @@ impl Round<'_, '_> {
         let heal = async {
             if let Some(injection) = in_force {
                 run.announce_healing(&injection).await?;
-                interrupted.extend(
-                    run.heal(injection, None)
-                        .await?
-                        .map(|(unhealed, _)| unhealed),
-                );
+                let is_plain_restart = window.phase == Phase::Recovery
+                    && !window.is_degraded
+                    && injection.target.nodes.len() == 1;
+                let began = Instant::now();
+                match run.heal(injection, None).await? {
+                    Some((unhealed, _)) => interrupted.push(unhealed),
+                    None if is_plain_restart => {
+                        self.explorer.state().pace.record_start(began.elapsed());
+                    }
+                    None => {}
+                }
             }
             healed.send_replace(true);
             Ok(())
@@ -204,6 +214,9 @@ impl Round<'_, '_> {
                 let Some(reached) = self.watch(window, &armed, &trap, is_healed).await? else {
                     return Ok(None);
                 };
+                if !self.stall(&reached, chain.stall, &mut trap).await? {
+                    return Ok(None);
+                }
                 let (fault, replace_leader) = match armed {
                     Armed::Planned(hit) => (
                         hit.action.fault(hit.duration_ms, hit.variant),
@@ -251,6 +264,28 @@ impl Round<'_, '_> {
         };
         let (healed, injected) = tokio::join!(heal, inject);
         healed.and(injected)
+    }
+
+    /// Lets a rename pass, delays the next one of its kind, and waits until the node is frozen after that. The file that
+    /// it publishes then lacks all that other threads have acknowledged meanwhile. Returns false if there is no next one.
+    async fn stall(&self, reached: &Reached, delay: Duration, trap: &mut Trap<'_>) -> Result<bool> {
+        let (node, site) = (&reached.node, &reached.site);
+        let is_after_rename = !site.point.is_before() && site.point.operation() == "rename";
+        if delay.is_zero() || !is_after_rename || site.phase != Phase::Steady {
+            return Ok(true);
+        }
+        trap.keep_only(&[]).await?;
+        trap.arm(node, vec![site.point.before()]).await?;
+        let delayed = async {
+            trap.await_freeze().await?;
+            trap.delay(node, delay, &site.point).await?;
+            trap.await_freeze().await
+        };
+        let frozen = tokio::time::timeout(STALL_TIMEOUT + delay, delayed).await;
+        if frozen.is_err() {
+            self.explorer.state().sites.record_try(site, reached.action);
+        }
+        Ok(frozen.ok().transpose()?.is_some())
     }
 
     async fn select_target_at(

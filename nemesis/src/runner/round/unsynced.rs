@@ -62,6 +62,7 @@ impl Round<'_, '_> {
             actions: Vec::new(),
             planned: Some([].into()),
             stays_down: false,
+            stall: Duration::ZERO,
         };
         let chained = self.chain(window, None, view, only_this).await?;
         let precedes = |caught_up: &CaughtUp| caught_up.node == *node && caught_up.faults == faults;

@@ -36,13 +36,14 @@ pub(super) struct Active {
 /// A kill or a power loss whose servers have been started, and have not responded yet.
 pub(super) struct Restarting {
     injection: Injection,
-    pub since: Instant,
+    /// When they were started. `None` if they may have waited for another fault to be healed.
+    since: Option<Instant>,
 }
 
 impl Play<'_, '_, '_> {
     pub(super) async fn fault(&mut self, step: &mut step::Fault) -> Played<Acted> {
         let round = self.round;
-        if round.omitted.contains(&step.kind) {
+        if round.omitted.in_steps.contains(&step.kind) {
             if step.kind != Kind::PowerLoss {
                 return Ok(Acted::No);
             }
@@ -199,7 +200,7 @@ impl Play<'_, '_, '_> {
         } else if fault.kind.stops_servers() && fault.kind != Kind::Pause {
             fault.duration_ms = 0;
         }
-        Some(fault).filter(|fault| !round.omitted.contains(&fault.kind))
+        Some(fault).filter(|fault| !round.omitted.in_steps.contains(&fault.kind))
     }
 
     pub(super) async fn run_scheduled(&mut self, fault: PlannedFault) -> Played {
@@ -227,6 +228,8 @@ impl Play<'_, '_, '_> {
     /// Removes the faults with these labels, and the unlabelled ones of these servers, from the active faults.
     pub(super) async fn take_active(&mut self, names: &Names) -> Played<Vec<Active>> {
         let nodes = self.servers(names).await?;
+        // Any healing may give a started server the quorum that it has been waiting for.
+        (self.restarting.iter_mut()).for_each(|restart| restart.since = None);
         let is_named = |active: &mut Active| match &active.label {
             Some(label) => names.has(label),
             None => active
@@ -264,7 +267,7 @@ impl Play<'_, '_, '_> {
                 tracing::warn!(%node, %error, "cannot start the server");
             }
         }
-        let since = Instant::now();
+        let since = self.restarting.is_empty().then(Instant::now);
         self.restarting.push(Restarting { injection, since });
         Ok(())
     }
@@ -285,7 +288,9 @@ impl Play<'_, '_, '_> {
             nodes.iter().all(|node| view.status(node).is_some())
         };
         for restart in Vec::from_iter(self.restarting.extract_if(.., responds)) {
-            (self.round.explorer.state().pace).record_start(restart.since.elapsed());
+            if let Some(since) = restart.since {
+                (self.round.explorer.state().pace).record_start(since.elapsed());
+            }
             self.finish_healing(restart.injection, None).await?;
         }
         Ok(())

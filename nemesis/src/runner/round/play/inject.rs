@@ -52,16 +52,23 @@ impl Play<'_, '_, '_> {
                 return Err(halt);
             }
         }
+        if step.stall_ms > 0 {
+            self.needs_scenario();
+        }
         if step.phase == Phase::Steady && step.hits.is_none() {
             self.observe_steady(&nodes).await?;
         }
 
-        let mut window = self.window(step, &nodes);
+        let mut window = self.window(step, &nodes).await;
         window.is_degraded = !self.active.is_empty() || step.phase == Phase::Join;
+        if let Some(hits) = &mut step.hits {
+            hits.retain(|hit| !round.omitted.at_points.contains(&hit.action.kind()));
+        }
         let chain = Chain {
             actions: self.actions(step, window.is_degraded),
             planned: step.hits.clone().map(Into::into),
             stays_down: step.stay_down,
+            stall: Duration::from_millis(step.stall_ms),
         };
         let chained = if step.phase == Phase::Maintenance {
             self.during_maintenance(&mut step.task, window, chain)
@@ -98,7 +105,7 @@ impl Play<'_, '_, '_> {
     ) -> Played<Acted> {
         let round = self.round;
         let is_skipped = !self.servers(&step.unless).await?.is_empty()
-            || round.omitted.contains(&Kind::PowerLoss)
+            || round.omitted.at_points.contains(&Kind::PowerLoss)
             || !round.run.unhealed.lock().is_empty()
             || !self.active.is_empty();
         if is_skipped {
@@ -169,12 +176,16 @@ impl Play<'_, '_, '_> {
         Ok(())
     }
 
-    fn window(&self, step: &Inject, nodes: &[NodeId]) -> Window {
+    async fn window(&self, step: &Inject, nodes: &[NodeId]) -> Window {
         let (with_roles, node) = (roles(&self.view, nodes), nodes[0].clone());
         let goal = highest_index(&self.view);
         match step.phase {
             Phase::CatchUp => Window::catch_up(node, with_roles[0].1, goal),
-            Phase::Truncation => Window::truncation(node, goal),
+            Phase::Truncation => {
+                // The new leader may be unable to commit without this server.
+                let own = self.status(&node).await.and_then(|status| status.applied);
+                Window::truncation(node, goal.max(own.map_or(0, |applied| applied + 1)))
+            }
             Phase::Join => Window::join(node, goal),
             Phase::Recovery => Window::recovery(node),
             Phase::Election => Window::election(nodes, self.timeout()),

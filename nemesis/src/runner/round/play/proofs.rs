@@ -156,7 +156,7 @@ impl Play<'_, '_, '_> {
         Ok(())
     }
 
-    async fn status(&self, node: &NodeId) -> Option<ServerStatus> {
+    pub(super) async fn status(&self, node: &NodeId) -> Option<ServerStatus> {
         if self.is_silenced(node) {
             return None;
         }

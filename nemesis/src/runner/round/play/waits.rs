@@ -103,6 +103,7 @@ impl Play<'_, '_, '_> {
             self.query(nodes).await?;
             let all_respond = nodes.iter().all(|node| self.view.status(node).is_some());
             if all_respond || Instant::now() >= deadline {
+                self.round.explorer.state().pace.is_silent_alone = !all_respond;
                 return Ok(());
             }
             self.sleep(POLL_INTERVAL).await?;
