@@ -1,5 +1,5 @@
 about: a follower's old messages reach a deposed leader that has a new read waiting
-weight: 3
+weight: 4
 steps:
   - needs: [leader, three-nodes]
   - load: pause
@@ -12,7 +12,7 @@ steps:
   - send: {to: slow, reads: 1}
   - wait: {ms: 100}
   - fault: {kind: hold, variant: outgoing, target: slow, peers: old-leader, as: acknowledgements}
-  - wait: {ms: 450}
+  - wait: {ms: 430}
   - heal: requests
   - wait: {ms: 60}
   - fault: {kind: pause, target: old-leader}

@@ -149,6 +149,22 @@ fn shorter_variants_end_after_each_injection_or_keep_only_the_last() {
 }
 
 #[test]
+fn the_shorter_variants_of_a_witness_keep_its_hand_over() {
+    let scenario = parse(
+        "[{inject: {phase: steady, witness: true, hits: [
+            {action: witness-torn-write, at: before sync a}, {action: witness-kill, at: before sync b}]}},
+          {inject: {phase: steady, witness: true, hits: [{action: witness-eio, at: before sync c}]}},
+          {fault: {kind: kill}}]",
+    );
+    let files = scenario.shorter().into_iter().map(|variant| {
+        assert_eq!(variant.scenario.steps.last(), scenario.steps.last());
+        let hits = variant.scenario.hits().into_iter();
+        String::from_iter(hits.filter_map(|(site, _)| site.point.to_string().pop()))
+    });
+    assert_eq!(Vec::from_iter(files), ["", "a", "c", "ab"]);
+}
+
+#[test]
 fn each_milder_variant_changes_one_thing_and_is_a_valid_scenario() {
     let with_kills = filled().with_power_losses_as(Kind::Kill);
     let untorn = filled().with_power_losses_as(Kind::PowerLoss);

@@ -5,6 +5,7 @@ use super::Scenario;
 use super::step::{Count, FOLLOWERS, Fault, Inject, LEADER, Names, Naming, Step, Wait};
 use crate::explore::{Action, Phase, Role};
 use crate::{Kind, Variant as FaultVariant};
+use std::ops::Range;
 
 /// A scenario that differs from another in one respect.
 #[derive(Clone, Debug)]
@@ -25,6 +26,9 @@ impl Scenario {
     /// Returns the scenarios with fewer faults, shortest first: each prefix that ends with an injection, and the last
     /// injection of a step without the crashes that it interrupted.
     pub fn shorter(&self) -> Vec<Variant> {
+        if (self.hits().iter()).any(|(_, action)| action.is_on_witness()) {
+            return self.with_fewer_hits();
+        }
         let (mut variants, lines) = (Vec::new(), self.describe().len());
         for (index, step) in self.steps.iter().enumerate() {
             for count in 1..=step.hits().len() {
@@ -57,6 +61,40 @@ impl Scenario {
         }
         if steps != self.steps {
             variants.push(self.variant("only the last injection", steps));
+        }
+        variants
+    }
+
+    /// Returns the variants that keep all steps but only some injections, fewest first. A prefix would lack the hand-over.
+    fn with_fewer_hits(&self) -> Vec<Variant> {
+        let keeping = |change: String, kept: Range<usize>| {
+            let (mut steps, mut positions) = (self.steps.clone(), 0..);
+            for step in &mut steps {
+                let mut is_kept = || positions.next().is_some_and(|at| kept.contains(&at));
+                match step {
+                    Step::Inject(inject) => {
+                        (inject.hits.iter_mut()).for_each(|hits| hits.retain(|_| is_kept()));
+                    }
+                    Step::LoseUnsyncedFiles(loss) => {
+                        loss.hit = loss.hit.take().filter(|_| is_kept())
+                    }
+                    _ => {}
+                }
+            }
+            self.variant(change, steps)
+        };
+        let count = self.hits().len();
+        let prefixes = (0..count).map(|kept| match kept {
+            0 => keeping("no injection at a crash point".into(), 0..0),
+            1 => keeping("only the first injection".into(), 0..1),
+            _ => keeping(format!("only the first {kept} injections"), 0..kept),
+        });
+        let mut variants = Vec::from_iter(prefixes);
+        if count > 1 {
+            variants.insert(
+                2,
+                keeping("only the last injection".into(), count - 1..count),
+            );
         }
         variants
     }

@@ -16,6 +16,9 @@ use std::fs::File;
 use std::time::{Duration, Instant};
 use undo::Removed;
 
+/// At `ordered`, one in this many power losses keeps a random prefix of the unsynced operations. The others keep none,
+/// which exposes a missing sync most often.
+const PARTIAL_LOSS_ODDS: u32 = 4;
 /// Maximum number of operations that are not durable.
 const MAX_OPERATIONS: usize = 1000;
 /// Maximum number of removed or truncated files that are kept open. A process serves the disks of up to nine nodes.
@@ -191,8 +194,10 @@ impl Journal {
         match self.filesystem {
             Filesystem::Ordered => {
                 self.commit_through_last(is_written_back);
-                let survivors = self.random.random_range(0..=self.pending.len());
-                self.pending.drain(..survivors);
+                if self.random.random_ratio(1, PARTIAL_LOSS_ODDS) {
+                    let survivors = self.random.random_range(0..=self.pending.len());
+                    self.pending.drain(..survivors);
+                }
             }
             Filesystem::Posix => self.pending.retain(|pending| !is_written_back(pending)),
         }

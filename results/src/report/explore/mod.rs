@@ -23,7 +23,7 @@ use std::path::Path;
 use text::shell;
 
 const CATCH_UP: &str = "catch-up";
-const KILL: &str = "kill";
+const KILLS: [&str; 2] = ["kill", "witness-kill"];
 /// Maximum number of undecided rounds that are listed with their reasons. The table of rounds has all.
 const MAX_UNDECIDED_LISTED: usize = 5;
 
@@ -136,7 +136,7 @@ fn facts(summary: &Summary) -> Facts {
     }
     let points = format!(
         "{} killed, {} tried, {} known",
-        summary.sites_tried(|action| action == KILL),
+        summary.sites_tried(|action| KILLS.contains(&action)),
         summary.sites_tried(|_| true),
         summary.injectable().count()
     );
@@ -193,8 +193,11 @@ impl<'a> Phase<'a> {
     }
 
     fn killed(&self) -> usize {
-        let kills = self.sites.iter().filter_map(|site| site.actions.get(KILL));
-        kills.filter(|tally| tally.tried > 0).count()
+        let is_killed = |site: &&&SiteCoverage| {
+            let mut kills = KILLS.iter().filter_map(|kill| site.actions.get(*kill));
+            kills.any(|tally| tally.tried > 0)
+        };
+        self.sites.iter().filter(is_killed).count()
     }
 }
 
