@@ -1,9 +1,9 @@
 //! Runs several checkers on one history and isolates them from each other's panics.
 
-use crate::History;
 use crate::coverage::Unchecked;
 use crate::history::elements;
 use crate::verdict::{Budget, Checker, Validity, Verdict};
+use crate::{Event, History, Mop, Op, Phase};
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -14,7 +14,7 @@ use std::time::Instant;
 /// A checker that panics yields `unknown` with the panic message. A second checker with the same name is reported as
 /// `name-2`.
 ///
-/// A valid verdict becomes unknown if some operation is not covered by any checker. An invalid verdict becomes unknown
+/// A valid verdict becomes unknown if some operation is not covered by any checker, or no transaction has read anything. An invalid verdict becomes unknown
 /// if such an operation could explain the violation, or if the violation may depend on a real-time order that the
 /// history does not record ([`History::sessions_only`]).
 pub fn check_all(
@@ -47,6 +47,10 @@ pub fn check_all(
                 verdict.reason = format!("{}; {}", verdict.reason, unchecked.reason());
             }
         }
+        if verdict.valid == Validity::Valid && has_only_blind_transactions(checker, history) {
+            verdict.valid = Validity::Unknown;
+            verdict.reason = "no transaction with a read succeeded, so nothing was checked".into();
+        }
         let needs_real_time = history.sessions_only && checker.compares_processes_in_time();
         if verdict.valid == Validity::Invalid && needs_real_time {
             verdict.valid = Validity::Unknown;
@@ -59,6 +63,18 @@ pub fn check_all(
         verdicts.insert(name, verdict);
     }
     verdicts
+}
+
+/// Returns whether all successful operations of a checker are transactions that only write. Any result explains those.
+fn has_only_blind_transactions(checker: &dyn Checker, history: &History) -> bool {
+    let mut succeeded = history.events.iter().filter(
+        |event| matches!(&event.phase, Phase::Ok(ret) if checker.looks_at(&event.op, Some(ret))),
+    );
+    let is_blind = |event: &Event| match &event.op {
+        Op::Txn { ops } => !ops.iter().any(|step| matches!(step, Mop::Read { .. })),
+        _ => false,
+    };
+    succeeded.next().is_some_and(is_blind) && succeeded.all(is_blind)
 }
 
 fn check(checker: &dyn Checker, history: &History, budget: Budget) -> Verdict {

@@ -2,6 +2,7 @@
 
 use crate::checks::{ALL, linearizability, stats};
 use crate::history::Operation;
+use crate::transactions::{Isolation, TransactionChecker};
 use crate::verdict::Checker;
 
 /// Everything about a model that the command line, the parsers, the explanations and the reports need.
@@ -82,12 +83,21 @@ pub enum UnknownModel {
     #[error("{}; known: {known} (join several with +)", unknown(name))]
     Name { name: String, known: String },
     /// The model exists, but its argument is invalid.
-    #[error("invalid argument in model {name:?}; {base}: {help}")]
+    #[error("invalid argument in model {name:?}; {base}: {help}{}", levels(base))]
     Argument {
         name: String,
         base: &'static str,
         help: &'static str,
     },
+}
+
+/// Lists the isolation levels, if a model takes one as its argument.
+fn levels(model: &str) -> String {
+    if TransactionChecker::by_name(model).is_none() {
+        return String::new();
+    }
+    let names = Vec::from_iter(Isolation::all().map(Isolation::name));
+    format!(". The isolation levels are {}", names.join(", "))
 }
 
 fn unknown(name: &str) -> String {

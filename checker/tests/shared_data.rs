@@ -190,14 +190,22 @@ fn small_histories_get_their_expected_verdicts() {
     }
 }
 
-/// Each row of `inputs/cases.tsv` has a file, the arguments of `shakedown check` and the exit code.
 #[test]
 fn inputs_that_were_misread_get_their_exit_codes() {
-    let Some(data_dir) = data_dir().map(|data_dir| data_dir.join("inputs")) else {
+    ["inputs", "inputs/more"]
+        .into_iter()
+        .for_each(check_exit_codes);
+}
+
+/// Each row of the directory's `cases.tsv` has a file, the arguments of `shakedown check` and the exit code.
+fn check_exit_codes(directory: &str) {
+    let Some(data_dir) = data_dir().map(|data_dir| data_dir.join(directory)) else {
         return;
     };
     let Ok(table) = fs::read_to_string(data_dir.join("cases.tsv")) else {
-        tools::skip_unavailable("the shared table inputs/cases.tsv is missing");
+        tools::skip_unavailable(&format!(
+            "the shared table {directory}/cases.tsv is missing"
+        ));
         return;
     };
     let mut mismatches = Vec::new();

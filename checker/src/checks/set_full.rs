@@ -120,8 +120,9 @@ impl SetFull {
             ("stale", "stale elements"),
         ]);
         let mut outcomes = Outcomes::default();
-        let mut reads = 0;
+        let (mut reads, mut unobserved) = (0, Vec::new());
         for (key, set) in &mut sets {
+            let before = (outcomes.acknowledged, outcomes.stable);
             reads += set.reads.len();
             observe(key, set, &mut findings, meter)?;
             set.elements
@@ -133,11 +134,18 @@ impl SetFull {
                     self.classify(key, element, &mut outcomes, &mut findings);
                 }
             }
+            if outcomes.acknowledged > before.0 && outcomes.stable == before.1 {
+                unobserved.push(*key);
+            }
         }
         let stable = outcomes.stable;
-        let verdict = findings.verdict(|| match (reads, stable) {
-            (0, _) => Verdict::unknown("no set was read"),
-            (_, 0) => Verdict::unknown("no element was ever read"),
+        let verdict = findings.verdict(|| match (reads, stable, unobserved.first()) {
+            (0, ..) => Verdict::unknown("no set was read"),
+            (_, 0, _) => Verdict::unknown("no element was ever read"),
+            (.., Some(key)) => Verdict::unknown(format!(
+                "no element of set {key} was ever read, although adds were acknowledged (sets like this: {})",
+                unobserved.len()
+            )),
             _ => Verdict::valid(),
         });
         Ok(outcomes

@@ -48,8 +48,12 @@ fn event_type_position(text: &str) -> Option<usize> {
         text.split_whitespace()
             .take_while(|word| !word.contains("{:"))
     };
+    // The operation of a nemesis may be any value.
+    let is_nemesis = tokens()
+        .next()
+        .is_some_and(|process| process.starts_with(':'));
     tokens().zip(tokens().skip(1)).position(|(kind, f)| {
-        matches!(kind, ":invoke" | ":ok" | ":fail" | ":info") && f.starts_with(':')
+        matches!(kind, ":invoke" | ":ok" | ":fail" | ":info") && (is_nemesis || f.starts_with(':'))
     })
 }
 
@@ -160,15 +164,24 @@ fn line<'t>(
     let Some(kind) = kind.strip_prefix(':') else {
         return Ok(None);
     };
-    let (f, rest) = word(rest);
+    let after_kind = rest.trim_start();
+    let (f, mut rest) = word(after_kind);
     let who = match process.parse() {
         Ok(number) => Actor::Process(number),
         Err(_) if process.starts_with(':') => Actor::from_name(process),
         Err(_) => return Ok(None),
     };
-    if !f.starts_with(':') {
-        let offset = text.len() - rest.len() - f.len();
-        return Err((offset, "the event has no operation".to_owned()));
+    let is_keyword = f.starts_with(':');
+    if !is_keyword {
+        let offset = text.len() - after_kind.len();
+        if f.is_empty() || matches!(who, Actor::Process(_)) {
+            let problem = "the event has no operation: expected a keyword such as :read";
+            return Err((offset, problem.to_owned()));
+        }
+        let length = tape
+            .scan(after_kind)
+            .map_err(|error| (offset, error.problem.to_string()))?;
+        rest = &after_kind[length..];
     }
     let invalid_value = |problem: &str| {
         let value = shown::abbreviate(rest.trim(), MAX_QUOTED_CHARS);
@@ -186,6 +199,11 @@ fn line<'t>(
         .scan(trailing_text)
         .is_ok_and(|length| length == trailing_text.len());
     let mut values = tape.values();
+    let f = if is_keyword {
+        Datum::Word(f)
+    } else {
+        values.next().unwrap_or(Datum::Nil)
+    };
     let value = values
         .next()
         .ok_or_else(|| invalid_value("every operation needs a value, even if it is nil"))?;
@@ -199,7 +217,7 @@ fn line<'t>(
         time: None,
         who,
         kind,
-        f: Datum::Word(f),
+        f,
         key: None,
         value: Some(value),
         error,

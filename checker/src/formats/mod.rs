@@ -207,7 +207,7 @@ fn read_into(
     let nil_reads = match (options.nil_reads, format) {
         (Some(NilReads::Unknown), _) => NilPolicy::Ignore,
         (None, Format::JepsenEdn) if !expected.uses_nil => NilPolicy::Ignore,
-        (None, Format::JepsenEdn) if expected.shape == Shape::Counter => NilPolicy::Zero,
+        (None, _) if expected.shape == Shape::Counter => NilPolicy::Zero,
         _ => NilPolicy::Keep,
     };
     let mut assembler = Assembler::new(format, model);

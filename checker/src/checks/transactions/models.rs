@@ -199,6 +199,19 @@ const TABLE: &[Row] = &[
     ),
 ];
 
+/// The other names that Elle and Adya have for these models.
+const ALIASES: [(&str, Isolation); 9] = [
+    ("strong-serializable", StrictSerializable),
+    ("conflict-serializable", Serializable),
+    ("PL-1", ReadUncommitted),
+    ("PL-2", ReadCommitted),
+    ("PL-CS", CursorStability),
+    ("PL-2.99", RepeatableRead),
+    ("PL-SI", SnapshotIsolation),
+    ("PL-3", Serializable),
+    ("PL-SS", StrictSerializable),
+];
+
 impl Isolation {
     /// Returns all models. Each model comes after the models that it implies.
     pub fn all() -> impl Iterator<Item = Isolation> {
@@ -264,8 +277,10 @@ impl FromStr for Isolation {
     type Err = UnknownIsolation;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        Self::all()
-            .find(|model| model.name() == text)
+        let name = text.trim_start_matches(':');
+        let names = Self::all().map(|model| (model.name(), model));
+        (names.chain(ALIASES))
+            .find_map(|(known, model)| known.eq_ignore_ascii_case(name).then_some(model))
             .ok_or_else(|| UnknownIsolation {
                 name: text.to_owned(),
                 known: Self::all().map(Self::name).collect::<Vec<_>>().join(", "),
