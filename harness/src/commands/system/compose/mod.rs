@@ -14,7 +14,9 @@ mod service;
 mod tests;
 mod value;
 mod variables;
+mod words;
 
+use crate::spec::MAX_NODES;
 use hosts::{Launch, Part};
 use itertools::Itertools;
 use mounts::Mounts;
@@ -29,11 +31,14 @@ type Result<T> = std::result::Result<T, String>;
 
 /// Maximum total length of the servers' commands and variables, which are analyzed character by character.
 const MAX_TEXT_BYTES: usize = 1 << 20;
+const MAX_QUOTED_CHARS: usize = 80;
 
 pub struct Draft {
     pub text: String,
     /// The services that became nodes.
     pub servers: Vec<String>,
+    /// The number of nodes to try it with, or `None` if it needs more than a run can have.
+    pub nodes: Option<usize>,
     /// Points that the user has to check. They also appear as comments at the top of `text`.
     pub notes: Vec<String>,
 }
@@ -67,6 +72,14 @@ pub fn describe(compose: &Path, server_names: &[String], to: &Path) -> Result<Dr
     let mut layout = Layout::new(servers, &mounts, &files, &mut notes);
     let client = client::describe(servers, &files, &mut layout.server, &mut notes)?;
 
+    let is_possible = layout.is_scalable || servers.len() <= MAX_NODES;
+    if !is_possible {
+        notes.push(format!(
+            "this description needs exactly {} nodes, but a run has at most {MAX_NODES}; select fewer servers with --service",
+            servers.len()
+        ));
+    }
+
     let mut head = Mapping::new();
     put(&mut head, "system", servers[0].store());
     put(&mut head, "image", image);
@@ -99,6 +112,7 @@ pub fn describe(compose: &Path, server_names: &[String], to: &Path) -> Result<Dr
             .iter()
             .map(|definition| definition.name.clone())
             .collect(),
+        nodes: is_possible.then_some(servers.len().min(MAX_NODES)),
         notes,
     })
 }
@@ -161,6 +175,22 @@ fn note_untranslated(servers: &[Service], notes: &mut Vec<String>) {
         .join(", ");
     if !fields.is_empty() {
         notes.push(format!("these fields are left out: {fields}"));
+    }
+    if let Some(test) = servers
+        .iter()
+        .find_map(|definition| definition.health_check.as_ref())
+    {
+        notes.push(format!(
+            "`healthcheck` is left out: {}; if it also forms the cluster, do that in `server.bootstrap`",
+            text::shown::abbreviate(test, MAX_QUOTED_CHARS)
+        ));
+    }
+    let is_server = |name: &String| servers.iter().any(|definition| definition.name == *name);
+    if servers
+        .iter()
+        .any(|definition| definition.dependencies.keys().any(is_server))
+    {
+        notes.push("`depends_on` between the servers is left out: they all start at once".into());
     }
     if !servers
         .iter()

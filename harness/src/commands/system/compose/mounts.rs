@@ -12,8 +12,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// Words in the path of a mount that holds configuration or code.
-const CONFIGURATION: [&str; 10] = [
-    "etc", "conf", "cert", "ssl", "tls", "secret", "init", "script", "plugin", "bin",
+const CONFIGURATION: [&str; 14] = [
+    "etc",
+    "conf",
+    "config",
+    "configuration",
+    "cert",
+    "certificate",
+    "ssl",
+    "tls",
+    "secret",
+    "init",
+    "initdb",
+    "script",
+    "plugin",
+    "bin",
 ];
 /// Maximum number of mounted files and directories to search for names of servers.
 const MAX_SEARCHED_FILES: usize = 1000;
@@ -152,14 +165,16 @@ impl Translator<'_> {
         } else {
             relative(&self.project.directory, source)
         };
-        let has_word = |words: &[&str]| {
-            let mut own = target.split(|c: char| !c.is_alphabetic());
-            own.any(|own| words.iter().any(|word| own.starts_with(word)))
-        };
+        let words = || target.split(|c: char| !c.is_alphabetic());
+        let is_named = |word: &str| CONFIGURATION.contains(&word.strip_suffix('s').unwrap_or(word));
+        let has_configuration = words().any(|word| CONFIGURATION.contains(&word) || is_named(word));
+        let has_data = words().any(|word| word.starts_with("data") || word.ends_with("data"));
+        let has_log = words().any(|word| word.ends_with("log") || word.ends_with("logs"));
         let looks_like_configuration = is_read_only
-            || has_word(&CONFIGURATION) && !has_word(&["data"])
+            || has_configuration && !has_data
             || !source.is_dir() && Path::new(target).extension().is_some();
-        let looks_like_data = has_word(&["data", "log"])
+        let looks_like_data = has_data
+            || has_log
             || target.starts_with("/var/lib/") && !target.starts_with("/var/lib/docker");
         let is_common = users == self.roles.servers.len();
         let is_data = !source.is_file()

@@ -125,7 +125,17 @@ pub fn is_job(service: &Service, all: &[Service]) -> bool {
             .is_some_and(|condition| condition == "service_completed_successfully")
     };
     let mut words = service.name.split(|c: char| !c.is_alphabetic());
-    words.any(|word| JOBS.contains(&word)) || all.iter().any(is_awaited)
+    // A name such as `db-bootstrap` may also be that of the server which the others join.
+    let is_joined = |other: &Service| {
+        let is_separator = |c: char| !c.is_alphanumeric() && !"-_".contains(c);
+        let mut mentioned = other.texts().flat_map(|text| text.split(is_separator));
+        other.name != service.name
+            && has_same_image(other, service)
+            && program(other) == program(service)
+            && mentioned.any(|word| service.names.iter().any(|name| name == word))
+    };
+    let has_job_name = words.any(|word| JOBS.contains(&word.to_lowercase().as_str()));
+    has_job_name && !all.iter().any(is_joined) || all.iter().any(is_awaited)
 }
 
 /// Picks the most frequent image. Of its roles, it picks the one that is named after the image, or else the largest.
@@ -234,7 +244,7 @@ fn stem(service: &Service) -> String {
 }
 
 fn has_same_image(a: &Service, b: &Service) -> bool {
-    a.image == b.image && (a.image.is_some() || a.build == b.build)
+    a.short_image() == b.short_image() && (a.image.is_some() || a.build == b.build)
 }
 
 fn size(services: &[&Service]) -> usize {

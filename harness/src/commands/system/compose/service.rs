@@ -1,9 +1,9 @@
 //! The fields of a service that matter to a test.
 
-use super::Result;
 use super::project::{Budget, FOREIGN, UNSET};
 use super::value::{entries, list, scalar, strings, weight};
 use super::variables::Variables;
+use super::{Result, words};
 use serde_yaml::Value;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -41,6 +41,8 @@ pub struct Service {
     pub replicas: usize,
     pub unset_variables: Vec<String>,
     pub ignored_fields: Vec<String>,
+    /// The command of its health check.
+    pub health_check: Option<String>,
 }
 
 #[derive(Clone, Copy)]
@@ -139,7 +141,14 @@ impl Service {
         let ignored = entries(fields)
             .map(|(field, _)| field)
             .filter(|field| is_ignored(field) && field != "deploy");
+        let health_check = &fields["healthcheck"];
+        let test = scalar(&health_check["test"])
+            .unwrap_or_else(|| strings(&health_check["test"]).join(" "));
+        let is_disabled =
+            test == "NONE" || scalar(&health_check["disable"]).as_deref() == Some("true");
+        let mut dropped = Vec::new();
         Ok(Self {
+            health_check: Some(test).filter(|test| !test.is_empty() && !is_disabled),
             name: name.to_owned(),
             image: scalar(&fields["image"]),
             build: fields["build"].clone(),
@@ -148,8 +157,8 @@ impl Service {
             addresses: networks()
                 .filter_map(|network| scalar(&network["ipv4_address"]))
                 .collect(),
-            entrypoint: argv(fields, "entrypoint")?,
-            command: argv(fields, "command")?,
+            entrypoint: argv(fields, "entrypoint", &mut dropped)?,
+            command: argv(fields, "command", &mut dropped)?,
             environment,
             ports: list(&fields["ports"])
                 .iter()
@@ -167,6 +176,7 @@ impl Service {
             unset_variables: strings(&fields[UNSET]),
             ignored_fields: ignored
                 .chain(deploy.map(|(field, _)| format!("deploy.{field}")))
+                .chain(dropped)
                 .collect(),
         })
     }
@@ -184,6 +194,17 @@ impl Service {
         last.split(is_separator).next().unwrap_or_default()
     }
 
+    /// Returns its image without the default registry, namespace and tag.
+    pub fn short_image(&self) -> Option<&str> {
+        let prefixes = ["index.docker.io/", "docker.io/", "library/"];
+        let image = prefixes
+            .iter()
+            .fold(self.image.as_deref()?, |image, prefix| {
+                image.strip_prefix(prefix).unwrap_or(image)
+            });
+        Some(image.strip_suffix(":latest").unwrap_or(image))
+    }
+
     /// Returns the entry point and the command.
     pub fn argv(&self) -> impl Iterator<Item = &String> {
         self.entrypoint.iter().chain(&self.command).flatten()
@@ -195,12 +216,18 @@ impl Service {
     }
 }
 
-fn argv(fields: &Value, field: &str) -> Result<Option<Vec<String>>> {
+/// Reads a command. If Compose would ignore its end, that is added to `dropped`.
+fn argv(fields: &Value, field: &str, dropped: &mut Vec<String>) -> Result<Option<Vec<String>>> {
     match &fields[field] {
         Value::Null => Ok(None),
-        Value::String(line) => shlex::split(line)
-            .map(Some)
-            .ok_or(format!("{field}: a quotation mark is not closed")),
+        Value::String(line) => {
+            let (words, operator) =
+                words::split(line).ok_or(format!("{field}: a quotation mark is not closed"))?;
+            dropped.extend(
+                operator.map(|sign| format!("{field} from `{sign}` on (Compose ignores that too)")),
+            );
+            Ok(Some(words))
+        }
         args => Ok(Some(strings(args))),
     }
 }

@@ -473,3 +473,69 @@ fn expansion_is_limited() {
         assert!(error.contains(cause) && error.len() < 500, "{error}");
     }
 }
+
+#[test]
+fn a_word_of_a_path_must_match_as_a_whole() {
+    for (target, is_data) in [
+        ("/var/lib/etcd", true),
+        ("/srv/binlog", true),
+        ("/opt/confluent/store", true),
+        ("/etc/db", false),
+        ("/opt/db/certs", false),
+        ("/opt/db/tls", false),
+    ] {
+        let db = translate(
+            &cluster("db#", &format!("image: db, volumes: ['./dir#:{target}']")),
+            &[],
+        );
+        let source = db.node_field(0, &["mounts", target]).as_str().unwrap();
+        assert_eq!(source.starts_with("{data}"), is_data, "{target}: {source}");
+    }
+}
+
+#[test]
+fn a_health_check_a_start_order_and_the_ignored_end_of_a_command_are_noted() {
+    let compose = "services:
+  db1: {image: db, command: 'db --tag #a && other', healthcheck: {test: [CMD, dbctl, form]}}
+  db2: {image: db, command: 'db --tag #a', depends_on: [db1]}";
+    let db = translate(compose, &[]);
+    assert_eq!(db.start(0), "db --tag #a");
+    db.assert_notes(&[
+        "`healthcheck` is left out: CMD dbctl form",
+        "`depends_on`",
+        "command from `&` on",
+    ]);
+    let disabled = translate(
+        &cluster("db#", "image: db, healthcheck: {test: [NONE]}"),
+        &[],
+    );
+    assert!(
+        !disabled.notes.contains("healthcheck"),
+        "{}",
+        disabled.notes
+    );
+}
+
+#[test]
+fn servers_are_found_under_any_name_of_their_image_and_despite_the_name_of_a_job() {
+    let compose = "services:
+  db-bootstrap: {image: db, command: serve}
+  db-2: {image: 'db:latest', command: serve --join db-bootstrap:7000}
+  db-3: {image: docker.io/library/db, command: serve --join db-bootstrap:7000}
+  db-init: {image: db, command: serve --check db-2}
+  web1: {image: web}
+  web2: {image: web}";
+    assert_eq!(translate(compose, &[]).servers, "db-bootstrap db-2 db-3");
+}
+
+#[test]
+fn more_servers_than_a_run_can_have_are_noted() {
+    let service = |number| {
+        format!(
+            "  db{number}: {{image: db, command: db --zone z{}}}\n",
+            number % 3
+        )
+    };
+    let compose = format!("services:\n{}", String::from_iter((1..=10).map(service)));
+    translate(&compose, &[]).assert_notes(&["exactly 10 nodes", "--service"]);
+}
