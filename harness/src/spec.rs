@@ -24,6 +24,9 @@ pub mod stored;
 mod system_defaults;
 pub(crate) mod written;
 
+/// Maximum number of nodes of a run.
+pub(crate) const MAX_NODES: usize = 9;
+
 /// Reads a configuration file. An error names the file.
 pub(crate) fn settings(path: &Path) -> Result<String> {
     text::input::read_config(path).usage_at(path)
@@ -246,7 +249,7 @@ impl Spec {
     /// Checks what can be checked without an environment; an error names the field.
     pub fn validate(&self) -> Result<()> {
         let bounds = [
-            ("nodes", self.nodes as u64, 1, 9),
+            ("nodes", self.nodes as u64, 1, MAX_NODES as u64),
             ("clients", self.clients as u64, 1, 1_024),
             ("overlap", self.overlap.unwrap_or(1) as u64, 1, 9),
             ("rate", self.rate, 1, 10_000_000),

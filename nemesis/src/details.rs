@@ -20,6 +20,9 @@ const WHEN_ON: &str = "when.on";
 const WHEN_SKIP: &str = "when.skip";
 /// Key of the field `filler` in [`Details::unknown`].
 const FILLER: &str = "filler";
+/// The fields of a fault, for suggestions.
+const FIELDS: &str = "number kind variant target start_ms duration_ms pause_ms steady_within_ms settings when led_by peers \
+                      files bits delay_ms sector_bytes task filler";
 
 /// The optional fields of a [`PlannedFault`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,7 +47,7 @@ pub struct Details {
     /// For `maintenance`: the name of the task in the system's description.
     pub task: Option<String>,
 
-    /// Additional fields: the crash point fields of `when`, and unknown fields, which the run reports as ignored.
+    /// Additional fields: the crash point fields of `when`, and unknown fields, for which a plan is refused.
     pub unknown: BTreeMap<String, Value>,
 }
 
@@ -91,11 +94,10 @@ impl Details {
         self.unknown.insert(WHEN_ON.into(), serde_json::json!(on));
     }
 
-    /// Returns the names of the fields that are ignored.
-    pub(crate) fn ignored_fields(&self) -> impl Iterator<Item = &String> {
+    fn unknown_fields(&self) -> impl Iterator<Item = &String> {
         let is_used = |field: &str| {
             field == FILLER
-                || [WHEN_FILE, WHEN_ON, WHEN_SKIP].contains(&field) && self.when_file().is_some()
+                || [WHEN_FILE, WHEN_ON, WHEN_SKIP].contains(&field) && self.when.is_some()
         };
         self.unknown.keys().filter(move |field| !is_used(field))
     }
@@ -105,6 +107,10 @@ impl PlannedFault {
     /// Returns an error message if a field does not apply to the fault's kind or has an invalid value.
     pub(crate) fn validate_details(&self) -> Option<String> {
         let (details, kind) = (&self.details, self.kind);
+        if let Some(field) = details.unknown_fields().next() {
+            let hint = text::similar::hint(field, FIELDS.split(' '));
+            return Some(format!("a fault has no field `{field}`{hint}"));
+        }
         let isolates =
             kind == Kind::Partition && matches!(self.variant_as(), None | Some(Shape::One));
         let has_peers = isolates || matches!(kind, Kind::Hold | Kind::SlowLink | Kind::Transfer);

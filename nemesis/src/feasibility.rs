@@ -14,8 +14,7 @@ impl Plan {
         }))
     }
 
-    /// Replaces each target with the one that the fault will actually affect. Returns a message for each change and
-    /// each ignored field.
+    /// Replaces each target with the one that the fault will actually affect. Returns a message for each change.
     pub fn normalize(&mut self) -> Vec<String> {
         let mut changes = Vec::new();
         for fault in &mut self.faults {
@@ -27,9 +26,6 @@ impl Plan {
                     fault.target
                 ));
                 fault.target = hit;
-            }
-            for field in fault.details.ignored_fields() {
-                changes.push(format!("{name} has no field `{field}`: it is ignored"));
             }
         }
         changes

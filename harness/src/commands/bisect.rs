@@ -76,6 +76,7 @@ fn share(text: &str, min: f64, max: f64) -> std::result::Result<f64, String> {
 }
 
 pub fn run(args: &Bisect) -> Result<u8> {
+    crate::run::prepare::set_planning(args.plan);
     let (file, checks) = test(args)?;
     let spec = file
         .as_deref()

@@ -101,6 +101,13 @@ fn filesystem_parser() -> impl TypedValueParser<Value = Filesystem> {
     })
 }
 
+/// Returns whether a spec file names the kinds of fault itself.
+fn has_nemesis_field(path: &Path) -> bool {
+    let text = crate::spec::settings(path).unwrap_or_default();
+    let fields = text::yaml::parse::<serde_yaml::Value>(&text, "spec");
+    fields.is_ok_and(|fields| fields.get("nemesis").is_some())
+}
+
 fn show_scenario(name: &str) -> Result<u8> {
     let files = Scenario::built_in_files();
     let Some((_, text)) = files.iter().find(|(known, _)| *known == name) else {
@@ -185,6 +192,9 @@ impl Explore {
         override_with(&mut spec.check_time, &self.limits.check_time);
         override_with(&mut spec.check_memory, &self.limits.check_memory);
         spec.nemesis.retain(|kind| kind != "none");
+        if self.nemesis.is_some() || self.spec.as_deref().is_some_and(has_nemesis_field) {
+            explore::make_faults_explicit(&mut spec);
+        }
         spec.set_filesystem(self.filesystem.or(spec.filesystem()));
         spec.seed = self.seed.or(spec.seed);
         Ok(spec)

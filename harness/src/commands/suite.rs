@@ -92,6 +92,7 @@ pub struct SuiteArgs {
 }
 
 pub fn run(args: &SuiteArgs) -> Result<u8> {
+    crate::run::prepare::set_planning(args.plan);
     let overrides = Overrides {
         env: args.env.clone(),
         settings: args.settings.clone(),

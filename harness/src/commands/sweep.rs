@@ -66,6 +66,7 @@ pub struct SweepArgs {
 }
 
 pub fn run(args: &SweepArgs) -> Result<u8> {
+    crate::run::prepare::set_planning(args.plan);
     let resumed = args.sweep.is_dir();
     run_spec(args, &read(args, resumed)?, resumed)
 }

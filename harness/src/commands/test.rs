@@ -155,6 +155,7 @@ fn shorten_schedule(spec: &mut Spec) -> Option<String> {
 }
 
 pub fn run(args: &Test) -> Result<u8> {
+    crate::run::prepare::set_planning(args.plan);
     let mut spec = args.resolve()?;
     let shortened = args.time.and_then(|_| shorten_schedule(&mut spec));
     let check = |spec: &Spec| prepare::check(spec.clone(), args.binary.clone());

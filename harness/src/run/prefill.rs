@@ -59,10 +59,8 @@ pub async fn run_with_progress(
     progress: &Progress,
 ) -> Result<Option<String>> {
     let (system, spec) = (prepared.system.as_ref(), &prepared.spec);
-    if !takes_texts(system) {
-        return Ok(Some(
-            "skipped, because this system cannot write string values".into(),
-        ));
+    if let Some(why) = why_no_texts(spec, system) {
+        return Ok(Some(format!("skipped, because {why}")));
     }
     let mut writes = Writes::filling(bytes, spec.deadline.0);
     writes.count += spec.overwrites.unwrap_or_default();
@@ -80,6 +78,21 @@ pub async fn run_with_progress(
 
 pub(crate) fn takes_texts(system: &dyn System) -> bool {
     system.supports(&Writes::filling(VALUE, Duration::ZERO).op(0))
+}
+
+/// Returns why there can be no prefill and no background writes, if that is so.
+pub(crate) fn why_no_texts(spec: &Spec, system: &dyn System) -> Option<String> {
+    if takes_texts(system) {
+        return None;
+    }
+    let described = systems::registry::described(&spec.system).ok().flatten();
+    let has_request =
+        described.is_some_and(|description| description.operations.contains_key("write"));
+    Some(if has_request {
+        "`operations.write` cannot send a string: `{value|json}` takes only numbers. Use `{value}` if the store accepts strings".into()
+    } else {
+        "this system cannot write string values".into()
+    })
 }
 
 /// A deterministic sequence of writes.

@@ -20,8 +20,8 @@ use workloads::Workload;
 
 pub(crate) use super::plan::plan_for;
 pub use super::plan::{fresh_seed, plan};
-pub(crate) use super::validation::check_explorable;
 pub use super::validation::{ValidatedSpec, check, requested_environment};
+pub(crate) use super::validation::{check_explorable, set_planning};
 
 #[doc(hidden)]
 pub use crate::compat::run_prepare::*;
@@ -86,8 +86,10 @@ impl ValidatedSpec {
         if let Some(warning) = filesystem::unused(&spec, &kinds).filter(|_| scenario.is_none()) {
             progress.note(warning);
         }
-        if !prefill::takes_texts(system.as_ref()) && spec.background.take().is_some() {
-            progress.note("background: skipped, because this system cannot write string values");
+        if let Some(why) = prefill::why_no_texts(&spec, system.as_ref())
+            && spec.background.take().is_some()
+        {
+            progress.note(&format!("background: skipped, because {why}"));
         }
         let plan = match explorer {
             Some(_) if scenario.is_some() => Plan::quiet(seed, spec.nodes, spec.time.0),

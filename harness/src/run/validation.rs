@@ -14,6 +14,7 @@ use results::Program;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use systems::System;
 use systems::described::{Described, Description};
@@ -39,6 +40,13 @@ pub struct ValidatedSpec {
     pub(super) binary: Binary,
     /// Present if the run is a round of an exploration, or repeats a scenario.
     pub(super) explorer: Option<Arc<Explorer>>,
+}
+
+static IS_PLANNING: AtomicBool = AtomicBool::new(false);
+
+/// Declares whether this process's command only prints a plan. [`check`] then pulls no image.
+pub(crate) fn set_planning(is_planning: bool) {
+    IS_PLANNING.store(is_planning, Ordering::Relaxed);
 }
 
 /// Like [`check`], for the rounds of an exploration.
@@ -117,7 +125,18 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
             binary: binary.path().map(Path::to_owned),
             settings: spec.system_settings(),
         };
+        let is_in_registry = |description: &Description| {
+            description
+                .source()
+                .is_some_and(|source| source.path().is_none())
+        };
         let system = match described {
+            Some(description)
+                if is_in_registry(description) && IS_PLANNING.load(Ordering::Relaxed) =>
+            {
+                Described::uninstalled_with(description, &options.settings)
+                    .map(|system| Arc::new(system) as _)
+            }
             Some(description) => Described::at(description, options, environment_kind.is_remote())
                 .map(|system| Arc::new(system) as _),
             None => systems::by_name(&spec.system, options),

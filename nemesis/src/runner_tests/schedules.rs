@@ -248,6 +248,7 @@ fn wrong_details_are_refused_by_name() {
         ["kill", "matched", {}, "needs a `when`"],
         ["kill", "others", {}, "needs a fault before"],
         ["kill", [], {}, "empty"],
+        ["power-loss", "n1", {"varient": "torn"}, "no field `varient`; did you mean `variant`"],
         ["kill", ["n1", "leader"], {}, "not `leader`"],
         ["lag", ["n1", "n2"], {}, "cannot target"],
     ]);
@@ -258,6 +259,4 @@ fn wrong_details_are_refused_by_name() {
             .to_string();
         assert!(refusal.contains(row[3].as_str().unwrap()), "{refusal}");
     }
-    let notes = plan_from_rows(json!([["kill", "n1", 0, 1, {"wehn": 1}]])).normalize();
-    assert_eq!(notes, ["fault 1 (kill) has no field `wehn`: it is ignored"]);
 }

@@ -283,9 +283,5 @@ fn check_fault(planned: &PlannedFault) -> Checked {
         ..planned.clone()
     }];
     let plan = Plan::from_faults(0, MAX_NODES, Duration::from_secs(1), &faults);
-    let ignored = planned.details.ignored_fields().next();
-    let unknown = ignored.map(|field| format!("a fault has no field `{field}`"));
-    unknown
-        .or(plan.why_not(&plan.faults[0]))
-        .map_or(Ok(()), Err)
+    plan.why_not(&plan.faults[0]).map_or(Ok(()), Err)
 }

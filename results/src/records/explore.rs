@@ -49,6 +49,9 @@ pub struct Exploration {
     pub program: Option<Program>,
     /// The phases that the store and the cluster allow.
     pub phases: Vec<String>,
+    /// Why the store gets neither a prefill nor large values.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub why_no_large_values: Option<String>,
     /// The command that continues it.
     pub resume: String,
     /// The coverage of the exploration that it continues.

@@ -161,7 +161,16 @@ impl Described {
     /// Returns the store with its default settings, without looking for any program. It reports what it supports, but cannot run.
     #[doc(hidden)]
     pub fn uninstalled(description: &'static Description) -> Result<Self> {
-        let settings = description.resolve_settings(&BTreeMap::new())?;
+        Self::uninstalled_with(description, &BTreeMap::new())
+    }
+
+    /// Like [`Self::uninstalled`], with these settings.
+    #[doc(hidden)]
+    pub fn uninstalled_with(
+        description: &'static Description,
+        settings: &BTreeMap<String, String>,
+    ) -> Result<Self> {
+        let settings = description.resolve_settings(settings)?;
         let clients = lines::ClientPool::unchecked(description, &settings, None, None);
         Self::assemble(description, settings, Arc::default(), clients)
     }

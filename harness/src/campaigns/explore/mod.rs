@@ -23,7 +23,7 @@ mod triage;
 mod variation;
 
 pub(crate) use reduce::{FINDING_SPEC, TIMED_SPEC};
-pub(crate) use variation::{base_spec, default_spec};
+pub(crate) use variation::{base_spec, default_spec, make_faults_explicit};
 
 use super::ConsecutiveErrors;
 use super::part::Part;
@@ -94,6 +94,7 @@ pub(crate) fn header(spec: &Spec, system: &dyn System, seed: u64) -> Exploration
         .map(|level| level.name().to_owned())
         .unwrap_or_default();
     header.settings = spec.system_settings();
+    header.why_no_large_values = crate::run::prefill::why_no_texts(spec, system);
     header.version = env!("CARGO_PKG_VERSION").to_owned();
     header.started = jiff::Timestamp::now().to_string();
     header.phases = Phase::ALL

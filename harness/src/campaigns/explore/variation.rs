@@ -87,6 +87,13 @@ pub(crate) fn base_spec(mut spec: Spec) -> Result<Spec> {
     Ok(spec.with_absolute_paths())
 }
 
+/// Makes a spec mean exactly the kinds of fault that it lists. The default list, in its order, means "whichever are possible".
+pub(crate) fn make_faults_explicit(spec: &mut Spec) {
+    if spec.nemesis == Spec::default().nemesis {
+        spec.nemesis.reverse();
+    }
+}
+
 pub(super) fn round_seed(header: &Exploration, index: usize) -> u64 {
     let name = format!(
         "round {index} {}",
@@ -125,10 +132,7 @@ pub(super) fn draw(
         .filter(|_| stream.coin())
         .map(Kind::to_string)
         .collect();
-    if spec.nemesis == default_faults {
-        // The default list means "whichever of these are possible". Reordering it makes it an explicit list.
-        spec.nemesis.reverse();
-    }
+    make_faults_explicit(&mut spec);
 
     let intervals = system.intervals();
     let can_vary =

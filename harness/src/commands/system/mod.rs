@@ -84,7 +84,8 @@ fn new(args: &New) -> Result<u8> {
     let text = draft.as_ref().map_or(START, |draft| &draft.text);
     let mut new = std::fs::File::create_new(&args.file).usage_at(&args.file)?;
     new.write_all(text.as_bytes()).usage_at(&args.file)?;
-    let mut nodes = String::new();
+    let file = args.file.display();
+    let mut next = format!("shakedown system try {file}");
     if let Some(draft) = draft {
         let names = (1..)
             .zip(&draft.servers)
@@ -93,12 +94,12 @@ fn new(args: &New) -> Result<u8> {
         for note in draft.notes {
             super::print_escaped(format_args!("to check: {note}"));
         }
-        nodes = format!(" --nodes {}", draft.servers.len());
+        next = match draft.nodes {
+            Some(nodes) => format!("{next} --nodes {nodes}"),
+            None => "delete it, and translate fewer servers with --service".into(),
+        };
     }
-    let file = args.file.display();
-    super::print_escaped(format_args!(
-        "wrote {file}; next: shakedown system try {file}{nodes}"
-    ));
+    super::print_escaped(format_args!("wrote {file}; next: {next}"));
     Ok(VALID)
 }
 

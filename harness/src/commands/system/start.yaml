@@ -47,10 +47,10 @@ operations:
     value: json.value                 # not there: the key holds nothing
   write:
     put: /kv/{key}
-    body: {value: "{value|json}"}     # a number; without |json it is sent as a text
+    body: {value: "{value}"}          # a string; {value|json} sends a number, but rules out the prefill
   cas:
     post: /kv/{key}/cas
-    body: {from: "{from|json}", to: "{to|json}"}
+    body: {from: "{from}", to: "{to}"}
     fail: {status: 409}               # it held another value
 
 # For all operations.

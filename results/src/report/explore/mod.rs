@@ -270,6 +270,9 @@ fn untested(summary: &Summary) -> Vec<Text> {
         _ => None,
     };
     lines.extend(transfers.map(str::to_owned));
+    lines.extend(summary.exploration.why_no_large_values.iter().map(|why| {
+        format!("There was no prefill and no background load, so the store may never have flushed or compacted: {why}.")
+    }));
     lines.extend(scenarios::untested(summary));
     let only = &summary.exploration.only;
     if !only.is_empty() {
