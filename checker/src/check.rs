@@ -14,9 +14,9 @@ use std::time::Instant;
 /// A checker that panics yields `unknown` with the panic message. A second checker with the same name is reported as
 /// `name-2`.
 ///
-/// A valid verdict becomes unknown if some operation is not covered by any checker, or no transaction has read anything. An invalid verdict becomes unknown
-/// if such an operation could explain the violation, or if the violation may depend on a real-time order that the
-/// history does not record ([`History::sessions_only`]).
+/// A valid verdict becomes unknown if some operation is not covered by any checker, or if every transaction with a read
+/// has failed. An invalid verdict becomes unknown if an uncovered operation could explain the violation, or if the violation
+/// may depend on a real-time order that the history does not record ([`History::sessions_only`]).
 pub fn check_all(
     history: &History,
     checkers: &[Box<dyn Checker>],
@@ -65,16 +65,20 @@ pub fn check_all(
     verdicts
 }
 
-/// Returns whether all successful operations of a checker are transactions that only write. Any result explains those.
+/// Returns whether transactions tried to read and none succeeded, and the checker saw only transactions that write. Any
+/// result explains those.
 fn has_only_blind_transactions(checker: &dyn Checker, history: &History) -> bool {
+    let reads = |event: &Event| match &event.op {
+        Op::Txn { ops } => Some(ops.iter().any(|step| matches!(step, Mop::Read { .. }))),
+        _ => None,
+    };
+    let mut reading = (history.events.iter()).filter(|event| reads(event) == Some(true));
     let mut succeeded = history.events.iter().filter(
         |event| matches!(&event.phase, Phase::Ok(ret) if checker.looks_at(&event.op, Some(ret))),
     );
-    let is_blind = |event: &Event| match &event.op {
-        Op::Txn { ops } => !ops.iter().any(|step| matches!(step, Mop::Read { .. })),
-        _ => false,
-    };
-    succeeded.next().is_some_and(is_blind) && succeeded.all(is_blind)
+    reading.clone().next().is_some()
+        && !reading.any(|event| matches!(event.phase, Phase::Ok(_)))
+        && succeeded.all(|event| reads(event).is_some())
 }
 
 fn check(checker: &dyn Checker, history: &History, budget: Budget) -> Verdict {

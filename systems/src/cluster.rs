@@ -33,6 +33,8 @@ pub enum Clients {
 #[serde(default, deny_unknown_fields)]
 #[schemars(rename = "Cluster")]
 pub(crate) struct Section {
+    /// What the cluster needs in order to serve again after all its servers were down.
     pub restart: Restart,
+    /// Which servers the clients send their requests to.
     pub clients: Clients,
 }

@@ -24,11 +24,14 @@ fn assert_losses_are_explained(results: &Value) {
         lost += loss["lost_writes"].as_u64().unwrap();
         let parts = ["wait_ms", "restore_ms", "start_ms", "catch_up_ms"]
             .map(|part| fault["healed_proof"][part].as_f64().unwrap());
-        assert!(
-            (parts.iter().sum::<f64>() - fault["rto"]["first_write_ms"].as_f64().unwrap()).abs()
-                < 3.0,
-            "{fault}"
-        );
+        let first_write_ms = fault["rto"]["first_write_ms"].as_f64().unwrap();
+        if first_write_ms == 0.0 {
+            // The outage fell between two probing writes.
+            assert_eq!(fault["healed_proof"]["catch_up_ms"], 0, "{fault}");
+        } else {
+            let total_ms: f64 = parts.iter().sum();
+            assert!((total_ms - first_write_ms).abs() < 3.0, "{fault}");
+        }
     }
     assert_eq!(results["rpo"]["lost"], lost);
 }

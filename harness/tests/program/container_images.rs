@@ -176,7 +176,6 @@ fn an_image_loads_identically_from_each_format_and_an_invalid_one_is_rejected() 
         ("./two:other", "db", "built for s390x"),
         ("./db", "sh", "no program `sh`"),
         ("./db", "", "has no default command"),
-        (&format!("{registry}/db:2"), "db", "no such image or tag"),
     ] {
         let (code, _, errors) = plan(&format!("image: {image}"), program);
         assert!(code != 0 && errors.contains(cause), "{image}: {errors}");
@@ -187,12 +186,33 @@ fn an_image_loads_identically_from_each_format_and_an_invalid_one_is_rejected() 
         sh(&sandbox, "cat cache/shakedown/images/*/root/bin/db")
     };
     let pulled = format!("{registry}/db");
-    for image in ["db", "db.tar", "./db.tar.gz", "oci.tar", "./two:1", &pulled] {
+    for image in ["db", "db.tar", "./db.tar.gz", "oci.tar", "./two:1"] {
         sh(&sandbox, "rm -r cache");
         assert_eq!(cached(&format!("image: {image}")), "the-program\n");
     }
+    // A plan pulls nothing. A run does, and is then refused because the image lacks its program.
+    let pull = |image: &str| {
+        assert_eq!(plan(&format!("image: {image}"), "missing").0, 0);
+        let was_cached = sandbox.dir.path().join("cache/shakedown/images").exists();
+        (was_cached, sandbox.run(&["test", "--system", "db.yaml"]).2)
+    };
+    sh(&sandbox, "rm -r cache");
+    let (was_cached, errors) = pull(&pulled);
+    assert!(
+        !was_cached && errors.contains("no program `missing`"),
+        "{errors}"
+    );
+    assert_eq!(
+        sh(&sandbox, "cat cache/shakedown/images/*/root/bin/db"),
+        "the-program\n"
+    );
+    assert!(
+        pull(&format!("{pulled}:2"))
+            .1
+            .contains("no such image or tag")
+    );
     drop(runtime);
-    assert_eq!(cached(&format!("image: {pulled}")), "the-program\n");
+    assert!(pull(&pulled).1.contains("no program `missing`"));
     sh(&sandbox, "rm -r cache");
     for build in ["first\n", "second\n"] {
         sandbox.write("files/bin/db", build);

@@ -152,8 +152,8 @@ fn shorter_variants_end_after_each_injection_or_keep_only_the_last() {
 fn the_shorter_variants_of_a_witness_keep_its_hand_over() {
     let scenario = parse(
         "[{inject: {phase: steady, witness: true, hits: [
-            {action: witness-torn-write, at: before sync a}, {action: witness-kill, at: before sync b}]}},
-          {inject: {phase: steady, witness: true, hits: [{action: witness-eio, at: before sync c}]}},
+            {action: witness-torn-write, at: before sync x}, {action: witness-kill, at: before sync y}]}},
+          {inject: {phase: steady, witness: true, hits: [{action: witness-eio, at: before sync z}]}},
           {fault: {kind: kill}}]",
     );
     let files = scenario.shorter().into_iter().map(|variant| {
@@ -161,7 +161,7 @@ fn the_shorter_variants_of_a_witness_keep_its_hand_over() {
         let hits = variant.scenario.hits().into_iter();
         String::from_iter(hits.filter_map(|(site, _)| site.point.to_string().pop()))
     });
-    assert_eq!(Vec::from_iter(files), ["", "a", "c", "ab"]);
+    assert_eq!(Vec::from_iter(files), ["", "x", "z", "xy"]);
 }
 
 #[test]
