@@ -51,6 +51,19 @@ impl AbsentServer {
         }
     }
 
+    /// Kills a follower, deletes its data, and lets it rejoin as the store prescribes.
+    pub async fn replace(ctx: &Context, node: &NodeId) -> Result<()> {
+        if let Some(process) = ctx.process(node) {
+            kill::ensure_dead(ctx, &process).await?;
+        }
+        let mut absent = Self::new(node.clone(), &ServerStatus::default());
+        absent.wipe(ctx).await?;
+        if !ctx.servers()?.rejoins_empty() {
+            absent.remove(ctx).await?;
+        }
+        absent.start_and_catch_up(ctx).await.map(drop)
+    }
+
     pub fn is_removed(&self) -> bool {
         self.is_removed
     }

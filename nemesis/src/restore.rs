@@ -56,6 +56,8 @@ async fn restore_stopped(ctx: &Context, backup: &Backup) -> Result<RestoreTimes,
     for started in join_all(nodes.iter().map(|node| ctx.start_server(node))).await {
         started?;
     }
+    // Some servers report no status until the cluster has been formed.
+    backups.bootstrap().await?;
     try_join_all(nodes.iter().map(|node| await_response(ctx, node))).await?;
     let started = Instant::now();
     let has_loaded = backups.load(backup).await?;

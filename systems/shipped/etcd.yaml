@@ -94,11 +94,15 @@ backup:
     - {post: /v3/kv/range, body: {key: AA==}}
     - command: [etcdctl, "--endpoints=http://{addr:2379}", snapshot, save, "{backup}/snapshot.db"]
   restore:
-    # Since 3.6, only etcdutl restores. Before 3.5, the data directory must not exist.
+    # Since 3.6, only etcdutl restores. Before 3.5, the data directory must not exist. Releases that can do so skip revisions, as
+    # the manual recommends: a watcher that is ahead of the backup would otherwise miss events without an error.
     - command:
         - sh
         - -c
-        - '"$(command -v etcdutl || command -v etcdctl)" snapshot restore "$@" --data-dir="$0/new" && mv "$0/new/member" "$0" && rmdir "$0/new"'
+        - |
+          tool=$(command -v etcdutl || command -v etcdctl)
+          "$tool" snapshot restore --help | grep -q bump-revision && set -- "$@" --bump-revision=1000000000 --mark-compacted
+          "$tool" snapshot restore "$@" --data-dir="$0/new" && mv "$0/new/member" "$0" && rmdir "$0/new"
         - "{data}"
         - "{backup}/snapshot.db"
         - --name={node}

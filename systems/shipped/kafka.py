@@ -16,7 +16,8 @@ ACKS = ALL if sys.argv[1] == "all" else int(sys.argv[1])
 TOPIC, PARTITIONS = b"shakedown", 8
 # Requests, with the version in which they are made.
 PRODUCE, FETCH, METADATA, CREATE_TOPICS, ELECT_LEADERS, REASSIGN = (0, 3), (1, 4), (3, 7), (19, 2), (43, 1), (45, 0)
-DELETE_RECORDS = (21, 1)
+DELETE_RECORDS, DESCRIBE_QUORUM = (21, 1), (55, 0)
+METADATA_TOPIC = b"__cluster_metadata"
 HIGH_WATERMARK = -1
 NOT_ENOUGH_REPLICAS, TOPIC_EXISTS, ELECTION_NOT_NEEDED = 19, 36, 84
 ERRORS = {1: "offset-out-of-range", 3: "unknown-partition", 6: "not-leader", 7: "timeout", 19: "not-enough-replicas",
@@ -93,8 +94,20 @@ def records(data):
 
 class Cluster:
     def __init__(self, host, port, _seconds):
-        self.own = Link((host, port))
-        self.links, self.known = {f"{host}:{port}": self.own}, {}
+        self.address, self.links, self.known = f"{host}:{port}", {}, {}
+
+    def link(self, address: str) -> Link:
+        """Returns the connection to a broker, and opens it at its first use."""
+        if address not in self.links:
+            try:
+                self.links[address] = Link(address.rsplit(":", 1))
+            except OSError as error:
+                raise Refused(f"connect: {error}", reconnect=True)
+        return self.links[address]
+
+    @property
+    def own(self) -> Link:
+        return self.link(self.address)
 
     def close(self):
         for link in self.links.values():
@@ -124,9 +137,9 @@ class Cluster:
             address = request["addresses"].get(f"n{(self.known or self.partitions())[partition].leader}")
             if address is None:
                 raise RuntimeError("the partition has no leader")
-            if address not in self.links:
-                self.links[address] = Link(address.rsplit(":", 1))
-            return self.links[address]
+            return self.link(address)
+        except Refused:
+            raise
         except Exception as error:
             raise Refused(f"connect: {error}", reconnect=True)
 
@@ -195,6 +208,16 @@ class Cluster:
         partitions = self.partitions(self.leader(0, request))
         return min(len(partition.in_sync) for partition in partitions.values())
 
+    def lagging_controllers(self, request: dict, broker: str) -> int:
+        """Returns how many controllers, other than that of this client's node, lack committed metadata."""
+        body = pack("xBB", 2, len(METADATA_TOPIC) + 1) + METADATA_TOPIC + pack("Bixxx", 2, 0)
+        response = self.ask(self.link(request["addresses"][broker]), DESCRIBE_QUORUM, body)
+        check(response.take("xh"))
+        code, high_watermark, voters = response.take(f"{len(METADATA_TOPIC) + 7}xh8xqB")
+        check(code)
+        log_ends = dict(response.take("iqx") for _ in range(voters - 1))
+        return sum(end < high_watermark for voter, end in log_ends.items() if f"n{voter}" != request["node"])
+
 
 def perform(cluster, request):
     f, key, value = request["f"], request.get("key"), request["value"]
@@ -207,6 +230,8 @@ def perform(cluster, request):
         return {"leader": f"n{leader}" if leader > 0 else None, "epoch": epoch, "in_sync": in_sync}
     if f == "in-sync-at-leader":
         return cluster.in_sync_at_leader(request)
+    if f == "lagging-controllers":
+        return cluster.lagging_controllers(request, value[0])
     if f == "delete-records":
         return cluster.delete_records(request)
     if f == "elect":

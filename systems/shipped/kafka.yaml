@@ -66,6 +66,8 @@ snapshots:
 
 # Rejoins as after a disk replacement: `prepare` formats the new disk with the same cluster id.
 wipe:
+  # Every node is also a controller. An empty one could help to elect a controller that lacks committed metadata.
+  prepare: {client: [lagging-controllers, "{leader}"], ok: {json: 0}}
   # The list of controllers is static.
   joins: false
 

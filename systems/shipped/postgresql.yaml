@@ -26,6 +26,8 @@ server:
           ttl: 20
           loop_wait: 2
           retry_timeout: 4
+          # Otherwise Patroni 4 keeps the slot of an absent replica, and so its WAL, for 30 minutes.
+          member_slots_ttl: 0
           synchronous_mode: {set.synchronous}
           postgresql:
             # A deposed primary has WAL that the new one lacks, and rejoins only if it is rewound or cloned again.

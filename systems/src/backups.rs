@@ -29,9 +29,12 @@ pub struct Backup {
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RestoreError {
-    /// A command of the restore failed, or a restored server exited.
+    /// A restored server exited.
     #[error("{0}")]
     Failed(String),
+    /// A step of the restore failed. That proves the backup unusable only if the step accepts another backup.
+    #[error("{0}")]
+    Refused(String),
     /// Something timed out or went wrong outside the store, which proves nothing about the backup.
     #[error("{0}")]
     Undecided(String),
@@ -75,6 +78,10 @@ pub trait Backups: Send + Sync {
     async fn remove_except(&self, retained: &[u32]) -> Result<()>;
     /// Replaces the data of all servers, which must be stopped. Clients are refused until the restore is complete.
     async fn restore(&self, backup: &Backup) -> std::result::Result<(), RestoreError>;
+    /// Forms a cluster of the restored servers, as after their first start, if they do not do so by themselves.
+    async fn bootstrap(&self) -> std::result::Result<(), RestoreError> {
+        Ok(())
+    }
     /// Completes the restore once the servers have been started. Returns whether this step loaded the data.
     async fn load(&self, backup: &Backup) -> std::result::Result<bool, RestoreError>;
 }

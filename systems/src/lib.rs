@@ -190,6 +190,10 @@ pub trait System: Send + Sync {
     fn failed_helpers(&self) -> BTreeMap<String, String> {
         BTreeMap::new()
     }
+    /// Describes the operator's steps, such as a repair or a membership change, whose last execution has failed.
+    fn failed_steps(&self) -> Vec<String> {
+        Vec::new()
+    }
     /// Returns what [`System::ready`] was still waiting for at its last check.
     fn awaited(&self) -> Option<String> {
         None

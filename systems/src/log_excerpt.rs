@@ -1,5 +1,9 @@
 //! Extracts the lines of a log that explain why a program exited.
 
+mod json;
+
+use std::borrow::Cow;
+
 #[doc(hidden)]
 pub use crate::compat::log_excerpt::*;
 
@@ -23,10 +27,26 @@ const CRASHES: [&str; 8] = [
     "Assertion",
 ];
 
+/// Returns a line as it is quoted. Of a JSON record, that is its level, its message and its error.
+pub fn readable(line: &str) -> Cow<'_, str> {
+    let Some(record) = json::Record::parse(line) else {
+        return line.into();
+    };
+    let level = match record.severity {
+        None => "",
+        Some(Severity::Normal) => "INFO ",
+        Some(Severity::Warning) => "WARN ",
+        Some(Severity::Error) => "ERROR ",
+        Some(Severity::Crash) => "FATAL ",
+    };
+    format!("{level}{}", record.text).into()
+}
+
 /// Returns the last lines of a log, preceded by the first lines of a crash report, because the end of a backtrace is
 /// uninformative.
 pub fn excerpt(log: &str) -> String {
-    let lines: Vec<&str> = log.trim_end().lines().collect();
+    let lines = Vec::from_iter(log.trim_end().lines().map(readable));
+    let lines = Vec::from_iter(lines.iter().map(|line| &**line));
     let tail = lines.len().saturating_sub(LINES);
     let shown = match crash(&lines) {
         Some(at) if at + LINES < tail => {
@@ -42,10 +62,12 @@ pub fn excerpt(log: &str) -> String {
 
 /// Returns the one line that best explains an exit, given the end of a log or an error that quotes it.
 pub fn cause(text: &str) -> String {
-    let lines: Vec<&str> = text
-        .lines()
-        .filter(|line| !line.trim().is_empty())
-        .collect();
+    let lines = Vec::from_iter(
+        text.lines()
+            .filter(|line| !line.trim().is_empty())
+            .map(readable),
+    );
+    let lines = Vec::from_iter(lines.iter().map(|line| &**line));
     let unindented = |from: usize| lines[from..].iter().filter(|line| !is_frame(line));
     let crash = lines
         .iter()
@@ -86,9 +108,15 @@ pub fn cause(text: &str) -> String {
 
 /// Returns the innermost cause of a Java exception that is followed only by its frames and by a few errors, such as "Exiting".
 fn root_cause_at_end<'l, 't>(lines: &'l [&'t str]) -> Option<&'l &'t str> {
-    let at = lines
-        .iter()
-        .rposition(|line| line.starts_with("Caused by: "))?;
+    let has_frames = |at: usize| {
+        lines
+            .get(at + 1)
+            .is_some_and(|next| next.starts_with("\tat "))
+    };
+    let at = (0..lines.len()).rfind(|at| {
+        let line = lines[*at];
+        line.starts_with("Caused by: ") || !is_frame(line) && line != "..." && has_frames(*at)
+    })?;
     let later = Vec::from_iter(
         lines[at + 1..]
             .iter()
@@ -118,6 +146,7 @@ pub enum Severity {
 
 /// Classifies a log line. The frames of a backtrace are [`Severity::Normal`].
 pub fn severity(line: &str) -> Severity {
+    let line = &*readable(line);
     let lowercase = line.to_lowercase();
     let has = |words: &[&str]| words.iter().any(|word| lowercase.contains(word));
     if is_frame(line) {
@@ -201,6 +230,41 @@ mod tests {
     }
 
     #[test]
+    fn a_json_record_is_read_by_its_level_and_its_message() {
+        let time = r#""t":{"$date":"2026-01-01T00:00:00Z"}"#;
+        let noise = format!(
+            r#"{{{time},"s":"I","msg":"Failed to authenticate","attr":{{"error":"no user"}}}}"#
+        );
+        let stale = format!(
+            r#"{{{time},"s":"E","c":"REPL","msg":"Too stale to catch up","attr":{{"lag":7}}}}"#
+        );
+        assert_eq!(super::severity(&noise), super::Severity::Normal);
+        assert_eq!(
+            super::cause(&format!("{noise}\n{stale}\n{noise}")),
+            "ERROR Too stale to catch up"
+        );
+        for (line, expected) in [
+            (
+                r#"{"level":"fatal","msg":"failed to read WAL","error":"out of range","stacktrace":"a\nb"}"#,
+                "FATAL failed to read WAL: out of range",
+            ),
+            (
+                r#"{"@level":"warn","@message":"slow\ndisk"}"#,
+                "WARN slow disk",
+            ),
+            (
+                r#"{"Level":"ERROR","fields":{"message":"no space"}}"#,
+                "ERROR no space",
+            ),
+            (r#"{"level":50,"msg":"no port"}"#, "ERROR no port"),
+            (r#"{"key":1}"#, r#"{"key":1}"#),
+            ("{ not JSON", "{ not JSON"),
+        ] {
+            assert_eq!(super::readable(line), expected);
+        }
+    }
+
+    #[test]
     fn the_cause_of_a_crash_is_shown_however_long_its_backtrace() {
         for (head, frame, end) in [
             (
@@ -243,6 +307,14 @@ mod tests {
         let cause = |later| super::cause(&format!("{exception}\n{later}"));
         assert_eq!(cause("ERROR Exiting with code 1"), "java.io.EOFException");
         assert_eq!(cause("INFO Started\nERROR No space"), "ERROR No space");
+        let plain = format!(
+            "java.lang.IllegalStateException: gap\n{}ERROR Exiting with code 1",
+            "\tat A.b\n".repeat(20)
+        );
+        assert_eq!(
+            super::cause(&super::excerpt(&plain)),
+            "java.lang.IllegalStateException: gap"
+        );
     }
 
     #[test]

@@ -12,6 +12,8 @@ pub struct SnapshotRules {
     pub installed: Vec<String>,
     /// A follower that logs a line with one of these needs [`Snapshots::repair`].
     pub stranded: Vec<String>,
+    /// Whether such a follower is restarted without its data instead.
+    pub repairs_by_wipe: bool,
     /// An additional log to search for such lines, relative to the node's directory.
     pub log_file: Option<String>,
     /// Whether the follower is killed instead of partitioned, for stores that fetch a snapshot only when they start.

@@ -89,6 +89,10 @@ pub trait Disk: Send + Sync {
             "this disk cannot undo name operations".into(),
         ))
     }
+    /// Makes the disk sync after each operation at these points, as if the store did.
+    fn add_syncs(&self, _points: &[Point]) -> Result<()> {
+        Err(Error::Unsupported("this disk cannot add syncs".into()))
+    }
     /// Makes all name operations so far durable.
     fn write_back_names(&self) -> Result<()> {
         Ok(())
@@ -124,6 +128,14 @@ pub async fn set_filesystem(
     tokio::task::spawn_blocking(set)
         .await
         .map_err(|error| Error::Failed(format!("set the file system of the disks: {error}")))?
+}
+
+/// Calls [`Disk::add_syncs`] on every fault-injecting disk of an environment.
+pub async fn add_syncs(environment: &dyn Environment, points: Vec<Point>) -> Result<()> {
+    let disks = disks(environment);
+    tokio::task::spawn_blocking(move || disks.iter().try_for_each(|disk| disk.add_syncs(&points)))
+        .await
+        .map_err(|error| Error::Failed(format!("add syncs to the disks: {error}")))?
 }
 
 fn disks(environment: &dyn Environment) -> Vec<Arc<dyn Disk>> {
@@ -244,6 +256,11 @@ impl Disk for faultfs::Disk {
 
     fn set_filesystem(&self, filesystem: Filesystem, seed: u64) -> Result<()> {
         self.set_filesystem(filesystem, seed);
+        Ok(())
+    }
+
+    fn add_syncs(&self, points: &[Point]) -> Result<()> {
+        self.add_syncs(points);
         Ok(())
     }
 

@@ -18,6 +18,7 @@ use std::time::Duration;
 use testbed::disk::Filesystem;
 
 const DEFAULT_TIME: Duration = Duration::from_secs(600);
+const DEFAULT_MIN_COVERAGE: u32 = 25;
 
 #[derive(Debug, Args)]
 #[non_exhaustive]
@@ -67,6 +68,9 @@ pub struct Explore {
     /// Fixes the workloads, the settings and the other faults of all rounds; the seed is always printed and stored
     #[arg(long)]
     pub seed: Option<u64>,
+    /// The verdict is unknown unless this percentage of the crash points was tried; 0 accepts a single injection [default: 25]
+    #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u32).range(0..=100))]
+    pub min_coverage: Option<u32>,
     /// Stop at the first finding
     #[arg(long)]
     pub fail_fast: bool,
@@ -222,6 +226,7 @@ impl Explore {
                 self.clients.is_some(),
                 self.deadline.is_some(),
                 self.seed.is_some(),
+                self.min_coverage.is_some(),
             ]
             .contains(&true)
             || [self.earlier.is_some(), self.part.is_some(), self.no_reduce].contains(&true);
@@ -243,6 +248,10 @@ impl Explore {
         let seed = spec.seed.unwrap_or_else(prepare::fresh_seed);
         let mut header = explore::header(spec, checked.system.as_ref(), seed);
         header.without = without;
+        header.min_coverage = self.min_coverage.unwrap_or(DEFAULT_MIN_COVERAGE);
+        if header.min_coverage == 0 {
+            header.min_injections = 0;
+        }
         header.only.clone_from(&self.only);
         header.own_scenarios = own
             .iter()

@@ -24,13 +24,18 @@ pub fn unused(spec: &Spec, kinds: &[Kind]) -> Option<&'static str> {
         .then_some("filesystem: this has no effect without the fault power-loss")
 }
 
-/// Lets power losses undo directory operations from now on. Operations during the setup remain durable.
+/// Lets power losses undo directory operations from now on, and adds the sync that a reduction wants to confirm. Operations
+/// during the setup remain durable.
 pub async fn apply(prepared: &Prepared) -> Result<()> {
     if let (Some(filesystem), Some(environment)) =
         (prepared.spec.filesystem(), &prepared.environment)
     {
         let seed = workloads::seed::derive(prepared.seed, "filesystem");
         testbed::disk::set_filesystem(environment.as_ref(), filesystem, seed).await?;
+    }
+    let added_sync = (prepared.explorer.as_ref()).and_then(|explorer| explorer.added_sync());
+    if let (Some(point), Some(environment)) = (added_sync, &prepared.environment) {
+        testbed::disk::add_syncs(environment.as_ref(), vec![point.clone()]).await?;
     }
     Ok(())
 }

@@ -22,6 +22,7 @@ use itertools::Itertools;
 use results::RunDir;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use systems::Clients;
 use systems::log_excerpt;
 use tokio::sync::{mpsc, watch};
 use workloads::generator::{EveryServer, Stagger, TimeLimit};
@@ -46,6 +47,7 @@ pub async fn run(
     interrupt: &Interrupt,
 ) -> Result<Vec<String>> {
     let maintenance = Maintenance::new(prepared.system.as_ref(), &prepared.spec, progress);
+    let mut prefill_shortfall = None;
     let before = async {
         if prepared.spec.prefill.0 > 0 {
             progress.phase("prefill", &prepared.spec.prefill.to_string());
@@ -53,6 +55,7 @@ pub async fn run(
                 prefill::run_with_progress(prepared, prepared.spec.prefill.0, progress).await?
             {
                 progress.note(&format!("prefill: {shortfall}"));
+                prefill_shortfall = Some(format!("Prefill: {shortfall}."));
             }
         }
         super::warm_up::run(prepared).await;
@@ -63,6 +66,7 @@ pub async fn run(
         done = before => done?,
         () = interrupt.wait() => {}
     }
+    stored.run.not_exercised.extend(prefill_shortfall);
     let mut run =
         RunState::begin(prepared, directory, processes, stored, progress, interrupt).await?;
     let started_at = Instant::now();
@@ -74,6 +78,8 @@ pub async fn run(
     run.quiet(&summary).await?;
     run.final_reads().await?;
     let remarks = run.end().await?;
+    let failed_steps = prepared.system.failed_steps().into_iter();
+    super::failed_steps::save(directory, failed_steps.chain(maintenance.failures()))?;
     match summary.aborted {
         Some(why) => Err(Failure::harness(why)),
         None => Ok(remarks),
@@ -396,12 +402,8 @@ impl<'a> RunState<'a> {
             .incomplete_servers()
             .map(|at| nodes[at].as_str())
             .collect();
-        if !unresponsive.is_empty() {
-            self.stored.run.not_exercised.push(format!(
-                "Final reads: {} did not respond to all of them, so data stored only there counts as lost.",
-                unresponsive.join(", ")
-            ));
-        }
+        let remark = final_reads_remark(&unresponsive, nodes.len(), prepared.system.clients());
+        self.stored.run.not_exercised.extend(remark);
         Ok(())
     }
 
@@ -451,6 +453,24 @@ impl<'a> RunState<'a> {
             self.progress.note(remark);
         }
         Ok(self.remarks)
+    }
+}
+
+/// Returns what to report about the servers, out of `servers`, that did not serve all final reads.
+fn final_reads_remark(unresponsive: &[&str], servers: usize, clients: Clients) -> Option<String> {
+    let names = unresponsive.join(", ");
+    let is_one_serving = unresponsive.len() + 1 == servers;
+    if unresponsive.is_empty() || is_one_serving && clients == Clients::Leader {
+        None
+    } else if is_one_serving && servers > 2 {
+        Some(format!(
+            "Final reads: only one server served them all, and {names} did not. If only the leader serves clients, add \
+             `cluster: {{clients: leader}}` to the description, so that the load goes there."
+        ))
+    } else {
+        Some(format!(
+            "Final reads: {names} did not respond to all of them, so data stored only there counts as lost."
+        ))
     }
 }
 
@@ -553,5 +573,32 @@ fn gaps(prepared: &Prepared, clock: Clock) -> Vec<String> {
 async fn forward_flag(mut flag: watch::Receiver<bool>, stop: watch::Sender<bool>) {
     if flag.wait_for(|happened| *happened).await.is_ok() {
         stop.send_replace(true);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn followers_that_refuse_the_final_reads_are_reported_unless_the_description_says_so() {
+        let remark = |servers: &[&str], clients| final_reads_remark(servers, 3, clients);
+        assert_eq!(remark(&[], Clients::All), None);
+        assert_eq!(remark(&["n1", "n2"], Clients::Leader), None);
+        assert!(
+            remark(&["n1", "n2"], Clients::All)
+                .unwrap()
+                .contains("clients: leader")
+        );
+        assert!(
+            remark(&["n1"], Clients::All)
+                .unwrap()
+                .contains("counts as lost")
+        );
+        assert!(
+            remark(&["n1", "n2", "n3"], Clients::Leader)
+                .unwrap()
+                .contains("counts as lost")
+        );
     }
 }

@@ -2,8 +2,10 @@
 
 use crate::progress::Progress;
 use crate::spec::Spec;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::time::Duration;
-use systems::System;
+use systems::{System, log_excerpt};
 
 /// Interval between checks for tasks that are due.
 const TICK: Duration = Duration::from_millis(50);
@@ -12,6 +14,8 @@ pub(crate) struct Maintenance<'a> {
     system: &'a dyn System,
     progress: &'a Progress,
     tasks: Vec<(&'static str, Duration)>,
+    /// The error of each task that failed before the first fault, and has not succeeded since.
+    failures: Mutex<BTreeMap<&'static str, String>>,
 }
 
 impl<'a> Maintenance<'a> {
@@ -25,6 +29,7 @@ impl<'a> Maintenance<'a> {
             system,
             progress,
             tasks,
+            failures: Mutex::default(),
         }
     }
 
@@ -36,8 +41,15 @@ impl<'a> Maintenance<'a> {
 
     pub async fn once(&self) {
         for (task, _) in &self.tasks {
-            self.perform(task).await;
+            if let Some(error) = self.perform(task).await {
+                self.failures.lock().insert(task, error);
+            }
         }
+    }
+
+    /// Returns the errors of the tasks that have never succeeded, not even without faults.
+    pub fn failures(&self) -> Vec<String> {
+        self.failures.lock().values().cloned().collect()
     }
 
     /// Runs the tasks as they become due, until `load` completes. `elapsed` returns the time since the load started.
@@ -64,14 +76,19 @@ impl<'a> Maintenance<'a> {
         }
     }
 
-    /// Runs one task. A failure is only reported, because a fault may have caused it.
-    async fn perform(&self, task: &str) {
+    /// Runs one task, and returns its error. That is only reported here, because a fault may have caused it.
+    async fn perform(&self, task: &str) -> Option<String> {
         match self.system.perform_upkeep(task).await {
-            Ok(()) => tracing::info!(task, "maintenance task done"),
+            Ok(()) => {
+                tracing::info!(task, "maintenance task done");
+                self.failures.lock().remove(task);
+                None
+            }
             Err(error) => {
                 tracing::warn!(task, %error, "maintenance task failed");
-                self.progress
-                    .note(&format!("maintenance task {task} failed: {error}"));
+                let error = log_excerpt::one_line(&error.to_string());
+                self.progress.note(&error);
+                Some(error)
             }
         }
     }

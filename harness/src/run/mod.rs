@@ -11,6 +11,7 @@ mod crash_points;
 mod disk_stops;
 pub(crate) mod episodes;
 pub mod evaluation;
+mod failed_steps;
 mod faults;
 mod filesystem;
 mod load;

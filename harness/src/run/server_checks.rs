@@ -8,7 +8,7 @@ use super::prepare::Prepared;
 use super::recovery::events::{self, Event, EventKind};
 use super::server_logs::ServerLogs;
 use super::suspect::{Evidence, Fault};
-use super::{backups, client_errors, episodes, recovery, replicas};
+use super::{backups, client_errors, episodes, failed_steps, recovery, replicas};
 use crate::exit::Result;
 use checker::availability::{Attempt, Availability};
 use checker::crashes::{self, Exit};
@@ -140,6 +140,7 @@ pub fn check(
         ),
         (CLIENTS, uncertainty(&run.misunderstood)),
         (HELPERS, uncertainty(&helpers)),
+        (failed_steps::CHECK, failed_steps::check(directory)),
         (
             CRASHES,
             has_crashes.then(|| check_crashes(run, exits, &windows, &stops, &events)),

@@ -25,8 +25,8 @@ use tokio::sync::watch;
 const OFFSETS_FILE: &str = "log-offsets.jsonl";
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const LOG_EXTENSIONS: [&str; 3] = ["log", "out", "err"];
-/// Only this much of a line is read.
-const MAX_LINE_BYTES: u64 = 4 << 10;
+/// Only this much of a line is read. A JSON record may include a whole backtrace.
+const MAX_LINE_BYTES: u64 = 16 << 10;
 /// An error counts as persistent if it was last logged at most this long before the verdict.
 const PERSISTENCE_WINDOW: u64 = 10 * SECOND;
 
@@ -199,8 +199,9 @@ impl ServerLogs {
     pub fn locate(&self, finding: &Finding, error: &str) -> Option<String> {
         let mut located = None;
         self.read_all(&finding.node, |line| {
-            let is_match = line.text.ends_with(error)
-                || !line.text.is_empty() && error.starts_with(&format!("{} ", line.text));
+            let text = log_excerpt::readable(&line.text);
+            let is_match =
+                text.ends_with(error) || !text.is_empty() && error.starts_with(&format!("{text} "));
             if located.is_none() && is_match && line.time >= Some(finding.last_good) {
                 located = Some(format!("{error} ({}:{})", line.file, line.number));
             }
@@ -220,7 +221,7 @@ impl ServerLogs {
                 .filter(|time| (finding.last_good..=until).contains(time))
                 && log_excerpt::severity(&line.text) > Severity::Normal
             {
-                let pattern = mask_numbers(&line.text);
+                let pattern = mask_numbers(&log_excerpt::readable(&line.text));
                 errors
                     .entry(pattern)
                     .or_insert_with(|| (line.clone(), time))
@@ -243,7 +244,8 @@ impl ServerLogs {
             )
         };
         let (line, _) = errors.into_values().max_by_key(rank)?;
-        let text = text::shown::abbreviate(line.text.trim(), 400);
+        let text = log_excerpt::readable(line.text.trim());
+        let text = text::shown::abbreviate(&text, 400);
         Some(format!("{text} ({}:{})", line.file, line.number))
     }
 }

@@ -393,7 +393,8 @@ impl Evidence<'_> {
             .unwrap_or(Severity::Error)
             .clamp(Severity::Warning, Severity::Error);
         let is_new_error = |line: &LogLine| {
-            log_excerpt::severity(&line.text) >= threshold && seen.insert(mask_numbers(&line.text))
+            log_excerpt::severity(&line.text) >= threshold
+                && seen.insert(mask_numbers(&log_excerpt::readable(&line.text)))
         };
         let errors = BTreeSet::from_iter(lines.iter().positions(is_new_error));
         let around = |index: usize| {
@@ -417,7 +418,8 @@ impl Evidence<'_> {
                 EntryKind::Log
             };
             let name = line.file.rsplit('/').next().unwrap_or_default();
-            let text = text::shown::abbreviate(&line.text, MAX_LINE_CHARS).replace('\t', "    ");
+            let text = log_excerpt::readable(&line.text);
+            let text = text::shown::abbreviate(&text, MAX_LINE_CHARS).replace('\t', "    ");
             TimelineEntry::new(
                 line.time.unwrap_or_default(),
                 kind,

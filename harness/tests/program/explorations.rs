@@ -182,7 +182,7 @@ fn with_suite(mistake: &str) -> Option<Sandbox> {
     }
     let sandbox = Sandbox::new();
     let test = json!({
-        "name": "toy", "explore": "8s", "system": store("checkpointer.yaml"), "settings": {"mistake": mistake},
+        "name": "toy", "explore": "30s", "system": store("checkpointer.yaml"), "settings": {"mistake": mistake},
     });
     let suite =
         json!({"name": "s", "seeds": [1], "expect": {"rto.steady_p95": "< 1ms"}, "tests": [test]});

@@ -26,7 +26,17 @@ impl Explored {
         }
         let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
         let system = toy.map_or("strata".into(), |toy| store(&format!("{toy}.yaml")));
-        let args = ["explore", "--json", "--seed", "1", "--system", &system];
+        // How far a short search gets depends on the machine.
+        let args = [
+            "explore",
+            "--json",
+            "--seed",
+            "1",
+            "--min-coverage",
+            "0",
+            "--system",
+            &system,
+        ];
         let summary = run(
             &sandbox,
             &Vec::from_iter(args.into_iter().chain(flags.split(' '))),

@@ -30,6 +30,7 @@ mod serve;
 mod shipper;
 mod slow;
 mod ssh;
+mod steps;
 mod suites;
 mod sweeps;
 mod systems;

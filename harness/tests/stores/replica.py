@@ -48,7 +48,8 @@ def call(method, path, body=None):
 
 def store(journal, entries):
     try:
-        os.write(journal, json.dumps(entries).encode())
+        # A full disk accepts appends until the last block of the file is full.
+        os.write(journal, json.dumps(entries).ljust(1024).encode())
         os.fsync(journal)
     except OSError as error:
         if flaw == "halts-at-disk-error":

@@ -59,6 +59,8 @@ class Store:
 
     def perform(self, operation, key=None, value=None):
         if operation == "status":
+            if os.path.exists("needs-bootstrap"):
+                os.stat("../n1/data/formed")
             return {"leads": self.leads}
         if not self.leads and operation != "own":
             return call(self.leader, operation, key, value)
@@ -85,7 +87,9 @@ class Store:
             except (OSError, http.client.HTTPException):
                 continue
             with self.lock:
-                if "state" in response:
+                if "state" in response and self.applied and os.path.exists("needs-operator"):
+                    print("too far behind to catch up", flush=True)
+                elif "state" in response:
                     self.state, self.applied = response["state"], response["applied"]
                     print(f"installed a snapshot at {self.applied}", flush=True)
                 for entry in response.get("entries", []):

@@ -148,6 +148,7 @@ pub struct RoundLog {
 pub struct Explorer {
     state: Mutex<State>,
     load: Arc<LoadControl>,
+    added_sync: Option<Point>,
 }
 
 pub(crate) struct State {
@@ -182,7 +183,20 @@ impl Explorer {
             actions: Vec::new(),
         });
         let load = Arc::default();
-        Self { state, load }
+        Self {
+            state,
+            load,
+            added_sync: None,
+        }
+    }
+
+    /// Makes the disks of its runs sync after the operation at this point, as if the store did.
+    pub fn with_added_sync(self, added_sync: Option<Point>) -> Self {
+        Self { added_sync, ..self }
+    }
+
+    pub fn added_sync(&self) -> Option<&Point> {
+        self.added_sync.as_ref()
     }
 
     /// Returns an explorer that repeats one scenario. It fills in the choices that are left open.

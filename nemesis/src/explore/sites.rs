@@ -21,6 +21,10 @@ const MAX_SITES: usize = 400;
 const MAX_LOSSES: u32 = 3;
 /// Maximum number of passes of a point to skip before injecting there.
 const MAX_SKIPS: u64 = 16;
+/// The passes of a frequent write that successive tries skip in the steady phase, from the second try on.
+const STEADY_SKIPS: [u64; 8] = [1, 2, 3, 0, 5, 4, 8, 13];
+/// Maximum expected time for those passes.
+const MAX_SKIPPING_TIME: Duration = Duration::from_millis(250);
 /// Bounds of the time for which the sites of the steady phase are awaited.
 const MIN_WAIT: Duration = Duration::from_millis(1_200);
 const MAX_WAIT: Duration = Duration::from_secs(10);
@@ -353,19 +357,36 @@ impl Sites {
     /// Returns how many passes of the awaited points to skip before injecting.
     ///
     /// A catch-up may pass one point in several steps, such as the server's start and the snapshot's installation, or
-    /// throughout a transfer. Successive tries hit the first, the middle and the last pass. The steady phase is
-    /// repetitive, so it skips none.
+    /// throughout a transfer. Successive tries hit the first, the middle and the last pass.
     fn skips(&self, choice: &Choice) -> u64 {
+        if choice.phase == Phase::Steady {
+            return self.steady_skips(choice);
+        }
         let awaited = || choice.awaited.iter().map(|site| &self.known[site]);
         let passes = awaited().map(|known| known.max_passes).min().unwrap_or(0);
         let tries: u32 = awaited()
             .map(|known| known.tries.values().sum())
             .min()
             .unwrap_or(0);
-        if choice.phase == Phase::Steady || passes < 2 {
+        if passes < 2 {
             return 0;
         }
         [0, passes / 2, passes - 1][tries as usize % 3].min(MAX_SKIPS)
+    }
+
+    /// A commit may consist of several writes to one file, which share a point. A disk that is armed between two commits
+    /// would always freeze at the first of them.
+    fn steady_skips(&self, choice: &Choice) -> u64 {
+        let awaited = choice.awaited.iter().map(|site| (site, &self.known[site]));
+        let Some((site, known)) = awaited.max_by_key(|(_, known)| known.passes) else {
+            return 0;
+        };
+        let tries = known.tries.values().sum::<u32>() as usize;
+        if tries == 0 || site.point.operation() != "write" {
+            return 0;
+        }
+        let share = MAX_SKIPPING_TIME.div_duration_f64(self.steady_time.max(MAX_SKIPPING_TIME));
+        STEADY_SKIPS[(tries - 1) % STEADY_SKIPS.len()].min((known.passes as f64 * share) as u64)
     }
 
     fn in_phase(&self, phase: Phase) -> impl Iterator<Item = (&Site, &SiteStats)> {

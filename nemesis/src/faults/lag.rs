@@ -21,12 +21,15 @@ mod witness;
 
 pub(crate) use compaction::by_amount as write_filler;
 pub(crate) use filler::Amount as FillerAmount;
+#[doc(hidden)]
+pub use witness::stranded_line;
 
 use crate::catch_up::{self, Goal, highest_index};
 use crate::definition::{Definition, Frequency, Lifetime, Need, Targets};
 use crate::kill::Kill;
 use crate::overlap::Overlap;
 use crate::partition::{self, Partition};
+use crate::rejoin::AbsentServer;
 use crate::snapshots::SnapshotCounter;
 use crate::{
     Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
@@ -398,10 +401,22 @@ impl Behind {
         tokio::select! {
             biased;
             at = caught_up() => Ok((at?, None)),
-            line = witness.repair_when_stranded() => {
-                let line = line?;
+            line = witness.await_stranded() => {
+                self.repair(ctx).await?;
                 Ok((caught_up().await?, Some(line)))
             }
+        }
+    }
+
+    /// Does what an operator does for a follower that cannot catch up by itself.
+    async fn repair(&self, ctx: &Context) -> Result<()> {
+        match ctx.system.snapshots() {
+            Some(snapshots) if snapshots.rules().repairs_by_wipe => {
+                *self.snapshots.lock() = SnapshotCounter::new(&ServerStatus::default());
+                AbsentServer::replace(ctx, &self.follower).await
+            }
+            Some(snapshots) => Ok(snapshots.repair(&self.follower).await?),
+            None => Ok(()),
         }
     }
 

@@ -83,7 +83,8 @@ impl LoseEverything {
         }
         let times = crate::restore(ctx, &backup).await.map_err(|error| {
             let message = format!("backup {} was not restored: {error}", backup.number);
-            self.failure = matches!(error, RestoreError::Failed(_)).then(|| message.clone());
+            self.failure = matches!(error, RestoreError::Failed(_) | RestoreError::Refused(_))
+                .then(|| message.clone());
             Error::Failed(message)
         })?;
         *self = Self::default();

@@ -2,10 +2,11 @@
 //! one scenario is a round too.
 //!
 //! `play` executes the steps of an episode's scenario. Where a step injects at crash points, `chain` does so and
-//! `window` waits for them. A site is a crash point together with a phase and a role.
+//! `window` waits for them. `sequel` decides what follows a crash. A site is a crash point together with a phase and a role.
 
 mod chain;
 mod play;
+mod sequel;
 mod unsynced;
 mod window;
 

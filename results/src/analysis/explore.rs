@@ -67,7 +67,7 @@ impl Summary {
     pub fn new(exploration: &Exploration, entries: &[Entry]) -> Self {
         let (mut rounds, mut findings) = (Vec::new(), Vec::<Finding>::new());
         let mut sites = exploration.earlier.clone();
-        let (mut known_scenarios, mut episodes) = (Vec::<ScenarioRecord>::new(), Vec::new());
+        let mut known_scenarios = Vec::<ScenarioRecord>::new();
         for entry in entries {
             match entry {
                 Entry::Scenarios { scenarios } => {
@@ -76,11 +76,7 @@ impl Summary {
                     known_scenarios.extend(scenarios.iter().cloned());
                 }
                 Entry::Sites { sites: known } => add_sites(&mut sites, known),
-                Entry::Round(round) => {
-                    let mut round = round.clone();
-                    episodes.append(&mut round.episodes);
-                    rounds.push(round);
-                }
+                Entry::Round(round) => rounds.push(round.clone()),
                 Entry::Finding(finding) => {
                     match findings
                         .iter_mut()
@@ -92,6 +88,15 @@ impl Summary {
                 }
                 Entry::Other => {}
             }
+        }
+        let mut episodes = Vec::new();
+        for round in &mut rounds {
+            let is_confirmed =
+                |finding: &&Finding| finding.is_reproduced && finding.round == round.run;
+            if let Some(finding) = findings.iter().find(is_confirmed) {
+                move_blame(round, finding);
+            }
+            episodes.append(&mut round.episodes);
         }
         let was_observed = |phase: &String| sites.iter().any(|known| known.site.phase == *phase);
         let mut summary = Self {
@@ -273,8 +278,91 @@ impl Summary {
                 pluralize(possible, "situation")
             );
         }
-        (Validity::Valid, reason)
+        reason.extend(self.progress().map(|progress| format!("; {progress}")));
+        match self.shortfall() {
+            Some(needed) => (
+                Validity::Unknown,
+                format!("too little was tried ({needed}): {reason}"),
+            ),
+            None => (Validity::Valid, reason),
+        }
     }
+
+    /// Returns what a valid verdict needs, if the search has done less. Selected scenarios are not meant to cover the store.
+    fn shortfall(&self) -> Option<String> {
+        let exploration = &self.exploration;
+        let mut tallies = self.sites.iter().flat_map(|site| site.actions.values());
+        if !exploration.only.is_empty() || tallies.all(|tally| tally.tried > 0) {
+            return None;
+        }
+        let parts = exploration
+            .part
+            .as_ref()
+            .and_then(|part| part.split_once('/')?.1.parse().ok());
+        let min_points = (self.injectable().count() * exploration.min_coverage as usize)
+            .div_ceil(100 * parts.unwrap_or(1usize).max(1));
+        let needed = if self.sites_tried(|_| true) < min_points {
+            pluralize(min_points, "crash point")
+        } else if self.injections < exploration.min_injections {
+            pluralize(exploration.min_injections, "injection")
+        } else {
+            return None;
+        };
+        Some(format!("a valid verdict needs {needed}"))
+    }
+
+    /// Describes how many of the known actions were tried, and how long the others would take at the rate so far.
+    fn progress(&self) -> Option<String> {
+        let tallies = || self.sites.iter().flat_map(|site| site.actions.values());
+        let (tried, all) = (
+            tallies().filter(|tally| tally.tried > 0).count(),
+            tallies().count(),
+        );
+        if self.injections == 0 {
+            return None;
+        }
+        let mut text = format!("{tried} of {} tried", pluralize(all, "action"));
+        if tried < all {
+            // Some injections repeat an action, so this is a lower bound.
+            let searching_s: f64 = self.rounds.iter().map(|round| round.seconds).sum();
+            let minutes =
+                (searching_s / self.injections as f64 * (all - tried) as f64 / 60.0).ceil();
+            text += &format!(", the rest take at least {minutes} min");
+        }
+        Some(text)
+    }
+}
+
+/// A round suspects its last episode. Moves the failure to the injection and the episode that its reduction has confirmed.
+fn move_blame(round: &mut Round, finding: &Finding) {
+    fn blame<T>(
+        items: &mut [T],
+        is_guilty: impl Fn(&T) -> bool,
+        outcome: fn(&mut T) -> &mut Outcome,
+    ) {
+        let Some(guilty) = items.iter().rposition(is_guilty) else {
+            return;
+        };
+        if std::mem::replace(outcome(&mut items[guilty]), Outcome::Failed) != Outcome::Failed {
+            // These met a cluster that was already damaged.
+            for later in &mut items[guilty + 1..] {
+                *outcome(later) = Outcome::Undecided;
+            }
+        }
+    }
+    blame(
+        &mut round.injections,
+        |each| {
+            (Some(&each.site), Some(&each.action))
+                == (finding.site.as_ref(), finding.action.as_ref())
+        },
+        |each| &mut each.outcome,
+    );
+    blame(
+        &mut round.episodes,
+        |each| Some(&each.scenario) == finding.scenario.as_ref(),
+        |each| &mut each.outcome,
+    );
 }
 
 /// Merges the latest list of sites into `sites`, in order. A site without actions is removed if the list no longer has

@@ -41,6 +41,10 @@ pub struct Exploration {
     pub started: String,
     /// Time limit of the search.
     pub time_s: f64,
+    /// With fewer injections, the verdict is unknown, unless every action was tried.
+    pub min_injections: usize,
+    /// The percentage of the crash points that must have been tried for a valid verdict. A part needs only its share.
+    pub min_coverage: u32,
     pub fail_fast: bool,
     /// Whether findings are reduced to their mildest conditions.
     pub reduces: bool,
@@ -290,7 +294,7 @@ pub struct Finding {
     /// data.
     pub lost_operations: Vec<String>,
     pub unsynced_files: Vec<String>,
-    /// A sentence about the sync that is missing, if the attempts point to one.
+    /// A sentence about the sync that is missing, if the failure vanished when the disk performed it.
     pub missing_sync: Option<String>,
     /// What each server did during the faults in `run`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -309,7 +313,7 @@ pub struct Attempt {
     /// Number of times that the faults were injected before the run failed or ended.
     pub repetitions: u32,
     pub failed: bool,
-    /// Whether it proves nothing, because it could not run, never completed its steps, or had an undecided check.
+    /// Whether it proves nothing, because it could not run, never completed its steps, had an undecided check, or failed in another way.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_undecided: bool,
     pub run: String,

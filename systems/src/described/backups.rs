@@ -12,7 +12,7 @@ pub(super) use catalog::Catalog;
 use super::description::{DurationField, Setting};
 use super::maintenance::MaintenanceScope;
 use super::request::Request;
-use super::steps::Steps;
+use super::steps::{RETRY_PAUSE, Steps};
 use super::{Described, NodeContext, programs};
 use crate::backups::{Backup, BackupPolicy, INTERVAL_SETTING, RestoreError};
 use crate::{Backups, Error, Result, Servers, System};
@@ -24,6 +24,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+const INCREMENTAL: &str = "backup.incremental";
 const FULL_EVERY_SETTING: &str = "backup.full-every";
 const VERIFY_SETTING: &str = "backup.verify";
 const MIN_DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -71,7 +72,7 @@ impl Section {
     pub fn procedures(&self) -> [(&'static str, &[Request]); 4] {
         [
             ("backup.full", &self.full.0),
-            ("backup.incremental", &self.incremental.0),
+            (INCREMENTAL, &self.incremental.0),
             ("backup.restore", &self.restore.0),
             ("backup.load", &self.load.0),
         ]
@@ -144,7 +145,6 @@ impl Described {
 
     /// Takes an incremental backup if one is due and possible, and otherwise a full one.
     async fn take_next(&self, number: u32) -> Result<Backup> {
-        let section = self.backup_section()?;
         let servers = self.running_servers(None).await?;
         let is_due =
             |base: &Backup| base.bases.len() as u64 + 1 < self.number_setting(FULL_EVERY_SETTING);
@@ -152,12 +152,22 @@ impl Described {
             // An incremental backup must be taken on the same servers as its base.
             let mut base_servers = servers.clone();
             base_servers.retain(|server| base.nodes.contains(server.node().id()));
-            if base_servers.len() == base.nodes.len()
-                && let Ok(backup) = self.take_on(&base_servers, number, Some(&base)).await
-            {
-                return Ok(backup);
+            if base_servers.len() == base.nodes.len() {
+                let increment = self.take_on(&base_servers, number, Some(&base)).await;
+                if increment.is_err() {
+                    // The failure counts against the step only if a full backup shows that the servers work.
+                    let full = self.take_full(servers, number).await?;
+                    let _ = self.failed_steps.record_optional(INCREMENTAL, increment);
+                    return Ok(full);
+                }
+                return self.failed_steps.record_optional(INCREMENTAL, increment);
             }
         }
+        self.take_full(servers, number).await
+    }
+
+    async fn take_full(&self, servers: Vec<NodeContext>, number: u32) -> Result<Backup> {
+        let section = self.backup_section()?;
         if section.servers == MaintenanceScope::Each {
             if servers.len() < self.deployment.env()?.nodes().len() {
                 return Err(Error::Failed("a server is down".into()));
@@ -214,6 +224,17 @@ impl Described {
             finished: Instant::now(),
             bytes: sizes.iter().sum(),
         })
+    }
+
+    async fn load_into_leader(
+        &self,
+        backup: &Backup,
+        steps: &[Request],
+    ) -> std::result::Result<(), RestoreError> {
+        let server = self.running_servers(None).await?.into_iter().next();
+        let server = server.ok_or_else(|| Error::Failed("no server is running".into()))?;
+        let (server, timeout) = (self.with_copy(server, backup).await?, self.policy().timeout);
+        Ok(self.perform(server, "backup.load", steps, timeout).await?)
     }
 
     /// Copies the backup to `node`, and returns the node with `{backup}` set to that copy.
@@ -342,15 +363,28 @@ impl Backups for Described {
         Ok(())
     }
 
+    async fn bootstrap(&self) -> std::result::Result<(), RestoreError> {
+        if self.description.server.form.is_some() {
+            // A bootstrap command, such as one that creates a table, would fail on restored data.
+            let starts_empty = !self.backup_section()?.load.0.is_empty();
+            self.formed.store(!starts_empty, Ordering::Relaxed);
+            self.ready(self.policy().timeout).await?;
+        }
+        Ok(())
+    }
+
     async fn load(&self, backup: &Backup) -> std::result::Result<bool, RestoreError> {
-        let (steps, timeout) = (&self.backup_section()?.load.0, self.policy().timeout);
+        let steps = &self.backup_section()?.load.0;
         if !steps.is_empty() {
-            self.formed.store(false, Ordering::Relaxed);
-            self.ready(timeout).await?;
-            let server = self.running_servers(None).await?.into_iter().next();
-            let server = server.ok_or_else(|| Error::Failed("no server is running".into()))?;
-            let server = self.with_copy(server, backup).await?;
-            self.perform(server, "backup.load", steps, timeout).await?;
+            self.ready(self.policy().timeout).await?;
+            // A cluster may report that it is ready before it has a leader that accepts writes.
+            let deadline = Instant::now() + self.answers_within();
+            while let Err(error) = self.load_into_leader(backup, steps).await {
+                if Instant::now() >= deadline {
+                    return Err(error);
+                }
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
         }
         self.catalog.admit_clients();
         self.catalog.resume();

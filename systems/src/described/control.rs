@@ -114,11 +114,18 @@ impl Described {
     async fn probe_ready(&self, id: &NodeId, limit: Duration) -> std::result::Result<(), String> {
         let ready = &self.description.server.ready.0;
         if ready.is_empty() {
-            return self.fetch_status(id, limit).await.map(drop);
+            let status = self.fetch_status(id, limit).await;
+            return status
+                .map(drop)
+                .map_err(|why| match &self.description.server.status.0[..] {
+                    [] => why,
+                    _ => format!("server.status: {why}"),
+                });
         }
         let context = self.deployment.on(id).map_err(|error| error.to_string())?;
         for request in ready {
-            self.send_checked(request, &context, limit).await?;
+            let response = self.send_checked(request, &context, limit).await;
+            response.map_err(|why| format!("server.ready: {why}"))?;
         }
         Ok(())
     }
@@ -150,7 +157,13 @@ impl Described {
 #[async_trait]
 impl Monitor for Described {
     async fn status(&self, id: &NodeId, limit: Duration) -> Result<ServerStatus> {
-        match self.fetch_status(id, limit).await {
+        let status = self.fetch_status(id, limit).await;
+        if !self.description.server.status.0.is_empty() {
+            let failure = |why| Error::Failed(format!("server.status has never succeeded: {why}"));
+            let result = status.as_ref().map(drop).map_err(failure);
+            let _ = self.failed_steps.record_optional("server.status", result);
+        }
+        match status {
             Ok(reported) => Ok(self.deployment.translate(id, reported)),
             Err(error) => Err(self.processes.no_status(id, error).await),
         }
@@ -214,7 +227,9 @@ impl Admin for Described {
         let mut ids = env.nodes().iter().map(|node| node.id());
         let successor = to.or(ids.find(|id| **id != leader)).cloned();
         let context = self.deployment.on(&leader)?.with_target(successor);
-        let describe_failure = |why: String| format!("{leader} did not transfer leadership: {why}");
+        let describe_failure = |why: String| {
+            format!("server.transfer failed: {leader} did not transfer leadership: {why}")
+        };
         match self.send(request, &context, &context, limit).await {
             Ok(response) if request.is_success(&response, &context) => Ok(None),
             Ok(response)

@@ -27,8 +27,7 @@ use std::time::Duration;
 
 /// How long after its deadline a response may still arrive.
 const GRACE: Duration = Duration::from_millis(200);
-const NO_RESPONSE: &str =
-    "timeout: no response from the client program; does it flush its output after each line?";
+const NO_RESPONSE: &str = "timeout: no response from the client program";
 
 pub struct LinesClient {
     programs: Arc<ClientPool>,
@@ -162,6 +161,10 @@ impl LinesClient {
         };
         let outcome = match &response {
             Err(failure) => failure.clone().outcome(op),
+            Ok(None) if self.programs.stats.responses.load(Ordering::Relaxed) == 0 => {
+                let question = "does it flush its output after each line?";
+                Failure::indefinite(format!("{NO_RESPONSE}; {question}")).outcome(op)
+            }
             Ok(None) => Failure::indefinite(NO_RESPONSE).outcome(op),
             Ok(Some(Err(why))) => Failure::bad_response(why).outcome(op),
             Ok(Some(Ok(response))) => parse_outcome(op, response).unwrap_or_else(|why| {

@@ -59,11 +59,11 @@ impl MaintenanceTask {
         self.command.iter().try_for_each(|word| word.check(known))
     }
 
-    pub(super) async fn perform(&self, system: &Described) -> Result<()> {
+    pub(super) async fn perform(&self, system: &Described, name: &str) -> Result<()> {
         let mut failed = Ok(());
         for node in system.deployment.env()?.nodes() {
             let context = system.deployment.on(node.id())?;
-            match self.perform_on(system, context).await {
+            match self.perform_on(system, name, context).await {
                 Ok(()) if self.servers == MaintenanceScope::One => return Ok(()),
                 outcome => failed = failed.and(outcome),
             }
@@ -71,14 +71,15 @@ impl MaintenanceTask {
         failed
     }
 
-    async fn perform_on(&self, system: &Described, node: NodeContext) -> Result<()> {
+    async fn perform_on(&self, system: &Described, name: &str, node: NodeContext) -> Result<()> {
         let command = (!self.command.is_empty()).then(|| Request {
             command: self.command.clone(),
             ..Request::default()
         });
         let steps = Vec::from_iter(self.requests.0.iter().cloned().chain(command));
         let timeout = TIMEOUT.max(system.answers_within());
-        Ok(system.perform(node, "maintenance", &steps, timeout).await?)
+        let path = format!("maintenance.{name}");
+        Ok(system.perform(node, &path, &steps, timeout).await?)
     }
 }
 

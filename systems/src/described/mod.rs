@@ -13,7 +13,7 @@
 //! | [`manual_commands`] | formats operations as commands for the store's own client |
 //! | `lines` | a client program in any language |
 //! | `control`, `status` | readiness, status and admin requests; the status that servers report |
-//! | `steps`, `command` | an operator's procedure as a list of requests and commands; one command on a node |
+//! | `steps`, `command`, `failed_steps` | an operator's procedure as a list of requests and commands; one command on a node; the procedures that have failed |
 //! | [`maintenance`], `snapshots`, `members`, `backups` | the sections that consist of such procedures |
 
 mod backups;
@@ -23,6 +23,7 @@ mod command;
 mod control;
 mod deployment;
 pub mod description;
+mod failed_steps;
 mod helpers;
 mod installation;
 mod jar;
@@ -97,6 +98,7 @@ pub struct Described {
     clients: Arc<lines::ClientPool>,
     awaited: parking_lot::Mutex<Option<String>>,
     formed: AtomicBool,
+    failed_steps: failed_steps::FailedSteps,
 }
 
 impl Described {
@@ -198,6 +200,7 @@ impl Described {
             program: PathBuf::new(),
             awaited: Default::default(),
             formed: AtomicBool::new(false),
+            failed_steps: Default::default(),
         })
     }
 }
@@ -329,7 +332,7 @@ impl System for Described {
 
     async fn perform_upkeep(&self, task: &str) -> Result<()> {
         match self.description.upkeep.get(task) {
-            Some(task) => task.perform(self).await,
+            Some(steps) => steps.perform(self, task).await,
             None => Err(self.unsupported_error(&format!("perform `{task}`"))),
         }
     }
@@ -338,6 +341,7 @@ impl System for Described {
         self.processes.clear();
         self.formed.store(false, Ordering::Relaxed);
         self.catalog.clear();
+        self.failed_steps.clear();
         for node in env.nodes() {
             node.make_folder(node.dir()).await?;
             if self.shares_folder() {
@@ -377,6 +381,7 @@ impl System for Described {
                     self.send_checked(request, &context, BOOTSTRAP_TIMEOUT)
                         .await
                         .err()
+                        .map(|why| format!("server.bootstrap failed: {why}"))
                 }
                 None => self.why_not_ready(env.as_ref()).await,
             };
@@ -464,6 +469,10 @@ impl System for Described {
             .keys()
             .filter_map(on_any_node)
             .collect()
+    }
+
+    fn failed_steps(&self) -> Vec<String> {
+        self.failed_steps.errors()
     }
 
     fn awaited(&self) -> Option<String> {

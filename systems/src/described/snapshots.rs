@@ -8,8 +8,13 @@ use super::template::Template;
 use crate::{Result, Servers, SnapshotRules, Snapshots};
 use async_trait::async_trait;
 use schemars::JsonSchema;
-use serde::Deserialize;
+use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer, StrDeserializer};
+use serde::de::{self, MapAccess, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer};
 use testbed::NodeId;
+
+const TAKE: &str = "snapshots.take";
+pub(super) const REPAIR: &str = "snapshots.stranded.repair";
 
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
@@ -44,19 +49,71 @@ struct Stranded {
     /// Parts of the log lines in which the follower reports that it cannot catch up.
     #[schemars(inner(length(min = 1)))]
     logs: Vec<String>,
-    /// Performed on the follower after it has logged such a line.
-    repair: Steps,
+    /// Performed on the follower after it has logged such a line. `wipe` replaces its disk as the fault `wipe` does.
+    repair: Repair,
+}
+
+#[derive(Clone, Debug, JsonSchema)]
+#[schemars(untagged, inline)]
+enum Repair {
+    Steps(Steps),
+    Named(NamedRepair),
+}
+
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(inline)]
+enum NamedRepair {
+    Wipe,
+}
+
+// An untagged enum would hide what is wrong with a step.
+impl<'de> Deserialize<'de> for Repair {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> std::result::Result<Self, D::Error> {
+        struct RepairVisitor;
+
+        impl<'de> Visitor<'de> for RepairVisitor {
+            type Value = Repair;
+
+            fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                f.write_str("`wipe`, a step or a list of steps")
+            }
+
+            fn visit_str<E: de::Error>(self, name: &str) -> std::result::Result<Repair, E> {
+                NamedRepair::deserialize(StrDeserializer::new(name)).map(Repair::Named)
+            }
+
+            fn visit_map<A: MapAccess<'de>>(self, map: A) -> std::result::Result<Repair, A::Error> {
+                Steps::deserialize(MapAccessDeserializer::new(map)).map(Repair::Steps)
+            }
+
+            fn visit_seq<A: SeqAccess<'de>>(
+                self,
+                list: A,
+            ) -> std::result::Result<Repair, A::Error> {
+                Steps::deserialize(SeqAccessDeserializer::new(list)).map(Repair::Steps)
+            }
+        }
+
+        deserializer.deserialize_any(RepairVisitor)
+    }
 }
 
 impl Section {
-    pub fn procedures(&self) -> Vec<(&'static str, &[Request])> {
-        let repair = self
-            .stranded
-            .iter()
-            .map(|stranded| ("snapshots.stranded.repair", &stranded.repair.0[..]));
-        repair
-            .chain([("snapshots.take", &self.take.0[..])])
-            .collect()
+    pub fn procedures(&self) -> [(&'static str, &[Request]); 2] {
+        [(REPAIR, self.repair_steps()), (TAKE, &self.take.0)]
+    }
+
+    fn repair_steps(&self) -> &[Request] {
+        match self.stranded.as_ref().map(|stranded| &stranded.repair) {
+            Some(Repair::Steps(steps)) => &steps.0,
+            _ => &[],
+        }
+    }
+
+    pub fn repairs_by_wipe(&self) -> bool {
+        let repair = self.stranded.as_ref().map(|stranded| &stranded.repair);
+        matches!(repair, Some(Repair::Named(NamedRepair::Wipe)))
     }
 
     /// Validates the section. An error holds the path of the invalid field and the problem.
@@ -97,8 +154,10 @@ impl Snapshots for Described {
         let settings = self.deployment.settings.lock();
         let retained = section
             .retains
+            .as_ref()
             .and_then(|size| parse_size(&size.fill(&Settings(&settings)).ok()?));
         SnapshotRules {
+            repairs_by_wipe: section.repairs_by_wipe(),
             installed: section.installed,
             stranded: section
                 .stranded
@@ -115,27 +174,17 @@ impl Snapshots for Described {
             return Ok(());
         };
         let node = self.deployment.on(node)?;
-        Ok(self
-            .perform(
-                node,
-                "snapshots.take",
-                &section.take.0,
-                self.answers_within(),
-            )
-            .await?)
+        let result = self
+            .perform(node, TAKE, &section.take.0, self.answers_within())
+            .await;
+        self.failed_steps
+            .record_optional(TAKE, result.map_err(Into::into))
     }
 
     async fn repair(&self, node: &NodeId) -> Result<()> {
         let section = self.extensions.snapshots.as_ref();
-        let Some(stranded) = section.and_then(|section| section.stranded.as_ref()) else {
-            return Ok(());
-        };
-        self.perform_on(
-            node,
-            "snapshots.stranded.repair",
-            &stranded.repair.0,
-            self.answers_within(),
-        )
-        .await
+        let steps = section.map_or(&[][..], Section::repair_steps);
+        self.perform_on(node, REPAIR, steps, self.answers_within())
+            .await
     }
 }

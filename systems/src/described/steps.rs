@@ -11,7 +11,7 @@ use testbed::NodeId;
 use tokio::time::{Instant, sleep};
 
 /// Pause before a procedure that has failed on every server is tried again.
-const RETRY_PAUSE: Duration = Duration::from_millis(250);
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// Maximum length of a command in a message.
 const MAX_SHOWN_CHARS: usize = 160;
 
@@ -39,6 +39,12 @@ impl StepError {
             is_refusal: false,
         }
     }
+
+    /// Names the procedure that has failed.
+    pub fn within(mut self, path: &str) -> Self {
+        self.message = format!("{path} failed: {}", self.message);
+        self
+    }
 }
 
 impl From<Error> for StepError {
@@ -62,7 +68,7 @@ impl From<StepError> for Error {
 impl From<StepError> for RestoreError {
     fn from(error: StepError) -> Self {
         if error.is_refusal {
-            Self::Failed(error.message)
+            Self::Refused(error.message)
         } else {
             Self::Undecided(error.message)
         }
@@ -94,6 +100,18 @@ pub(super) fn check(steps: &[Request], known: Check<'_>) -> std::result::Result<
 impl Described {
     /// Performs the procedure at `path` of the description on one server. Each step may take `timeout`.
     pub(super) async fn perform(
+        &self,
+        node: NodeContext,
+        path: &str,
+        steps: &[Request],
+        timeout: Duration,
+    ) -> std::result::Result<(), StepError> {
+        let result = self.perform_steps(node, path, steps, timeout).await;
+        result.map_err(|error| error.within(path))
+    }
+
+    /// Like [`Self::perform`], but an error does not name the procedure.
+    async fn perform_steps(
         &self,
         mut node: NodeContext,
         path: &str,
@@ -161,14 +179,15 @@ impl Described {
             let mut first_error = None;
             for node in self.running_servers(Some(target)).await? {
                 let node = node.with_target(Some(target.clone()));
-                match self.perform(node, path, &steps.0, timeout / 2).await {
+                match self.perform_steps(node, path, &steps.0, timeout / 2).await {
                     Ok(()) => return Ok(()),
                     Err(error) => first_error = first_error.or(Some(error.into())),
                 }
             }
             Err(first_error.unwrap_or_else(|| Error::Failed("no other server is running".into())))
         };
-        retry(path, timeout, attempt).await
+        let result = retry(path, timeout, attempt).await;
+        self.failed_steps.record_required(path, target, result)
     }
 
     /// Performs a procedure on the node itself, with `{leader}` set to the leader if that is another server. Retries
@@ -186,9 +205,10 @@ impl Described {
                 .leader(node.env.as_ref())
                 .await
                 .filter(|leader| leader != id);
-            Ok(self.perform(node, path, steps, timeout).await?)
+            Ok(self.perform_steps(node, path, steps, timeout).await?)
         };
-        retry(path, timeout, attempt).await
+        let result = retry(path, timeout, attempt).await;
+        self.failed_steps.record_required(path, id, result)
     }
 }
 

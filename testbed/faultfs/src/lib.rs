@@ -3,7 +3,7 @@
 //!
 //! The file system is mounted over its backing directory, so every file has the same path before, during and after the
 //! mount. Writes go to the backing files immediately. A power loss discards the changes since each file's last sync or
-//! writeback, and the data that a failed sync has dropped. Name operations (creating, renaming, removing and truncating
+//! writeback, and the data that a failed sync has dropped. Name operations (creating, renaming, removing and resizing
 //! files) are durable immediately, unless [`Disk::set_filesystem`] lets a power loss undo them.
 //!
 //! | module | purpose |
@@ -14,7 +14,7 @@
 //! | `names` | which name operations would be lost, and undoing them |
 //! | `points` | crash points: their names, their counts, and freezing the disk at one |
 //! | `process` | which process received an error, and whether it has exited |
-//! | `reserved` | space that `fallocate` has reserved |
+//! | `blocks` | which parts of a file need no new space |
 //! | `activity` | whether a store writes its data through the disk |
 //! | `corrupt` | flipping bits and restoring them |
 //!
@@ -22,13 +22,13 @@
 //! namespace, which is destroyed with the process.
 
 mod activity;
+mod blocks;
 #[doc(hidden)]
 mod compat;
 mod corrupt;
 mod names;
 mod points;
 mod process;
-mod reserved;
 mod serve;
 mod throttle;
 mod tree;
@@ -78,7 +78,7 @@ pub struct Error {
 pub enum DiskFault {
     #[default]
     None,
-    /// Creating a file, or growing one beyond its reserved space, fails.
+    /// Creating a file fails, and so does a write that needs a new block.
     Full,
     /// Reads and syncs fail. A failed sync drops the data that it should have written.
     Errors,
@@ -162,6 +162,12 @@ impl Disk {
         self.state.set_filesystem(filesystem, seed);
     }
 
+    /// Makes the disk sync after each operation at these points, as if the store did: the file after a write or a change
+    /// of length, and the directory after any other operation. This confirms that a sync is missing.
+    pub fn add_syncs(&self, points: &[Point]) {
+        *self.state.added_syncs.write() = points.to_vec();
+    }
+
     /// Makes all name operations so far durable.
     pub fn write_back_names(&self) {
         self.state.with_journal(names::Journal::write_back);
@@ -174,6 +180,11 @@ impl Disk {
 
     /// Returns how much data has been written through the disk.
     pub fn activity(&self) -> Activity {
+        // A store that only changes mapped memory has written nothing until the kernel flushes it. That would wait for the
+        // requests that a frozen disk holds.
+        if self.state.activity().data_bytes == 0 && self.frozen().is_none() {
+            self.invalidate_cache();
+        }
         self.state.activity()
     }
 

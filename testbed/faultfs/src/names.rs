@@ -1,12 +1,13 @@
 //! Tracks the name operations that have not reached the disk, and decides which of them a power loss undoes.
 //!
-//! Name operations are create, mkdir, link, rename, unlink, rmdir and truncation. They are applied to the backing directory
+//! Name operations are create, mkdir, link, rename, unlink, rmdir and changes of length. They are applied to the backing directory
 //! at once. The [`Journal`] keeps what is needed to undo each of them until a sync or its age makes it durable, and `undo`
 //! does that after a power loss. Making an operation durable early is always allowed, so that is how the journal stays bounded.
 
 pub(crate) mod undo;
 
-use crate::unsynced::Tail;
+use crate::points::OperationKind;
+use crate::unsynced::Resize;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
 use serde::{Deserialize, Serialize};
@@ -19,9 +20,17 @@ use undo::Removed;
 /// At `ordered`, one in this many power losses keeps a random prefix of the unsynced operations. The others keep none,
 /// which exposes a missing sync most often.
 const PARTIAL_LOSS_ODDS: u32 = 4;
+/// At `posix`, each power loss draws one of these. Losing everything exposes a missing sync, and keeping only what
+/// destroys data exposes a missing barrier between saving the new data and removing the old.
+const POSIX_SURVIVORS: [Survivors; 4] = [
+    Survivors::None,
+    Survivors::None,
+    Survivors::Removals,
+    Survivors::Random,
+];
 /// Maximum number of operations that are not durable.
 const MAX_OPERATIONS: usize = 1000;
-/// Maximum number of removed or truncated files that are kept open. A process serves the disks of up to nine nodes.
+/// Maximum number of removed or resized files that are kept open. A process serves the disks of up to nine nodes.
 const MAX_OPEN_FILES: usize = 64;
 /// Maximum number of truncated bytes that are kept in memory.
 pub const MAX_TAIL_BYTES: u64 = 64 << 20;
@@ -33,7 +42,7 @@ pub const MAX_TAIL_BYTES: u64 = 64 << 20;
 pub enum Filesystem {
     /// A prefix of the operations survives, as on ext4 and xfs.
     Ordered,
-    /// Only the operations that a directory sync has protected survive.
+    /// Only the operations that a directory sync has protected are certain to survive. The others are not ordered.
     Posix,
 }
 
@@ -50,6 +59,13 @@ impl Filesystem {
     }
 }
 
+#[derive(Clone, Copy)]
+enum Survivors {
+    None,
+    Removals,
+    Random,
+}
+
 /// A directory entry: the directory's inode number and a name.
 pub type Entry = (u64, OsString);
 
@@ -63,14 +79,15 @@ pub enum Change {
         replaced: Option<Removed>,
     },
     Exchange(Entry, Entry),
-    Truncate(File, Tail),
+    Resize(File, Resize),
 }
 
 /// A name operation that is not durable.
 pub struct NameOperation {
     /// How the operation appears in the report of a power loss, such as `rename a -> b`.
     pub description: String,
-    /// Inode number of the file or directory that was created, linked, renamed, removed or truncated.
+    pub kind: OperationKind,
+    /// Inode number of the file or directory that was created, linked, renamed, removed or resized.
     pub subject: u64,
     pub is_directory: bool,
     pub change: Change,
@@ -89,12 +106,20 @@ pub struct Journal {
     random: Pcg64,
 }
 
+impl NameOperation {
+    /// Returns whether it only destroys data.
+    fn is_removal(&self) -> bool {
+        matches!(self.change, Change::Remove(..))
+            || (self.change.resize()).is_some_and(|resize| resize.tail_bytes() > 0)
+    }
+}
+
 impl Change {
     pub fn entries(&self) -> impl Iterator<Item = &Entry> {
         let entries = match self {
             Self::Add(entry) | Self::Remove(entry, _) => [Some(entry), None],
             Self::Rename { from, to, .. } | Self::Exchange(from, to) => [Some(from), Some(to)],
-            Self::Truncate(..) => [None, None],
+            Self::Resize(..) => [None, None],
         };
         entries.into_iter().flatten()
     }
@@ -107,9 +132,9 @@ impl Change {
         }
     }
 
-    fn tail(&self) -> Option<&Tail> {
+    fn resize(&self) -> Option<&Resize> {
         match self {
-            Self::Truncate(_, tail) => Some(tail),
+            Self::Resize(_, resize) => Some(resize),
             _ => None,
         }
     }
@@ -134,6 +159,7 @@ impl Journal {
 
     /// Adds an operation. `sequence` must be greater than that of all earlier ones.
     pub fn push(&mut self, sequence: u64, operation: NameOperation) {
+        self.commit_written_back();
         self.pending.push_back(Pending {
             sequence,
             since: Instant::now(),
@@ -142,8 +168,8 @@ impl Journal {
         let (mut files, mut bytes) = (0, 0);
         let excess = self.pending.iter().rposition(|pending| {
             let change = &pending.operation.change;
-            files += usize::from(change.removed().is_some() || change.tail().is_some());
-            bytes += change.tail().map_or(0, Tail::size);
+            files += usize::from(change.removed().is_some() || change.resize().is_some());
+            bytes += change.resize().map_or(0, Resize::tail_bytes);
             files > MAX_OPEN_FILES || bytes > MAX_TAIL_BYTES
         });
         self.commit_through(excess.max(self.pending.len().checked_sub(MAX_OPERATIONS + 1)));
@@ -160,15 +186,27 @@ impl Journal {
         self.pending.drain(..old);
     }
 
-    /// Records a sync of a file. `written_at` is the sequence number of the first name operation after its last write.
-    ///
-    /// ext4 commits its journal, and xfs forces its log, up to the file's last change. POSIX promises nothing about names.
+    /// Records that data has reached the disk whose allocation depends on the operations below `sequence`.
+    pub fn data_saved(&mut self, sequence: u64) {
+        self.commit_journal(|pending| pending.sequence < sequence);
+    }
+
+    /// Records an `fdatasync` of a file, which waits only for the metadata that is needed to read its data.
+    pub fn data_synced(&mut self, file: u64) {
+        self.commit_journal(|Pending { operation, .. }| {
+            operation.subject == file && operation.kind == OperationKind::Create
+        });
+    }
+
+    /// Records an `fsync` of a file, which waits for every change of its inode. `written_at` is the sequence number of the
+    /// first name operation after its last write.
     pub fn file_synced(&mut self, file: u64, written_at: u64) {
-        if self.filesystem == Filesystem::Ordered {
-            self.commit_through_last(|pending| {
-                pending.sequence < written_at || pending.operation.subject == file
-            });
-        }
+        self.commit_journal(|pending| {
+            let removed = pending.operation.change.removed();
+            pending.sequence < written_at
+                || pending.operation.subject == file
+                || removed.is_some_and(|removed| removed.number == file)
+        });
     }
 
     pub fn directory_synced(&mut self, directory: u64) {
@@ -176,7 +214,7 @@ impl Journal {
             Filesystem::Ordered => self.commit_through_last(|Pending { operation, .. }| {
                 operation.subject == directory || operation.change.is_in(directory)
             }),
-            Filesystem::Posix => self.commit_directory(directory),
+            Filesystem::Posix => self.commit_each(|operation| operation.change.is_in(directory)),
         }
     }
 
@@ -188,20 +226,40 @@ impl Journal {
 
     /// Empties the journal, and returns the operations that a power loss undoes, oldest first.
     pub fn lose(&mut self) -> Vec<NameOperation> {
-        // A file's new length reaches the disk with its data.
-        let is_written_back =
-            |pending: &Pending| (pending.operation.change.tail()).is_some_and(Tail::is_obsolete);
+        self.commit_written_back();
         match self.filesystem {
             Filesystem::Ordered => {
-                self.commit_through_last(is_written_back);
                 if self.random.random_ratio(1, PARTIAL_LOSS_ODDS) {
                     let survivors = self.random.random_range(0..=self.pending.len());
                     self.pending.drain(..survivors);
                 }
             }
-            Filesystem::Posix => self.pending.retain(|pending| !is_written_back(pending)),
+            Filesystem::Posix => {
+                let mut random = Pcg64::from_rng(&mut self.random);
+                let survivors = POSIX_SURVIVORS[random.random_range(0..POSIX_SURVIVORS.len())];
+                self.commit_each(|operation| match survivors {
+                    Survivors::None => false,
+                    Survivors::Removals => operation.is_removal(),
+                    Survivors::Random => random.random(),
+                });
+            }
         }
         Vec::from_iter(self.pending.drain(..).map(|pending| pending.operation))
+    }
+
+    /// Makes the changes of length durable whose files have been written back.
+    fn commit_written_back(&mut self) {
+        let is_durable =
+            |pending: &Pending| (pending.operation.change.resize()).is_some_and(Resize::is_durable);
+        self.commit_journal(is_durable);
+        self.pending.retain(|pending| !is_durable(pending));
+    }
+
+    /// Commits the journal of ext4, or forces the log of xfs, up to the last covered operation. POSIX promises no such thing.
+    fn commit_journal(&mut self, is_covered: impl Fn(&Pending) -> bool) {
+        if self.filesystem == Filesystem::Ordered {
+            self.commit_through_last(is_covered);
+        }
     }
 
     fn commit_through_last(&mut self, is_covered: impl Fn(&Pending) -> bool) {
@@ -212,25 +270,24 @@ impl Journal {
         self.pending.drain(..index.map_or(0, |index| index + 1));
     }
 
-    /// Makes the operations in one directory durable, along with the earlier ones that they depend on. The remaining
+    /// Makes the selected operations durable, along with the earlier ones that they depend on. The remaining
     /// operations can then still be undone in reverse order, even though some later ones are durable.
-    fn commit_directory(&mut self, directory: u64) {
-        let mut directories = HashSet::from([directory]);
-        let mut entries = HashSet::new();
+    fn commit_each(&mut self, mut is_selected: impl FnMut(&NameOperation) -> bool) {
+        let (mut directories, mut entries) = (HashSet::new(), HashSet::new());
+        let mut resized = HashSet::new();
         // A durable move between directories must not target a directory that is lost, or one in its own subtree.
         let mut needs_hierarchy = false;
         let mut remaining = VecDeque::new();
         while let Some(pending) = self.pending.pop_back() {
-            let NameOperation {
-                change,
-                is_directory,
-                ..
-            } = &pending.operation;
-            let is_durable = (needs_hierarchy && *is_directory)
+            let (operation, change) = (&pending.operation, &pending.operation.change);
+            let is_durable = is_selected(operation)
+                || (needs_hierarchy && operation.is_directory)
+                || (change.resize().is_some() && resized.contains(&operation.subject))
                 || (change.entries())
                     .any(|entry| directories.contains(&entry.0) || entries.contains(entry));
             if is_durable {
                 entries.extend(change.entries().cloned());
+                resized.extend(change.resize().map(|_| operation.subject));
                 // A directory can only be removed after it has been emptied.
                 directories.extend(change.removed().map(|removed| removed.number));
                 needs_hierarchy |= change.crosses_directories();

@@ -1,22 +1,23 @@
 //! Applies file operations to the backing directory, subject to the current disk fault.
 
+mod data;
 mod mutation;
 mod names;
+mod power_loss;
 mod requests;
 
 pub use requests::Server;
 
-use crate::activity::{Activity, Role};
+use crate::activity::Activity;
 use crate::names::Journal;
 use crate::points::gate::{Gate, PointAction};
 use crate::process::Process;
 use crate::tree::{Content, FileState, Tree};
-use crate::{DiskFault, TornWrite, WRITEBACK_DELAY};
+use crate::{DiskFault, Point, WRITEBACK_DELAY};
 use fuser::{FileAttr, FileHandle, FileType, INodeNo, OpenAccMode, OpenFlags, Owner, TimeOrNow};
-use nix::fcntl::{FallocateFlags, fallocate};
 use nix::libc;
 use parking_lot::{Condvar, Mutex, MutexGuard, RwLock, RwLockReadGuard};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, FileTimes, Metadata, OpenOptions, Permissions};
 use std::io;
@@ -55,6 +56,8 @@ pub struct DiskState {
     journal: Mutex<Option<Journal>>,
     /// Sequence number of the next name operation in the journal.
     next_sequence: AtomicU64,
+    /// The points at which the disk performs a sync that the store has not asked for.
+    pub added_syncs: RwLock<Vec<Point>>,
 }
 
 /// A path that refers to the same file for as long as this guard lives.
@@ -75,6 +78,8 @@ struct OpenFile {
     content: Content,
     /// The process that opened this read-only after a failed sync, unless it did so in order to retry the sync.
     reader: Mutex<Option<Process>>,
+    /// The threads whose next sync is only the kernel's completion of a write with `O_DSYNC`.
+    synchronous_writers: Mutex<HashSet<u32>>,
 }
 
 /// The entries of a directory at the time it was opened.
@@ -106,6 +111,7 @@ impl DiskState {
             is_unobserved: AtomicBool::new(false),
             journal: Mutex::default(),
             next_sequence: AtomicU64::new(0),
+            added_syncs: RwLock::default(),
         })
     }
 
@@ -179,7 +185,9 @@ impl DiskState {
     fn state<'c>(&self, content: &'c Content) -> MutexGuard<'c, FileState> {
         let mut state = content.lock();
         let delay = *self.writeback_delay.lock();
-        state.unsynced.write_back_after(delay);
+        if let Some(sequence) = state.unsynced.write_back_after(delay) {
+            self.with_journal(|journal| journal.data_saved(sequence));
+        }
         state
     }
 
@@ -196,31 +204,6 @@ impl DiskState {
     pub fn paths(&self, numbers: &[u64]) -> Vec<PathBuf> {
         let tree = self.tree.lock();
         Vec::from_iter(numbers.iter().filter_map(|number| tree.path(*number)))
-    }
-
-    /// Discards unsynced data, and returns the numbers of lost and surviving bytes.
-    pub fn lose_unsynced(&self, tear: Option<TornWrite>) -> io::Result<(u64, u64)> {
-        let (mut lost, mut retained) = (0, 0);
-        for number in self.files() {
-            let content = self.tree.lock().content(number);
-            let (Ok(path), Some(content)) = (self.path(number), content) else {
-                continue;
-            };
-            let content = &mut self.state(&content).unsynced;
-            if !content.is_synced() {
-                let file = writable(path)?;
-                let file_bytes = match tear {
-                    None => (content.undo(&file)?, 0),
-                    Some(mut tear) => {
-                        tear.seed ^= number;
-                        content.tear(&file, tear)?
-                    }
-                };
-                lost += file_bytes.0;
-                retained += file_bytes.1;
-            }
-        }
-        Ok((lost, retained))
     }
 
     /// Returns the current path of a file. The caller must hold `names`.
@@ -276,6 +259,7 @@ impl DiskState {
             file,
             content,
             reader: Mutex::default(),
+            synchronous_writers: Mutex::default(),
         }))
     }
 
@@ -290,7 +274,7 @@ impl DiskState {
         open.ok_or_else(|| io::Error::from_raw_os_error(libc::EBADF))
     }
 
-    /// Fails if the disk is full. Called by operations that create or extend files.
+    /// Fails if the disk is full. Called by operations that need new blocks.
     fn check_space(&self) -> io::Result<()> {
         match *self.fault.lock() {
             DiskFault::Full => {
@@ -385,131 +369,6 @@ impl DiskState {
         }
         data.truncate(filled);
         Ok((delay, data))
-    }
-
-    /// Writes to a file. `is_writeback` means that the data comes from the kernel's cache of a mapped file, so no
-    /// program waits for the result.
-    fn write(
-        &self,
-        handle: FileHandle,
-        offset: u64,
-        data: &[u8],
-        is_writeback: bool,
-    ) -> io::Result<()> {
-        let open = self.handle(handle)?;
-        let (file, mut state) = (&open.file, self.state(&open.content));
-        if self.ignores_writes.load(Ordering::Relaxed) {
-            // If the write succeeded, the kernel would show these bytes to readers although the file lacks them.
-            if !is_writeback {
-                return Err(io::Error::from_raw_os_error(libc::EIO));
-            }
-            self.record_write(open.number, &mut state, data);
-            return Ok(());
-        }
-        let (len, bytes) = (file.metadata()?.len(), data.len() as u64);
-        if !state.reserved.covers(offset.max(len)..offset + bytes) {
-            self.check_space()?;
-        }
-        self.record_write(open.number, &mut state, data);
-        self.record_change(&mut state);
-        state.unsynced.before_write(file, offset, bytes)?;
-        file.write_all_at(data, offset)
-    }
-
-    /// Records which name operations precede a change of a file's content or length.
-    fn record_change(&self, state: &mut FileState) {
-        state.written_at = self.next_sequence.load(Ordering::Relaxed);
-    }
-
-    fn record_write(&self, number: u64, state: &mut FileState, data: &[u8]) {
-        let role = state.role.get_or_insert_with(|| {
-            let path = self.tree.lock().path(number);
-            let role = Role::new(path.as_deref(), data);
-            if let Some(path) = path.filter(|_| role != Role::Data) {
-                self.activity.lock().record_ignored(&path);
-            }
-            role
-        });
-        self.activity.lock().record_write(role, data);
-    }
-
-    /// Syncs a file for the thread `caller`. The sync does not cover data that is written while it waits for the real
-    /// disk.
-    fn sync(&self, handle: FileHandle, data_only: bool, caller: u32) -> io::Result<Duration> {
-        let open = self.handle(handle)?;
-        open.reader.lock().take();
-        let (file, mut state) = (&open.file, self.state(&open.content));
-        if let Some(role) = &mut state.role {
-            self.activity.lock().count_as_data(role);
-        }
-        state.unsynced.forgive_exited(file)?;
-        let delay = self.access().inspect_err(|_| {
-            // The data stays dirty if a retry by the caller could not be recognized.
-            if let Some(caller) = Process::from_thread(caller) {
-                state.unsynced.sync_failed(caller);
-            }
-        })?;
-        state
-            .unsynced
-            .sync_succeeded(|| Process::from_thread(caller));
-        self.with_journal(|journal| journal.file_synced(open.number, state.written_at));
-        drop(state);
-        if data_only {
-            file.sync_data()?
-        } else {
-            file.sync_all()?
-        }
-        Ok(delay)
-    }
-
-    fn sync_directory(&self, directory: INodeNo) -> io::Result<Duration> {
-        let delay = self.access()?;
-        self.with_journal(|journal| journal.directory_synced(directory.0));
-        Ok(delay)
-    }
-
-    /// Records that a sync by the thread `caller` fails at a crash point.
-    fn fail_sync(&self, handle: FileHandle, caller: u32) {
-        if let (Ok(open), Some(caller)) = (self.handle(handle), Process::from_thread(caller)) {
-            open.reader.lock().take();
-            self.state(&open.content).unsynced.sync_failed(caller);
-        }
-    }
-
-    fn resize(&self, number: u64, handle: Option<FileHandle>, bytes: u64) -> io::Result<()> {
-        let open = match handle {
-            Some(handle) => self.handle(handle)?,
-            None => self.opened(number, writable(self.path(number)?)?)?,
-        };
-        let (file, mut state) = (&open.file, self.state(&open.content));
-        let len = file.metadata()?.len();
-        if bytes <= len {
-            state.reserved.truncate(bytes);
-        } else if !state.reserved.covers(len..bytes) {
-            self.check_space()?;
-        }
-        self.record_truncation(&open, &mut state, bytes);
-        self.record_change(&mut state);
-        state.unsynced.before_resize(file, bytes)?;
-        file.set_len(bytes)
-    }
-
-    fn reserve(&self, handle: FileHandle, offset: u64, bytes: u64, mode: i32) -> io::Result<()> {
-        let mode = FallocateFlags::from_bits_truncate(mode);
-        if !(mode - FallocateFlags::FALLOC_FL_KEEP_SIZE).is_empty() {
-            // Programs then fall back to ordinary writes.
-            return Err(io::Error::from_raw_os_error(libc::EOPNOTSUPP));
-        }
-        let OpenFile { file, content, .. } = &*self.handle(handle)?;
-        let mut state = self.state(content);
-        if !state.reserved.covers(offset..offset + bytes) {
-            self.check_space()?;
-        }
-        self.record_change(&mut state);
-        state.unsynced.before_write(file, offset, 0)?;
-        fallocate(file, mode, offset as i64, bytes as i64)?;
-        state.reserved.add(offset..offset + bytes);
-        Ok(())
     }
 
     fn list(&self, dir: INodeNo) -> io::Result<FileHandle> {

@@ -1,7 +1,7 @@
 //! Maps the inode numbers that faultfs reports to the kernel to the current paths and states of the files.
 
 use crate::activity::Role;
-use crate::reserved::Reserved;
+use crate::blocks::Blocks;
 use crate::unsynced::Unsynced;
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -19,7 +19,7 @@ pub type Content = Arc<Mutex<FileState>>;
 #[derive(Default)]
 pub struct FileState {
     pub unsynced: Unsynced,
-    pub reserved: Reserved,
+    pub blocks: Blocks,
     /// Set at the first write.
     pub role: Option<Role>,
     /// Sequence number of the first name operation after the last change of its content.

@@ -3,6 +3,12 @@
 //! Writes go to the backing file at once, which therefore plays the part of the page cache. Each range that differs from the
 //! disk is an [`Extent`], which keeps the bytes that the disk still holds there.
 //!
+//! # Allocations
+//!
+//! A write beyond the end, into a hole or into preallocated space changes the file's metadata when it reaches the disk. That
+//! change goes through the journal, behind all name operations that preceded the write. Whatever saves such a write therefore
+//! returns a *sequence number*, and the caller makes the name operations below it durable. An overwrite orders nothing.
+//!
 //! # Failed syncs
 //!
 //! When writeback fails, ext4 and xfs mark the pages clean. They stay readable, and the next sync succeeds without writing them
@@ -16,15 +22,22 @@
 //!   not be reported as a bug. A process that reads the file again before its next successful sync is treated likewise, because
 //!   that is how a store restarts without exiting (ZooKeeper does).
 
+mod resize;
+
+pub use resize::Resize;
+
+use crate::blocks::{BLOCK_BYTES, round_out};
 use crate::process::Process;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
+use resize::Fate;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 /// The changes to one file that have not reached the disk. Locked while the file changes.
@@ -42,32 +55,33 @@ struct Pending {
     since: Instant,
     /// Length of the file on the disk.
     disk_len: u64,
-    /// Set when these changes reach the disk. Shared with the [`Tail`] of each truncation among them.
-    is_written_back: Arc<AtomicBool>,
+    /// The writes that allocate, oldest first, each with the sequence number of the next name operation.
+    allocations: Vec<(Range<u64>, u64)>,
+    fate: Arc<Fate>,
 }
 
-/// The durable bytes that a truncation removes from a file.
-pub struct Tail {
-    offset: u64,
-    bytes: Vec<u8>,
-    is_written_back: Arc<AtomicBool>,
+impl Pending {
+    /// Returns the sequence number that saving this range depends on.
+    fn sequence(&self, saved: Range<u64>) -> u64 {
+        let overlaps = |range: &Range<u64>| range.start < saved.end && saved.start < range.end;
+        let last = self.allocations.iter().rfind(|(range, _)| overlaps(range));
+        last.map_or(0, |(_, sequence)| *sequence)
+    }
+
+    /// Makes the changes of length so far durable.
+    fn save_resizes(&mut self) {
+        let fate = std::mem::take(&mut self.fate);
+        fate.is_written_back.store(true, Ordering::Relaxed);
+    }
 }
 
-impl Tail {
-    pub fn size(&self) -> u64 {
-        self.bytes.len() as u64
-    }
-
-    /// Returns whether the file has been written back since, which makes the truncation durable.
-    pub fn is_obsolete(&self) -> bool {
-        self.is_written_back.load(Ordering::Relaxed)
-    }
-
-    /// Undoes the truncation.
-    pub fn restore(&self, file: &File) -> io::Result<()> {
-        file.write_all_at(&self.bytes, self.offset)?;
-        file.set_len(self.offset + self.size())
-    }
+/// What a power loss has done to a file.
+#[derive(Default)]
+pub struct Loss {
+    pub lost_bytes: u64,
+    pub surviving_bytes: u64,
+    /// The sequence number that the surviving bytes depend on.
+    pub sequence: u64,
 }
 
 /// A range of the file whose current content is not on the disk.
@@ -96,6 +110,13 @@ impl Extent {
         bytes.resize(len as usize, 0);
         bytes
     }
+
+    /// Returns whether the disk may have no block for a part of these bytes. Written zeros look the same as a hole.
+    fn has_hole(&self, skip: u64, len: u64) -> bool {
+        let is_zeros = |block: &[u8]| block.iter().all(|byte| *byte == 0);
+        (self.on_disk.get(skip as usize..(skip + len) as usize))
+            .is_none_or(|bytes| bytes.chunks(BLOCK_BYTES as usize).any(is_zeros))
+    }
 }
 
 /// Parameters of a torn write, which decide what part of the unsynced data survives a power loss.
@@ -109,10 +130,35 @@ pub struct TornWrite {
 }
 
 impl Unsynced {
-    /// Records a write of `bytes` bytes at `offset`. Must be called before the write.
-    pub fn before_write(&mut self, file: &File, offset: u64, bytes: u64) -> io::Result<()> {
+    /// Records a write, and must be called before it. `sequence` is the number of the next name operation.
+    pub fn before_write(
+        &mut self,
+        file: &File,
+        range: Range<u64>,
+        sequence: u64,
+    ) -> io::Result<()> {
+        self.mark_dirty(file, range.clone())?;
+        let allocates = self
+            .overlapping(range.start, range.end)
+            .any(|(start, extent)| {
+                let (first, end) = (start.max(range.start), (start + extent.len).min(range.end));
+                extent.has_hole(first - start, end - first)
+            });
+        if allocates {
+            let allocations = &mut self.pending(file)?.allocations;
+            match allocations.last_mut() {
+                Some((last, known)) if *known == sequence => {
+                    *last = last.start.min(range.start)..last.end.max(range.end);
+                }
+                _ => allocations.push((range, sequence)),
+            }
+        }
+        Ok(())
+    }
+
+    fn mark_dirty(&mut self, file: &File, range: Range<u64>) -> io::Result<()> {
         let disk_len = self.pending(file)?.disk_len;
-        let (mut at, end) = (offset, offset + bytes);
+        let (mut at, end) = (range.start, range.end);
         while at < end {
             at = match self.extent_at(at) {
                 Some((start, extent)) if extent.state == State::Dirty => start + extent.len,
@@ -136,56 +182,75 @@ impl Unsynced {
         Ok(())
     }
 
-    /// Records a change of the file's length. Must be called before the change. Shrinking is a name operation, which
-    /// survives a power loss unless its [`Tail`] is restored. Growth does not survive.
-    pub fn before_resize(&mut self, file: &File, bytes: u64) -> io::Result<()> {
-        let pending = self.pending(file)?;
-        pending.disk_len = pending.disk_len.min(bytes);
-        self.split(bytes);
-        self.extents.split_off(&bytes);
+    /// Records a change of the file's length, and must be called before it. The new length survives a power loss unless
+    /// its [`Resize`] is undone. Unsynced appends below it then read as zeros.
+    pub fn before_resize(&mut self, file: &File, len: u64) -> io::Result<()> {
+        self.pending(file)?.disk_len = len;
+        self.split(len);
+        self.extents.split_off(&len);
         Ok(())
     }
 
-    /// Returns the durable content beyond `offset`, if anything. Fails if that is more than `max_bytes`.
-    pub fn tail(&mut self, file: &File, offset: u64, max_bytes: u64) -> io::Result<Option<Tail>> {
+    /// Returns what undoes a change to the length `len`. Fails if that removes more than `max_bytes` durable bytes.
+    pub fn resize(&mut self, file: &File, len: u64, max_bytes: u64) -> io::Result<Resize> {
         let pending = self.pending(file)?;
-        let is_written_back = Arc::clone(&pending.is_written_back);
-        let mut current = match pending.disk_len.saturating_sub(offset) {
-            0 => return Ok(None),
-            len if len > max_bytes => return Err(io::ErrorKind::FileTooLarge.into()),
-            len => vec![0; len as usize],
-        };
-        file.read_exact_at(&mut current, offset)?;
-        Ok(Some(Tail {
-            offset,
-            bytes: self.disk_content(offset, &current),
-            is_written_back,
-        }))
+        let (disk_len, fate) = (pending.disk_len, Arc::clone(&pending.fate));
+        let removed = disk_len.saturating_sub(len);
+        if removed > max_bytes {
+            return Err(io::ErrorKind::FileTooLarge.into());
+        }
+        let mut current = vec![0; removed as usize];
+        file.read_exact_at(&mut current, len)?;
+        Ok(Resize {
+            disk_len,
+            visible_len: file.metadata()?.len(),
+            tail: self.disk_content(len, &current),
+            fate,
+        })
     }
 
-    /// Saves all dirty data, and the file's length.
-    pub fn write_back(&mut self) {
-        if let Some(pending) = self.pending.take() {
-            pending.is_written_back.store(true, Ordering::Relaxed);
-        }
+    /// Saves all dirty data and the file's length. Returns the sequence number that they depend on.
+    pub fn write_back(&mut self) -> u64 {
         self.extents
             .retain(|_, extent| extent.state != State::Dirty);
+        self.pending.take().map_or(0, |mut pending| {
+            pending.save_resizes();
+            pending.sequence(0..u64::MAX)
+        })
+    }
+
+    /// Saves the pages of a range, as a write with `O_DSYNC` does. Returns the sequence number that they depend on.
+    pub fn write_back_range(&mut self, file: &File, range: Range<u64>) -> io::Result<u64> {
+        let (pages, len) = (round_out(range), file.metadata()?.len());
+        self.split(pages.start);
+        self.split(pages.end);
+        self.extents
+            .retain(|start, extent| extent.state != State::Dirty || !pages.contains(start));
+        let is_clean = (self.extents.values()).all(|extent| extent.state != State::Dirty);
+        let pending = self.pending(file)?;
+        pending.save_resizes();
+        pending.disk_len = pending.disk_len.max(pages.end.min(len));
+        let sequence = pending.sequence(pages.clone());
+        (pending.allocations)
+            .retain(|(range, _)| range.start < pages.start || pages.end < range.end);
+        if is_clean && pending.disk_len == len {
+            self.pending = None;
+        }
+        Ok(sequence)
     }
 
     /// Writes the file back if it has been dirty for `delay`. As in Linux, the oldest change decides for the whole file.
     ///
     /// Calling this before every change and before a power loss has the same effect as a timer.
-    pub fn write_back_after(&mut self, delay: Duration) {
-        if (self.pending.as_ref()).is_some_and(|pending| pending.since.elapsed() >= delay) {
-            self.write_back();
-        }
+    pub fn write_back_after(&mut self, delay: Duration) -> Option<u64> {
+        let is_due = self.pending.as_ref()?.since.elapsed() >= delay;
+        is_due.then(|| self.write_back())
     }
 
-    /// Records a successful sync. `caller` is only called if an earlier sync has failed.
+    /// Records that a sync has succeeded. `caller` is only called if an earlier sync has failed.
     pub fn sync_succeeded(&mut self, caller: impl FnOnce() -> Option<Process>) {
-        self.write_back();
         self.recovering = None;
-        if !self.extents.is_empty()
+        if self.has_failed()
             && let Some(caller) = caller()
         {
             self.change_state(State::Failed(caller), State::Dropped);
@@ -237,15 +302,24 @@ impl Unsynced {
         self.pending.is_none() && self.extents.is_empty()
     }
 
-    /// Reverts some of the changed sectors. Returns the numbers of lost and surviving bytes.
-    pub fn tear(&mut self, file: &File, tear: TornWrite) -> io::Result<(u64, u64)> {
-        let disk_len = self.pending(file)?.disk_len;
-        let (mut lost, mut retained) = (0, 0);
+    /// Discards the unsynced data, or with `tear` a part of it.
+    pub fn lose(&mut self, file: &File, tear: Option<TornWrite>) -> io::Result<Loss> {
+        let loss = match tear {
+            Some(tear) => self.tear(file, tear)?,
+            None => self.undo(file)?,
+        };
+        *self = Self::default();
+        Ok(loss)
+    }
+
+    /// Reverts some of the changed sectors.
+    fn tear(&mut self, file: &File, tear: TornWrite) -> io::Result<Loss> {
+        let mut loss = Loss::default();
         // Data whose sync failed is not on its way to the disk, so no part of it survives.
         for (start, extent) in &self.extents {
             if extent.state != State::Dirty {
                 file.write_all_at(&extent.disk_bytes(0, extent.len), *start)?;
-                lost += extent.len;
+                loss.lost_bytes += extent.len;
             }
         }
         let bytes = file.metadata()?.len();
@@ -264,7 +338,7 @@ impl Unsynced {
         }
         let mut random = Pcg64::seed_from_u64(tear.seed);
         let first_lost = random.random_range(0..changed.len().max(1));
-        let mut length = disk_len;
+        let mut survivors = Vec::new();
         for (index, from) in changed.into_iter().enumerate() {
             let now = read(from)?;
             let survives = if tear.reorders {
@@ -273,20 +347,24 @@ impl Unsynced {
                 index < first_lost
             };
             if survives {
-                retained += now.len() as u64;
-                length = length.max(from + now.len() as u64);
+                loss.surviving_bytes += now.len() as u64;
+                survivors.push(from..from + now.len() as u64);
             } else {
-                lost += now.len() as u64;
+                loss.lost_bytes += now.len() as u64;
                 file.write_all_at(&self.disk_content(from, &now), from)?;
             }
         }
-        file.set_len(length)?;
-        *self = Self::default();
-        Ok((lost, retained))
+        let pending = self.pending(file)?;
+        let end = survivors.last().map_or(0, |sector| sector.end);
+        pending.fate.survivors_end.store(end, Ordering::Relaxed);
+        file.set_len(pending.disk_len.max(end))?;
+        let sequences = survivors.into_iter().map(|sector| pending.sequence(sector));
+        loss.sequence = sequences.max().unwrap_or(0);
+        Ok(loss)
     }
 
-    /// Gives the file the content that the disk holds. Returns how many bytes were lost.
-    pub fn undo(&mut self, file: &File) -> io::Result<u64> {
+    /// Gives the file the content that the disk holds.
+    fn undo(&mut self, file: &File) -> io::Result<Loss> {
         let disk_len = self.pending(file)?.disk_len;
         let mut lost = file.metadata()?.len().saturating_sub(disk_len);
         file.set_len(disk_len)?;
@@ -295,8 +373,10 @@ impl Unsynced {
             file.write_all_at(&extent.disk_bytes(0, len), *start)?;
             lost += len;
         }
-        *self = Self::default();
-        Ok(lost)
+        Ok(Loss {
+            lost_bytes: lost,
+            ..Loss::default()
+        })
     }
 
     /// Marks the file as changed, unless it is already.
@@ -306,7 +386,8 @@ impl Unsynced {
             None => Pending {
                 since: Instant::now(),
                 disk_len: file.metadata()?.len(),
-                is_written_back: Arc::default(),
+                allocations: Vec::new(),
+                fate: Arc::default(),
             },
         };
         Ok(self.pending.insert(pending))
@@ -381,99 +462,4 @@ impl Unsynced {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_sector_of_a_torn_file_is_old_or_new_and_only_reordering_leaves_gaps() {
-        for (sector, reorders) in [(512, false), (512, true), (4096, false), (4096, true)] {
-            let (mut gaps, mut partial_tears) = (0, 0);
-            for seed in 0..40 {
-                let file = tempfile::tempfile().unwrap();
-                let mut old = vec![1; 10_000];
-                file.write_all_at(&old, 0).unwrap();
-                let mut unsynced = Unsynced::default();
-                unsynced.before_write(&file, 5_000, 25_000).unwrap();
-                file.write_all_at(&[2; 25_000], 5_000).unwrap();
-                let new = [vec![1; 5_000], vec![2; 25_000]].concat();
-
-                let (lost, retained) = unsynced
-                    .tear(
-                        &file,
-                        TornWrite {
-                            seed,
-                            piece: sector,
-                            reorders,
-                        },
-                    )
-                    .unwrap();
-                let mut found = vec![0; 30_000];
-                assert!(
-                    file.read_at(&mut found, 0).unwrap() >= old.len(),
-                    "seed {seed}"
-                );
-                old.resize(30_000, 0);
-                let [found, old, new] = [&found, &old, &new].map(|all| all.chunks(sector as usize));
-                let is_lost = found.zip(old.zip(new)).map(|(found, (old, new))| {
-                    assert!(found == old || found == new, "seed {seed}");
-                    found != new
-                });
-                gaps += usize::from(!Vec::from_iter(is_lost).is_sorted());
-                partial_tears += usize::from(lost > 0 && retained > 0);
-            }
-            assert!(partial_tears > 20);
-            assert_eq!(gaps > 0, reorders);
-        }
-    }
-
-    /// Compares random writes, resizes, syncs and failed syncs with a model that tracks every byte.
-    #[test]
-    fn a_power_loss_leaves_exactly_the_bytes_that_a_sync_saved() {
-        let caller = Process::from_thread(std::process::id()).unwrap();
-        for seed in 0..200 {
-            let mut random = Pcg64::seed_from_u64(seed);
-            let file = tempfile::tempfile().unwrap();
-            let mut unsynced = Unsynced::default();
-            // The bytes that the next sync saves, and the content of the disk.
-            let (mut dirty, mut disk) = (Vec::<Option<u8>>::new(), Vec::new());
-            for _ in 0..random.random_range(1..40) {
-                match random.random_range(0..8) {
-                    0 => {
-                        unsynced.sync_succeeded(|| Some(caller));
-                        disk.resize(dirty.len(), 0);
-                        for (saved, byte) in disk.iter_mut().zip(&mut dirty) {
-                            *saved = byte.take().unwrap_or(*saved);
-                        }
-                    }
-                    1 => {
-                        unsynced.sync_failed(caller);
-                        dirty.fill(None);
-                    }
-                    2 => {
-                        let bytes = random.random_range(0..2_000);
-                        unsynced.before_resize(&file, bytes as u64).unwrap();
-                        file.set_len(bytes as u64).unwrap();
-                        dirty.resize(bytes, None);
-                        disk.truncate(bytes);
-                    }
-                    _ => {
-                        let offset = random.random_range(0..1_500);
-                        let data = vec![random.random(); random.random_range(1..900)];
-                        let end = offset + data.len();
-                        unsynced
-                            .before_write(&file, offset as u64, data.len() as u64)
-                            .unwrap();
-                        file.write_all_at(&data, offset as u64).unwrap();
-                        dirty.resize(dirty.len().max(end), None);
-                        dirty[offset..end].fill(Some(data[0]));
-                    }
-                }
-            }
-            unsynced.undo(&file).unwrap();
-            let mut found = vec![0; file.metadata().unwrap().len() as usize];
-            file.read_exact_at(&mut found, 0).unwrap();
-            assert!(found == disk, "seed {seed}");
-            assert!(unsynced.is_synced());
-        }
-    }
-}
+mod tests;

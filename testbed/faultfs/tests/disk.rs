@@ -1,5 +1,7 @@
 //! Tests the disk as programs see it, in a private mount namespace.
 
+#[path = "disk/kernel/mod.rs"]
+mod kernel;
 #[path = "disk/model.rs"]
 mod model;
 #[path = "disk/names.rs"]
@@ -182,13 +184,19 @@ fn each_fault_affects_its_operations_until_it_is_cleared() {
     let assert_full = |result: std::io::Result<()>| {
         assert_eq!(result.unwrap_err().kind(), ErrorKind::StorageFull);
     };
-    assert_full(file.write_all(b"more"));
+    assert_full(file.write_all(&[b'.'; 5000]));
+    assert_eq!(
+        file.metadata().unwrap().len(),
+        4096,
+        "a short write fills the last block"
+    );
+    file.set_len(7).unwrap();
     assert_full(fs::write(dir.path().join("new"), ""));
     assert_full(fs::create_dir(dir.path().join("folder")));
     // Overwriting in place needs no space.
     let overwriter = OpenOptions::new().write(true).open(&path).unwrap();
     overwriter.write_all_at(b"C", 0).unwrap();
-    assert_eq!(disk.met(), 3);
+    assert_eq!(disk.met(), 4);
     assert_eq!(disk.probe().unwrap_err().kind(), ErrorKind::StorageFull);
 
     disk.set_fault(DiskFault::Errors);
@@ -429,6 +437,48 @@ fn writes_into_reserved_space_succeed_on_a_full_disk() {
         assert!(fallocate(&log, mode, 16_384, 1).is_err());
         log.set_len(4096).unwrap();
         assert!(is_full_at(4096), "truncation releases the space");
+    }
+}
+
+#[test]
+fn a_hole_needs_no_space_until_it_is_written() {
+    let Some((dir, disk)) = disk(|_| ()) else {
+        return;
+    };
+    let log = File::create(dir.path().join("log")).unwrap();
+    log.write_all_at(b"padding", 100_000).unwrap();
+    disk.set_fault(DiskFault::Full);
+    log.set_len(200_000).unwrap();
+    for offset in [0, 150_000] {
+        assert_eq!(
+            log.write_at(b"x", offset).unwrap_err().kind(),
+            ErrorKind::StorageFull
+        );
+    }
+    log.write_all_at(b"again", 100_000).unwrap();
+}
+
+#[test]
+fn a_synchronous_write_saves_only_its_own_pages() {
+    let Some((dir, disk)) = disk(|root| fs::write(root.join("db"), [1; 8192]).unwrap()) else {
+        return;
+    };
+    let path = dir.path().join("db");
+    let mut options = OpenOptions::new();
+    let pages = options.write(true).open(&path).unwrap();
+    let header = options
+        .custom_flags(nix::libc::O_DSYNC)
+        .open(&path)
+        .unwrap();
+    for syncs in [false, true] {
+        pages.write_all_at(&[2; 4096], 4096).unwrap();
+        header.write_all_at(&[3; 100], 0).unwrap();
+        if syncs {
+            header.sync_data().unwrap();
+        }
+        disk.lose_power().unwrap();
+        let found = fs::read(&path).unwrap();
+        assert_eq!((found[0], found[4096]), (3, if syncs { 2 } else { 1 }));
     }
 }
 

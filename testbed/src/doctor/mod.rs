@@ -179,6 +179,7 @@ fn remedy(ability: Ability) -> String {
     match ability {
         Ability::Root => "not needed where user namespaces work".into(),
         Ability::UserNamespaces | Ability::NetworkNamespaces => match forbidding_setting() {
+            Some((APPARMOR_SETTING, _)) => apparmor_remedy(&std::env::current_exe().unwrap_or_else(|_| "/path/to/shakedown".into())),
             Some((setting, value)) => {
                 format!("as root: sysctl -w {setting}={value}; or run as root")
             }
@@ -193,10 +194,24 @@ fn remedy(ability: Ability) -> String {
         Ability::LoopbackAddresses => {
             "bring up the interface lo (as root: ip link set lo up)".into()
         }
-        Ability::FaultyDisks => "only disk faults need it: as root, modprobe fuse; chmod 666 /dev/fuse; a container \
-             needs --device /dev/fuse"
+        Ability::FaultyDisks => "`explore` and disk faults need it. As root: modprobe fuse; groupadd -f fuse; usermod -aG fuse USER; \
+             echo 'KERNEL==\"fuse\", GROUP=\"fuse\", MODE=\"0660\"' > /etc/udev/rules.d/99-fuse.rules; udevadm trigger; \
+             then log in again. A container needs --device /dev/fuse"
             .into(),
     }
+}
+
+const APPARMOR_SETTING: &str = "kernel.apparmor_restrict_unprivileged_userns";
+
+/// Returns the commands that let only this program create user namespaces, also after a reboot.
+fn apparmor_remedy(program: &std::path::Path) -> String {
+    const FILE: &str = "/etc/apparmor.d/shakedown";
+    let profile =
+        format!("abi <abi/4.0>, profile shakedown {program:?} flags=(unconfined) {{ userns, }}");
+    let echo = text::shell::command(["echo", &profile]);
+    format!(
+        "AppArmor needs a profile for this program. As root: {echo} > {FILE}; apparmor_parser -r {FILE}"
+    )
 }
 
 /// Returns a sysctl setting that forbids user namespaces on this machine, and the value that allows them.
@@ -205,7 +220,7 @@ fn forbidding_setting() -> Option<(&'static str, &'static str)> {
         ("user.max_user_namespaces", "0", "15000"),
         ("user.max_net_namespaces", "0", "15000"),
         ("kernel.unprivileged_userns_clone", "0", "1"),
-        ("kernel.apparmor_restrict_unprivileged_userns", "1", "0"),
+        (APPARMOR_SETTING, "1", "0"),
     ]
     .into_iter()
     .find(|(setting, forbidding, _)| {

@@ -68,6 +68,7 @@ enum Method {
     Frozen,
     Act(PointAction),
     SetFilesystem(Filesystem, u64),
+    AddSyncs(Vec<Point>),
     WriteBackNames,
     LostOperations,
 }
@@ -158,6 +159,7 @@ impl AgentDisk {
             Method::SetFilesystem(filesystem, seed) => {
                 json!(disk.set_filesystem(filesystem, seed)?)
             }
+            Method::AddSyncs(points) => json!(disk.add_syncs(&points)?),
             Method::WriteBackNames => json!(disk.write_back_names()?),
             Method::LostOperations => json!(disk.lost_operations()?),
         })
@@ -364,6 +366,10 @@ impl Disk for RemoteDisk {
         let method = Method::SetFilesystem(filesystem, seed);
         *lock(&self.filesystem) = Some(method.clone());
         self.call(method)
+    }
+
+    fn add_syncs(&self, points: &[Point]) -> Result<()> {
+        self.call(Method::AddSyncs(points.to_vec()))
     }
 
     fn write_back_names(&self) -> Result<()> {

@@ -12,10 +12,12 @@
 //! | `triage` | which violations are known, and when the others are reduced |
 //! | `replay` | the steps of a finding, the specs that repeat them, and their milder variants |
 //! | `reduce` | the runs that find the mildest variant that still fails |
+//! | `missing_sync` | the syncs whose absence may have caused a finding |
 //! | `finding` | the bug report |
 
 mod finding;
 pub(crate) mod library;
+mod missing_sync;
 mod outcome;
 mod reduce;
 mod replay;
@@ -51,6 +53,8 @@ const ROUND_TIME: Duration = Duration::from_secs(20);
 const LOAD_PER_OVERHEAD: u32 = 4;
 /// No round begins with less time than this left.
 const MIN_ROUND_TIME: Duration = Duration::from_secs(3);
+/// A search with fewer injections is unknown. It was too short, or its machine was overloaded.
+const MIN_INJECTIONS: usize = 10;
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(crate) struct Search<'a> {
@@ -95,6 +99,7 @@ pub(crate) fn header(spec: &Spec, system: &dyn System, seed: u64) -> Exploration
         .unwrap_or_default();
     header.settings = spec.system_settings();
     header.why_no_large_values = crate::run::prefill::why_no_texts(spec, system);
+    header.min_injections = MIN_INJECTIONS;
     header.version = env!("CARGO_PKG_VERSION").to_owned();
     header.started = jiff::Timestamp::now().to_string();
     header.phases = Phase::ALL

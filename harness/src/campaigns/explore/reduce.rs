@@ -2,11 +2,11 @@
 //! time.
 //!
 //! A round has many faults, so its last episode is only a suspect. It becomes the cause when it fails again alone. Likewise, a
-//! sync is called missing only if a run in which nothing but that loss differed has passed.
+//! sync is called missing only if a run has passed in which the disk performed that sync and nothing else differed.
 
 use super::replay::{Replay, Variant};
 use super::triage::Violation;
-use super::{Search, finding, outcome};
+use super::{Search, finding, missing_sync, outcome};
 use crate::exit::{At as _, Result};
 use crate::run::evaluation::CheckedRun;
 use crate::run_store::remove_data;
@@ -21,6 +21,8 @@ use std::time::{Duration, Instant};
 const CONFIRMATION_BUDGET: (Duration, u32) = (Duration::from_secs(15), 5);
 const VARIANT_BUDGET: (Duration, u32) = (Duration::from_secs(8), 3);
 const FINDING_BUDGET: (Duration, u32) = (Duration::from_secs(60), 20);
+/// Maximum number of runs of a variant while they prove nothing.
+const MAX_RUNS: u32 = 2;
 
 /// The files of a finding, in the directory of the run that failed. The spec repeats the scenario. The timed spec has the
 /// same faults as a schedule, and exists only if a schedule can express them.
@@ -35,6 +37,36 @@ struct Failing {
     replay: Replay,
     run: CheckedRun,
     episode: Option<Episode>,
+}
+
+/// What the runs of a variant have shown.
+enum Trial {
+    Failed(Box<Failing>),
+    Passed,
+    Undecided,
+}
+
+/// What one run of a variant has shown.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum RunOutcome {
+    Failed,
+    Passed,
+    Undecided,
+}
+
+impl RunOutcome {
+    /// A run has passed only if it completed its steps and every check found it correct. One with another symptom has
+    /// ended early, and might have gone on to fail.
+    fn new(results: &results::Results, symptoms: &[&str], is_exercised: bool) -> Self {
+        let shown = outcome::symptoms(results);
+        if shown.iter().any(|(symptom, _)| symptoms.contains(symptom)) {
+            Self::Failed
+        } else if is_exercised && shown.is_empty() && outcome::undecided_check(results).is_none() {
+            Self::Passed
+        } else {
+            Self::Undecided
+        }
+    }
 }
 
 struct Reduction<'a> {
@@ -144,26 +176,29 @@ impl Reduction<'_> {
 
         // The control runs only affect the report. The spec keeps its crash point, where the violation is most likely.
         if let Some(untargeted) = replay.without_points() {
-            let attempts = self.attempts.len();
-            let fails = self
-                .first_failing(vec![untargeted], VARIANT_BUDGET)
-                .await?
-                .is_some();
-            let has_passed = self
-                .attempts
-                .get(attempts)
-                .is_some_and(|control| !control.is_undecided);
-            finding.needs_point = (fails || has_passed).then_some(!fails);
+            finding.needs_point = match self.trial(untargeted, VARIANT_BUDGET).await? {
+                Trial::Failed(_) => Some(false),
+                Trial::Passed => Some(true),
+                Trial::Undecided => None,
+            };
         } else if finding.site.is_none() {
             finding.needs_point = Some(false);
         }
         if finding.needs_point == Some(false)
             && !replay.scenario.is_empty()
-            && let Some(control) = self
-                .first_failing(vec![Replay::without_faults()], VARIANT_BUDGET)
-                .await?
+            && let Trial::Failed(control) =
+                self.trial(Replay::without_faults(), VARIANT_BUDGET).await?
         {
-            (finding.conditions, finding.missing_sync) = (control.replay.conditions(), None);
+            finding.conditions = control.replay.conditions();
+        }
+        for candidate in missing_sync::candidates(&finding) {
+            if let Trial::Passed = self
+                .trial(replay.with_sync(candidate.point), VARIANT_BUDGET)
+                .await?
+            {
+                finding.missing_sync = Some(candidate.description);
+                break;
+            }
         }
         Ok(finding)
     }
@@ -178,75 +213,90 @@ impl Reduction<'_> {
         since_failure.all(|attempt| !attempt.is_undecided)
     }
 
-    /// Runs variants until one shows a symptom of the violation.
+    /// Tries variants until one shows a symptom of the violation.
     async fn first_failing(
         &mut self,
         variants: Vec<Variant>,
-        (time, repetitions): (Duration, u32),
+        budget: (Duration, u32),
     ) -> Result<Option<Failing>> {
-        let (search, session, violation) = (self.search, self.search.session, self.violation);
-        for Variant { change, replay } in variants {
-            if session.interrupt().happened() {
+        for variant in variants {
+            if let Trial::Failed(failing) = self.trial(variant, budget).await? {
+                return Ok(Some(*failing));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Runs a variant, and again if that proves nothing. Records one attempt, unless the search is interrupted.
+    async fn trial(
+        &mut self,
+        variant: Variant,
+        (time, repetitions): (Duration, u32),
+    ) -> Result<Trial> {
+        let (search, session) = (self.search, self.search.session);
+        let Variant { change, replay } = variant;
+        let repetitions = repetitions.max(3 * self.repetitions_needed);
+        let mut attempt = Attempt::default();
+        (attempt.change, attempt.is_undecided) = (change, true);
+        for number in 0..MAX_RUNS {
+            if session.interrupt().happened() || !attempt.is_undecided {
                 break;
             }
-            session.progress().phase("reduce", &change);
-            let mut attempt = Attempt::default();
-            attempt.change = change;
-            let repetitions = repetitions.max(3 * self.repetitions_needed);
-            let (run, mut episodes) = match self
-                .attempt(&replay, &attempt.change, time, repetitions)
-                .await
-            {
+            session.progress().phase("reduce", &attempt.change);
+            let label = format!("{} {number}", attempt.change);
+            let (run, mut episodes) = match self.run(&replay, &label, time, repetitions).await {
                 Ok(attempted) => attempted,
                 Err(failure) => {
-                    session
-                        .progress()
-                        .note(&format!("cannot try {}: {failure}", attempt.change));
-                    attempt.is_undecided = true;
-                    self.attempts.push(attempt);
+                    (session.progress()).note(&format!("cannot try {}: {failure}", attempt.change));
                     continue;
                 }
             };
-            let mut symptoms = outcome::symptoms(&run.results).into_iter();
-            attempt.failed = symptoms.any(|(symptom, _)| violation.symptoms.contains(&symptom));
             let culprit = outcome::suspects(&run, &episodes).last().copied();
             episodes.truncate(culprit.map_or(episodes.len(), |culprit| culprit + 1));
             let completed = episodes
                 .iter()
                 .filter(|episode| episode.abandoned.is_none());
             attempt.repetitions = completed.count() as u32;
-            let is_exercised = attempt.repetitions > 0 || replay.scenario.is_empty();
-            attempt.is_undecided = !attempt.failed
-                && (!is_exercised || outcome::undecided_check(&run.results).is_some());
             attempt.run = search.relative(run.folder.path());
-            if attempt.failed {
+            let is_exercised = attempt.repetitions > 0 || replay.scenario.is_empty();
+            let shown = RunOutcome::new(&run.results, &self.violation.symptoms, is_exercised);
+            attempt.is_undecided = shown == RunOutcome::Undecided;
+            if shown == RunOutcome::Failed {
                 self.repetitions_needed = attempt.repetitions.min(CONFIRMATION_BUDGET.1);
+                attempt.failed = true;
                 self.attempts.push(attempt);
                 let episode = episodes.pop();
-                return Ok(Some(Failing {
+                return Ok(Trial::Failed(Box::new(Failing {
                     replay,
                     run,
                     episode,
-                }));
+                })));
             }
-            // A run that was cut short has not shown that its variant passes.
-            self.attempts
-                .extend((!session.interrupt().happened()).then_some(attempt));
             remove_data(run.folder.path())?;
         }
-        Ok(None)
+        // A run that was cut short has not shown that its variant passes.
+        if session.interrupt().happened() {
+            return Ok(Trial::Undecided);
+        }
+        let trial = if attempt.is_undecided {
+            Trial::Undecided
+        } else {
+            Trial::Passed
+        };
+        self.attempts.push(attempt);
+        Ok(trial)
     }
 
-    /// Repeats a replay on a fresh cluster.
-    async fn attempt(
+    /// Repeats a replay on a fresh cluster. `label` determines the seed.
+    async fn run(
         &self,
         replay: &Replay,
-        change: &str,
+        label: &str,
         time: Duration,
         repetitions: u32,
     ) -> Result<(CheckedRun, Vec<Episode>)> {
         let (search, violation) = (self.search, self.violation);
-        let seed = workloads::seed::derive(violation.seed, change) % 1_000_000_000;
+        let seed = workloads::seed::derive(violation.seed, label) % 1_000_000_000;
         let file = search.store.path().join(ATTEMPT_SCENARIO);
         let spec = replay.spec(
             &violation.round,
@@ -258,9 +308,38 @@ impl Reduction<'_> {
             return Ok((search.run_once(spec, seed, None).await?, Vec::new()));
         }
         std::fs::write(&file, replay.scenario.to_yaml()).harness_at(&file)?;
-        let explorer = Arc::new(Explorer::repeating(replay.scenario.clone()));
+        let explorer = Explorer::repeating(replay.scenario.clone());
+        let explorer = Arc::new(explorer.with_added_sync(replay.added_sync.clone()));
         let run = search.run_once(spec, seed, Some(explorer.clone())).await;
         std::fs::remove_file(&file).harness_at(&file)?;
         Ok((run?, explorer.episodes()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use checker::Verdict;
+
+    #[test]
+    fn a_run_has_passed_only_if_it_was_exercised_and_fully_checked() {
+        use RunOutcome::{Failed, Passed, Undecided};
+        for (check, verdict, is_exercised, expected) in [
+            ("ledger", Verdict::valid(), true, Passed),
+            ("ledger", Verdict::valid(), false, Undecided),
+            ("ledger", Verdict::unknown("no final read"), true, Undecided),
+            ("recovery", Verdict::invalid("it exits"), true, Undecided),
+            ("ledger", Verdict::invalid("it is lost"), false, Failed),
+        ] {
+            let results = results::measure(&results::Recorded {
+                verdicts: [(check.to_owned(), verdict)].into(),
+                ..Default::default()
+            });
+            assert_eq!(
+                RunOutcome::new(&results, &["wrong-data"], is_exercised),
+                expected,
+                "{check}"
+            );
+        }
     }
 }

@@ -5,7 +5,7 @@ use nemesis::explore::{Action, Episode, Site};
 use nemesis::scenario::Scenario;
 use nemesis::{Kind, PlannedFault};
 use std::time::Duration;
-use testbed::disk::Filesystem;
+use testbed::disk::{Filesystem, Point};
 
 /// The load runs for this long before the first fault, so that there are snapshots.
 const WARM_UP_MS: u64 = 2_000;
@@ -19,6 +19,8 @@ const MAX_VERIFICATION_MS: u64 = 2_000;
 pub(super) struct Replay {
     pub scenario: Scenario,
     pub filesystem: Option<Filesystem>,
+    /// The point after which the disks sync, although the store does not.
+    pub added_sync: Option<Point>,
     /// The estimated duration of one repetition.
     duration: Duration,
 }
@@ -44,6 +46,7 @@ impl Replay {
         Self {
             scenario: Scenario::concat(episodes.iter().flat_map(|episode| &episode.scenario)),
             filesystem,
+            added_sync: None,
             duration: Duration::from_millis(episodes.iter().filter_map(duration_ms).sum()),
         }
     }
@@ -110,6 +113,7 @@ impl Replay {
         let replay = Self {
             scenario,
             filesystem,
+            added_sync: None,
             duration: self.duration,
         };
         let change = change.to_owned();
@@ -148,6 +152,13 @@ impl Replay {
                 .then(|| with_filesystem("the file system `ordered`", Some(Filesystem::Ordered))),
         ];
         variants.into_iter().flatten().collect()
+    }
+
+    pub fn with_sync(&self, point: Point) -> Variant {
+        let change = format!("with a sync `{point}`");
+        let mut variant = self.variant(&change, self.scenario.clone(), self.filesystem);
+        variant.replay.added_sync = Some(point);
+        variant
     }
 
     pub fn without_points(&self) -> Option<Variant> {

@@ -55,6 +55,51 @@ impl Violation {
     }
 }
 
+/// The time that an exploration has used, from which it decides what to reduce.
+struct Budget {
+    elapsed: Duration,
+    limit: Duration,
+    /// The part of `elapsed` that the rounds have taken.
+    searching: Duration,
+    has_reduced: bool,
+    is_search_over: bool,
+}
+
+impl Budget {
+    /// Returns the index of the violation to reduce next. One whose symptom and phase are novel comes first.
+    fn next(&self, waiting: &[Violation], reduced: &[Finding]) -> Option<usize> {
+        fn class(finding: &Finding) -> (&str, Option<&str>) {
+            (
+                &finding.symptom,
+                finding.site.as_ref().map(|site| &*site.phase),
+            )
+        }
+        let is_novel = |violation: &Violation| {
+            reduced
+                .iter()
+                .all(|known| class(known) != class(&violation.finding))
+        };
+        (0..waiting.len())
+            .filter(|at| self.allows(waiting[*at].expected_reduction, is_novel(&waiting[*at])))
+            .min_by_key(|at| !is_novel(&waiting[*at]))
+    }
+
+    fn allows(&self, reduction: Duration, is_novel: bool) -> bool {
+        if self.is_search_over {
+            let overtime = MIN_OVERTIME.max(self.limit / 2);
+            return !self.has_reduced || is_novel && self.elapsed < self.limit + overtime;
+        }
+        let total = self.elapsed + reduction;
+        let share = total.saturating_sub(self.searching).div_duration_f64(total);
+        share
+            <= if is_novel {
+                MAX_SHARE_FOR_NOVEL
+            } else {
+                MAX_SHARE
+            }
+    }
+}
+
 impl Search<'_> {
     /// Records an invalid round with its finding.
     pub(super) fn record_violation(
@@ -126,23 +171,18 @@ impl Search<'_> {
                     self.unreduced.push(violation);
                 }
             }
-            let class = |finding: &Finding| {
-                (
-                    finding.symptom.clone(),
-                    finding.site.as_ref().map(|site| site.phase.clone()),
-                )
+            let summary = self.summary();
+            let budget = Budget {
+                elapsed: self.began.elapsed(),
+                limit: Duration::from_secs_f64(self.header.time_s),
+                searching: Duration::from_secs_f64(
+                    summary.rounds.iter().map(|round| round.seconds).sum(),
+                ),
+                has_reduced: (summary.findings.iter())
+                    .any(|merged| !merged.finding.attempts.is_empty()),
+                is_search_over,
             };
-            let is_novel = |violation: &Violation| {
-                reduced
-                    .iter()
-                    .all(|known| class(known) != class(&violation.finding))
-            };
-            let waiting = self.unreduced.iter().enumerate();
-            let affordable = waiting.filter(|(_, violation)| {
-                self.has_time_for(violation, is_novel(violation), is_search_over)
-            });
-            let Some((next, _)) = affordable.min_by_key(|(_, violation)| !is_novel(violation))
-            else {
+            let Some(next) = budget.next(&self.unreduced, &reduced) else {
                 break;
             };
             let violation = self.unreduced.remove(next);
@@ -152,40 +192,71 @@ impl Search<'_> {
         Ok(())
     }
 
-    fn has_time_for(&self, violation: &Violation, is_novel: bool, is_search_over: bool) -> bool {
-        let (elapsed, time) = (
-            self.began.elapsed(),
-            Duration::from_secs_f64(self.header.time_s),
-        );
-        if is_search_over {
-            let is_first = self
-                .summary()
-                .findings
-                .iter()
-                .all(|merged| merged.finding.attempts.is_empty());
-            return is_first || is_novel && elapsed < time + MIN_OVERTIME.max(time / 2);
-        }
-        let search_time = Duration::from_secs_f64(
-            self.summary()
-                .rounds
-                .iter()
-                .map(|round| round.seconds)
-                .sum(),
-        );
-        let elapsed_after_reduction = elapsed + violation.expected_reduction;
-        let share = elapsed_after_reduction
-            .saturating_sub(search_time)
-            .div_duration_f64(elapsed_after_reduction);
-        share
-            <= if is_novel {
-                MAX_SHARE_FOR_NOVEL
-            } else {
-                MAX_SHARE
-            }
-    }
-
     fn findings(&self) -> Vec<Finding> {
         let merged = self.summary().findings.into_iter();
         merged.map(|merged| merged.finding).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use results::explore::Site;
+
+    fn violation(symptom: &str, point: &str) -> Violation {
+        let mut finding = Finding::default();
+        (finding.symptom, finding.site) =
+            (symptom.into(), Some(Site::new("steady", "leader", point)));
+        Violation {
+            finding,
+            round: Spec::default(),
+            seed: 1,
+            symptoms: Vec::new(),
+            suspects: Vec::new(),
+            expected_reduction: Duration::from_secs(60),
+        }
+    }
+
+    #[test]
+    fn reductions_get_a_share_of_the_time_and_novel_findings_come_first() {
+        let reduced = [violation("crash", "a").finding];
+        let waiting = [violation("crash", "b"), violation("wrong-data", "c")];
+        for (elapsed_s, is_search_over, has_reduced, candidates, expected) in [
+            (100, false, true, 2, None),
+            (120, false, true, 2, Some(1)),
+            (120, false, true, 1, None),
+            (400, false, true, 1, Some(0)),
+            (400, false, true, 2, Some(1)),
+            (600, true, true, 1, None),
+            (899, true, true, 2, Some(1)),
+            (900, true, true, 2, None),
+            (2_000, true, false, 1, Some(0)),
+        ] {
+            let elapsed = Duration::from_secs(elapsed_s);
+            let budget = Budget {
+                elapsed,
+                limit: Duration::from_secs(600),
+                searching: elapsed,
+                has_reduced,
+                is_search_over,
+            };
+            assert_eq!(
+                budget.next(&waiting[..candidates], &reduced),
+                expected,
+                "{elapsed_s} s"
+            );
+        }
+    }
+
+    #[test]
+    fn a_violation_is_known_only_by_both_its_symptom_and_its_point() {
+        let known = violation("crash", "a").finding;
+        for (symptom, point, expected) in [
+            ("crash", "a", true),
+            ("crash", "b", false),
+            ("wrong-data", "a", false),
+        ] {
+            assert_eq!(violation(symptom, point).duplicates(&known), expected);
+        }
     }
 }

@@ -34,8 +34,9 @@ pub enum SystemAction {
 pub struct Try {
     /// A description file, or the name of a system
     pub system: String,
-    #[arg(long, default_value_t = 3)]
-    pub nodes: usize,
+    /// Number of servers [default: that of the description's `defaults`, or 3]
+    #[arg(long)]
+    pub nodes: Option<usize>,
     /// A setting of the system; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub settings: Vec<String>,

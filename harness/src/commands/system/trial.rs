@@ -21,6 +21,7 @@ use testbed::{Environment, NodeId};
 use tokio::signal::unix::{SignalKind, signal};
 use workloads::keys;
 
+const DEFAULT_NODES: usize = 3;
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Minimum timeout of an operation.
 const MIN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -39,8 +40,11 @@ const HELPER_FAILURE_WAIT: Duration = Duration::from_secs(4);
 pub fn run(args: &Try) -> Result<u8> {
     let mut spec = Spec {
         system: args.system.clone(),
+        nodes: DEFAULT_NODES,
         ..Spec::default()
-    };
+    }
+    .with_defaults_of(Some(&args.system))?;
+    let nodes = args.nodes.unwrap_or(spec.nodes);
     spec.set_all(&args.settings)?;
     let options = Options {
         binary: args.binary.clone(),
@@ -48,7 +52,7 @@ pub fn run(args: &Try) -> Result<u8> {
     };
     let system = systems::by_name(&args.system, options).map_err(Failure::usage)?;
     servers::require(system.as_ref())?;
-    if !(1..=9).contains(&args.nodes) {
+    if !(1..=9).contains(&nodes) {
         return Err(Failure::usage("--nodes: must be from 1 to 9"));
     }
     let described = systems::registry::described(&args.system)?;
@@ -68,11 +72,10 @@ pub fn run(args: &Try) -> Result<u8> {
         let mut terminate = signal(SignalKind::terminate())?;
         let mut hangup = signal(SignalKind::hangup())?;
         let directory = Scratch::new()?;
-        let mut ops = script();
-        ops.retain(|op| system.supports(op));
+        let ops = supported(script(), |op| system.supports(op));
         let mut trial = Trial {
             system,
-            environment: testbed::open(&environment, args.nodes, directory.path()).await?,
+            environment: testbed::open(&environment, nodes, directory.path()).await?,
             ops,
             store: Store::default(),
             report: Report {
@@ -352,6 +355,15 @@ fn on_unused_key(op: &Op) -> Op {
     op
 }
 
+/// Returns the supported operations, except for reads of objects that none of them changes.
+fn supported(mut ops: Vec<Op>, is_supported: impl Fn(&Op) -> bool) -> Vec<Op> {
+    ops.retain(is_supported);
+    let writes = ops.iter().filter(|op| !op.is_read_only());
+    let changed = Vec::from_iter(writes.map(|op| op.key().cloned()));
+    ops.retain(|op| changed.is_empty() || changed.contains(&op.key().cloned()));
+    ops
+}
+
 /// Returns one of each operation, in an order that lets its result show whether it works.
 fn script() -> Vec<Op> {
     let key = |first: i64| Key::Int(first + KEY_OFFSET);
@@ -532,5 +544,22 @@ impl Report {
         if let Some(mismatch) = mismatch {
             print_escaped(format_args!("      WRONG: {mismatch}"));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_store_without_counters_and_sets_is_not_asked_to_read_one() {
+        let ops = supported(script(), |op| {
+            ["read", "write", "append", "list"].contains(&op.name())
+        });
+        let keys = Vec::from_iter(ops.iter().filter_map(Op::key).unique().cloned());
+        assert_eq!(
+            keys,
+            [keys::REGISTER, keys::LEDGER].map(|first| Key::Int(first + KEY_OFFSET))
+        );
     }
 }

@@ -43,7 +43,10 @@ fn verdict(records: &[Record]) -> Verdict {
     let is_skipped = |taken: &&Taken| {
         (records.iter()).any(|record| matches!(record, Record::Skipped { backups } if backups.contains(&taken.backup)))
     };
-    let (skipped, due): (Vec<&Taken>, Vec<&Taken>) = super::taken(records).partition(is_skipped);
+    let (skipped, mut due): (Vec<&Taken>, Vec<&Taken>) =
+        super::taken(records).partition(is_skipped);
+    // A backup without a record was not reached, for which one with a record gives the reason.
+    due.sort_by_key(|taken| verified(records, taken.backup).is_none());
     let with = |valid: Validity| {
         due.iter().find_map(|taken| {
             let reason = match verified(records, taken.backup) {

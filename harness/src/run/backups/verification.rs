@@ -24,9 +24,11 @@ const READERS: usize = 8;
 const MIN_READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause after a failed read, before the next server is tried.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// Maximum number of other backups that are restored to tell an unusable backup from a broken step.
+const MAX_CONTROLS: usize = 3;
 
-/// Verifies the backups up to the first invalid one, since a failed restore may take long. Keeps that backup and
-/// removes the rest.
+/// Verifies the backups up to the first that is invalid or is not restored, since a failed restore may take long.
+/// Keeps that backup and removes the rest.
 pub async fn verify(
     prepared: &Prepared,
     directory: &RunDir,
@@ -82,6 +84,7 @@ pub async fn verify(
         &format!("restoring {} to compare with the history", chosen.len()),
     );
     let mut retained = Vec::new();
+    let all = Vec::from_iter(chosen.iter().chain(&skipped).map(|(_, backup)| backup));
     for (done, (taken, backup)) in chosen.iter().enumerate() {
         progress.show(format!(
             "backup {} ({} of {})",
@@ -89,14 +92,14 @@ pub async fn verify(
             done + 1,
             chosen.len()
         ));
-        let verified = tokio::select! {
+        let (verified, is_restored) = tokio::select! {
             biased;
             () = interrupt.wait() => break,
-            verified = verifier.verify(taken, backup) => verified,
+            verified = verifier.verify(taken, backup, &all) => verified,
         };
         let is_invalid = verified.valid == Validity::Invalid;
         output.append(&Record::Verified(verified))?;
-        if is_invalid {
+        if is_invalid || !is_restored {
             retained.extend(backup.bases.iter().chain([&backup.number]));
             break;
         }
@@ -127,7 +130,25 @@ impl Verifier<'_> {
         Some(lost.time..heal.map_or(u64::MAX, |heal| heal.time))
     }
 
-    async fn verify(&self, taken: &Taken, backup: &Backup) -> Verified {
+    /// Returns the verdict on a backup that a step of the restore has refused. It is invalid only if the same steps
+    /// restore one of the other backups.
+    async fn refused(&self, backup: &Backup, all: &[&Backup], why: &str) -> (Validity, String) {
+        let others = all.iter().filter(|other| other.number != backup.number);
+        for control in others.take(MAX_CONTROLS) {
+            if nemesis::restore(self.ctx, control).await.is_ok() {
+                let reason = format!("does not restore, although backup {} does", control.number);
+                return (Validity::Invalid, format!("{reason}: {why}"));
+            }
+        }
+        let doubt = "No other backup was seen to restore, so the description may be wrong";
+        (
+            Validity::Unknown,
+            format!("was not verified: {why}. {doubt}"),
+        )
+    }
+
+    /// Returns the verdict on one of `all` backups, and whether the restore has completed.
+    async fn verify(&self, taken: &Taken, backup: &Backup, all: &[&Backup]) -> (Verified, bool) {
         let mut verified = Verified {
             backup: taken.backup,
             valid: Validity::Valid,
@@ -147,7 +168,10 @@ impl Verifier<'_> {
                 .await?
                 .concat())
         };
-        (verified.valid, verified.reason) = match contents.await {
+        let contents = contents.await;
+        let is_restored = contents.is_ok();
+        (verified.valid, verified.reason) = match contents {
+            Err(RestoreError::Refused(why)) => self.refused(backup, all, &one_line(&why)).await,
             Err(RestoreError::Failed(why)) => (
                 Validity::Invalid,
                 format!("does not restore: {}", one_line(&why)),
@@ -175,7 +199,7 @@ impl Verifier<'_> {
                 })
             }
         };
-        verified
+        (verified, is_restored)
     }
 
     /// Performs each read on the first server that serves it.

@@ -8,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Default)]
 pub struct FaultState {
     in_force: BTreeMap<u32, InForce>,
+    /// Whether `lag` may delete the data of its follower to repair it.
+    pub lag_may_wipe: bool,
     /// Number of faults that have begun.
     pub begun: u32,
     /// When the last fault ended.
@@ -70,7 +72,9 @@ impl FaultState {
             kind,
             consequences,
             targets,
-            resets_data: traits.removes_data || traits.takes_back,
+            resets_data: traits.removes_data
+                || traits.takes_back
+                || self.lag_may_wipe && kind == Some(Kind::Lag),
             from: record.time,
             is_effective: false,
             heal_began: None,

@@ -1,19 +1,20 @@
 //! Watches the servers recover, from the start of the load until they have recovered from the last fault.
 
 mod failure;
+mod server;
 mod verification;
 
 use super::SECOND;
 use super::events::EventKind;
 use super::observer::Observer;
-use super::progress::{Cluster, Progress, Symptom};
+use super::progress::{Cluster, Progress};
 use super::task::{Control, Reporter};
 use crate::exit::Result;
 use crate::run::replicas::{LiveComparison, Written};
 use itertools::Itertools;
 use nemesis::Context;
+use server::Server;
 use std::time::Duration;
-use testbed::{NodeId, Process};
 use tokio::time::sleep;
 use verification::Attempts;
 
@@ -55,39 +56,6 @@ pub struct Monitor<'a> {
     period: Option<u32>,
     attempts: Attempts,
     measured_at: u64,
-}
-
-struct Server {
-    node: NodeId,
-    process: Option<Process>,
-    progress: Progress,
-    last_good: u64,
-    /// When its current stall began, not counting stalls during a fault.
-    first_bad: Option<u64>,
-    /// Its highest position since it last recovered.
-    highest_position: Vec<u64>,
-    /// How long it has made no progress, excluding the time under faults.
-    stuck_for: u64,
-    /// Whether this process has lived through a disk fault, at which it may have stopped working without exiting.
-    may_have_halted: bool,
-    /// Whether its position has ever advanced. A witness stores no data, so its position never does.
-    has_advanced: bool,
-}
-
-impl Server {
-    fn new(node: &NodeId) -> Self {
-        Self {
-            node: node.clone(),
-            process: None,
-            progress: Progress::new(0),
-            last_good: 0,
-            first_bad: None,
-            highest_position: Vec::new(),
-            stuck_for: 0,
-            may_have_halted: false,
-            has_advanced: false,
-        }
-    }
 }
 
 impl<'a> Monitor<'a> {
@@ -199,7 +167,9 @@ impl<'a> Monitor<'a> {
             .iter()
             .filter(|server| !server.progress.is_recovered);
         // Waiting longer could not prove a failure.
-        let is_excused = waiting.all(is_exempt) || faults.in_force().is_some();
+        let is_excused = waiting.all(is_exempt)
+            || faults.in_force().is_some()
+            || !self.ctx.system.failed_steps().is_empty();
         drop(faults);
         match (is_finishing, is_excused) {
             (true, _) => self.settings.startup_timeout.min(5 * SECOND),
@@ -233,48 +203,13 @@ impl<'a> Monitor<'a> {
         let elapsed = now.saturating_sub(std::mem::replace(&mut self.measured_at, now).max(since));
         let holds_all_data = self.observer.has_own_reads();
         for (server, mut measurement) in self.servers.iter_mut().zip(measurements) {
-            let before = &server.progress;
-            let has_advanced =
-                !before.position.is_empty() && measurement.position > before.position;
-            server.has_advanced |= has_advanced;
-            if !server.has_advanced && !holds_all_data && measurement.position == [0] {
-                measurement.position.clear();
-            }
-            if self
-                .control
-                .supervisor
-                .crash_loop(&server.node, now)
-                .is_some()
-            {
+            if (self.control.supervisor.crash_loop(&server.node, now)).is_some() {
                 measurement.not_ready = Some("it exits at every start".into());
                 server.progress.verify_again();
             }
             let was_recovered = server.progress.is_recovered;
-            server.progress.observe(now, measurement, &cluster);
-            let progress = &server.progress;
-            if progress.is_recovered {
-                (server.first_bad, server.stuck_for) = (None, 0);
-                if progress.latest.responds && (has_advanced || !progress.is_behind()) {
-                    server.last_good = now;
-                }
-            } else if has_advanced && progress.symptom() != Symptom::SnapshotLoop
-                || progress.latest.is_working
-            {
-                server.stuck_for = 0;
-                // Replaying up to the position where it was stuck before a restart does not count as progress.
-                if progress.position > server.highest_position {
-                    server.first_bad = None;
-                }
-            } else {
-                server
-                    .first_bad
-                    .get_or_insert(progress.stuck_since().max(server.last_good));
-                server.stuck_for += elapsed;
-            }
-            if progress.is_recovered || progress.position > server.highest_position {
-                server.highest_position.clone_from(&progress.position);
-            }
-            if progress.is_recovered && !was_recovered {
+            server.observe(now, elapsed, measurement, &cluster, holds_all_data);
+            if server.progress.is_recovered && !was_recovered {
                 let node = server.node.to_string();
                 self.reporter.record(EventKind::Recovered { node })?;
             }
@@ -286,8 +221,7 @@ impl<'a> Monitor<'a> {
     fn restart_halted(&mut self) -> Result<()> {
         let timeout = POSTPONE_AFTER.max(self.settings.startup_timeout / 3);
         for server in &mut self.servers {
-            if server.may_have_halted && server.stuck_for >= timeout {
-                server.may_have_halted = false;
+            if server.take_restart(timeout) {
                 self.control.supervisor.request_restart(&server.node);
                 let node = server.node.to_string();
                 self.reporter.record(EventKind::Restarted { node })?;

@@ -122,6 +122,8 @@ impl RecoveryMonitor {
         violated: watch::Sender<bool>,
     ) -> Result<Self> {
         let control = Arc::new(Control::default());
+        control.faults.lock().lag_may_wipe =
+            (ctx.system.snapshots()).is_some_and(|snapshots| snapshots.rules().repairs_by_wipe);
         let startup_timeout = crate::run::servers::startup_timeout(ctx.system.as_ref());
         let reporter = Reporter {
             events: events::create(directory)?,

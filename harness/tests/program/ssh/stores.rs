@@ -78,7 +78,12 @@ fn a_store_on_a_machine_is_explored() {
 #[ignore = "runs inside a lab"]
 fn exploration_verdict() {
     let spec = "{nodes: 1, rate: 100, clients: 4, prefill: 0B}";
-    assert_exit_code(&["explore", "--for", "8s"], "checkpointer", spec, 0);
+    assert_exit_code(
+        &["explore", "--for", "8s", "--min-coverage", "0"],
+        "checkpointer",
+        spec,
+        0,
+    );
 }
 
 #[test]

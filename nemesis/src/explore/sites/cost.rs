@@ -86,6 +86,8 @@ fn rank(point: &Point, action: Action) -> u32 {
         (Action::IoError | Action::NoSpace, _, "write" | "sync") => 1,
         (Action::IoError | Action::NoSpace, ..) => 2,
         (Action::TornWrite | Action::PowerLossAll, true, "sync") | (_, false, "rename") => 0,
+        // The names that this sync protects are at their most numerous.
+        (Action::PowerLoss, true, "sync-dir") => 0,
         (Action::PowerLoss, true, "sync") | (_, false, "unlink" | "truncate") => 1,
         (_, true, "rename" | "sync") | (_, false, "create" | "rmdir") => 3,
         _ => 4,

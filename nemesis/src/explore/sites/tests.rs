@@ -150,3 +150,26 @@ fn a_point_that_a_catch_up_passes_several_times_is_hit_at_its_start_middle_and_e
     });
     assert_eq!(skips, [0, 2, 4]);
 }
+
+#[test]
+fn later_writes_of_a_commit_are_hit_unless_the_point_is_rare() {
+    for (count, expected) in [(400, [0, 1, 2, 3]), (2, [0; 4])] {
+        let (mut sites, stream) = (
+            Sites::new(Box::new(|_| true)),
+            &mut Stream::derive(1, "test"),
+        );
+        let (phase, role, point) = (
+            Phase::Steady,
+            Role::Server,
+            "after write db".parse::<Point>().unwrap(),
+        );
+        sites.observe(phase, role, &[(point.clone(), count)]);
+        sites.record_steady_time(Duration::from_secs(2));
+        let skips = [(); 4].map(|()| {
+            let choice = sites.choose(phase, &[role], &[Action::Kill], stream);
+            sites.record_try(&sites.site(phase, role, &point), Action::Kill);
+            choice.skips
+        });
+        assert_eq!(skips, expected);
+    }
+}

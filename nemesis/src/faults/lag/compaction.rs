@@ -63,9 +63,17 @@ pub(super) async fn by_indexes(
             or_unknown(follower_status.and_then(|status| status.last_index)),
         )))
     });
+    let taking = tokio::sync::Mutex::new(());
+    let passed = async {
+        let passed = passed.await;
+        // A request that is abandoned would never be known to hang.
+        drop(taking.lock().await);
+        passed
+    };
     let snapshots = async {
         loop {
             sleep(SNAPSHOT_INTERVAL).await;
+            let _taking = taking.lock().await;
             take_snapshots(ctx, follower).await;
         }
     };
@@ -119,8 +127,8 @@ pub(crate) async fn by_amount(ctx: &Context, absent: &NodeId, amount: Amount) {
     take_snapshots(ctx, absent).await;
 }
 
-/// Requests a snapshot from each other server. Errors are only logged: a server may be writing one already, or have no
-/// new data.
+/// Requests a snapshot from each other server. An error does not fail the fault: a server may be writing one already, or
+/// have no new data.
 async fn take_snapshots(ctx: &Context, follower: &NodeId) {
     let Some(snapshots) = ctx.system.snapshots() else {
         return;

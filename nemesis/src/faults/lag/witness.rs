@@ -4,6 +4,7 @@
 use crate::{Context, Result};
 use std::path::PathBuf;
 use std::time::Duration;
+use systems::log_excerpt;
 use testbed::NodeId;
 
 /// Maximum number of bytes of one log that are searched.
@@ -23,19 +24,9 @@ impl<'a> Witness<'a> {
     /// Starts observing. Must be called just before the follower rejoins.
     pub async fn new(ctx: &'a Context, follower: &'a NodeId) -> Result<Self> {
         let mut logs = Vec::new();
-        if let Some(snapshots) = ctx.system.snapshots() {
-            let node = ctx.node(follower)?;
-            let snapshot_log = snapshots.rules().log_file.map(|file| node.dir().join(file));
-            for log in ctx
-                .servers()?
-                .processes()
-                .logs(follower)
-                .into_iter()
-                .chain(snapshot_log)
-            {
-                let length = node.bytes(&log).await.unwrap_or(0);
-                logs.push((log, length));
-            }
+        for log in self::logs(ctx, follower)? {
+            let length = ctx.node(follower)?.bytes(&log).await.unwrap_or(0);
+            logs.push((log, length));
         }
         Ok(Self {
             ctx,
@@ -60,16 +51,15 @@ impl<'a> Witness<'a> {
             .await
     }
 
-    /// Waits until the follower logs that it cannot catch up by itself, repairs it, and returns that line.
-    pub async fn repair_when_stranded(&self) -> Result<String> {
+    /// Waits until the follower logs that it cannot catch up by itself, and returns that line.
+    pub async fn await_stranded(&self) -> String {
         let Some(snapshots) = self.ctx.system.snapshots() else {
             return std::future::pending().await;
         };
         let patterns = snapshots.rules().stranded;
         loop {
             if let Some(line) = self.find(&patterns).await {
-                snapshots.repair(self.follower).await?;
-                return Ok(line);
+                return line;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
@@ -89,11 +79,41 @@ impl<'a> Witness<'a> {
             let logged = String::from_utf8_lossy(&logged);
             let matches = |line: &&str| patterns.iter().any(|pattern| line.contains(pattern));
             if let Some(line) = logged.lines().find(matches) {
-                return Some(text::shown::abbreviate(line.trim(), MAX_LINE_CHARS).to_string());
+                return Some(quote(line));
             }
         }
         None
     }
+}
+
+/// Returns the line in which a server has recently reported that it needs an operator's repair, unless it has installed a
+/// snapshot since.
+pub async fn stranded_line(ctx: &Context, server: &NodeId) -> Option<String> {
+    let (rules, node) = (ctx.system.snapshots()?.rules(), ctx.node(server).ok()?);
+    let has = |line: &str, patterns: &[String]| patterns.iter().any(|part| line.contains(part));
+    for log in logs(ctx, server).ok()? {
+        let tail = node.read(&log, None, log_excerpt::BYTES).await;
+        let tail = String::from_utf8_lossy(&tail.unwrap_or_default()).into_owned();
+        let mut recent = (tail.lines().rev()).take_while(|line| !has(line, &rules.installed));
+        if let Some(line) = recent.find(|line| has(line, &rules.stranded)) {
+            return Some(quote(line));
+        }
+    }
+    None
+}
+
+/// Returns the logs in which a server may report on snapshots.
+fn logs(ctx: &Context, server: &NodeId) -> Result<Vec<PathBuf>> {
+    let Some(snapshots) = ctx.system.snapshots() else {
+        return Ok(Vec::new());
+    };
+    let (mut logs, node) = (ctx.servers()?.processes().logs(server), ctx.node(server)?);
+    logs.extend(snapshots.rules().log_file.map(|file| node.dir().join(file)));
+    Ok(logs)
+}
+
+fn quote(line: &str) -> String {
+    text::shown::abbreviate(&log_excerpt::readable(line.trim()), MAX_LINE_CHARS).to_string()
 }
 
 fn bytes_to(ctx: &Context, follower: &NodeId) -> Option<u64> {

@@ -1,6 +1,7 @@
 //! A chain of injections: each crash opens a window on the following recovery, in which the next fault may be injected.
 
 use super::Round;
+use super::sequel::{self, MAX_ROUTINE_INJECTIONS};
 use super::window::{Armed, Reached, Window};
 use crate::crash_point::trap::Trap;
 use crate::explore::{Action, Hit, Phase, Role, fault};
@@ -14,16 +15,6 @@ use testbed::NodeId;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// After this many consecutive injections, only new and rare sites are armed. After twice as many, the chain ends.
-const MAX_ROUTINE_INJECTIONS: usize = 3;
-/// How often the window after a crash arms ordinary sites. Making a follower lag is slow, so its catch-up is
-/// interrupted more often than a recovery.
-const CATCH_UP_CHAIN_PERCENT: u64 = 70;
-const RECOVERY_CHAIN_PERCENT: u64 = 35;
-/// How often the leader is replaced after a crash in a catch-up, because it would resend the same snapshot and so repair
-/// the damage. That is most promising when the follower has just published a file by a rename.
-const REPLACE_AFTER_RENAME_PERCENT: u64 = 80;
-const REPLACE_PERCENT: u64 = 20;
 /// A schedule waits for each point this many times as long as the exploration did, and at least `MIN_REPLAY_WAIT`.
 const REPLAY_WAIT_FACTOR: u32 = 3;
 const MIN_REPLAY_WAIT: Duration = Duration::from_secs(2);
@@ -106,12 +97,19 @@ impl Round<'_, '_> {
                 break;
             }
             in_force = Some(injection);
-            hit.replace_leader |=
-                chain.planned.is_none() && self.draws_new_leader(&window, &reached);
+            hit.replace_leader |= chain.planned.is_none()
+                && sequel::replaces_leader(&window, &reached, &mut self.stream.lock());
             if hit.replace_leader {
                 change = self.change_sender(&reached).await?;
             } else {
-                next = self.next_window(&window, reached, injections);
+                let is_costly = self.explorer.state().pace.is_catch_up_costly();
+                next = sequel::next_window(
+                    &window,
+                    reached,
+                    injections,
+                    is_costly,
+                    &mut self.stream.lock(),
+                );
             }
             chained.hits.push(hit);
             run.wait(end, None).await?;
@@ -135,44 +133,6 @@ impl Round<'_, '_> {
         chained.has_survived_error = process_with_error
             .is_some_and(|process| run.ctx.process(&process.node) == Some(process));
         Ok(chained)
-    }
-
-    /// Decides whether the leader is replaced during this injection.
-    fn draws_new_leader(&self, window: &Window, reached: &Reached) -> bool {
-        let is_receiver_down = window.phase == Phase::CatchUp
-            && !window.is_degraded
-            && reached.action.is_crash()
-            && reached.action != Action::PowerLossAll;
-        let point = &reached.site.point;
-        let percent = if !point.is_before() && point.operation() == "rename" {
-            REPLACE_AFTER_RENAME_PERCENT
-        } else {
-            REPLACE_PERCENT
-        };
-        reached.action == Action::HoldLink
-            || is_receiver_down && self.stream.lock().below(100) < percent
-    }
-
-    /// Returns the window that follows a crash, and decides whether it arms only rare sites. Other actions end the
-    /// chain.
-    fn next_window(&self, window: &Window, reached: Reached, injections: usize) -> Option<Window> {
-        if !reached.action.is_crash() {
-            return None;
-        }
-        let mut next = window
-            .continued()
-            .unwrap_or_else(|| Window::recovery(reached.node));
-        next.is_degraded = window.is_degraded;
-        let is_catch_up = next.phase == Phase::CatchUp;
-        let percent = if is_catch_up {
-            CATCH_UP_CHAIN_PERCENT
-        } else {
-            RECOVERY_CHAIN_PERCENT
-        };
-        let is_costly = is_catch_up && self.explorer.state().pace.is_catch_up_costly();
-        next.only_rare = !is_costly
-            && (injections >= MAX_ROUTINE_INJECTIONS || self.stream.lock().below(100) >= percent);
-        Some(next)
     }
 
     /// Arms a window, heals the active fault, and injects at the first site that is reached. If that interrupts the

@@ -155,3 +155,71 @@ fn a_finding_that_is_reduced_later_keeps_its_position_and_its_time() {
     );
     assert_eq!(merged.also_in, ["2"]);
 }
+
+#[test]
+fn the_injection_that_a_reduction_confirms_has_failed_and_not_the_suspect() {
+    let confirmed = Finding {
+        is_reproduced: true,
+        ..finding("runs/round/1", "b")
+    };
+    let kills = [
+        ("a", Outcome::Survived),
+        ("b", Outcome::Survived),
+        ("c", Outcome::Failed),
+    ];
+    let summary = Summary::new(
+        &header(),
+        &[round(&kills), Entry::Finding(confirmed.into())],
+    );
+    let tallies = summary.sites.iter().map(|site| site.actions["kill"]);
+    let outcomes = tallies.map(|tally| (tally.survived, tally.failed));
+    assert_eq!(Vec::from_iter(outcomes), [(1, 0), (0, 1), (0, 0)]);
+}
+
+#[test]
+fn a_valid_verdict_says_how_much_is_left() {
+    let entries = [
+        sites(&["a", "b", "c", "d"]),
+        round(&[("a", Outcome::Survived)]),
+    ];
+    let reason = Summary::new(&header(), &entries).reason;
+    assert!(
+        reason.ends_with("; 1 of 8 actions tried, the rest take at least 3 min"),
+        "{reason}"
+    );
+}
+
+#[test]
+fn too_few_injections_or_crash_points_are_unknown() {
+    let points = ["a", "b", "c", "d", "e", "f", "g", "h"];
+    for (tried, repeats, part, needed) in [
+        (1, 10, None, Some("2 crash points")),
+        (1, 10, Some("1/2"), None),
+        (2, 2, None, Some("10 injections")),
+        (2, 5, None, None),
+    ] {
+        let header = Exploration {
+            min_injections: 10,
+            min_coverage: 25,
+            part: part.map(str::to_owned),
+            ..header()
+        };
+        let kills = Vec::from_iter(
+            points[..tried]
+                .iter()
+                .map(|point| (*point, Outcome::Survived)),
+        );
+        let summary = Summary::new(&header, &[sites(&points), round(&kills.repeat(repeats))]);
+        assert_eq!(
+            summary.valid == Validity::Valid,
+            needed.is_none(),
+            "{}",
+            summary.reason
+        );
+        assert!(
+            summary.reason.contains(needed.unwrap_or("the rest take")),
+            "{}",
+            summary.reason
+        );
+    }
+}

@@ -37,9 +37,11 @@ pub(crate) fn deciding_check(
     verdicts: &BTreeMap<String, Verdict>,
     validity: Validity,
 ) -> Option<(&String, &Verdict)> {
-    // A bad backup or a server that does not recover explains the failures of most other checks, and any of them explains an outage.
+    // A failed step, a bad backup or a server that does not recover explains the failures of most other checks, and any of them
+    // explains an outage.
     let rank = |name: &str| {
         (
+            name != "steps",
             name != "backups",
             name != "recovery",
             name == "availability",
@@ -193,9 +195,12 @@ fn lag_installs_snapshot(recorded: &Recorded, lifecycles: &[FaultLifecycle]) -> 
     let without_snapshot =
         lags.filter(|lifecycle| returns::snapshots(recorded, lifecycles, lifecycle) == 0);
     let without_snapshot = without_snapshot.map(|lifecycle| {
-        let what = if lifecycle.proof.contains_key("missed_bytes") {
-            "the server caught up, and nothing proved a snapshot transfer; make the store compact its log sooner, or add the \
-             section `snapshots` to its description (docs/membership.md)"
+        let what = if lifecycle.healed.is_none() {
+            "the server was not seen to catch up; if an operator must repair such a follower, the description needs a working \
+             `snapshots.stranded` (docs/membership.md)"
+        } else if lifecycle.proof.contains_key("missed_bytes") {
+            "the server caught up, and nothing proved a snapshot transfer; make the store compact its log sooner, or check \
+             `take` and `installed` under `snapshots` in its description (docs/membership.md)"
         } else if lifecycle.healed_proof.contains_key("images_installed") {
             "the server caught up but counted no InstallSnapshot; write more, so that appends queued for it cannot \
              close the gap"

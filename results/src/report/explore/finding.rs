@@ -13,6 +13,9 @@ const STEPS: &str = "steps";
 const SITUATIONS: &str = "situations";
 const LAST_OPERATIONS: &str = "last operations";
 const ATTEMPTS: &str = "attempts";
+/// The calls that would make a missing sync a false accusation.
+const UNSEEN_SYNCS: &str =
+    "the store calls `sync` or `syncfs` there, which the simulated disk cannot see";
 
 /// Returns the bug report of a finding, without links and commands.
 pub fn finding_section(merged: &MergedFinding) -> Section {
@@ -132,6 +135,13 @@ fn facts(merged: &MergedFinding) -> Vec<(&'static str, String)> {
         ("action", finding.action.clone()),
         (conditions, Some(explain_conditions(&finding.conditions))),
         ("missing sync", finding.missing_sync.clone()),
+        (
+            "unless",
+            finding
+                .missing_sync
+                .as_ref()
+                .map(|_| UNSEEN_SYNCS.to_owned()),
+        ),
         ("reproduced", Some(reproduced.to_owned())),
         ("needs the point", needs_point.map(str::to_owned)),
         ("found", Some(found)),
@@ -185,7 +195,7 @@ fn lists(finding: &Finding) -> Vec<(&'static str, Vec<String>)> {
     Vec::from_iter(lists.into_iter().filter(|(_, items)| !items.is_empty()))
 }
 
-/// Describes an attempt. It may have shown another symptom, so it is never described as having passed.
+/// Describes an attempt. In an earlier release it may have shown another symptom, so it is never described as having passed.
 fn attempt(attempt: &Attempt) -> String {
     let outcome = if attempt.failed {
         "failed"

@@ -19,6 +19,7 @@ use crate::report::document::{
 };
 use checker::Validity;
 use itertools::Itertools;
+use std::collections::BTreeSet;
 use std::path::Path;
 use text::shell;
 
@@ -255,6 +256,18 @@ fn untested(summary: &Summary) -> Vec<Text> {
             phases.join(", ")
         )),
     });
+    let actions = summary.sites.iter().flat_map(|site| site.actions.keys());
+    let untried = Vec::from_iter(
+        BTreeSet::from_iter(actions.map(String::as_str))
+            .into_iter()
+            .filter(|action| summary.sites_tried(|tried| tried == *action) == 0),
+    );
+    if !untried.is_empty() && summary.findings.is_empty() {
+        lines.push(format!(
+            "These actions were not tried at any crash point: {}.",
+            untried.join(", ")
+        ));
+    }
     let is_catch_up = |site_coverage: &SiteCoverage| site_coverage.site.phase == CATCH_UP;
     let has_caught_up = summary.sites.iter().any(is_catch_up);
     let transfers = match summary.snapshots_installed {

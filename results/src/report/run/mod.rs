@@ -180,13 +180,19 @@ fn key_metrics(results: &Results) -> Vec<KeyMetric> {
             said: match service.up_ratio.zip(service.ratio) {
                 None => "not measured: no probes".to_owned(),
                 Some((up, served)) => format!(
-                    "{} of the time; {}, longest {}, total {}; {} of {} probes served",
+                    "{} of the time; {}, longest {}, total {}; {} of {} probes served{}",
                     percent(up),
                     pluralize(service.outages.count as usize, "outage"),
                     duration(service.outages.longest_ms),
                     duration(service.outages.total_ms),
                     percent(served),
                     count(service.probes),
+                    // As in a store whose followers refuse clients.
+                    if served < 0.75 * up {
+                        " (every server is probed, and one that serves is enough)"
+                    } else {
+                        ""
+                    },
                 ),
             },
             bad: false,

@@ -158,6 +158,13 @@ impl Description {
         let into_owned_path = |(path, problem): (&str, String)| (path.to_owned(), problem);
         if let Some(snapshots) = &extensions.snapshots {
             snapshots.check().map_err(into_owned_path)?;
+            if snapshots.repairs_by_wipe()
+                && extensions.wipe.is_none()
+                && extensions.members.is_none()
+            {
+                let problem = "`wipe` needs the section `wipe` or `members`; with `wipe: {}` the server just restarts";
+                return refuse(crate::described::snapshots::REPAIR, problem);
+            }
             check_templates("snapshots.retains", &snapshots.retains, &self.names(&[]))?;
         }
         if let Some(tuning) = &extensions.tuning {

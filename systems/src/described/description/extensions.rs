@@ -246,6 +246,18 @@ mod tests {
             ("snapshots: {installed: ['']}", "non-empty"),
             ("snapshots: {retains: much}", "not a size"),
             (
+                "snapshots: {stranded: {logs: [a], repair: wipe}}",
+                "needs the section `wipe`",
+            ),
+            (
+                "snapshots: {stranded: {logs: [a], repair: erase}}",
+                "expected `wipe`",
+            ),
+            (
+                "snapshots: {stranded: {logs: [a], repair: {got: /}}}",
+                "`got`",
+            ),
+            (
                 "snapshots: {take: {get: '/{target}'}}",
                 "`{target}` is not defined here",
             ),

@@ -66,10 +66,10 @@ impl Removed {
 /// Undoes operations, which are given oldest first. Returns the entries that the kernel must look up again.
 pub fn undo(root: &Path, tree: &mut Tree, lost: &[NameOperation]) -> io::Result<Vec<Entry>> {
     let changes = lost.iter().rev().map(|operation| &operation.change);
-    // Truncations come first, so that a file has its content when it is copied back.
+    // Lengths come first, so that a file has its content when it is copied back.
     for change in changes.clone() {
-        if let Change::Truncate(file, tail) = change {
-            tail.restore(file)?;
+        if let Change::Resize(file, resize) = change {
+            resize.undo(file)?;
         }
     }
     let mut undoer = Undoer {
@@ -122,7 +122,7 @@ impl Undoer<'_> {
                 renameat2(AT_FDCWD, &one.path, AT_FDCWD, &other.path, flags)?;
                 self.tree.exchanged(one.key(), other.key());
             }
-            Change::Truncate(..) => {}
+            Change::Resize(..) => {}
         }
         Ok(())
     }

@@ -1,5 +1,6 @@
 //! Labels each request that changes the disk, and passes it through the crash-point gate.
 
+use super::data::SyncTarget;
 use super::{DiskState, Server};
 use crate::PROBE_PREFIX;
 use crate::points::gate::{Held, Outcome};
@@ -29,6 +30,8 @@ pub struct Mutation<'a> {
     data: &'a [u8],
     /// The file of a sync, whose dirty data are dropped if the sync fails.
     synced: Option<FileHandle>,
+    /// What the disk syncs afterwards, if the operation has an added sync.
+    added_sync: Vec<SyncTarget>,
 }
 
 impl DiskState {
@@ -39,6 +42,10 @@ impl DiskState {
         };
         let is_probe = (path.as_os_str().as_bytes()).starts_with(PROBE_PREFIX.as_bytes());
         (!is_probe).then_some(path)
+    }
+
+    pub(super) fn has_added_sync(&self, operation: &Operation) -> bool {
+        (self.added_syncs.read().iter()).any(|point| operation.is_at(Side::After, point))
     }
 
     pub(super) fn operation(
@@ -64,10 +71,15 @@ impl<'a> Mutation<'a> {
         subjects: &[Subject<'_>],
     ) -> Self {
         let is_observed = !server.0.is_unobserved.load(Ordering::Relaxed);
+        let operation = is_observed
+            .then(|| server.0.operation(kind, subjects))
+            .flatten();
+        let has_added_sync = kind != OperationKind::Write
+            && (operation.as_ref()).is_some_and(|operation| server.0.has_added_sync(operation));
+        let targets = subjects.iter().filter(|_| has_added_sync);
         Self {
-            operation: is_observed
-                .then(|| server.0.operation(kind, subjects))
-                .flatten(),
+            operation,
+            added_sync: targets.map(SyncTarget::from).collect(),
             caller: request.pid(),
             data: &[],
             synced: None,
@@ -97,7 +109,11 @@ impl Server {
             caller,
             data,
             synced,
+            added_sync,
         } = mutation;
+        let apply = move |disk: &DiskState, data: &[u8]| {
+            apply(disk, data).inspect(|_| disk.add_sync(&added_sync))
+        };
         let Err(closed) = self.0.gate.pass(Side::Before, operation.as_ref()) else {
             return self.complete(operation, caller, apply(&self.0, data), reply);
         };

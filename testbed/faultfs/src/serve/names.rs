@@ -2,7 +2,7 @@
 
 use super::mutation::Subject;
 use super::{DiskState, OpenFile};
-use crate::names::undo::{self, Removed};
+use crate::names::undo::Removed;
 use crate::names::{Change, Entry, Filesystem, Journal, MAX_TAIL_BYTES, NameOperation};
 use crate::points::OperationKind;
 use crate::tree::FileState;
@@ -72,13 +72,20 @@ impl DiskState {
             FileType::Directory => OperationKind::Mkdir,
             _ => OperationKind::Create,
         };
-        self.record_addition(self.describe(kind, &[subject(name)]), name, created);
+        self.record_addition(kind, &[subject(name)], name, created);
     }
 
-    fn record_addition(&self, description: Option<String>, name: Name<'_>, file: &FileAttr) {
-        if let Some(description) = description {
+    fn record_addition(
+        &self,
+        kind: OperationKind,
+        subjects: &[Subject<'_>],
+        name: Name<'_>,
+        file: &FileAttr,
+    ) {
+        if let Some(description) = self.describe(kind, subjects) {
             self.record(Ok(NameOperation {
                 description,
+                kind,
                 subject: file.ino.0,
                 is_directory: file.kind == FileType::Directory,
                 change: Change::Add(entry(name)),
@@ -86,25 +93,28 @@ impl DiskState {
         }
     }
 
-    /// Journals that a file is about to be truncated to `len`, if that removes durable bytes.
-    pub(super) fn record_truncation(&self, open: &OpenFile, state: &mut FileState, len: u64) {
+    /// Journals that a file is about to get the length `len`.
+    pub(super) fn record_resize(
+        &self,
+        kind: OperationKind,
+        open: &OpenFile,
+        state: &mut FileState,
+        len: u64,
+    ) {
         if self.filesystem().is_none() {
             return;
         }
-        let tail = state.unsynced.tail(&open.file, len, MAX_TAIL_BYTES);
-        let Some(tail) = tail.transpose() else {
-            return;
-        };
-        // An unlinked file may be restored by a power loss, so its truncation is journaled too.
-        let subjects = [Subject::File(INodeNo(open.number))];
-        let description = (self.describe(OperationKind::Truncate, &subjects))
+        // An unlinked file may be restored by a power loss, so it is journaled too.
+        let description = (self.describe(kind, &[Subject::File(INodeNo(open.number))]))
             .unwrap_or_else(|| "truncate a removed file".into());
-        self.record(tail.and_then(|tail| {
+        let resize = state.unsynced.resize(&open.file, len, MAX_TAIL_BYTES);
+        self.record(resize.and_then(|resize| {
             Ok(NameOperation {
                 description,
+                kind,
                 subject: open.number,
                 is_directory: false,
-                change: Change::Truncate(open.file.try_clone()?, tail),
+                change: Change::Resize(open.file.try_clone()?, resize),
             })
         }));
     }
@@ -112,8 +122,12 @@ impl DiskState {
     pub(super) fn link(&self, file: INodeNo, to: Name<'_>) -> io::Result<FileAttr> {
         fs::hard_link(self.path(file.0)?, self.entry(to.0, to.1)?)?;
         let found = self.lookup_entry(to.0, to.1)?;
-        let description = self.describe(OperationKind::Link, &[Subject::File(file), subject(to)]);
-        self.record_addition(description, to, &found);
+        self.record_addition(
+            OperationKind::Link,
+            &[Subject::File(file), subject(to)],
+            to,
+            &found,
+        );
         Ok(found)
     }
 
@@ -154,6 +168,7 @@ impl DiskState {
             let (from, to) = (entry(from), entry(to));
             Ok(NameOperation {
                 description,
+                kind: OperationKind::Rename,
                 subject: moved.ok_or(io::ErrorKind::NotFound)?,
                 is_directory: is_directory(&new) || is_directory(&old),
                 change: if is_exchange {
@@ -184,6 +199,7 @@ impl DiskState {
                 let removed = removed.ok_or(io::ErrorKind::NotFound)?;
                 Ok(NameOperation {
                     description,
+                    kind,
                     subject: removed.number,
                     is_directory,
                     change: Change::Remove(entry(name), removed),
@@ -191,21 +207,5 @@ impl DiskState {
             }));
         }
         Ok(())
-    }
-
-    /// Undoes the name operations that a power loss discards. Call it after discarding the files' unsynced data.
-    /// Returns the descriptions of the operations, and the entries that the kernel must look up again.
-    pub fn lose_names(&self) -> io::Result<(Vec<String>, Vec<Entry>)> {
-        let removed = self.with_journal(|journal| journal.removed());
-        for (file, content) in removed.iter().flatten().filter_map(Removed::regular) {
-            self.state(content).unsynced.undo(file)?;
-        }
-        let names_guard = self.names.write();
-        let lost = self.with_journal(Journal::lose).unwrap_or_default();
-        let entries = undo::undo(&self.root, &mut self.tree.lock(), &lost)?;
-        drop(names_guard);
-        self.gate.with_trace(|trace| trace.forget_labels());
-        let descriptions = lost.into_iter().map(|operation| operation.description);
-        Ok((descriptions.collect(), entries))
     }
 }

@@ -319,21 +319,20 @@ impl Filesystem for Server {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        let (written, caller) = (data.len() as u32, request.pid());
+        let caller = request.pid();
         let is_writeback = write_flags.contains(WriteFlags::FUSE_WRITE_CACHE);
         let write = move |disk: &DiskState, data: &[u8]| {
-            disk.write(fh, offset, data, is_writeback)?;
-            disk.throttle.enqueue(data.len());
-            match flags.0 & libc::O_DSYNC {
-                0 => Ok(Duration::ZERO),
-                _ => {
-                    disk.throttle.wait(0);
-                    disk.sync(fh, true, caller)
-                }
+            let written = disk.write(fh, offset, data, is_writeback)?;
+            disk.throttle.enqueue(written as usize);
+            if flags.0 & libc::O_DSYNC == 0 {
+                return Ok((written as u32, Duration::ZERO));
             }
+            disk.throttle.wait(0);
+            let delay = disk.sync_written(fh, offset..offset + written, flags.0, caller)?;
+            Ok((written as u32, delay))
         };
-        let respond = move |server: &Self, result: io::Result<Duration>| match result {
-            Ok(delay) => server.reply_after(delay, move || reply.written(written)),
+        let respond = move |server: &Self, result: io::Result<(u32, Duration)>| match result {
+            Ok((written, delay)) => server.reply_after(delay, move || reply.written(written)),
             Err(error) => reply.error(error.into()),
         };
         // The kernel decides when it flushes mapped memory, so such a write is not a crash point. A frozen disk does
@@ -374,11 +373,12 @@ impl Filesystem for Server {
         let caller = request.pid();
         self.0.throttle.wait(0);
         let mutation = Mutation::new(self, request, Kind::Sync, &[File(ino)]);
-        self.mutate(
-            mutation.syncing(fh),
-            move |disk, _| disk.sync(fh, datasync, caller),
-            |server, result| server.reply_to_sync(reply, result),
-        );
+        let respond = |server: &Self, result| server.reply_to_sync(reply, result);
+        if self.0.completes_write(fh, caller) {
+            return self.mutate(mutation, |_, _| Ok(Duration::ZERO), respond);
+        }
+        let sync = move |disk: &DiskState, _: &[u8]| disk.sync(fh, datasync, caller);
+        self.mutate(mutation.syncing(fh), sync, respond);
     }
 
     fn opendir(&self, _: &Request, ino: INodeNo, _: OpenFlags, reply: ReplyOpen) {

@@ -35,7 +35,7 @@ pub struct Model {
     durable_prefix: usize,
     /// The prefix that includes the last change of each file or directory.
     changed_at: HashMap<Id, usize>,
-    /// The same for the last truncation of each file.
+    /// The same for the last unsynced change of length of each file.
     truncated_at: HashMap<Id, usize>,
     /// Entries that have changed since their directory was synced.
     unsynced: BTreeSet<(Id, String)>,
@@ -126,7 +126,7 @@ impl Model {
                 self.changed_at.insert(id, self.disks.len() - 1);
             }
             10 if is_file => {
-                let len = random.random_range(0..=self.current.contents[&id].len());
+                let len = random.random_range(0..=self.current.contents[&id].len() + 2);
                 open().set_len(len as u64).unwrap();
                 self.truncate(id, len);
             }
@@ -161,13 +161,19 @@ impl Model {
     }
 
     fn truncate(&mut self, file: Id, len: usize) {
-        self.current.contents.get_mut(&file).unwrap().truncate(len);
-        let mut disk = self.disks.last().unwrap().clone();
-        if self.is_ordered() && len < disk.contents[&file].len() {
-            disk.contents.get_mut(&file).unwrap().truncate(len);
-            self.changed_at.insert(file, self.disks.len());
+        let content = self.current.contents.get_mut(&file).unwrap();
+        let has_changed = content.len() != len;
+        content.resize(len, 0);
+        if has_changed {
             self.truncated_at.insert(file, self.disks.len());
-            self.disks.push(disk);
+        }
+        if self.is_ordered() {
+            if has_changed {
+                let mut disk = self.disks.last().unwrap().clone();
+                disk.contents.get_mut(&file).unwrap().resize(len, 0);
+                self.disks.push(disk);
+            }
+            self.changed_at.insert(file, self.disks.len() - 1);
         }
     }
 
@@ -175,8 +181,8 @@ impl Model {
         for disk in &mut self.disks {
             (disk.contents).insert(file, self.current.contents[&file].clone());
         }
-        self.durable_prefix =
-            (self.durable_prefix).max(self.truncated_at.get(&file).copied().unwrap_or(0));
+        let resized_at = self.truncated_at.remove(&file);
+        self.durable_prefix = (self.durable_prefix).max(resized_at.unwrap_or(0));
     }
 
     fn extend_durable_prefix(&mut self, id: Id) {
@@ -197,7 +203,7 @@ impl Model {
 
     /// Checks what was found after a power loss, and continues from there.
     pub fn lose_power(&mut self, root: &Path, found: &Snapshot) -> Result<(), String> {
-        if self.is_ordered() || !self.moves_between_directories {
+        if self.is_ordered() {
             let allowed = Vec::from_iter(
                 self.disks[self.durable_prefix..]
                     .iter()
@@ -207,13 +213,18 @@ impl Model {
                 return Err(format!("expected one of {allowed:?}"));
             }
         } else {
-            // A move makes operations in other directories durable, so only the promise of the syncs is checked.
+            // Any unsynced operation may survive, so only the promise of the syncs is checked.
             let mut guaranteed = self.disks[0].clone();
             (guaranteed.entries).retain(|entry, _| !self.unsynced.contains(entry));
-            let mut guaranteed = guaranteed.snapshot().into_iter();
-            if let Some(file) = guaranteed.find(|(path, content)| found.get(path) != Some(content))
-            {
-                return Err(format!("expected {file:?}"));
+            for (path, id) in guaranteed.paths().into_iter().skip(1) {
+                let expected = guaranteed.contents.get(&id).cloned();
+                let is_resized = self.truncated_at.contains_key(&id);
+                if found
+                    .get(&path)
+                    .is_none_or(|found| !is_resized && *found != expected)
+                {
+                    return Err(format!("expected {path:?} with {expected:?}"));
+                }
             }
         }
         *self = Self::new(self.filesystem, self.moves_between_directories);

@@ -13,8 +13,11 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+/// A seed with which the first power loss at `posix` keeps no unsynced operation.
+const LOSE_ALL: u64 = 1;
+
 /// Reads all files below a directory.
-fn snapshot(root: &Path) -> Snapshot {
+pub fn snapshot(root: &Path) -> Snapshot {
     let (mut files, mut directories) = (Snapshot::new(), vec![PathBuf::new()]);
     while let Some(directory) = directories.pop() {
         for entry in fs::read_dir(root.join(&directory)).unwrap() {
@@ -86,7 +89,7 @@ fn removed_files_return_with_their_kinds_modes_and_links() {
     };
     let path = |name: &str| dir.path().join(name);
     let before = snapshot(dir.path());
-    disk.set_filesystem(Filesystem::Posix, 0);
+    disk.set_filesystem(Filesystem::Posix, LOSE_ALL);
     fs::write(path("dir/file"), "unsynced").unwrap();
     let exchange = RenameFlags::RENAME_EXCHANGE;
     renameat2(AT_FDCWD, &path("dir"), AT_FDCWD, &path("other"), exchange).unwrap();
@@ -108,7 +111,7 @@ fn old_operations_and_those_beyond_the_limit_are_durable() {
     };
     let create = |name: String| drop(File::create(dir.path().join(name)).unwrap());
     create("setup".into());
-    disk.set_filesystem(Filesystem::Posix, 0);
+    disk.set_filesystem(Filesystem::Posix, LOSE_ALL);
     (0..1010).for_each(|number| create(number.to_string()));
     disk.lose_power().unwrap();
     assert_eq!(snapshot(dir.path()).len(), 11);
@@ -120,4 +123,48 @@ fn old_operations_and_those_beyond_the_limit_are_durable() {
     disk.set_writeback_delay(Duration::ZERO);
     disk.lose_power().unwrap();
     assert_eq!(snapshot(dir.path()).len(), 13);
+}
+
+#[test]
+fn only_at_posix_can_a_removal_survive_an_earlier_rename() {
+    for &filesystem in Filesystem::ALL {
+        let mut losses = 0;
+        for seed in 0..20 {
+            let Some((dir, disk)) = disk(|root| {
+                fs::write(root.join("log"), "old").unwrap();
+                fs::write(root.join("snapshot.tmp"), "new").unwrap();
+            }) else {
+                return;
+            };
+            let path = |name: &str| dir.path().join(name);
+            disk.set_filesystem(filesystem, seed);
+            fs::rename(path("snapshot.tmp"), path("snapshot")).unwrap();
+            fs::remove_file(path("log")).unwrap();
+            disk.lose_power().unwrap();
+            losses += usize::from(!path("log").exists() && !path("snapshot").exists());
+        }
+        assert_eq!(losses > 0, filesystem == Filesystem::Posix);
+    }
+}
+
+#[test]
+fn an_added_sync_saves_its_operation_and_no_other() {
+    let Some((dir, disk)) = disk(|root| {
+        fs::create_dir(root.join("other")).unwrap();
+        fs::write(root.join("journal-1"), "old").unwrap();
+        fs::write(root.join("log"), "old").unwrap();
+    }) else {
+        return;
+    };
+    let path = |name: &str| dir.path().join(name);
+    disk.set_filesystem(Filesystem::Posix, LOSE_ALL);
+    disk.add_syncs(
+        &["after unlink journal-*", "after write log"].map(|name| name.parse().unwrap()),
+    );
+    fs::write(path("other/file"), "new").unwrap();
+    fs::remove_file(path("journal-1")).unwrap();
+    fs::write(path("log"), "new").unwrap();
+    disk.lose_power().unwrap();
+    assert_eq!(disk.lost_operations(), ["create other/file"]);
+    assert_eq!(fs::read(path("log")).unwrap(), b"new");
 }

@@ -19,13 +19,13 @@ const MIN_FAILED_STARTS: usize = 3;
 impl Monitor<'_> {
     /// Records the servers that are certain not to recover, and returns whether there are any.
     pub(super) async fn record_failures(&self, now: u64, cluster: &Cluster) -> Result<bool> {
-        let mut is_certain = false;
+        let mut has_proof = false;
         for server in &self.servers {
-            is_certain = is_certain
+            has_proof = has_proof
                 || self.has_failed(server, now)
                     && self.uncertainty(server, now, cluster).await.is_none();
         }
-        if !is_certain {
+        if !has_proof {
             return Ok(false);
         }
         for server in self.servers.iter().filter(|server| !self.is_exempt(server)) {
@@ -45,17 +45,11 @@ impl Monitor<'_> {
         let Some(crash_loop) = self.control.supervisor.crash_loop(&server.node, now) else {
             return server.progress.has_failed(now, self.stall_timeout());
         };
-        // A correct server may refuse to start for a while, until a lease or a lock of its predecessor has expired.
-        let is_port_busy = crash_loop
-            .first_error
-            .to_lowercase()
-            .contains("address already in use");
-        let timeout = self.settings.startup_timeout.max(5 * SECOND)
-            + if is_port_busy { TIME_WAIT } else { 0 };
-        let since = self.free_since();
-        let exits = Vec::from_iter(crash_loop.exits.into_iter().filter(|exit| *exit >= since));
-        // Only a start after the timeout proves a failure. An earlier one may take long to exit, or be noticed late.
-        exits.len() >= MIN_FAILED_STARTS && crash_loop.last_start >= exits[0] + timeout
+        is_certain(
+            &crash_loop,
+            self.free_since(),
+            self.settings.startup_timeout,
+        )
     }
 
     /// Returns why the store may not be to blame for the state of this server.
@@ -115,6 +109,16 @@ impl Monitor<'_> {
             if !had_disk_fault && names_disk_error(first_error) {
                 return Some("its disk failed, although no disk fault was injected".into());
             }
+        }
+        if let Some(step) = self.ctx.system.failed_steps().into_iter().next() {
+            return Some(step);
+        }
+        if crash_loop.is_none()
+            && let Some(line) = nemesis::lag::stranded_line(self.ctx, &server.node).await
+        {
+            return Some(format!(
+                "it waits for the repair under `snapshots.stranded`, which only the fault `lag` performs: {line}"
+            ));
         }
         if let Some(helper) = self.ctx.system.failed_helpers().into_values().next() {
             return Some(helper.lines().next().unwrap_or_default().to_owned());
@@ -250,5 +254,41 @@ impl Monitor<'_> {
         };
         (finding.symptom, finding.description) = (symptom.into(), description);
         finding
+    }
+}
+
+/// Returns whether the exits since the end of the last fault prove that a server will never start.
+fn is_certain(crash_loop: &CrashLoop, free_since: u64, startup_timeout: u64) -> bool {
+    // A correct server may refuse to start for a while, until a lease or a lock of its predecessor has expired.
+    let is_port_busy = (crash_loop.first_error.to_lowercase()).contains("address already in use");
+    let timeout = startup_timeout.max(5 * SECOND) + if is_port_busy { TIME_WAIT } else { 0 };
+    let exits = Vec::from_iter(crash_loop.exits.iter().filter(|exit| **exit >= free_since));
+    // Only a start after the timeout proves a failure. An earlier one may take long to exit, or be noticed late.
+    exits.len() >= MIN_FAILED_STARTS && crash_loop.last_start >= exits[0] + timeout
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_crash_loop_is_certain_after_three_exits_without_faults_and_a_start_after_the_timeout() {
+        for (exits_s, last_start_s, error, expected) in [
+            (&[10, 11, 26][..], 25, "bad manifest", true),
+            (&[10, 26], 25, "bad manifest", false),
+            (&[10, 11, 40], 24, "bad manifest", false),
+            (&[1, 2, 3, 26], 25, "bad manifest", false),
+            (&[10, 11, 26], 25, "Address already in use", false),
+            (&[10, 11, 86], 85, "Address already in use", true),
+        ] {
+            let mut crash_loop = CrashLoop::default();
+            crash_loop.exits = exits_s.iter().map(|s| s * SECOND).collect();
+            (crash_loop.last_start, crash_loop.first_error) = (last_start_s * SECOND, error.into());
+            assert_eq!(
+                is_certain(&crash_loop, 10 * SECOND, 15 * SECOND),
+                expected,
+                "{exits_s:?} {error}"
+            );
+        }
     }
 }
