@@ -5,7 +5,7 @@ use crate::history::elements;
 use crate::verdict::{Budget, Checker, Validity, Verdict};
 use crate::{Event, History, Mop, Op, Phase};
 use std::any::Any;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;
 
@@ -14,8 +14,8 @@ use std::time::Instant;
 /// A checker that panics yields `unknown` with the panic message. A second checker with the same name is reported as
 /// `name-2`.
 ///
-/// A valid verdict becomes unknown if some operation is not covered by any checker, or if every transaction with a read
-/// has failed. An invalid verdict becomes unknown if an uncovered operation could explain the violation, or if the violation
+/// A valid verdict becomes unknown if some operation is not covered by any checker, or if the checker has observed
+/// nothing of the history or of a key. An invalid verdict becomes unknown if an uncovered operation could explain the violation, or if the violation
 /// may depend on a real-time order that the history does not record ([`History::sessions_only`]).
 pub fn check_all(
     history: &History,
@@ -47,9 +47,11 @@ pub fn check_all(
                 verdict.reason = format!("{}; {}", verdict.reason, unchecked.reason());
             }
         }
-        if verdict.valid == Validity::Valid && has_only_blind_transactions(checker, history) {
-            verdict.valid = Validity::Unknown;
-            verdict.reason = "no transaction with a read succeeded, so nothing was checked".into();
+        if verdict.valid == Validity::Valid
+            && checker.name() != "stats"
+            && let Some(reason) = unobserved(checker, history)
+        {
+            (verdict.valid, verdict.reason) = (Validity::Unknown, reason);
         }
         let needs_real_time = history.sessions_only && checker.compares_processes_in_time();
         if verdict.valid == Validity::Invalid && needs_real_time {
@@ -63,6 +65,34 @@ pub fn check_all(
         verdicts.insert(name, verdict);
     }
     verdicts
+}
+
+/// Returns why a checker has observed nothing in the history, or nothing of one of its sets or counters.
+fn unobserved(checker: &dyn Checker, history: &History) -> Option<String> {
+    if has_only_blind_transactions(checker, history) {
+        return Some("no transaction with a read succeeded, so nothing was checked".into());
+    }
+    let succeeded = || {
+        let events = history.events.iter().filter(|event| {
+            matches!(&event.phase, Phase::Ok(ret) if checker.looks_at(&event.op, Some(ret)))
+        });
+        events.map(|event| &event.op)
+    };
+    // Registers are exempt: a history with independent keys usually ends with one that was only written.
+    let mut added = succeeded()
+        .filter(|op| matches!(op, Op::Add { .. }))
+        .peekable();
+    added.peek()?;
+    let read: HashSet<_> = succeeded()
+        .filter(|op| op.is_read_only())
+        .map(Op::key)
+        .collect();
+    // As in other checkers, a history that consists of writes alone is linearizable.
+    read.iter().next()?;
+    let unread = added
+        .find(|op| !read.contains(&op.key()) && !read.contains(&None))?
+        .key()?;
+    Some(format!("key {unread} was added to, but never read"))
 }
 
 /// Returns whether transactions tried to read and none succeeded, and the checker saw only transactions that write. Any

@@ -78,7 +78,7 @@ fn assert_is_named(step: &str, command: &[&str], schedule: &str) {
     let flags = if step.starts_with("backup") {
         "--set backup.seconds=1 --time 10s"
     } else {
-        ""
+        "--maintenance"
     };
     let results = shipper::run(&sandbox, schedule, flags, UNKNOWN);
     let reason = results["reason"].as_str().unwrap();
@@ -166,18 +166,20 @@ fn break_etcd(command: &[&str]) {
         return;
     }
     let broken = json!({"command": command});
-    // A status cannot be a command. etcd waits for the rest of an empty request.
+    // The status and the list of members cannot be commands. etcd waits for the rest of an empty request.
     let status = if command == FAILS {
         json!({"get": "/nothing"})
     } else {
         json!({"tcp": ""})
     };
-    let list = json!({"command": command, "value": "text"});
+    let mut list = status.clone();
+    list["value"] = json!("text");
     let task = |every: Value| json!({"every": every, "command": command});
     let transfer = "{kind: transfer, target: leader, start_ms: 500, duration_ms: 0}";
     let backup = "{kind: maintenance, target: leader, start_ms: 500, duration_ms: 0}";
     // etcd refuses a change of members until they have been connected for 5 s.
     let wipe = &WIPE.replace("500", "5500");
+    let mut unnamed = Vec::new();
     for (step, value, schedule, code) in [
         ("server.status", &status, "", UNKNOWN),
         ("server.ready", &broken, "", BROKEN),
@@ -206,18 +208,18 @@ fn break_etcd(command: &[&str]) {
             "etcd.yaml",
             &[(step, value.clone()), ("backup.timeout", json!("10s"))],
         );
-        let load = "nodes: 3, time: 7s, rate: 40, clients: 3, min_ops: 10, prefill: 0B, quiet: 0s";
+        let load = "nodes: 3, time: 7s, rate: 40, clients: 3, min_ops: 10, prefill: 0B, quiet: 0s, maintenance: true";
         sandbox.write(
             "spec.yaml",
             &format!("{{system: etcd.yaml, {load}, nemesis: [], schedule: [{schedule}]}}"),
         );
         let (exit_code, stdout, stderr) = sandbox.run(&["test", "spec.yaml", "-q"]);
         let first_line = stdout.lines().next().unwrap_or(&stderr);
-        assert!(
-            exit_code == code && first_line.contains(step),
-            "{step}: {exit_code}: {stdout}{stderr}"
-        );
+        if exit_code != code || !first_line.contains(step) {
+            unnamed.push(format!("{step}: exit code {exit_code}: {first_line}"));
+        }
     }
+    assert_eq!(unnamed, [""; 0]);
 }
 
 #[test]

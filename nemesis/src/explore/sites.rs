@@ -50,6 +50,8 @@ struct SiteStats {
     max_passes: u64,
     /// How often it was awaited but not reached.
     misses: u32,
+    /// Whether a server has kept running after an I/O error there.
+    has_survived_error: bool,
     tries: BTreeMap<Action, u32>,
 }
 
@@ -197,6 +199,12 @@ impl Sites {
     pub fn record_try(&mut self, site: &Site, action: Action) {
         if let Some(known) = self.known.get_mut(site) {
             *known.tries.entry(action).or_default() += 1;
+        }
+    }
+
+    pub fn record_survived_error(&mut self, site: &Site) {
+        if let Some(known) = self.known.get_mut(site) {
+            known.has_survived_error = true;
         }
     }
 

@@ -35,6 +35,9 @@ const MAX_PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(8);
 const WARM_UP: Duration = Duration::from_secs(2);
 /// Minimum duration of an episode, so that a scenario without faults does not spin.
 const MIN_EPISODE: Duration = Duration::from_millis(50);
+/// The time of an episode counts this many times if it found no crash point at all, as in a store that only changes mapped
+/// memory. That leaves the time to the faults that need none.
+const FUTILE_SURCHARGE: u32 = 20;
 
 pub(super) struct Round<'r, 'a> {
     run: &'r Run<'a>,
@@ -256,10 +259,16 @@ impl<'r, 'a> Round<'r, 'a> {
         summary.replay.extend(episode.faults.iter().cloned());
         let state = &mut *self.explorer.state();
         state.masking.record_episode(&episode.faults, !is_verified);
+        let is_futile = episode.faults.is_empty() && !state.sites.has_seen(Phase::Steady);
+        let cost = if is_futile {
+            took * FUTILE_SURCHARGE
+        } else {
+            took
+        };
         // A scenario that fails at once would otherwise end every round.
         state
             .shares
-            .charge(scenario, took, |phase| state.sites.is_lagging(phase));
+            .charge(scenario, cost, |phase| state.sites.is_lagging(phase));
         if let Some(first) = episode.hits.first().filter(|_| !is_verified) {
             state.sites.record_violation(first.action);
         }

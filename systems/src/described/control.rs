@@ -230,7 +230,14 @@ impl Admin for Described {
         let describe_failure = |why: String| {
             format!("server.transfer failed: {leader} did not transfer leadership: {why}")
         };
-        match self.send(request, &context, &context, limit).await {
+        let mut sent = std::pin::pin!(self.send(request, &context, &context, limit));
+        // Other commands that `send` runs may take a minute.
+        let response = match tokio::time::timeout(limit, &mut sent).await {
+            Ok(response) => response,
+            Err(_) if request.command.is_empty() => sent.await,
+            Err(_) => Err(format!("its command did not finish within {limit:?}")),
+        };
+        match response {
             Ok(response) if request.is_success(&response, &context) => Ok(None),
             Ok(response)
                 if request

@@ -127,9 +127,11 @@ pub(super) fn draw(
         },
         environment,
     )?;
+    // Without crash points, these faults are all that the search has.
+    let has_no_points = index > 0 && explorer.coverage().1 == 0;
     spec.nemesis = kinds
         .iter()
-        .filter(|_| stream.coin())
+        .filter(|_| stream.coin() || has_no_points)
         .map(Kind::to_string)
         .collect();
     make_faults_explicit(&mut spec);

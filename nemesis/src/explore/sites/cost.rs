@@ -12,7 +12,7 @@ use testbed::disk::Point;
 pub(super) const TRY_COST: u32 = 8;
 /// How often the most promising sites are tried again before the least promising are tried at all.
 const EARLY_REPEATS: u32 = 2;
-/// Like `EARLY_REPEATS`, for a power loss before the sync of the log.
+/// Like `EARLY_REPEATS`, for a power loss before the sync of the log, and for an error in a write to it.
 const APPEND_REPEATS: u32 = 6;
 /// Cost of a site that another machine tries first.
 const FOREIGN_SITE_COST: u32 = 4 * TRY_COST;
@@ -50,7 +50,9 @@ impl Sites {
             _ => action.kind() == Kind::PowerLoss,
         };
         let tries_cost = match rank(point, action.base()) {
-            _ if loses_appends && self.is_frequent_sync(site) => {
+            _ if loses_appends && self.is_frequent_sync(site)
+                || action.is_error() && self.appends_after_error(site) =>
+            {
                 (tries(site) / 2).max(TRY_COST * tries(site).saturating_sub(APPEND_REPEATS))
             }
             // Whether a crash does damage, and whether that is seen, also depends on the state and the settings.
@@ -63,6 +65,27 @@ impl Sites {
             + TRY_COST * u32::from(is_unpromising)
             + 3 * u32::from(is_tried_in_other_role || is_tried_with_other_error)
             + FOREIGN_SITE_COST * u32::from(!(self.is_own)(site))
+    }
+
+    /// Returns whether a site lies before a write to the log, and a server has carried on after an error there. Whether its
+    /// later records are readable depends on their sizes and on the time of the next crash.
+    fn appends_after_error(&self, site: &Site) -> bool {
+        let sync = site
+            .point
+            .to_string()
+            .replacen("before write ", "before sync ", 1);
+        site.point.operation() == "write"
+            && self
+                .known
+                .get(site)
+                .is_some_and(|known| known.has_survived_error)
+            && sync.parse().is_ok_and(|point| {
+                let sync = Site {
+                    point,
+                    ..site.clone()
+                };
+                self.known.contains_key(&sync) && self.is_frequent_sync(&sync)
+            })
     }
 
     /// Returns whether a site lies before one of the most frequent syncs of its phase, which are those of the log.

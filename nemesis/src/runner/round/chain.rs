@@ -132,6 +132,12 @@ impl Round<'_, '_> {
         run.unwatched.lock().clear();
         chained.has_survived_error = process_with_error
             .is_some_and(|process| run.ctx.process(&process.node) == Some(process));
+        if let Some(hit) = chained.hits.last().filter(|_| chained.has_survived_error) {
+            self.explorer
+                .state()
+                .sites
+                .record_survived_error(&hit.site());
+        }
         Ok(chained)
     }
 
