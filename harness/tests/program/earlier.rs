@@ -471,3 +471,25 @@ fn an_exploration_of_d0c0bd62_keeps_its_coverage_and_its_finding_still_has_a_pla
     );
     assert!(plan.contains("after unlink checkpoint/*.ckp"), "{plan}");
 }
+
+#[test]
+fn the_backup_records_of_d0c0bd62_give_the_same_verdict_and_losses() {
+    let sandbox = Sandbox::new();
+    fixtures::copy_fourth_to(&sandbox.dir.path().join("runs"));
+    let before = results(&sandbox, fourth::BACKUPS);
+    succeed(
+        &sandbox,
+        &["analyze", &format!("runs/{}", fourth::BACKUPS), "-q"],
+    );
+    let after = results(&sandbox, fourth::BACKUPS);
+    assert_eq!(
+        before["checks"]["backups"]["backups"]["losses"][0]["fault"],
+        1
+    );
+    assert_preserved(
+        &before["checks"]["backups"],
+        &after["checks"]["backups"],
+        "backups",
+    );
+    assert_eq!(after["rpo"], before["rpo"]);
+}

@@ -188,3 +188,29 @@ fn slow_strata_survives_crashes_in_every_phase() {
     );
     assert!(explored.has_site("steady", "before sync log/*.seg"));
 }
+
+#[test]
+fn a_short_search_obeys_its_list_of_faults_and_says_what_it_lacked() {
+    if !has(&["python3"]) || !can_inject("power-loss") {
+        return;
+    }
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
+    let read = |name| std::fs::read_to_string(store(name)).unwrap();
+    sandbox.write("checkpointer.py", &read("checkpointer.py"));
+    sandbox.write("store.yaml", &read("checkpointer.yaml"));
+    let flags = "explore --system store.yaml --json --for 4s --min-coverage 100 --nemesis kill,pause,partition,lag --nodes 3";
+    let (code, _, refusal) = sandbox.run(&Vec::from_iter(flags.split(' ')));
+    assert!(code == USAGE && refusal.contains("`lag`"), "{refusal}");
+
+    let flags = "explore --system store.yaml --json --for 6s --min-coverage 100";
+    let summary = run(&sandbox, &Vec::from_iter(flags.split(' ')), UNKNOWN);
+    let reason = summary["reason"].as_str().unwrap();
+    assert!(
+        reason.starts_with("too little was tried") || summary["injections"] == 0,
+        "{reason}"
+    );
+    let why = summary["exploration"]["why_no_large_values"]
+        .as_str()
+        .unwrap();
+    assert!(why.contains("`{value|json}` takes only numbers"), "{why}");
+}

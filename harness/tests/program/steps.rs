@@ -176,7 +176,7 @@ fn break_etcd(command: &[&str]) {
     list["value"] = json!("text");
     let task = |every: Value| json!({"every": every, "command": command});
     let transfer = "{kind: transfer, target: leader, start_ms: 500, duration_ms: 0}";
-    let backup = "{kind: maintenance, target: leader, start_ms: 500, duration_ms: 0}";
+    let backup = "{kind: maintenance, target: all, start_ms: 500, duration_ms: 0}";
     // etcd refuses a change of members until they have been connected for 5 s.
     let wipe = &WIPE.replace("500", "5500");
     let mut unnamed = Vec::new();

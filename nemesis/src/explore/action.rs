@@ -11,6 +11,8 @@ use crate::{Kind, PlannedFault, Stream, Target, Variant};
 const DOWNTIMES_MS: [u64; 8] = [0, 0, 0, 0, 0, 0, 0, 600];
 /// Time for a server to react to an I/O error. It is usually short, because the next snapshot may repair the damage.
 const ERRORS_MS: [u64; 3] = [50, 50, 300];
+/// Time for a server that carries on to write more behind what has failed.
+const SURVIVED_ERRORS_MS: [u64; 3] = [200, 400, 800];
 const DELAYS_MS: [u64; 4] = [100, 300, 700, 1_500];
 const CUTS_MS: [u64; 3] = [300, 1_000, 2_500];
 const HOLD_MS: u64 = 1_500;
@@ -134,9 +136,11 @@ impl Action {
         matches!(self, Self::KillSender | Self::CutLink | Self::HoldLink)
     }
 
-    /// Draws a fault that injects it. The caller adds the crash point.
-    pub(crate) fn draw_fault(self, stream: &mut Stream) -> PlannedFault {
+    /// Draws a fault that injects it. The caller adds the crash point. `carries_on` means that servers keep running after an
+    /// error at that point.
+    pub(crate) fn draw_fault(self, carries_on: bool, stream: &mut Stream) -> PlannedFault {
         let durations: &[u64] = match self {
+            _ if self.is_error() && carries_on => &SURVIVED_ERRORS_MS,
             _ if self.is_error() => &ERRORS_MS,
             _ if self.is_on_witness() => &[0],
             Self::Delay => &DELAYS_MS,
@@ -198,7 +202,7 @@ mod tests {
     fn the_fault_of_every_action_can_be_scheduled() {
         let mut stream = Stream::derive(1, "actions");
         for action in Action::ALL {
-            let mut fault = action.draw_fault(&mut stream);
+            let mut fault = action.draw_fault(false, &mut stream);
             let point = "before sync log".parse().unwrap();
             (fault.details).wait_for(&point, &Target::Follower, Duration::from_secs(1));
             let mut plan = Plan::from_faults(1, 3, Duration::from_secs(9), &[fault]);

@@ -208,6 +208,12 @@ impl Sites {
         }
     }
 
+    pub fn has_survived_error(&self, site: &Site) -> bool {
+        self.known
+            .get(site)
+            .is_some_and(|known| known.has_survived_error)
+    }
+
     /// Postpones an action after it has caused a violation, which it would most likely find again. Kills are exempt,
     /// because every site must get one.
     pub fn record_violation(&mut self, action: Action) {

@@ -263,7 +263,19 @@ impl Admin for Described {
 
     async fn remove_member(&self, node: &NodeId, limit: Duration) -> Result<()> {
         let steps = Some(&members::section(self)?.remove);
-        self.perform_for(node, "members.remove", steps, limit).await
+        let result = self.perform_for(node, members::REMOVE, steps, limit).await;
+        // A removal whose response was lost fails when it is repeated.
+        if result.is_err()
+            && self
+                .members(node)
+                .await
+                .is_ok_and(|listed| !listed.unwrap_or_default().contains(node))
+        {
+            return self
+                .failed_steps
+                .record_required(members::REMOVE, node, Ok(()));
+        }
+        result
     }
 
     async fn register_member(&self, node: &NodeId, timeout: Duration) -> Result<()> {
@@ -278,7 +290,10 @@ impl Admin for Described {
     }
 
     async fn members(&self, except: &NodeId) -> Result<Option<Vec<NodeId>>> {
-        members::list(self, except).await.map(Some)
+        let listed = members::list(self, except).await;
+        self.failed_steps
+            .record_optional("members.list", listed)
+            .map(Some)
     }
 
     fn removed_member(&self) -> RemovedMember {

@@ -50,6 +50,12 @@ impl FailedSteps {
         result
     }
 
+    /// Returns the error of a required procedure, if its last execution for this server has failed.
+    pub fn error(&self, path: &str, node: &NodeId) -> Option<String> {
+        let key = (path.to_owned(), node.clone());
+        self.0.lock().required.get(&key).cloned()
+    }
+
     pub fn errors(&self) -> Vec<String> {
         let state = self.0.lock();
         let broken = state
@@ -59,7 +65,7 @@ impl FailedSteps {
                 Optional::Fails { times, error } if *times >= MIN_OPTIONAL_FAILURES => Some(error),
                 _ => None,
             });
-        state.required.values().chain(broken).cloned().collect()
+        broken.chain(state.required.values()).cloned().collect()
     }
 
     pub fn clear(&self) {

@@ -12,6 +12,7 @@ use serde_json::Value;
 use std::time::Duration;
 use testbed::NodeId;
 
+pub(super) const REMOVE: &str = "members.remove";
 const LIST_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
@@ -50,7 +51,7 @@ impl Section {
     pub fn procedures(&self) -> [(&'static str, &[Request]); 4] {
         [
             ("members.list", std::slice::from_ref(&self.list)),
-            ("members.remove", &self.remove.0),
+            (REMOVE, &self.remove.0),
             ("members.add", &self.add.0),
             ("members.promote", &self.promote.0),
         ]
@@ -65,7 +66,7 @@ impl Section {
             ));
         }
         if self.remove.0.is_empty() {
-            return Err(("members.remove", "a request or a command is needed".into()));
+            return Err((REMOVE, "a request or a command is needed".into()));
         }
         Ok(())
     }
@@ -142,6 +143,21 @@ fn contains_word(text: &str, word: &str) -> bool {
     text.match_indices(word).any(|(at, _)| {
         !text[..at].ends_with(continues) && !text[at + word.len()..].starts_with(continues)
     })
+}
+
+/// Refuses to start a server without its data if a step that has to precede that has failed. The server would break the
+/// store's rules, for example by voting again.
+pub(super) fn check_may_start(system: &Described, id: &NodeId) -> Result<()> {
+    let is_wiped = system.deployment.state.lock().wiped.contains(id);
+    let mut errors = [REMOVE, "members.add", "wipe.prepare"]
+        .into_iter()
+        .filter_map(|path| system.failed_steps.error(path, id));
+    match errors.next().filter(|_| is_wiped) {
+        Some(error) => Err(Error::Failed(format!(
+            "{id} is not started, because {error}"
+        ))),
+        None => Ok(()),
+    }
 }
 
 /// Prepares a node that has no data: writes its `server.files`, and performs `wipe.prepare`.

@@ -495,6 +495,7 @@ impl Servers for Described {
     }
 
     async fn start(&self, id: &NodeId) -> Result<Process> {
+        members::check_may_start(self, id)?;
         let context = self.deployment.on(id)?;
         context.prepare().await?;
         let upgraded = self.releases.on(context.node().as_ref()).await?;

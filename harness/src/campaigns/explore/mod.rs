@@ -369,9 +369,11 @@ impl<'a> Search<'a> {
         explorer: Option<Arc<Explorer>>,
     ) -> Result<CheckedRun> {
         let (runs, silent) = (self.store.runs(), Progress::new(true));
-        (self.session)
-            .run_with(spec, seed, self.binary.clone(), &runs, &silent, explorer)
-            .await
+        let run = self
+            .session
+            .run_with(spec, seed, self.binary.clone(), &runs, &silent, explorer);
+        // The future is large, and a debug build copies it to the stack in each of its many callers.
+        Box::pin(run).await
     }
 
     async fn show_progress<T>(&self, summary_before: &Summary) -> T {

@@ -75,10 +75,7 @@ impl Sites {
             .to_string()
             .replacen("before write ", "before sync ", 1);
         site.point.operation() == "write"
-            && self
-                .known
-                .get(site)
-                .is_some_and(|known| known.has_survived_error)
+            && self.has_survived_error(site)
             && sync.parse().is_ok_and(|point| {
                 let sync = Site {
                     point,

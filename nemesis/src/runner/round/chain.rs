@@ -188,7 +188,7 @@ impl Round<'_, '_> {
                         hit.action.fault(hit.duration_ms, hit.variant),
                         hit.replace_leader,
                     ),
-                    _ => (reached.action.draw_fault(&mut self.stream.lock()), false),
+                    _ => (self.draw_fault(&reached), false),
                 };
                 let hit = PlannedHit {
                     action: reached.action,
@@ -230,6 +230,17 @@ impl Round<'_, '_> {
         };
         let (healed, injected) = tokio::join!(heal, inject);
         healed.and(injected)
+    }
+
+    fn draw_fault(&self, reached: &Reached) -> PlannedFault {
+        let carries_on = self
+            .explorer
+            .state()
+            .sites
+            .has_survived_error(&reached.site);
+        reached
+            .action
+            .draw_fault(carries_on, &mut self.stream.lock())
     }
 
     /// Lets a rename pass, delays the next one of its kind, and waits until the node is frozen after that. The file that

@@ -47,33 +47,31 @@ fn compare(seeds: Range<u64>, known: Vec<Sequence>) {
         Ok(kernels) => kernels,
         Err(why) => return tools::skip_unavailable(&why),
     };
-    let mut problems = Vec::new();
-    for (sequence, seed) in known
-        .iter()
-        .flat_map(|each| (0..6).map(move |seed| (each, seed)))
-    {
-        problems.extend(invented_state(&kernels, sequence, seed));
-        problems.extend(missed_state(&kernels[seed as usize % 2], sequence, seed));
+    // Proving that the model misses a state takes minutes, so the test ends at the first difference.
+    let check =
+        |difference: Option<String>| assert!(difference.is_none(), "{}", difference.unwrap());
+    let known = || {
+        known
+            .iter()
+            .flat_map(|each| (0..6).map(move |seed| (each, seed)))
+    };
+    for (sequence, seed) in known() {
+        check(invented_state(&kernels, sequence, seed));
+    }
+    for (sequence, seed) in known() {
+        check(missed_state(&kernels[seed as usize % 2], sequence, seed));
     }
     for seed in seeds {
-        problems.extend(invented_state(
+        check(invented_state(
             &kernels,
             &sequence::random(seed, true),
             seed,
         ));
         let sequence = sequence::random(seed, false);
-        problems.extend(
-            kernels
-                .iter()
-                .filter_map(|kernel| missed_state(kernel, &sequence, seed)),
-        );
+        for kernel in &kernels {
+            check(missed_state(kernel, &sequence, seed));
+        }
     }
-    assert!(
-        problems.is_empty(),
-        "{} differences:\n{}",
-        problems.len(),
-        problems.join("\n")
-    );
 }
 
 /// Runs a sequence on the model. Returns what a power loss leaves, and how many name operations it undoes.
