@@ -125,6 +125,10 @@ fn facts(results: &Results) -> Facts {
         .with("run", description)
         .with("operations", operations)
         .with("faults", faults)
+        .with_any(
+            "scenario",
+            results.checks.get("scenario").map(|check| &check.reason),
+        )
 }
 
 /// Returns the four key metrics: RTO, RPO, availability and latency.
