@@ -46,6 +46,19 @@ impl Interrupt {
         Ok(Self { receiver })
     }
 
+    /// Returns an interrupt that also happens when `true` is sent. Must be called inside the runtime.
+    pub(crate) fn with_trigger(&self) -> (Self, watch::Sender<bool>) {
+        let (trigger, receiver) = watch::channel(self.happened());
+        let (parent, sender) = (self.clone(), trigger.clone());
+        tokio::spawn(async move {
+            tokio::select! {
+                () = parent.wait() => drop(sender.send_replace(true)),
+                () = sender.closed() => {}
+            }
+        });
+        (Self { receiver }, trigger)
+    }
+
     pub fn watch(&self) -> watch::Receiver<bool> {
         self.receiver.clone()
     }

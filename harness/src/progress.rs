@@ -79,6 +79,11 @@ impl Progress {
         }
     }
 
+    /// Returns the name of the current phase.
+    pub(crate) fn current_phase(&self) -> String {
+        self.heartbeat.lock().phase.clone()
+    }
+
     /// Updates the progress line from the current state.
     pub fn update(&self, now: &ProgressState) {
         self.show(now.line());

@@ -7,7 +7,7 @@ steps:
   - name: {as: others, except: victim, count: all}
   - name: {as: holders, except: stale, count: all}
   - fault: {kind: kill, target: victim}
-  - wait: {compaction: {on: others}}
+  - wait: {compaction: {on: others, restart: if-faster}}
   - load: pause # The next snapshot would repair the damage.
   - fault: {kind: kill, target: stale}
   - inject: {phase: catch-up, on: victim, healing: victim, witness: true}

@@ -13,7 +13,7 @@ steps:
             - [{fault: {kind: partition, target: absent}}]
             - [{fault: {kind: hold, variant: both-ways, target: absent}}]
   - name: {as: others, except: absent, count: all}
-  - wait: {compaction: {on: others}}
+  - wait: {compaction: {on: others, restart: if-faster}}
   - inject: {phase: catch-up, on: absent, healing: absent, as: victim, survivor: survivor}
   - situation: {name: snapshot-transfer, proof: {installed-snapshot: absent}}
   - include: expose

@@ -18,6 +18,7 @@ use std::time::Duration;
 use testbed::disk::Filesystem;
 
 const DEFAULT_TIME: Duration = Duration::from_secs(600);
+const MAX_TIME_TO_COVER: Duration = Duration::from_secs(7 * 86_400);
 const DEFAULT_MIN_COVERAGE: u32 = 25;
 
 #[derive(Debug, Args)]
@@ -28,6 +29,12 @@ pub struct Explore {
     /// How long to search, after which the last findings may still be reduced [default: 10m]
     #[arg(long = "for", value_name = "TIME")]
     pub time: Option<Span>,
+    /// Search until every action was tried at every crash point, or until --for is over if that is given
+    #[arg(long)]
+    pub until_covered: bool,
+    /// Number of clusters at once, which is lowered while the CPUs are overloaded [default: as many as fit, up to 3 for each CPU]
+    #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1_000))]
+    pub jobs: Option<u16>,
     /// Directory name below the run store
     #[arg(long)]
     pub name: Option<String>,
@@ -144,6 +151,7 @@ pub fn run(args: &Explore) -> Result<u8> {
     library::check_names("--only", &args.only, &own)?;
     let checked = prepare::check_explorable(spec.clone(), args.binary.clone())?;
     session::within(&checked, args.output.quiet, async |session| {
+        let session = &session.with_jobs(args.jobs.map(usize::from))?;
         let store = match resumed {
             Some(directory) => Store::at(&directory.canonicalize().usage_at(directory)?),
             None => args.create(&spec, without, &own, &checked, session)?,
@@ -157,7 +165,11 @@ pub fn run(args: &Explore) -> Result<u8> {
                 &checked.program()?,
                 "start a new one with --continue",
             )?;
-            header.time_s = args.time.map_or(header.time_s, |time| time.0.as_secs_f64());
+            header.time_s = args
+                .time_limit()
+                .map_or(header.time_s, |time| time.as_secs_f64());
+            header.until_covered =
+                args.until_covered || header.until_covered && args.time.is_none();
             header.fail_fast = args.fail_fast;
             store.write_header(&header)?;
             remove_data_of_unfinished(store.path())?;
@@ -180,6 +192,11 @@ pub fn run(args: &Explore) -> Result<u8> {
 }
 
 impl Explore {
+    fn time_limit(&self) -> Option<Duration> {
+        let time = self.time.map(|time| time.0);
+        time.or(self.until_covered.then_some(MAX_TIME_TO_COVER))
+    }
+
     /// Returns the spec file, or the default, with the flags applied.
     fn resolve(&self) -> Result<Spec> {
         let mut spec = match &self.spec {
@@ -231,7 +248,7 @@ impl Explore {
             .contains(&true)
             || [self.earlier.is_some(), self.part.is_some(), self.no_reduce].contains(&true);
         if changes_spec {
-            let advice = "a resumed exploration takes only --for and --fail-fast. To change more, start a new one with --continue";
+            let advice = "a resumed exploration takes only --for, --until-covered, --jobs and --fail-fast. To change more, start a new one with --continue";
             return Err(advice).usage_at(directory);
         }
         Spec::read(&Store::spec(directory))
@@ -269,7 +286,8 @@ impl Explore {
             header.earlier = earlier.coverage_to_continue();
         }
         header.environment = session.environment().to_owned();
-        header.time_s = self.time.map_or(DEFAULT_TIME, |time| time.0).as_secs_f64();
+        header.time_s = self.time_limit().unwrap_or(DEFAULT_TIME).as_secs_f64();
+        header.until_covered = self.until_covered;
         (header.fail_fast, header.reduces) = (self.fail_fast, !self.no_reduce);
         (header.part, header.program) =
             (self.part.map(|part| part.to_string()), checked.program()?);

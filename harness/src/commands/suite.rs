@@ -46,6 +46,10 @@ pub struct SuiteArgs {
     /// Maximum number of times to run a test that misses its known bug
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=100), help_heading = "Selection")]
     pub attempts: u32,
+    /// Maximum number of clusters at once, for explorations and for tests that measure no time [default: 1 for tests; as
+    /// `explore` for explorations]
+    #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1_000))]
+    pub jobs: Option<u16>,
     /// Resume the newest suite run if it did not finish
     #[arg(long)]
     pub resume: bool,
@@ -136,6 +140,8 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
         return print_plan(args, &suite);
     }
     session::within(&checked, args.output.quiet, async |session| {
+        let jobs = args.jobs.map(usize::from);
+        let session = &session.with_jobs(jobs)?;
         let suite_dir = suite::open(&args.store.runs, &suite.name)?;
         let history = suite_dir.history().map_err(read_failure)?;
         let corpus = suite_dir.corpus(&history).map_err(read_failure)?;
@@ -171,7 +177,9 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
         let FinishedSuiteRun {
             mut summary,
             history,
-        } = runner.run_with_attempts(session, args.attempts).await?;
+        } = runner
+            .run_with_attempts(session, args.attempts, jobs.unwrap_or(1))
+            .await?;
         session.progress().finish();
         let report_document = suite::conclude(&suite_run, &mut summary, &history)?;
         if let Some(path) = &args.junit {

@@ -45,12 +45,26 @@ fn field(path: &str, name: &str) -> Option<String> {
     Some(line.split_once(':')?.1.trim().to_owned())
 }
 
-/// Returns the load average of the last minute divided by the number of CPUs, or 0 if it is not known.
-pub(crate) fn load_per_cpu() -> f64 {
-    let averages = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
-    let load = averages
-        .split(' ')
-        .next()
-        .and_then(|load| load.parse::<f64>().ok());
-    load.unwrap_or(0.0) / std::thread::available_parallelism().map_or(1.0, |cpus| cpus.get() as f64)
+pub(crate) fn cpus() -> usize {
+    std::thread::available_parallelism().map_or(1, |cpus| cpus.get())
+}
+
+/// Returns how many other threads are running or waiting for a CPU just now, or 0 if that is not known.
+pub(crate) fn runnable_threads() -> f64 {
+    let threads =
+        read("/proc/loadavg").and_then(|load| load.split([' ', '/']).nth(3)?.parse::<u32>().ok());
+    f64::from(threads.unwrap_or(0).saturating_sub(1))
+}
+
+/// Returns the clock ticks that all CPUs of this machine have spent idle, and in total.
+pub(crate) fn idle_and_total_ticks() -> (u64, u64) {
+    let stat = read("/proc/stat").unwrap_or_default();
+    let columns = stat.lines().next().unwrap_or_default().split_whitespace();
+    // The columns are user, nice, system, idle, iowait, irq, softirq and steal.
+    let ticks = Vec::from_iter(
+        columns
+            .filter_map(|ticks| ticks.parse::<u64>().ok())
+            .take(8),
+    );
+    (ticks.iter().skip(3).take(2).sum(), ticks.iter().sum())
 }

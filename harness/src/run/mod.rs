@@ -14,6 +14,8 @@ pub mod evaluation;
 mod failed_steps;
 mod faults;
 mod filesystem;
+mod isolated;
+pub(crate) mod jobs;
 mod load;
 pub mod machine;
 pub mod machines;

@@ -17,15 +17,19 @@ use std::sync::Arc;
 use testbed::doctor::{self, Choice};
 use testbed::netns::{self, Entered};
 use tokio::runtime::Runtime;
+use tokio::sync::watch;
 
 #[doc(hidden)]
 pub use crate::compat::run_session::*;
 
 /// The environment, progress display and interrupt handler for a sequence of runs.
+#[derive(Clone)]
 pub struct Session {
     choice: Choice,
     progress: Progress,
     interrupt: Interrupt,
+    /// The number of runs at once; `None` leaves it to the machine.
+    jobs: Option<usize>,
 }
 
 /// Chooses the environment for `checked`, and rejects one that is unavailable on this machine. `--plan` calls this too,
@@ -100,7 +104,68 @@ impl Session {
             choice,
             progress,
             interrupt,
+            jobs: Some(1),
         })
+    }
+
+    /// Returns this session with up to this many runs at once, or with the machine's default.
+    pub(crate) fn with_jobs(&self, jobs: Option<usize>) -> Result<Self> {
+        if jobs > Some(1) && !self.can_isolate() {
+            let environment = &self.choice.name;
+            return Err(Failure::usage(format!(
+                "--jobs: only `netns` can run several clusters at once, and this is `{environment}`. To use more machines, see --part"
+            )));
+        }
+        let jobs = if self.can_isolate() { jobs } else { Some(1) };
+        Ok(Self {
+            jobs,
+            ..self.clone()
+        })
+    }
+
+    pub(crate) fn jobs(&self) -> Option<usize> {
+        self.jobs
+    }
+
+    /// Returns whether runs can take place side by side.
+    pub(crate) fn can_isolate(&self) -> bool {
+        self.choice.name == "netns"
+    }
+
+    /// Returns a session whose runs also end, as at an interrupt, when `true` is sent.
+    pub(crate) fn with_trigger(&self) -> (Self, watch::Sender<bool>) {
+        let (interrupt, trigger) = self.interrupt.with_trigger();
+        (
+            Self {
+                interrupt,
+                ..self.clone()
+            },
+            trigger,
+        )
+    }
+
+    /// Like [`Self::run_with`], but other runs may take place meanwhile if [`Self::can_isolate`].
+    pub(crate) async fn run_beside(
+        &self,
+        spec: Spec,
+        seed: u64,
+        binary: Option<PathBuf>,
+        runs: PathBuf,
+        progress: Progress,
+        explorer: Option<Arc<Explorer>>,
+    ) -> Result<CheckedRun> {
+        let session = self.clone();
+        let run = async move || {
+            session
+                .run_with(spec, seed, binary, &runs, &progress, explorer)
+                .await
+        };
+        // These futures are large, and a debug build would copy them to the stack in each caller.
+        if self.can_isolate() {
+            Box::pin(super::isolated::run(run)).await
+        } else {
+            Box::pin(run()).await
+        }
     }
 
     /// Returns the name of the environment.

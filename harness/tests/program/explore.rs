@@ -6,9 +6,14 @@ use crate::runs::cluster_permit;
 use crate::sandbox::Sandbox;
 use crate::systems::store;
 use crate::tools::has;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::process::Stdio;
+use std::time::Duration;
+use testbed::process::within;
 
 const USAGE: i32 = 254;
 
@@ -87,6 +92,103 @@ fn a_correct_store_survives_and_its_exploration_can_be_resumed() {
     let resumed = run(&explored.sandbox, &args, VALID);
     assert_eq!(resumed["rounds"][0], explored.summary["rounds"][0]);
     assert!(resumed["injections"].as_u64() > explored.summary["injections"].as_u64());
+}
+
+#[test]
+fn jobs_run_side_by_side_and_an_interrupted_search_resumes() {
+    if !has(&["python3"]) || !can_inject("power-loss") {
+        return;
+    }
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
+    let system = store("checkpointer.yaml");
+    let args = [
+        "explore",
+        "--system",
+        &system,
+        "--jobs",
+        "3",
+        "--rate",
+        "50",
+        "--min-coverage",
+        "0",
+        "--json",
+    ];
+    let search = sandbox
+        .command(&args)
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let children = |directory: PathBuf| {
+        std::fs::read_dir(directory)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|entry| entry.path())
+    };
+    let journals = || {
+        let rounds = children(sandbox.dir.path().join("runs/explore/explore"))
+            .flat_map(|search| children(search.join("runs/round")));
+        rounds
+            .map(|round| round.join("faults.jsonl"))
+            .filter(|file| file.metadata().is_ok_and(|file| file.len() > 4_000))
+    };
+    assert!(within(
+        Duration::from_secs(120),
+        Duration::from_millis(50),
+        || journals().count() >= 3
+    ));
+    kill(Pid::from_raw(search.id() as i32), Signal::SIGINT).unwrap();
+    let interrupted: Value =
+        serde_json::from_slice(&search.wait_with_output().unwrap().stdout).unwrap();
+    assert_eq!(interrupted["exploration"]["finished"], false);
+    let rounds = interrupted["rounds"].as_array().unwrap();
+    let total_s: f64 = rounds
+        .iter()
+        .map(|round| round["seconds"].as_f64().unwrap())
+        .sum();
+    let elapsed_s = interrupted["seconds"].as_f64().unwrap();
+    assert!(
+        rounds.len() >= 3 && total_s > 1.5 * elapsed_s,
+        "{interrupted}"
+    );
+    assert!(
+        interrupted["steps"]["inject: steady"]["wall_s"].as_f64() > Some(0.0),
+        "{interrupted}"
+    );
+    for journal in journals() {
+        let log = std::fs::read_to_string(journal.with_file_name("shakedown.log")).unwrap();
+        assert_eq!(log.matches("run begins").count(), 1);
+        assert!(!journal.with_file_name("nodes/n1/data").exists());
+    }
+
+    let directory = journals()
+        .next()
+        .unwrap()
+        .ancestors()
+        .nth(4)
+        .unwrap()
+        .to_owned();
+    let longer = format!("{}s", elapsed_s as u64 + 12);
+    let args = [
+        "explore",
+        directory.to_str().unwrap(),
+        "--json",
+        "--for",
+        &longer,
+    ];
+    let resumed = run(&sandbox, &args, VALID);
+    assert!(resumed["injections"].as_u64() > interrupted["injections"].as_u64());
+}
+
+#[test]
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_search_until_covered_ends_when_every_action_was_tried() {
+    let flags = "--until-covered --nodes 1 --rate 50 --prefill 0B --without power-loss,disk-error,disk-full,disk-slow";
+    let Some(explored) = Explored::new(Some("rewrite"), flags, VALID) else {
+        return;
+    };
+    let reason = explored.summary["reason"].as_str().unwrap();
+    assert!(reason.ends_with("actions tried"), "{reason}");
 }
 
 #[test]

@@ -376,3 +376,29 @@ tests: [{name: reads}]
         Value::from(vec![corpus[0]["seed"].clone()])
     );
 }
+
+#[test]
+fn tests_that_measure_no_time_run_side_by_side() {
+    let sandbox = Sandbox::new();
+    let (code, _, why_not) = sandbox.run(&["test", "--env", "netns", "--plan"]);
+    if code != 0 {
+        return crate::tools::skip_unavailable(&why_not);
+    }
+    let defaults =
+        "{nodes: 3, nemesis: [], time: 3s, rate: 50, min_ops: 10, quiet: 0s, prefill: 0B}";
+    let tests = "[{name: a, expect: {rpo.lost: 0}}, {name: b}, {name: timed, expect: {availability.served: '> 0'}}]";
+    sandbox.write(
+        "s.yaml",
+        &format!("{{name: s, seeds: [1], defaults: {defaults}, tests: {tests}}}"),
+    );
+    let _permit = crate::runs::cluster_permit();
+    let (code, stdout, stderr) = sandbox.run(&["suite", "s.yaml", "--jobs", "3"]);
+    assert_eq!(code, 0, "{stdout}{stderr}");
+    assert!(
+        stderr.contains("batch: a, b\n") && stderr.contains("run 3: timed"),
+        "{stderr}"
+    );
+
+    let (code, _, refusal) = sandbox.run(&["suite", "s.yaml", "--jobs", "2", "--env", "loopback"]);
+    assert!(code == 254 && refusal.contains("only `netns`"), "{refusal}");
+}

@@ -33,7 +33,7 @@ use pace::Pace;
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use shares::Shares;
-use sites::Sites;
+use sites::{Reachable, Sites};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -144,9 +144,11 @@ pub struct RoundLog {
     pub scenarios: Vec<(Scenario, Option<String>)>,
 }
 
-/// The state of a search. It outlives the rounds, and may be queried while one is running.
+/// The state of a search. It outlives the rounds, and may be queried while one is running. Rounds that run side by side each
+/// have a [fork](Self::fork) of it.
 pub struct Explorer {
-    state: Mutex<State>,
+    state: Arc<Mutex<State>>,
+    round: Mutex<RoundState>,
     load: Arc<LoadControl>,
     added_sync: Option<Point>,
 }
@@ -155,16 +157,36 @@ pub(crate) struct State {
     pub sites: Sites,
     pub shares: Shares,
     pub pace: Pace,
-    pub snapshots: SnapshotRate,
     /// Whether it only repeats one scenario, as a test does.
     pub is_repeating: bool,
     pub masking: Masking,
-    pub log: RoundLog,
     pub injections: u64,
     /// Moving average of the time from the end of a fault until the servers are verified.
     pub recovery: Duration,
     /// The actions that the last round's cluster supported.
     pub actions: Vec<Action>,
+}
+
+/// What an explorer knows about its current round.
+pub(crate) struct RoundState {
+    pub snapshots: SnapshotRate,
+    pub reachable: Reachable,
+    pub log: RoundLog,
+    /// The step that it is taking.
+    pub activity: String,
+    pub is_proving_failure: bool,
+}
+
+impl RoundState {
+    fn new() -> Mutex<Self> {
+        Mutex::new(Self {
+            snapshots: SnapshotRate::Fixed,
+            reachable: Reachable::default(),
+            log: RoundLog::default(),
+            activity: String::new(),
+            is_proving_failure: false,
+        })
+    }
 }
 
 impl Explorer {
@@ -174,20 +196,38 @@ impl Explorer {
             sites: Sites::new(Box::new(is_own)),
             shares: Shares::new(Scenario::built_in().cloned()),
             pace: Pace::default(),
-            snapshots: SnapshotRate::Fixed,
             is_repeating: false,
             masking: Masking::default(),
-            log: RoundLog::default(),
             injections: 0,
             recovery: Duration::ZERO,
             actions: Vec::new(),
         });
-        let load = Arc::default();
         Self {
-            state,
-            load,
+            state: Arc::new(state),
+            round: RoundState::new(),
+            load: Arc::default(),
             added_sync: None,
         }
+    }
+
+    /// Returns an explorer for one more round of this search. It shares the coverage and all that was learned.
+    pub fn fork(&self) -> Self {
+        Self {
+            state: self.state.clone(),
+            round: RoundState::new(),
+            load: Arc::default(),
+            added_sync: self.added_sync.clone(),
+        }
+    }
+
+    /// Returns the step that its round is taking, such as `wait: leader`.
+    pub fn activity(&self) -> String {
+        self.round().activity.clone()
+    }
+
+    /// Returns whether its round only waits for the proof that a server never starts again.
+    pub fn is_proving_failure(&self) -> bool {
+        self.round().is_proving_failure
     }
 
     /// Makes the disks of its runs sync after the operation at this point, as if the store did.
@@ -222,9 +262,9 @@ impl Explorer {
     /// Decides whether the next round has a long checkpoint interval, which the caller then sets. Without this call,
     /// every scenario runs in every round.
     pub fn choose_rare_snapshots(&self) -> bool {
-        let mut state = self.state();
-        state.snapshots = state.shares.next_snapshot_rate();
-        state.snapshots == SnapshotRate::Rare
+        let snapshots = self.state().shares.next_snapshot_rate();
+        self.round().snapshots = snapshots;
+        snapshots == SnapshotRate::Rare
     }
 
     /// Adds the time that an earlier search has spent on a scenario, in this many episodes.
@@ -239,14 +279,14 @@ impl Explorer {
 
     /// Returns why the cluster allows none of the scenarios, if that is so.
     pub fn why_idle(&self) -> Option<String> {
-        let scenarios = &self.state().log.scenarios;
+        let scenarios = &self.round().log.scenarios;
         let reasons = Option::<Vec<_>>::from_iter(scenarios.iter().map(|(_, why)| why.clone()))?;
         reasons.into_iter().next()
     }
 
     /// Returns the episodes since the last call of [`Self::take_round`].
     pub fn episodes(&self) -> Vec<Episode> {
-        self.state().log.episodes.clone()
+        self.round().log.episodes.clone()
     }
 
     /// The kinds of fault that can be excluded. Kills and network faults are needed to reach all phases.
@@ -267,13 +307,17 @@ impl Explorer {
         self.state().sites.remember(site, tries);
     }
 
+    /// Marks a site as known from an earlier build, so that those that are new in this one come first.
+    pub fn mark_as_old(&self, site: &Site) {
+        self.state().sites.mark_as_old(site);
+    }
+
     /// Returns the log of everything since the last call.
     pub fn take_round(&self) -> RoundLog {
-        let mut state = self.state();
-        let sites = state.sites.in_order();
+        let sites = self.state().sites.in_order();
         RoundLog {
             sites,
-            ..std::mem::take(&mut state.log)
+            ..std::mem::take(&mut self.round().log)
         }
     }
 
@@ -299,5 +343,14 @@ impl Explorer {
 
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock()
+    }
+
+    /// If [`Self::state`] is needed too, it must be locked first.
+    pub(crate) fn round(&self) -> MutexGuard<'_, RoundState> {
+        self.round.lock()
+    }
+
+    pub(crate) fn set_activity(&self, activity: impl Into<String>) {
+        self.round().activity = activity.into();
     }
 }

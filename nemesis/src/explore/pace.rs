@@ -14,6 +14,10 @@ const ASSUMED_ELECTION: Duration = Duration::from_millis(1_500);
 /// Bounds of the time to wait for a leader or a write. Some systems take 20 seconds to elect one.
 const MIN_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_TIMEOUT: Duration = Duration::from_secs(30);
+/// A restart is tried this often before it must have forced a snapshot.
+const SHORTCUT_TRIALS: u32 = 3;
+/// One catch-up in this many does without it, since a restart also drops the old appends that race with a snapshot.
+const SHORTCUT_PERIOD: u32 = 6;
 
 pub(crate) struct Pace {
     start: Option<Duration>,
@@ -24,6 +28,16 @@ pub(crate) struct Pace {
     pub absence: Duration,
     /// Downtime of the last follower.
     pub last_absence: Duration,
+    shortcut: RestartShortcut,
+}
+
+/// What restarting the other servers has done for the catch-ups of a follower.
+#[derive(Default)]
+struct RestartShortcut {
+    /// The catch-ups that could have used it.
+    chances: u32,
+    successes: u32,
+    failures: u32,
 }
 
 impl Default for Pace {
@@ -34,6 +48,7 @@ impl Default for Pace {
             is_silent_alone: false,
             absence: FIRST_ABSENCE,
             last_absence: Duration::ZERO,
+            shortcut: RestartShortcut::default(),
         }
     }
 }
@@ -77,6 +92,24 @@ impl Pace {
         self.last_absence >= COSTLY_ABSENCE
     }
 
+    /// Decides whether the next follower is left behind by restarting the other servers.
+    pub fn take_restart_shortcut(&mut self) -> bool {
+        let RestartShortcut {
+            chances,
+            successes,
+            failures,
+        } = &mut self.shortcut;
+        *chances += 1;
+        let works = *successes > 0 && *failures <= 2 * *successes;
+        (works || *chances <= SHORTCUT_TRIALS) && !chances.is_multiple_of(SHORTCUT_PERIOD)
+    }
+
+    /// Records whether a follower was seen to need a snapshot after such a restart.
+    pub fn record_restart_shortcut(&mut self, has_worked: bool) {
+        self.shortcut.successes += u32::from(has_worked);
+        self.shortcut.failures += u32::from(!has_worked);
+    }
+
     /// Adapts the follower's downtime to whether the last one needed a snapshot. If that is unknown, cycles through all
     /// downtimes.
     pub fn record_catch_up(&mut self, needed_snapshot: Option<bool>) {
@@ -100,6 +133,20 @@ fn slow_average(average: Option<Duration>, sample: Duration) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_restart_shortcut_is_kept_only_if_it_forces_snapshots() {
+        for (works, expected) in [(false, 3), (true, 10)] {
+            let (mut pace, mut uses) = (Pace::default(), 0);
+            for _ in 0..12 {
+                if pace.take_restart_shortcut() {
+                    uses += 1;
+                    pace.record_restart_shortcut(works);
+                }
+            }
+            assert_eq!(uses, expected);
+        }
+    }
 
     #[test]
     fn the_timeout_is_generous_until_an_election_was_timed_and_grows_when_it_expires() {

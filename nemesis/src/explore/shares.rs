@@ -33,6 +33,15 @@ struct Entry {
     choices: Choices,
     spent: Duration,
     episodes: u32,
+    /// The episodes that have begun in any round, and have not been charged yet.
+    running: u32,
+}
+
+impl Entry {
+    /// Returns its time, including an estimate for the running episodes. Otherwise all rounds would choose the same scenario.
+    fn committed(&self) -> Duration {
+        self.spent + self.spent / self.episodes.max(1) * self.running
+    }
 }
 
 impl Shares {
@@ -42,6 +51,7 @@ impl Shares {
             scenario,
             choices: Choices::default(),
             episodes: 0,
+            running: 0,
         });
         Self {
             entries: entries.collect(),
@@ -76,7 +86,7 @@ impl Shares {
             };
             let weight = own().map(|entry| entry.scenario.weight).sum();
             own()
-                .map(|entry| entry.spent)
+                .map(Entry::committed)
                 .sum::<Duration>()
                 .checked_div(weight)
         };
@@ -99,9 +109,10 @@ impl Shares {
         // Few rounds have rare snapshots, so a scenario that has not run yet must not wait for the next one.
         let is_rare = conditions.snapshots == SnapshotRate::Rare;
         let entry = possible.min_by_key(|entry| {
-            let can_wait = !is_rare || entry.episodes > 0;
-            (can_wait, entry.spent / entry.scenario.weight)
+            let can_wait = !is_rare || entry.episodes + entry.running > 0;
+            (can_wait, entry.committed() / entry.scenario.weight)
         })?;
+        entry.running += 1;
         let steps = entry
             .choices
             .draw(&entry.scenario.steps, conditions, stream);
@@ -115,10 +126,9 @@ impl Shares {
             return;
         };
         entry.episodes += 1;
+        entry.running = entry.running.saturating_sub(1);
         entry.spent += match own_injection(&entry.scenario) {
-            Some(inject)
-                if has_own_phase(inject.phase) && !inject.witness && is_lagging(inject.phase) =>
-            {
+            Some(inject) if is_for_coverage(inject) && is_lagging(inject.phase) => {
                 took / LAGGING_DISCOUNT
             }
             None if entry.episodes > NOVEL_EPISODES => took * ROUTINE_SURCHARGE,
@@ -148,9 +158,13 @@ fn own_injection(scenario: &Scenario) -> Option<&Inject> {
     })
 }
 
-/// Returns whether a phase has file operations that the steady phase does not reach.
-fn has_own_phase(phase: Phase) -> bool {
-    matches!(phase, Phase::CatchUp | Phase::Maintenance | Phase::Join)
+/// Returns whether an injection is the cheapest way to file operations that the steady phase does not reach.
+fn is_for_coverage(inject: &Inject) -> bool {
+    match inject.phase {
+        Phase::CatchUp | Phase::Maintenance | Phase::Join | Phase::Election => !inject.witness,
+        Phase::Truncation => true,
+        _ => false,
+    }
 }
 
 #[cfg(test)]

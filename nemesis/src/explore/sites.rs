@@ -19,6 +19,8 @@ const MAX_SITES: usize = 400;
 /// Maximum number of power losses that unsynced files of one name trigger. Many such files, like pid files, do not
 /// matter.
 const MAX_LOSSES: u32 = 3;
+/// A site that was awaited in vain this often no longer earns its phase more time.
+const MAX_MISSES: u32 = 4;
 /// Maximum number of passes of a point to skip before injecting there.
 const MAX_SKIPS: u64 = 16;
 /// The passes of a frequent write that successive tries skip in the steady phase, from the second try on.
@@ -38,13 +40,34 @@ pub(crate) struct Sites {
     draws: BTreeMap<(Phase, Action), u32>,
     /// How often the files of each masked name were seen closed and unsynced.
     losses: BTreeMap<Point, u32>,
-    /// In a round with rare snapshots, the steady points that it has passed. The others are not worth waiting for.
-    reachable: Option<BTreeSet<Point>>,
     is_own: Box<dyn Fn(&Site) -> bool + Send>,
+}
+
+/// In a round with rare snapshots, the steady points that it has passed. The others are not worth waiting for.
+#[derive(Default)]
+pub(crate) struct Reachable(Option<BTreeSet<Point>>);
+
+impl Reachable {
+    pub fn new(has_rare_snapshots: bool) -> Self {
+        Self(has_rare_snapshots.then(BTreeSet::new))
+    }
+
+    pub fn observe(&mut self, phase: Phase, passed: &[(Point, u64)]) {
+        if let (Phase::Steady, Some(points)) = (phase, &mut self.0) {
+            points.extend(passed.iter().map(|(point, _)| point.clone()));
+        }
+    }
+
+    fn contains(&self, site: &Site) -> bool {
+        let points = self.0.as_ref().filter(|_| site.phase == Phase::Steady);
+        points.is_none_or(|points| points.contains(&site.point))
+    }
 }
 
 #[derive(Default)]
 struct SiteStats {
+    /// Whether an earlier build had it too.
+    is_old: bool,
     passes: u64,
     /// Maximum number of passes in one window.
     max_passes: u64,
@@ -62,7 +85,11 @@ impl SiteStats {
 
     /// Returns whether the site was missed before and has had no kill yet, in which case it always stays armed.
     fn is_rare_and_unkilled(&self) -> bool {
-        self.tries(Action::Kill) + self.tries(Action::WitnessKill) == 0 && self.misses > 0
+        !self.is_killed() && self.misses > 0
+    }
+
+    fn is_killed(&self) -> bool {
+        self.tries(Action::Kill) + self.tries(Action::WitnessKill) > 0
     }
 }
 
@@ -104,26 +131,19 @@ impl Sites {
             steady_time: Duration::ZERO,
             draws: BTreeMap::new(),
             losses: BTreeMap::new(),
-            reachable: None,
             is_own,
         }
     }
 
-    pub fn begin_round(&mut self, has_rare_snapshots: bool) {
-        self.reachable = has_rare_snapshots.then(BTreeSet::new);
-    }
-
     /// Returns whether the steady phase must be observed before anything can be chosen in it.
-    pub fn needs_observation(&self) -> bool {
-        !self.has_seen(Phase::Steady) || self.reachable.as_ref().is_some_and(BTreeSet::is_empty)
+    pub fn needs_observation(&self, reachable: &Reachable) -> bool {
+        !self.has_seen(Phase::Steady) || reachable.0.as_ref().is_some_and(BTreeSet::is_empty)
     }
 
-    fn is_reachable(&self, site: &Site) -> bool {
-        let reachable = self
-            .reachable
-            .as_ref()
-            .filter(|_| site.phase == Phase::Steady);
-        reachable.is_none_or(|points| points.contains(&site.point))
+    pub fn mark_as_old(&mut self, site: &Site) {
+        if let Some(known) = self.known.get_mut(site) {
+            known.is_old = true;
+        }
     }
 
     pub fn remember(&mut self, site: Site, tries: impl IntoIterator<Item = (Action, u32)>) {
@@ -174,9 +194,6 @@ impl Sites {
             if site.phase != phase || is_new && free_slots == 0 {
                 continue;
             }
-            if let (Phase::Steady, Some(reachable)) = (phase, &mut self.reachable) {
-                reachable.insert(point.clone());
-            }
             if is_new {
                 let at = position.map_or(self.order.len(), |position| position + 1);
                 self.order.insert(at, site.clone());
@@ -189,9 +206,9 @@ impl Sites {
         }
     }
 
-    pub fn record_steady_time(&mut self, time: Duration) {
+    pub fn record_steady_time(&mut self, time: Duration, reachable: &Reachable) {
         // The rates of the other points would seem lower than they are.
-        if self.reachable.is_none() {
+        if reachable.0.is_none() {
             self.steady_time += time;
         }
     }
@@ -240,14 +257,21 @@ impl Sites {
         phase: Phase,
         roles: &[Role],
         possible: &[Action],
+        reachable: &Reachable,
         stream: &mut Stream,
     ) -> Choice {
         let sites = || {
             self.in_phase(phase)
-                .filter(|(site, _)| roles.contains(&site.role) && self.is_reachable(site))
+                .filter(|(site, _)| roles.contains(&site.role) && reachable.contains(site))
+        };
+        // A truncation is only ever followed by a hand-over.
+        let kill = if phase == Phase::Truncation {
+            Action::WitnessKill
+        } else {
+            Action::Kill
         };
         let has_unkilled = sites().any(|(site, known)| {
-            known.misses == 0 && known.tries(Action::Kill) == 0 && (self.is_own)(site)
+            known.misses == 0 && known.tries(kill) == 0 && (self.is_own)(site)
         });
         let useful = possible
             .iter()
@@ -345,7 +369,8 @@ impl Sites {
         sites
     }
 
-    /// Returns whether the share of this phase's sites that were tried is less than half that of the steady phase.
+    /// Returns whether the share of this phase's sites that were tried is less than half that of the steady phase, or whether
+    /// the steady phase has had its kills and this one has not.
     pub fn is_lagging(&self, phase: Phase) -> bool {
         let tried_and_known = |phase| {
             let tried = self
@@ -355,7 +380,14 @@ impl Sites {
         };
         let ((tried, known), (steady_tried, steady_known)) =
             (tried_and_known(phase), tried_and_known(Phase::Steady));
-        2 * tried * steady_known < steady_tried * known
+        let unkilled = |phase| {
+            let sites = self.in_phase(phase).map(|(_, known)| known);
+            sites
+                .filter(|known| !known.is_killed() && known.misses < MAX_MISSES)
+                .count()
+        };
+        let is_steady_done = steady_known > 0 && 10 * unkilled(Phase::Steady) <= steady_known;
+        2 * tried * steady_known < steady_tried * known || is_steady_done && unkilled(phase) > 0
     }
 
     pub fn coverage(&self) -> (usize, usize) {

@@ -11,6 +11,7 @@ mod unsynced;
 mod window;
 
 use super::{Flow, Run};
+use crate::explore::sites::Reachable;
 use crate::explore::{Action, Episode, Explorer, Omitted, Phase, Role, fault};
 use crate::scenario::draw::{Conditions, SnapshotRate};
 use crate::scenario::{LoadControl, Scenario};
@@ -38,6 +39,8 @@ const MIN_EPISODE: Duration = Duration::from_millis(50);
 /// The time of an episode counts this many times if it found no crash point at all, as in a store that only changes mapped
 /// memory. That leaves the time to the faults that need none.
 const FUTILE_SURCHARGE: u32 = 20;
+/// After this many exits in a row, a server will most likely never start, and the search need not wait for the proof.
+const SUSPICIOUS_EXITS: usize = 3;
 
 pub(super) struct Round<'r, 'a> {
     run: &'r Run<'a>,
@@ -77,9 +80,8 @@ impl<'r, 'a> Round<'r, 'a> {
         state.actions.clone_from(&actions);
         let omitted = state.masking.begin_round();
         actions.retain(|action| !omitted.at_points.contains(&action.kind()));
-        state
-            .sites
-            .begin_round(state.snapshots == SnapshotRate::Rare);
+        let round = &mut *explorer.round();
+        round.reachable = Reachable::new(round.snapshots == SnapshotRate::Rare);
         let load = explorer.load();
         load.reset();
         Self {
@@ -109,6 +111,7 @@ impl<'r, 'a> Round<'r, 'a> {
         }
         let end = (run.ctx.clock).at(Duration::from_millis(run.plan.duration_ms));
         loop {
+            self.explorer.set_activity("await a healthy cluster");
             let any_leader = fault(Kind::Kill, Target::Leader, 0);
             let Some(view) = run.await_turn(&any_leader).await? else {
                 break;
@@ -128,6 +131,7 @@ impl<'r, 'a> Round<'r, 'a> {
             }
             run.wait(began + MIN_EPISODE, None).await?;
         }
+        self.explorer.set_activity("final checks");
         run.wait_after_last_fault(Instant::now()).await
     }
 
@@ -142,7 +146,7 @@ impl<'r, 'a> Round<'r, 'a> {
         self.record_passes(Phase::Start, &starting).await;
         disks::usage::await_first_write(ctx, &nodes).await;
         if let Err(bypass @ crate::Error::NoEffect(_)) = disks::usage::check(ctx, &nodes).await {
-            self.explorer.state().log.bypass = Some(bypass.to_string());
+            self.explorer.round().log.bypass = Some(bypass.to_string());
             return false;
         }
         true
@@ -158,9 +162,9 @@ impl<'r, 'a> Round<'r, 'a> {
         };
         let with_reason =
             |scenario: &Scenario| (scenario.clone(), conditions.why_not(&scenario.steps));
-        state.log.scenarios = state.shares.scenarios().map(with_reason).collect();
+        self.explorer.round().log.scenarios = state.shares.scenarios().map(with_reason).collect();
         if !state.is_repeating {
-            conditions.snapshots = state.snapshots;
+            conditions.snapshots = self.explorer.round().snapshots;
             conditions.has_other_faults = !plan.faults.is_empty();
             // These change the membership, so only the rounds that have drawn them use them.
             for kind in [Kind::Members, Kind::Wipe] {
@@ -184,6 +188,16 @@ impl<'r, 'a> Round<'r, 'a> {
             .any(|exit| !exit.with_host && !errors.contains(&exit.node))
     }
 
+    fn has_crash_loop(&self) -> bool {
+        let ctx = self.run.ctx;
+        let crash_loops = ctx
+            .env
+            .nodes()
+            .iter()
+            .filter_map(|node| self.run.supervisor.crash_loop(node.id(), ctx.clock.now()));
+        crash_loops.map(|crash_loop| crash_loop.exits.len()).max() >= Some(SUSPICIOUS_EXITS)
+    }
+
     /// Waits until the observer has verified the servers, and returns whether it has.
     async fn verify(&self) -> Result<bool> {
         let (run, began) = (self.run, Instant::now());
@@ -194,7 +208,9 @@ impl<'r, 'a> Round<'r, 'a> {
             return Ok(false);
         }
         let timeout = VERIFICATION_TIMEOUT + 2 * run.ctx.servers()?.answers_within();
+        self.explorer.set_activity("verify");
         loop {
+            self.explorer.round().is_proving_failure = self.has_crash_loop();
             let is_verified = run.observer.lock().has_verified();
             let until = Instant::now()
                 + if is_verified {
@@ -273,7 +289,7 @@ impl<'r, 'a> Round<'r, 'a> {
             state.sites.record_violation(first.action);
         }
         if !episode.faults.is_empty() || state.is_repeating {
-            state.log.episodes.push(episode);
+            self.explorer.round().log.episodes.push(episode);
         }
     }
 }

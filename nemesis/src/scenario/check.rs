@@ -198,7 +198,7 @@ impl Scope {
             }
             Wait::Campaign { by, against } => self.servers(&[by, against]),
             Wait::Response(servers) | Wait::Commit(servers) => self.servers(&[servers]),
-            Wait::Compaction { on, blind_ms } => {
+            Wait::Compaction { on, blind_ms, .. } => {
                 in_range("blind_ms", blind_ms.unwrap_or(0), 0, MAX_WAIT_MS)?;
                 self.servers(&[on])
             }

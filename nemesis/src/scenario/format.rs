@@ -1,7 +1,7 @@
 //! Formats a scenario as a YAML file with one step on each line, and as sentences for a report.
 
 use super::Scenario;
-use super::step::{Fault, Load, Names, PlannedHit, Step, Wait};
+use super::step::{Fault, Load, Names, PlannedHit, RestartShortcut, Step, Wait};
 use crate::explore::Action;
 use crate::{Kind, Target};
 use itertools::Itertools;
@@ -108,6 +108,11 @@ fn describe(step: &Step) -> Vec<String> {
         }
         Step::Wait(Wait::Campaign { by, .. }) => format!("wait until {by} asks for votes"),
         Step::Wait(Wait::Commit(server)) => format!("wait until {server} commits"),
+        Step::Wait(Wait::Compaction {
+            on,
+            restart: Some(RestartShortcut::Always),
+            ..
+        }) => format!("wait for a snapshot on {on}, and restart them to empty their logs"),
         Step::Wait(Wait::Compaction { on, .. }) => format!("wait for a log compaction on {on}"),
         _ => return Vec::new(),
     };

@@ -268,7 +268,19 @@ pub(crate) enum Wait {
         on: Names,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         blind_ms: Option<u64>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        restart: Option<RestartShortcut>,
     },
+}
+
+/// Whether servers are restarted to make them discard their log. Many keep the entries before their last snapshot only in
+/// memory, so this saves the writes that would push those out.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum RestartShortcut {
+    /// If those writes are many, and a restart has not been seen to leave the log in place.
+    IfFaster,
+    Always,
 }
 
 /// Counts a situation as reached if its proof holds now.

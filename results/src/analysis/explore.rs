@@ -6,7 +6,8 @@ pub use scenarios::{ScenarioCoverage, SituationCoverage};
 
 use crate::amounts::pluralize;
 use crate::records::explore::{
-    Entry, Exploration, Finding, Outcome, Round, ScenarioRecord, Site, SiteCoverage, Store, Tally,
+    Entry, Exploration, Finding, Outcome, Round, ScenarioRecord, Site, SiteCoverage, StepTime,
+    Store, Tally,
 };
 use crate::records::run_dir::Result;
 use checker::Validity;
@@ -41,8 +42,11 @@ pub struct Summary {
     /// Snapshots that followers installed in their catch-ups; `None` if the store does not count them.
     pub snapshots_installed: Option<u64>,
     pub other_faults: BTreeMap<String, u32>,
+    /// The time that the steps of all rounds took, by their names.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub steps: BTreeMap<String, StepTime>,
     pub findings: Vec<MergedFinding>,
-    /// The rounds, without their injections and episodes.
+    /// The rounds, without their injections, episodes and steps.
     pub rounds: Vec<Round>,
 }
 
@@ -106,7 +110,10 @@ impl Summary {
                 earlier: Vec::new(),
                 ..exploration.clone()
             },
-            seconds: findings.iter().map(|finding| finding.reduction_s).sum(),
+            seconds: findings
+                .iter()
+                .map(|finding| finding.share_s.unwrap_or(finding.reduction_s))
+                .sum(),
             injections: 0,
             undecided: 0,
             phases_not_seen: exploration
@@ -120,6 +127,7 @@ impl Summary {
             situations: scenarios::situations(&known_scenarios, &episodes),
             snapshots_installed: None,
             other_faults: BTreeMap::new(),
+            steps: BTreeMap::new(),
             findings: merge(findings),
             rounds: Vec::new(),
         };
@@ -193,7 +201,12 @@ impl Summary {
         if let Some(installed) = round.snapshots_installed {
             *self.snapshots_installed.get_or_insert(0) += installed;
         }
-        self.seconds += round.seconds;
+        for (name, time) in std::mem::take(&mut round.steps) {
+            let total = self.steps.entry(name).or_default();
+            total.wall_s += time.wall_s;
+            total.cpu_s += time.cpu_s;
+        }
+        self.seconds += round.share_s.unwrap_or(round.seconds);
         self.rounds.push(round);
     }
 
@@ -311,25 +324,41 @@ impl Summary {
         Some(format!("a valid verdict needs {needed}"))
     }
 
-    /// Describes how many of the known actions were tried, and how long the others would take at the rate so far.
+    /// Describes how many of the known actions were tried, and how long the others would take.
     fn progress(&self) -> Option<String> {
-        let tallies = || self.sites.iter().flat_map(|site| site.actions.values());
-        let (tried, all) = (
-            tallies().filter(|tally| tally.tried > 0).count(),
-            tallies().count(),
-        );
-        if self.injections == 0 {
-            return None;
-        }
+        let ((tried, all), minutes) = (self.actions_tried(), self.minutes_to_cover()?);
         let mut text = format!("{tried} of {} tried", pluralize(all, "action"));
         if tried < all {
-            // Some injections repeat an action, so this is a lower bound.
-            let searching_s: f64 = self.rounds.iter().map(|round| round.seconds).sum();
-            let minutes =
-                (searching_s / self.injections as f64 * (all - tried) as f64 / 60.0).ceil();
             text += &format!(", the rest take at least {minutes} min");
         }
         Some(text)
+    }
+
+    /// Returns how many of the known actions were tried, and their number.
+    pub fn actions_tried(&self) -> (usize, usize) {
+        let tallies = || self.sites.iter().flat_map(|site| site.actions.values());
+        (
+            tallies().filter(|tally| tally.tried > 0).count(),
+            tallies().count(),
+        )
+    }
+
+    /// Returns the minutes that the untried actions take at the rate so far. Some injections repeat an action, so this is a
+    /// lower bound.
+    pub fn minutes_to_cover(&self) -> Option<f64> {
+        let (tried, all) = self.actions_tried();
+        Some(((all - tried) as f64 / self.injections_per_minute()?).ceil())
+    }
+
+    /// Returns the rate of injections during the rounds, or `None` if there was none.
+    pub fn injections_per_minute(&self) -> Option<f64> {
+        let shares = self
+            .rounds
+            .iter()
+            .map(|round| round.share_s.unwrap_or(round.seconds));
+        let searching_s: f64 = shares.sum();
+        (self.injections > 0 && searching_s > 0.0)
+            .then(|| self.injections as f64 * 60.0 / searching_s)
     }
 }
 

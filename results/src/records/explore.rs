@@ -45,6 +45,9 @@ pub struct Exploration {
     pub min_injections: usize,
     /// The percentage of the crash points that must have been tried for a valid verdict. A part needs only its share.
     pub min_coverage: u32,
+    /// Whether it ends before the time limit once every action has been tried.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub until_covered: bool,
     pub fail_fast: bool,
     /// Whether findings are reduced to their mildest conditions.
     pub reduces: bool,
@@ -164,6 +167,12 @@ pub struct Round {
     /// Its directory, relative to that of the exploration; empty if the run failed to start.
     pub run: String,
     pub seconds: f64,
+    /// Its share of the exploration's duration, which is less than `seconds` if other runs took place beside it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub share_s: Option<f64>,
+    /// The time that its steps took, by their names.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub steps: BTreeMap<String, StepTime>,
     /// Unknown only if a check could not decide. A fault that had no effect is merely not counted.
     pub valid: Option<Validity>,
     pub reason: String,
@@ -181,6 +190,15 @@ pub struct Round {
     /// The likely cause of a round that was undecided or could not be executed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub blame: Option<super::suite::Blame>,
+}
+
+/// The time that was spent on one kind of step.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct StepTime {
+    pub wall_s: f64,
+    /// Of the harness, the servers and the clients together. Runs that take place side by side are charged equal parts.
+    pub cpu_s: f64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -287,6 +305,9 @@ pub struct Finding {
     /// The runs of the reduction, and their total duration.
     pub attempts: Vec<Attempt>,
     pub reduction_s: f64,
+    /// The reduction's share of the exploration's duration, which is less than `reduction_s` if rounds ran beside it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub share_s: Option<f64>,
     /// The last file operations before the injection, oldest first, and the one at which it hit.
     pub last_operations: Vec<String>,
     pub operation: Option<String>,

@@ -244,7 +244,11 @@ fn holds_suite_runs(path: &Path) -> bool {
 
 fn point_latest(root: &Path, target: &Path) -> Result<()> {
     let link = root.join("latest");
-    let temporary = root.join(format!(".latest-{}", std::process::id()));
+    let temporary = root.join(format!(
+        ".latest-{}-{:?}",
+        std::process::id(),
+        std::thread::current().id()
+    ));
     let _ = fs::remove_file(&temporary);
     std::os::unix::fs::symlink(target, &temporary).map_err(io_error("link", &temporary))?;
     fs::rename(&temporary, &link).map_err(io_error("link", &link))

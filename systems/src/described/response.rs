@@ -18,6 +18,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::de::{self, Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::Value;
 use std::borrow::Cow;
+use std::collections::HashMap;
 use std::fmt;
 use std::str::FromStr;
 use std::sync::OnceLock;
@@ -34,6 +35,8 @@ pub struct ServerResponse {
     pub error: Option<String>,
     /// The body as JSON. Parsed on first use, except for Redis replies, which are converted on arrival.
     json: OnceLock<Option<Value>>,
+    /// The body as metrics, parsed on first use. A cached status response is read at every poll.
+    metrics: OnceLock<HashMap<String, f64>>,
 }
 
 /// A selector that extracts one value from a response, such as `json.kvs.0.value|unbase64`.
@@ -140,7 +143,12 @@ impl Selector {
             }),
             Source::Json(path) => response.json().map_or(Value::Null, |json| walk(json, path)),
             Source::Field(name) => field(&response.text, name).map_or(Value::Null, Value::from),
-            Source::Metric(name) => metric(&response.text, name).map_or(Value::Null, Value::from),
+            Source::Metric(name) => {
+                let metrics = response.metrics.get_or_init(|| metrics(&response.text));
+                metrics
+                    .get(name)
+                    .map_or(Value::Null, |sum| Value::from(*sum))
+            }
         };
         let mut filters = self.filters.iter();
         filters.try_fold(found, |value, filter| filter.apply(value))
@@ -221,16 +229,21 @@ fn field<'a>(text: &'a str, name: &str) -> Option<&'a str> {
     })
 }
 
-fn metric(text: &str, name: &str) -> Option<f64> {
-    let values = text.lines().filter_map(|line| {
-        let rest = line.strip_prefix(name)?;
-        let value = match rest.split_once('}') {
-            Some((_, value)) if rest.starts_with('{') => value,
-            _ => rest.strip_prefix(' ')?,
-        };
-        value.split_whitespace().next()?.parse::<f64>().ok()
-    });
-    values.reduce(|sum, value| sum + value)
+/// Returns the sum of each Prometheus metric over its labels.
+fn metrics(text: &str) -> HashMap<String, f64> {
+    let mut sums = HashMap::new();
+    let samples = text
+        .lines()
+        .filter(|line| !line.starts_with('#'))
+        .filter_map(|line| {
+            let (name, rest) = line.split_at(line.find(['{', ' '])?);
+            let value = rest.rsplit_once('}').map_or(rest, |(_, value)| value);
+            Some((name, value.split_whitespace().next()?.parse::<f64>().ok()?))
+        });
+    for (name, value) in samples {
+        *sums.entry(name.to_owned()).or_default() += value;
+    }
+    sums
 }
 
 impl FromStr for Selector {

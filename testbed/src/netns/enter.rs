@@ -71,6 +71,14 @@ pub fn is_inside() -> bool {
     std::env::var(STAGE_VARIABLE).as_deref() == Ok(STAGE_INSIDE) && getppid().as_raw() == 1
 }
 
+/// Gives the calling thread, and all threads and programs that it starts, a network and mounts of their own. Each such thread can
+/// have a [`Netns`](super::Netns), whose controller has the same address as the others.
+pub fn isolate_thread() -> Result<()> {
+    // With shared mounts, the servers of one cluster would keep the disks of another from being unmounted.
+    unshare(CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWNS)
+        .map_err(Error::system("create the namespaces of a job"))
+}
+
 fn outer() -> Result<Entered> {
     let threads = stat::read(getpid().as_raw())
         .map_err(Error::io("read /proc/self/stat"))?

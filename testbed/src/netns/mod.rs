@@ -26,7 +26,7 @@ mod segment;
 mod switch;
 mod tether;
 
-pub use enter::{Entered, enter, is_inside};
+pub use enter::{Entered, enter, is_inside, isolate_thread};
 pub(crate) use packet::open as open_packet_socket;
 
 use crate::disk::{self, Disk};
@@ -82,7 +82,8 @@ struct Host {
 
 impl Netns {
     /// Creates `nodes` nodes named `n1`, `n2`, ... with directories `<dir>/n1`, ... Must be called after [`enter()`]
-    /// and within a tokio runtime. Only one such environment may exist at a time.
+    /// and within a tokio runtime. Only one such environment may exist at a time, apart from those of
+    /// threads that have called [`isolate_thread`].
     pub async fn new(nodes: usize, dir: &Path) -> Result<Arc<Self>> {
         if !is_inside() {
             return Err(Error::Unsupported(

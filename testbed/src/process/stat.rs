@@ -80,13 +80,29 @@ pub fn state(process: &Process) -> ProcessState {
 /// Returns the total CPU time of all threads of a process.
 pub fn cpu_time(process: &Process) -> Result<Duration> {
     match read(process.pid) {
-        Ok(stat) if stat.started == process.started => {
-            let per_second = sysconf(SysconfVar::CLK_TCK).ok().flatten();
-            let per_second = per_second.filter(|ticks| *ticks > 0).unwrap_or(100);
-            Ok(Duration::from_secs(stat.ticks) / per_second as u32)
-        }
+        Ok(stat) if stat.started == process.started => Ok(from_ticks(stat.ticks)),
         _ => Err(Error::Gone(process.clone())),
     }
+}
+
+/// Returns the CPU time of a process and of the children that it has reaped, which are fields 14 to 17.
+pub(super) fn cpu_time_with_children(pid: u32) -> Option<Duration> {
+    let text = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    let fields = text
+        .rsplit_once(')')?
+        .1
+        .split_ascii_whitespace()
+        .skip(11)
+        .take(4);
+    fields
+        .map(|ticks| ticks.parse::<u64>().ok())
+        .sum::<Option<u64>>()
+        .map(from_ticks)
+}
+
+fn from_ticks(ticks: u64) -> Duration {
+    let per_second = sysconf(SysconfVar::CLK_TCK).ok().flatten();
+    Duration::from_secs(ticks) / per_second.filter(|ticks| *ticks > 0).unwrap_or(100) as u32
 }
 
 #[cfg(test)]

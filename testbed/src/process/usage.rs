@@ -2,6 +2,7 @@
 
 use crate::{Process, files};
 use std::fs;
+use std::time::Duration;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Usage {
@@ -23,6 +24,18 @@ impl Usage {
             written: written(process).map(|own_bytes| own_bytes + descendant_bytes),
         }
     }
+}
+
+/// Returns the CPU time that this program has used. Inside its own namespaces, that includes everything that it has started.
+pub fn total_cpu_time() -> Duration {
+    let mut pids = vec![std::process::id()];
+    if crate::netns::is_inside() {
+        let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+        pids = Vec::from_iter(entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()));
+    }
+    pids.into_iter()
+        .filter_map(super::stat::cpu_time_with_children)
+        .sum()
 }
 
 fn written(process: &Process) -> Option<u64> {

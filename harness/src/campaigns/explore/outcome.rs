@@ -1,5 +1,6 @@
 //! Derives the record of a checked round, and selects the episodes that may have caused its violation.
 
+use super::activity::Usage;
 use crate::run::episodes;
 use crate::run::evaluation::CheckedRun;
 use checker::{Validity, Verdict};
@@ -25,8 +26,6 @@ const SYMPTOMS: [(&str, Option<&str>); 6] = [
     ("outage", Some("availability")),
 ];
 const WRONG_DATA: &str = "wrong-data";
-/// Load average per CPU from which an outage is inconclusive. An exploration by itself causes about half this load.
-const OVERLOAD_PER_CPU: f64 = 10.0;
 
 /// Returns the symptoms of a run, most specific first, each with the first line of a check that proves it.
 pub(super) fn symptoms(results: &Results) -> Vec<(&'static str, &str)> {
@@ -45,17 +44,21 @@ pub(super) fn symptoms(results: &Results) -> Vec<(&'static str, &str)> {
     found.collect()
 }
 
-/// Marks a round as undecided if its only symptom is an outage and this machine was overloaded. Servers that are
-/// starved of CPU cannot serve requests, and an exploration runs long enough to encounter that.
-pub(super) fn excuse_outage(results: &mut Results, load_per_cpu: f64) {
-    let is_only_outage = matches!(symptoms(results)[..], [("outage", _)]);
-    if let Some(verdict) = results
+/// Marks a round as undecided if its servers were starved of CPU, and that can explain all its symptoms. It explains an outage,
+/// a stall and a late status, but neither wrong data nor a server that exits.
+pub(super) fn excuse_starvation(results: &mut Results, usage: &Usage) {
+    let is_timing = |(symptom, _): &(&str, &str)| ![WRONG_DATA, "crash"].contains(symptom);
+    if !usage.is_starved() || !symptoms(results).iter().all(is_timing) {
+        return;
+    }
+    let invalid = results
         .checks
-        .get_mut("availability")
-        .filter(|_| is_only_outage && load_per_cpu >= OVERLOAD_PER_CPU)
-    {
+        .values_mut()
+        .filter(|verdict| verdict.valid == Validity::Invalid);
+    for verdict in invalid {
         verdict.reason += &format!(
-            "; but this machine was overloaded (a load average of {load_per_cpu:.0} per CPU)"
+            "; but this machine was overloaded ({:.0} runnable threads per CPU)",
+            usage.max_pressure
         );
         (verdict.valid, results.valid) = (Validity::Unknown, Validity::Unknown);
     }
@@ -215,10 +218,16 @@ mod tests {
     }
 
     #[test]
-    fn only_an_outage_is_excused_and_only_by_an_overload() {
-        for (invalid, load_per_cpu, expected) in [
+    fn only_lateness_is_excused_and_only_by_an_overload() {
+        for (invalid, max_pressure, expected) in [
             (&["availability"][..], 20.0, Validity::Unknown),
             (&["availability"], 4.0, Validity::Invalid),
+            (&["availability", "recovery"], 6.0, Validity::Unknown),
+            (
+                &["availability", "recovery", "crashes"],
+                20.0,
+                Validity::Invalid,
+            ),
             (&["availability", "ledger"], 20.0, Validity::Invalid),
         ] {
             let verdicts = invalid
@@ -228,7 +237,12 @@ mod tests {
                 verdicts: verdicts.collect(),
                 ..Default::default()
             });
-            excuse_outage(&mut results, load_per_cpu);
+            let usage = Usage {
+                max_pressure,
+                was_shared: true,
+                ..Usage::default()
+            };
+            excuse_starvation(&mut results, &usage);
             assert_eq!(
                 (results.valid, results.checks["availability"].valid),
                 (expected, expected)

@@ -5,8 +5,9 @@
 //! sync is called missing only if a run has passed in which the disk performed that sync and nothing else differed.
 
 use super::replay::{Replay, Variant};
+use super::search::Launcher;
 use super::triage::Violation;
-use super::{Search, finding, missing_sync, outcome};
+use super::{finding, missing_sync, outcome};
 use crate::exit::{At as _, Result};
 use crate::run::evaluation::CheckedRun;
 use crate::run_store::remove_data;
@@ -70,7 +71,7 @@ impl RunOutcome {
 }
 
 struct Reduction<'a> {
-    search: &'a Search<'a>,
+    launcher: &'a Launcher<'a>,
     violation: &'a Violation,
     attempts: Vec<Attempt>,
     /// Number of repetitions after which the scenario failed. A variant gets several times as many.
@@ -78,7 +79,7 @@ struct Reduction<'a> {
 }
 
 /// Reduces a violation with further runs, and returns the resulting finding.
-pub(super) async fn reduce(search: &Search<'_>, violation: Violation) -> Result<Finding> {
+pub(super) async fn reduce(launcher: &Launcher<'_>, violation: Violation) -> Result<Finding> {
     let (began, suspects) = (Instant::now(), &violation.suspects[..]);
     let candidate = |change: &str, episodes| Variant {
         change: change.to_owned(),
@@ -99,7 +100,7 @@ pub(super) async fn reduce(search: &Search<'_>, violation: Violation) -> Result<
         ));
     }
     let mut reduction = Reduction {
-        search,
+        launcher,
         violation: &violation,
         attempts: Vec::new(),
         repetitions_needed: 0,
@@ -110,14 +111,14 @@ pub(super) async fn reduce(search: &Search<'_>, violation: Violation) -> Result<
         .await?
     {
         finding = reduction.simplify(confirmed).await?;
-    } else if !search.session.interrupt().happened() {
+    } else if !launcher.session.interrupt().happened() {
         finding.spec = format!("{}/spec.yaml", finding.round);
     }
     (finding.attempts, finding.reduction_s) = (reduction.attempts, began.elapsed().as_secs_f64());
     Ok(finding)
 }
 
-impl Search<'_> {
+impl Launcher<'_> {
     /// Writes the files of a finding into the directory of the run that failed, and returns the path of its spec.
     pub(super) fn write_finding_specs(
         &self,
@@ -147,7 +148,7 @@ impl Search<'_> {
 
 impl Reduction<'_> {
     async fn simplify(&mut self, mut failing: Failing) -> Result<Finding> {
-        let (search, violation) = (self.search, self.violation);
+        let (launcher, violation) = (self.launcher, self.violation);
         for variants in [
             Replay::shorter,
             Replay::without_network_faults,
@@ -163,15 +164,15 @@ impl Reduction<'_> {
             run,
             episode,
         } = failing;
-        let is_complete = !search.session.interrupt().happened() && self.are_all_decided();
+        let is_complete = !launcher.session.interrupt().happened() && self.are_all_decided();
         let mut finding = finding::describe(&replay, &run, episode.as_ref(), is_complete);
         (finding.round, finding.found_after_s) = (
             violation.finding.round.clone(),
             violation.finding.found_after_s,
         );
-        finding.run = search.relative(run.folder.path());
+        finding.run = launcher.relative(run.folder.path());
         finding.spec =
-            search.write_finding_specs(&replay, &violation.round, &run, episode.as_ref())?;
+            launcher.write_finding_specs(&replay, &violation.round, &run, episode.as_ref())?;
         finding.is_reproduced = true;
 
         // The control runs only affect the report. The spec keeps its crash point, where the violation is most likely.
@@ -233,7 +234,7 @@ impl Reduction<'_> {
         variant: Variant,
         (time, repetitions): (Duration, u32),
     ) -> Result<Trial> {
-        let (search, session) = (self.search, self.search.session);
+        let (launcher, session) = (self.launcher, self.launcher.session);
         let Variant { change, replay } = variant;
         let repetitions = repetitions.max(3 * self.repetitions_needed);
         let mut attempt = Attempt::default();
@@ -257,7 +258,7 @@ impl Reduction<'_> {
                 .iter()
                 .filter(|episode| episode.abandoned.is_none());
             attempt.repetitions = completed.count() as u32;
-            attempt.run = search.relative(run.folder.path());
+            attempt.run = launcher.relative(run.folder.path());
             let is_exercised = attempt.repetitions > 0 || replay.scenario.is_empty();
             let shown = RunOutcome::new(&run.results, &self.violation.symptoms, is_exercised);
             attempt.is_undecided = shown == RunOutcome::Undecided;
@@ -295,9 +296,9 @@ impl Reduction<'_> {
         time: Duration,
         repetitions: u32,
     ) -> Result<(CheckedRun, Vec<Episode>)> {
-        let (search, violation) = (self.search, self.violation);
+        let (launcher, violation) = (self.launcher, self.violation);
         let seed = workloads::seed::derive(violation.seed, label) % 1_000_000_000;
-        let file = search.store.path().join(ATTEMPT_SCENARIO);
+        let file = launcher.store.path().join(ATTEMPT_SCENARIO);
         let spec = replay.spec(
             &violation.round,
             &file.display().to_string(),
@@ -305,12 +306,12 @@ impl Reduction<'_> {
             repetitions,
         );
         if replay.scenario.is_empty() {
-            return Ok((search.run_once(spec, seed, None).await?, Vec::new()));
+            return Ok((launcher.run_once(spec, seed, None).await?, Vec::new()));
         }
         std::fs::write(&file, replay.scenario.to_yaml()).harness_at(&file)?;
         let explorer = Explorer::repeating(replay.scenario.clone());
         let explorer = Arc::new(explorer.with_added_sync(replay.added_sync.clone()));
-        let run = search.run_once(spec, seed, Some(explorer.clone())).await;
+        let run = launcher.run_once(spec, seed, Some(explorer.clone())).await;
         std::fs::remove_file(&file).harness_at(&file)?;
         Ok((run?, explorer.episodes()))
     }

@@ -5,7 +5,8 @@
 //! necessary.
 
 use super::replay::Replay;
-use super::{Search, finding, outcome, reduce};
+use super::search::Search;
+use super::{finding, outcome};
 use crate::exit::Result;
 use crate::run::evaluation::CheckedRun;
 use crate::run_store::remove_data;
@@ -59,8 +60,10 @@ impl Violation {
 struct Budget {
     elapsed: Duration,
     limit: Duration,
-    /// The part of `elapsed` that the rounds have taken.
-    searching: Duration,
+    /// The share of `elapsed` that reductions have had.
+    reducing: Duration,
+    /// The number of jobs that share the machine.
+    jobs: u32,
     has_reduced: bool,
     is_search_over: bool,
 }
@@ -89,8 +92,8 @@ impl Budget {
             let overtime = MIN_OVERTIME.max(self.limit / 2);
             return !self.has_reduced || is_novel && self.elapsed < self.limit + overtime;
         }
-        let total = self.elapsed + reduction;
-        let share = total.saturating_sub(self.searching).div_duration_f64(total);
+        let share =
+            (self.reducing + reduction / self.jobs).div_duration_f64(self.elapsed + reduction);
         share
             <= if is_novel {
                 MAX_SHARE_FOR_NOVEL
@@ -113,7 +116,9 @@ impl Search<'_> {
         let replay = Replay::new(last, spec.filesystem());
         let mut finding = finding::describe(&replay, checked, last.first(), false);
         (finding.round, finding.run) = (round.run.clone(), round.run.clone());
-        finding.spec = self.write_finding_specs(&replay, &spec, checked, last.first())?;
+        finding.spec = self
+            .launcher
+            .write_finding_specs(&replay, &spec, checked, last.first())?;
         finding.found_after_s = self.began.elapsed().as_secs_f64();
         let first_fault = last.first().and_then(|episode| episode.faults.first());
         let culprit_start_ms = first_fault.map_or(0, |fault| fault.start_ms);
@@ -130,10 +135,8 @@ impl Search<'_> {
             suspects,
             expected_reduction: time_to_fail * FAILING_RUNS + PASSING_TIME,
         };
-        let is_known = self
-            .findings()
-            .iter()
-            .any(|known| violation.duplicates(known));
+        let is_known =
+            (self.summary.findings.iter()).any(|known| violation.duplicates(&known.finding));
         let finding = &violation.finding;
         let at = finding.action.as_ref().zip(finding.site.as_ref());
         let cause = at
@@ -142,7 +145,7 @@ impl Search<'_> {
                 .scenario
                 .as_ref()
                 .map(|name| format!("scenario {name}")));
-        self.session.progress().note(&format!(
+        self.launcher.session.progress().note(&format!(
             "violation{} after {:.0} s{}: {}",
             if is_known { " again" } else { "" },
             finding.found_after_s,
@@ -159,42 +162,52 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// Reduces as many pending findings as the time allows.
-    pub(super) async fn reduce_findings(&mut self, is_search_over: bool) -> Result<()> {
-        while !self.session.interrupt().happened() {
-            let mut reduced = self.findings();
-            reduced.retain(|known| known.is_reproduced);
-            for mut violation in std::mem::take(&mut self.unreduced) {
-                if reduced.iter().any(|known| violation.duplicates(known)) {
-                    self.append(Entry::Finding(Box::new(violation.finding)))?;
-                } else {
-                    self.unreduced.push(violation);
-                }
+    /// Returns the next finding to reduce, if the time allows one.
+    pub(super) fn next_to_reduce(
+        &mut self,
+        jobs: usize,
+        is_search_over: bool,
+    ) -> Option<Violation> {
+        if self.unreduced.is_empty() || self.launcher.session.interrupt().happened() {
+            return None;
+        }
+        let summary = &self.summary;
+        let shares = summary
+            .rounds
+            .iter()
+            .map(|round| round.share_s.unwrap_or(round.seconds));
+        let budget = Budget {
+            elapsed: self.began.elapsed(),
+            limit: Duration::from_secs_f64(self.header.time_s),
+            reducing: Duration::from_secs_f64((summary.seconds - shares.sum::<f64>()).max(0.0)),
+            jobs: jobs as u32,
+            has_reduced: (summary.findings.iter())
+                .any(|merged| !merged.finding.attempts.is_empty()),
+            is_search_over,
+        };
+        let next = budget.next(&self.unreduced, &self.reduced())?;
+        Some(self.unreduced.remove(next))
+    }
+
+    /// Records the waiting violations that a reduced finding explains, which need no reduction of their own.
+    pub(super) fn merge_duplicates(&mut self) -> Result<()> {
+        let reduced = self.reduced();
+        for mut violation in std::mem::take(&mut self.unreduced) {
+            if reduced.iter().any(|known| violation.duplicates(known)) {
+                self.append(Entry::Finding(Box::new(violation.finding)))?;
+            } else {
+                self.unreduced.push(violation);
             }
-            let summary = self.summary();
-            let budget = Budget {
-                elapsed: self.began.elapsed(),
-                limit: Duration::from_secs_f64(self.header.time_s),
-                searching: Duration::from_secs_f64(
-                    summary.rounds.iter().map(|round| round.seconds).sum(),
-                ),
-                has_reduced: (summary.findings.iter())
-                    .any(|merged| !merged.finding.attempts.is_empty()),
-                is_search_over,
-            };
-            let Some(next) = budget.next(&self.unreduced, &reduced) else {
-                break;
-            };
-            let violation = self.unreduced.remove(next);
-            let finding = reduce::reduce(self, violation).await?;
-            self.append(Entry::Finding(Box::new(finding)))?;
         }
         Ok(())
     }
 
-    fn findings(&self) -> Vec<Finding> {
-        let merged = self.summary().findings.into_iter();
-        merged.map(|merged| merged.finding).collect()
+    fn reduced(&self) -> Vec<Finding> {
+        let findings = self.summary.findings.iter().map(|merged| &merged.finding);
+        findings
+            .filter(|known| known.is_reproduced)
+            .cloned()
+            .collect()
     }
 }
 
@@ -236,7 +249,8 @@ mod tests {
             let budget = Budget {
                 elapsed,
                 limit: Duration::from_secs(600),
-                searching: elapsed,
+                reducing: Duration::ZERO,
+                jobs: 1,
                 has_reduced,
                 is_search_over,
             };

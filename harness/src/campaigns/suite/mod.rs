@@ -8,6 +8,7 @@
 //! - [`board`] counts how often known bugs were found.
 
 mod attempts;
+mod batch;
 pub mod board;
 pub mod choice;
 mod exploring;

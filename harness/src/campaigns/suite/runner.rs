@@ -1,21 +1,24 @@
-//! Executes a suite run: runs the tests sequentially and records each run as it finishes.
+//! Executes a suite run: runs the tests, and records each run as it finishes. `batch` runs some side by side.
 
 use super::choice::{self, SchedulerState};
 use super::health::Health;
 use super::spec::{Suite, Test};
-use super::{Copies, attempts, exploring, shrinking};
+use super::{Copies, attempts, batch, exploring, shrinking};
 use crate::campaigns::ConsecutiveErrors;
 use crate::campaigns::shrink::search::invalid_checks;
 use crate::exit::{Failure, Result};
+use crate::progress::Progress;
 use crate::run::evaluation::CheckedRun;
 use crate::run::session::Session;
 use crate::run_store::{remove_data, remove_data_of_unfinished};
 use checker::{Validity, Verdict};
+use futures::future::join_all;
+use itertools::Itertools;
 use results::suite::failures::NOT_FOUND;
 use results::suite::store::{Corpus, History, SuiteRunDir};
 use results::suite::summary::{Violation, outcome_of};
 use results::suite::{self, Blame, FailingSeed, Plan, Run, RunOutcome, RunReason, Summary};
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use systems::described::HELPER_EXITS;
@@ -89,14 +92,16 @@ pub struct FinishedSuiteRun {
 impl Runner<'_> {
     /// Runs the suite, resuming from the runs that are already recorded in its directory.
     pub async fn run(self, session: &Session) -> Result<FinishedSuiteRun> {
-        self.run_with_attempts(session, 1).await
+        self.run_with_attempts(session, 1, 1).await
     }
 
-    /// Like [`Self::run`], but a test that misses its known bug gets up to `max_attempts` runs.
+    /// Like [`Self::run`], but a test that misses its known bug gets up to `max_attempts` runs, and up to `jobs` tests that
+    /// measure no time run at once.
     pub(crate) async fn run_with_attempts(
         mut self,
         session: &Session,
         max_attempts: u32,
+        jobs: usize,
     ) -> Result<FinishedSuiteRun> {
         let started_at = Instant::now();
         let mut completed = self.night.lines()?;
@@ -109,6 +114,8 @@ impl Runner<'_> {
         let explorations = self.suite.tests.iter().filter(|test| test.is_exploration());
         let mut shrunk = BTreeSet::from_iter(explorations.map(|test| test.name().to_owned()));
         report_cleanup(session, self.clean_up_after_kill());
+        // The runs of a batch that are not recorded yet, each with its result unless it must be repeated alone.
+        let mut batch = VecDeque::new();
         while !interrupted {
             let mut partial_summary = Summary::new(self.plan, completed.clone(), true, Vec::new());
             super::publish::complete(self.night, &mut partial_summary, &self.history.runs);
@@ -130,7 +137,15 @@ impl Runner<'_> {
                 history: &self.history.runs,
                 left: left(self.budget).map(|left| left.saturating_sub(reserved)),
             };
-            let Some(next) = state.next() else {
+            if batch.is_empty() {
+                batch = self
+                    .execute_batch(session, batch::choose(&state, jobs))
+                    .await?;
+            }
+            let (next, mut executed) = batch
+                .pop_front()
+                .map_or((state.next(), None), |(next, run)| (Some(next), run));
+            let Some(next) = next else {
                 let Some(violation) = pending.first().filter(|_| !shrink_budget.is_zero()) else {
                     break;
                 };
@@ -148,7 +163,10 @@ impl Runner<'_> {
             let number = completed.len() as u32 + 1;
             let mut attempt = 1;
             let run = loop {
-                let run = self.execute(session, test, &next, number).await?;
+                let run = match executed.take() {
+                    Some(run) => Run { number, ..run },
+                    None => self.execute(session, test, &next, number, false).await?,
+                };
                 session.progress().note(&describe_outcome(&run));
                 let fits = left(self.budget).is_none_or(|left| state.takes(next.test) <= left);
                 let may_repeat = attempt < max_attempts && fits && !session.interrupt().happened();
@@ -244,12 +262,41 @@ impl Runner<'_> {
         }
     }
 
+    /// Executes runs side by side. Returns each with its result, if that does not depend on the load of the machine.
+    async fn execute_batch(
+        &self,
+        session: &Session,
+        runs: Vec<choice::NextRun>,
+    ) -> Result<VecDeque<(choice::NextRun, Option<Run>)>> {
+        if !runs.is_empty() {
+            let names = runs.iter().map(|next| self.suite.tests[next.test].name());
+            session
+                .progress()
+                .phase("batch", &names.format(", ").to_string());
+        }
+        let executions = runs
+            .iter()
+            .map(|next| self.execute(session, &self.suite.tests[next.test], next, 0, true));
+        let results: Vec<Run> = Result::from_iter(join_all(executions).await)?;
+        let results = results
+            .into_iter()
+            .map(|run| Some(run).filter(batch::is_conclusive));
+        let mut batch = Vec::from_iter(runs.into_iter().zip(results));
+        // After an interrupt, only violations are recorded.
+        batch.sort_by_key(|(_, run)| {
+            run.as_ref()
+                .is_none_or(|run| run.ended != RunOutcome::Invalid)
+        });
+        Ok(batch.into())
+    }
+
     async fn execute(
         &self,
         session: &Session,
         test: &Test,
         next: &choice::NextRun,
         number: u32,
+        is_in_batch: bool,
     ) -> Result<Run> {
         let started_at = Instant::now();
         let health = Health::watch();
@@ -267,12 +314,20 @@ impl Runner<'_> {
         let binary = self.binary_for(test.name());
         let completed = if test.is_exploration() {
             exploring::explore(session, self.night, test, binary, &mut run).await
+        } else if is_in_batch {
+            let (runs, silent) = (self.night.path().to_owned(), Progress::new(true));
+            let checked = session
+                .run_beside(test.spec.clone(), next.seed, binary, runs, silent, None)
+                .await;
+            // Its times are left out of the trends.
+            checked.map(|checked| self.record_results(&mut run, test, &checked))
         } else {
             let run_with_checks =
                 session.run(test.spec.clone(), next.seed, binary, self.night.path());
-            run_with_checks
-                .await
-                .map(|run_with_checks| self.record_results(&mut run, test, &run_with_checks))
+            run_with_checks.await.map(|checked| {
+                run.measured(&checked.results);
+                self.record_results(&mut run, test, &checked)
+            })
         };
         run.took_s = (started_at.elapsed().as_secs_f64() * 1e3).round() / 1e3;
         run.trouble = health.problems(self.night.path());
@@ -318,7 +373,6 @@ impl Runner<'_> {
             finds.and_then(|check| expect_violation(run, check, results.checks.get(check)));
         run.gates = test.expect.evaluate(results);
         run.repeat = run_with_checks.recorded.run.repeat.clone();
-        run.measured(results);
         // Neither path is canonicalized, so both start with the same run store prefix.
         let path = run_with_checks.folder.path();
         let relative = path.strip_prefix(self.night.path()).unwrap_or(path);

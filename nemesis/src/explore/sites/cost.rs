@@ -14,6 +14,8 @@ pub(super) const TRY_COST: u32 = 8;
 const EARLY_REPEATS: u32 = 2;
 /// Like `EARLY_REPEATS`, for a power loss before the sync of the log, and for an error in a write to it.
 const APPEND_REPEATS: u32 = 6;
+/// Cost of a site that an earlier build had too.
+const OLD_SITE_COST: u32 = TRY_COST;
 /// Cost of a site that another machine tries first.
 const FOREIGN_SITE_COST: u32 = 4 * TRY_COST;
 
@@ -64,6 +66,7 @@ impl Sites {
         tries_cost
             + TRY_COST * u32::from(is_unpromising)
             + 3 * u32::from(is_tried_in_other_role || is_tried_with_other_error)
+            + OLD_SITE_COST * u32::from(self.known.get(site).is_some_and(|known| known.is_old))
             + FOREIGN_SITE_COST * u32::from(!(self.is_own)(site))
     }
 
@@ -118,6 +121,7 @@ fn rank(point: &Point, action: Action) -> u32 {
 pub(super) fn weight(action: Action, has_unkilled: bool) -> u64 {
     match action {
         Action::Kill if has_unkilled => 16,
+        Action::WitnessKill if has_unkilled => 12,
         Action::WitnessKill => 8,
         Action::Kill | Action::PowerLoss | Action::WitnessTornWrite => 6,
         Action::PowerLossAll | Action::TornWrite | Action::IoError => 4,

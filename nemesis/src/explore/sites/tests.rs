@@ -20,7 +20,13 @@ fn observed() -> Sites {
 /// Simulates one episode of a store that passes these points, and returns the point at which it is killed.
 fn kill(sites: &mut Sites, names: &[&'static str]) -> Option<&'static str> {
     let stream = &mut Stream::derive(1, "test");
-    let choice = sites.choose(Phase::Steady, &[Role::Server], &[Action::Kill], stream);
+    let choice = sites.choose(
+        Phase::Steady,
+        &[Role::Server],
+        &[Action::Kill],
+        &Reachable::default(),
+        stream,
+    );
     let unarmed = sites.unarmed(&choice, Role::Server);
     let Some(hit) = names
         .iter()
@@ -144,7 +150,13 @@ fn a_point_that_a_catch_up_passes_several_times_is_hit_at_its_start_middle_and_e
     );
     sites.observe(phase, role, &passed);
     let skips = [(); 3].map(|()| {
-        let choice = sites.choose(phase, &[role], &[Action::Kill], stream);
+        let choice = sites.choose(
+            phase,
+            &[role],
+            &[Action::Kill],
+            &Reachable::default(),
+            stream,
+        );
         sites.record_try(&sites.site(phase, role, &passed[0].0), Action::Kill);
         choice.skips
     });
@@ -164,12 +176,29 @@ fn later_writes_of_a_commit_are_hit_unless_the_point_is_rare() {
             "after write db".parse::<Point>().unwrap(),
         );
         sites.observe(phase, role, &[(point.clone(), count)]);
-        sites.record_steady_time(Duration::from_secs(2));
+        sites.record_steady_time(Duration::from_secs(2), &Reachable::default());
         let skips = [(); 4].map(|()| {
-            let choice = sites.choose(phase, &[role], &[Action::Kill], stream);
+            let choice = sites.choose(
+                phase,
+                &[role],
+                &[Action::Kill],
+                &Reachable::default(),
+                stream,
+            );
             sites.record_try(&sites.site(phase, role, &point), Action::Kill);
             choice.skips
         });
         assert_eq!(skips, expected);
     }
+}
+
+#[test]
+fn a_point_that_only_the_new_build_has_comes_first() {
+    let mut sites = observed();
+    let new = SEQUENCE[0];
+    for old in &SEQUENCE[1..] {
+        sites.mark_as_old(&sites.site(Phase::Steady, Role::Server, &old.parse().unwrap()));
+    }
+    assert_ne!(kill(&mut observed(), &SEQUENCE), Some(new));
+    assert_eq!(kill(&mut sites, &SEQUENCE), Some(new));
 }

@@ -21,7 +21,7 @@ mod waits;
 use super::Round;
 use crate::runner::Flow;
 use crate::scenario::Scenario;
-use crate::scenario::step::{ALL, Count, FOLLOWERS, LEADER, Names, Naming, Step};
+use crate::scenario::step::{ALL, Count, FOLLOWERS, LEADER, Names, Naming, Step, Wait};
 use crate::{Error, Result, View};
 use faults::{Active, Restarting};
 use proofs::Evidence;
@@ -48,6 +48,8 @@ pub(super) struct Play<'p, 'r, 'a> {
     restarting: Vec<Restarting>,
     /// Whether there has been a fault since the servers were last verified.
     needs_verification: bool,
+    /// Whether servers were restarted to discard their logs.
+    has_compacted_by_restart: bool,
     evidence: Evidence,
     /// The writes of `fill` that are in flight.
     fillers: JoinSet<()>,
@@ -92,6 +94,7 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             active: Vec::new(),
             restarting: Vec::new(),
             needs_verification: false,
+            has_compacted_by_restart: false,
             fillers: JoinSet::new(),
         }
     }
@@ -105,6 +108,7 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
                 continue;
             }
             tracing::debug!(?step, "step");
+            self.round.explorer.set_activity(activity(&step));
             match self.step(&mut step).await {
                 Ok(Acted::Yes) => filled.push(step),
                 Ok(Acted::No) => {}
@@ -122,6 +126,7 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             }
         }
         self.round.episode.lock().scenario = Some(scenario.with_steps(filled));
+        self.round.explorer.set_activity("heal");
         self.heal_all().await?;
         Ok(!is_stopped && (!self.needs_verification || self.round.verify().await?))
     }
@@ -277,6 +282,24 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
     fn needs_scenario(&self) {
         self.round.episode.lock().needs_scenario = true;
     }
+}
+
+/// Returns the name under which the time of a step is reported.
+fn activity(step: &Step) -> String {
+    match step {
+        Step::Inject(inject) => return format!("inject: {}", inject.phase),
+        Step::Fault(fault) => return format!("fault: {}", fault.kind),
+        Step::LoseUnsyncedFiles(_) => "lose unsynced files",
+        Step::RandomFault | Step::Scheduled(_) => "other fault",
+        Step::Heal(_) => "heal",
+        Step::Verify => "verify",
+        Step::Write(_) | Step::Send(_) | Step::Fill(_) => "requests",
+        Step::Wait(Wait::Leader { .. } | Wait::Campaign { .. }) => "wait: election",
+        Step::Wait(Wait::Compaction { .. }) => "wait: compaction",
+        Step::Wait(_) => "wait",
+        _ => "other steps",
+    }
+    .to_owned()
 }
 
 /// Formats nodes as `n1 and n2`.

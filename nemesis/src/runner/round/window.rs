@@ -213,7 +213,8 @@ impl Round<'_, '_> {
             if window.only_rare {
                 Choice::only_rare(phase)
             } else {
-                sites.choose(phase, &roles, actions, &mut self.stream.lock())
+                let reachable = &self.explorer.round().reachable;
+                sites.choose(phase, &roles, actions, reachable, &mut self.stream.lock())
             }
         };
         trap.skips = choice.skips;
@@ -268,7 +269,7 @@ impl Round<'_, '_> {
         }
         let sites = &mut self.explorer.state().sites;
         if window.phase == Phase::Steady {
-            sites.record_steady_time(began.elapsed());
+            sites.record_steady_time(began.elapsed(), &self.explorer.round().reachable);
         }
         let node = window
             .nodes
@@ -364,6 +365,7 @@ impl Round<'_, '_> {
                 Ok(passed) => {
                     let sites = &mut self.explorer.state().sites;
                     sites.observe(phase, *role, &passed);
+                    self.explorer.round().reachable.observe(phase, &passed);
                     let mut passed = passed
                         .iter()
                         .map(|(point, _)| sites.site(phase, *role, point));

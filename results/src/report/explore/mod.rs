@@ -1,12 +1,14 @@
 //! The report of an exploration: its findings first, then what it has covered and what it has not.
 //!
-//! `finding` writes the bug reports, `scenarios` lists the situations, `sequence` draws the store's file operations, and `junit` is for build servers.
+//! `finding` writes the bug reports, `scenarios` lists the situations, `sequence` draws the store's file operations, `time` shows where
+//! the time went, and `junit` is for build servers.
 
 mod finding;
 mod junit;
 mod scenarios;
 mod sequence;
 mod story;
+mod time;
 
 pub use finding::finding_section;
 pub use junit::junit;
@@ -42,6 +44,7 @@ pub fn document(summary: &Summary, directory: &Path) -> Document {
         undecided(summary),
         scenarios::scenarios(summary),
         Section::new("sequence", "Observed sequence").push_details(sequence::draw(summary)),
+        time::steps(summary),
         rounds(summary),
     ];
     let unfinished = (!exploration.finished)
@@ -130,9 +133,7 @@ impl<'a> Commands<'a> {
 fn facts(summary: &Summary) -> Facts {
     let exploration = &summary.exploration;
     let mut injections = count(summary.injections as u64);
-    let searching_s: f64 = summary.rounds.iter().map(|round| round.seconds).sum();
-    if summary.injections > 0 && searching_s > 0.0 {
-        let rate = summary.injections as f64 * 60.0 / searching_s;
+    if let Some(rate) = summary.injections_per_minute() {
         injections += &format!(" ({rate:.0} a minute)");
     }
     let points = format!(
@@ -164,6 +165,7 @@ fn facts(summary: &Summary) -> Facts {
         )
         .with("injections", injections)
         .with("crash points", points)
+        .with_any("machine", time::machine_use(summary))
         .with_any("other faults", unless_empty(other_faults.join(", ")))
         .with_any("snapshots installed", summary.snapshots_installed)
 }

@@ -162,7 +162,11 @@ impl Play<'_, '_, '_> {
     async fn observe_steady(&mut self, nodes: &[NodeId]) -> Played {
         let time = {
             let sites = &self.round.explorer.state().sites;
-            match (sites.needs_observation(), sites.has_seen(Phase::Steady)) {
+            let reachable = &self.round.explorer.round().reachable;
+            match (
+                sites.needs_observation(reachable),
+                sites.has_seen(Phase::Steady),
+            ) {
                 (false, _) => return Ok(()),
                 (true, false) => FIRST_OBSERVATION,
                 (true, true) => SHORT_OBSERVATION,
@@ -172,7 +176,8 @@ impl Play<'_, '_, '_> {
         self.round.discard_passes(&nodes).await;
         self.sleep(time).await?;
         self.round.record_passes(Phase::Steady, &nodes).await;
-        self.round.explorer.state().sites.record_steady_time(time);
+        let explorer = self.round.explorer;
+        (explorer.state().sites).record_steady_time(time, &explorer.round().reachable);
         Ok(())
     }
 
@@ -241,11 +246,19 @@ impl Play<'_, '_, '_> {
         let installed = self.installed_snapshots(node).await;
         let state = &mut *self.round.explorer.state();
         if let Some(installed) = installed {
-            *state.log.snapshots_installed.get_or_insert(0) += installed;
+            let log = &mut self.round.explorer.round().log;
+            *log.snapshots_installed.get_or_insert(0) += installed;
         }
         // An injection may have reset the counter, in which case a count of zero proves nothing.
         if phase == Phase::CatchUp && (installed != Some(0) || !was_hit) {
-            state.pace.record_catch_up(installed.map(|count| count > 0));
+            let needed_snapshot = installed.map(|count| count > 0);
+            if self.has_compacted_by_restart {
+                state
+                    .pace
+                    .record_restart_shortcut(needed_snapshot == Some(true));
+            } else {
+                state.pace.record_catch_up(needed_snapshot);
+            }
         }
     }
 }

@@ -1,13 +1,15 @@
 //! The step `wait`. Each condition uses what the status reports, and falls back on time where it reports too little.
 
 use super::{Halt, POLL_INTERVAL, Play, Played, listed};
+use crate::Kind;
 use crate::catch_up::highest_index;
 use crate::explore::pace::MAX_ABSENCE;
 use crate::lag::FillerAmount;
 use crate::lag::compaction::have_discarded;
 use crate::runner::{SETTLE_POLL_INTERVAL, stopped};
-use crate::scenario::step::Wait;
+use crate::scenario::step::{Fault, Names, RestartShortcut, Wait};
 use std::time::Duration;
+use systems::Restart;
 use testbed::NodeId;
 use tokio::time::Instant;
 
@@ -17,6 +19,8 @@ const ENTRIES_IN_FLIGHT: u64 = 10;
 const RATE_SAMPLE: Duration = Duration::from_secs(3);
 /// Maximum number of a candidate's terms to wait for, until it has the term that is wanted.
 const MAX_CAMPAIGNS: u32 = 5;
+/// Applies to a campaign, and to an election while no link is delayed. Each poll costs the servers a connection.
+const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// Maximum time for a new leader to commit, with delayed links. A leader without a no-op entry may never do so.
 const COMMIT_TIMEOUT: Duration = Duration::from_millis(1_500);
 
@@ -51,12 +55,23 @@ impl Play<'_, '_, '_> {
                 let node = self.server(server).await?;
                 self.await_commit(&node).await
             }
-            Wait::Compaction { on, blind_ms } => {
+            Wait::Compaction {
+                on,
+                blind_ms,
+                restart,
+            } => {
                 let nodes = self.servers(on).await?;
                 let absence = self.round.explorer.state().pace.absence;
                 let blind = blind_ms.get_or_insert(absence.as_millis() as u64);
-                self.await_compaction(&nodes, Duration::from_millis(*blind))
-                    .await
+                let blind = Duration::from_millis(*blind);
+                if *restart == Some(RestartShortcut::IfFaster) {
+                    *restart = self.is_restart_faster().then_some(RestartShortcut::Always);
+                }
+                if restart.is_some() {
+                    self.compact_by_restart(on, blind).await
+                } else {
+                    self.await_compaction(&nodes, blind).await
+                }
             }
         }
     }
@@ -92,7 +107,14 @@ impl Play<'_, '_, '_> {
                     "{among} elected no leader within {timeout:.0?}"
                 )));
             }
-            self.sleep(POLL_INTERVAL).await?;
+            let is_delayed =
+                (self.active.iter()).any(|active| active.injection.fault.kind == Kind::SlowLink);
+            self.sleep(if is_delayed {
+                POLL_INTERVAL
+            } else {
+                SLOW_POLL_INTERVAL
+            })
+            .await?;
         }
     }
 
@@ -121,7 +143,7 @@ impl Play<'_, '_, '_> {
         let (mut current, mut campaigns) = (self.view.highest_term(), 0);
         let mut deadline = Instant::now() + election;
         while current < term && campaigns < MAX_CAMPAIGNS && Instant::now() < deadline {
-            self.sleep(POLL_INTERVAL).await?;
+            self.sleep(SLOW_POLL_INTERVAL).await?;
             self.query(candidates).await?;
             if self.view.highest_term() > current {
                 (current, campaigns) = (self.view.highest_term(), campaigns + 1);
@@ -147,6 +169,33 @@ impl Play<'_, '_, '_> {
             self.sleep(POLL_INTERVAL).await?;
         }
         Ok(())
+    }
+
+    fn is_restart_faster(&self) -> bool {
+        let system = self.round.run.ctx.system.as_ref();
+        let pace = &mut self.round.explorer.state().pace;
+        let is_costly =
+            FillerAmount::beyond_retained_log(system).is_some() || pace.is_catch_up_costly();
+        // Only a store that reports a leader, and that a majority can restart, is sure to come back.
+        let is_safe = self.evidence.reports_roles && system.restart() == Restart::Majority;
+        is_costly && is_safe && pace.take_restart_shortcut()
+    }
+
+    /// Lets these servers write a snapshot, and restarts them.
+    async fn compact_by_restart(&mut self, servers: &Names, snapshot_time: Duration) -> Played {
+        self.has_compacted_by_restart = true;
+        self.sleep(snapshot_time).await?;
+        let mut kill = Fault {
+            kind: Kind::Kill,
+            variant: None,
+            target: servers.clone(),
+            peers: None,
+            label: None,
+        };
+        self.fault(&mut kill).await?;
+        self.heal(servers).await?;
+        let nodes = self.servers(servers).await?;
+        self.await_leader(&nodes).await.map(drop)
     }
 
     /// Waits until these servers should have discarded the entries that exist now.

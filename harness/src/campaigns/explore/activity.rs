@@ -1,0 +1,123 @@
+//! Samples what the running jobs are doing, and charges them for the time.
+
+use crate::progress::Progress;
+use crate::run::jobs::{Sample, Sampler};
+use nemesis::explore::Explorer;
+use results::explore::StepTime;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A server is starved if the pressure is high for about this long, which is the order of the checks' timeouts.
+const STARVATION_TIME: Duration = Duration::from_secs(10);
+/// The pressure that starves a server. The second applies beside other jobs, whose number is then lowered, so that a real
+/// failure is proved by a later round.
+const STARVING: f64 = 10.0;
+const STARVING_WHEN_SHARED: f64 = 5.0;
+
+/// The jobs that are running, by their numbers.
+pub(super) struct Activity {
+    jobs: BTreeMap<usize, Job>,
+    sampler: Sampler,
+    pressure: f64,
+}
+
+struct Job {
+    /// `None` for a reduction.
+    round: Option<(Arc<Explorer>, Progress)>,
+    usage: Usage,
+}
+
+/// What a job has used, and under which conditions.
+#[derive(Default)]
+pub(super) struct Usage {
+    /// Its share of the elapsed time.
+    pub share: Duration,
+    pub steps: BTreeMap<String, StepTime>,
+    /// The highest sustained number of runnable threads for each CPU.
+    pub max_pressure: f64,
+    /// Whether other jobs ran beside it.
+    pub was_shared: bool,
+}
+
+impl Usage {
+    /// Returns whether its servers may have lacked the CPU to meet their timeouts.
+    pub fn is_starved(&self) -> bool {
+        self.max_pressure
+            >= if self.was_shared {
+                STARVING_WHEN_SHARED
+            } else {
+                STARVING
+            }
+    }
+}
+
+impl Activity {
+    pub fn new() -> Self {
+        Self {
+            jobs: BTreeMap::new(),
+            sampler: Sampler::new(),
+            pressure: 0.0,
+        }
+    }
+
+    pub fn begin(&mut self, number: usize, round: Option<(Arc<Explorer>, Progress)>) {
+        let usage = Usage::default();
+        self.jobs.insert(number, Job { round, usage });
+    }
+
+    pub fn end(&mut self, number: usize) -> Usage {
+        self.jobs
+            .remove(&number)
+            .map(|job| job.usage)
+            .unwrap_or_default()
+    }
+
+    pub fn running(&self) -> usize {
+        self.jobs.len()
+    }
+
+    /// Returns the number of rounds that only wait for the proof of a failure, and so use little of the machine.
+    pub fn proving(&self) -> usize {
+        let rounds = self.jobs.values().flat_map(|job| &job.round);
+        rounds
+            .filter(|(explorer, _)| explorer.is_proving_failure())
+            .count()
+    }
+
+    pub fn is_reducing(&self) -> bool {
+        self.jobs.values().any(|job| job.round.is_none())
+    }
+
+    /// Charges the time since the last call to what the jobs are doing now, and returns the state of the machine.
+    pub fn sample(&mut self) -> Sample {
+        let sample = self.sampler.sample();
+        sample.average(&mut self.pressure, sample.runnable_per_cpu, STARVATION_TIME);
+        let count = self.jobs.len() as u32;
+        for Job { round, usage } in self.jobs.values_mut() {
+            usage.share += sample.elapsed / count;
+            usage.max_pressure = usage.max_pressure.max(self.pressure);
+            usage.was_shared |= count > 1;
+            if let Some((explorer, progress)) = round {
+                let step = usage
+                    .steps
+                    .entry(step_name(explorer, progress))
+                    .or_default();
+                step.wall_s += sample.elapsed.as_secs_f64();
+                step.cpu_s += (sample.own_cpu / count).as_secs_f64();
+            }
+        }
+        sample
+    }
+}
+
+fn step_name(explorer: &Explorer, progress: &Progress) -> String {
+    match (&*progress.current_phase(), explorer.activity()) {
+        ("" | "deploy", _) => "deploy".into(),
+        ("prefill", _) => "prefill".into(),
+        ("load", activity) if activity.is_empty() => "deploy".into(),
+        ("load", activity) => activity,
+        ("measure", _) => "report".into(),
+        _ => "final checks".into(),
+    }
+}

@@ -1,0 +1,421 @@
+//! The loop of an exploration. It starts as many jobs as the machine can carry, and records each when it has ended. A job is a
+//! round, or the reduction of a finding.
+
+use super::activity::{Activity, Usage};
+use super::triage::Violation;
+use super::{library, outcome, reduce, variation};
+use crate::campaigns::ConsecutiveErrors;
+use crate::campaigns::part::Part;
+use crate::exit::{Failure, Result};
+use crate::progress::Progress;
+use crate::run::evaluation::CheckedRun;
+use crate::run::jobs::Jobs;
+use crate::run::session::Session;
+use crate::run_store::remove_data;
+use crate::spec::{Span, Spec};
+use checker::Validity;
+use futures::StreamExt;
+use futures::future::LocalBoxFuture;
+use futures::stream::FuturesUnordered;
+use nemesis::explore::{Action, Explorer, Site};
+use results::amounts::pluralize;
+use results::explore::{Entry, Exploration, Finding, Round, Store, Summary};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// Duration of a round's load, before it is scaled by the spec's `fault_time_scale`. The load also lasts at least
+/// `LOAD_PER_OVERHEAD` times as long as deploying and checking a round.
+const ROUND_TIME: Duration = Duration::from_secs(20);
+const LOAD_PER_OVERHEAD: u32 = 4;
+/// No round begins with less time than this left.
+const MIN_ROUND_TIME: Duration = Duration::from_secs(3);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
+/// A search until all actions are tried gives up after this many rounds in a row without a new one. The others are at points
+/// that the store hardly ever passes.
+const MAX_FRUITLESS_ROUNDS: usize = 30;
+
+/// Executes the runs of an exploration.
+pub(super) struct Launcher<'a> {
+    pub store: &'a Store,
+    /// The server program; `None` selects the built-in one.
+    binary: Option<PathBuf>,
+    pub session: &'a Session,
+    /// The session of the rounds, which are also stopped when the search has its answer.
+    rounds: Session,
+}
+
+impl Launcher<'_> {
+    /// Executes one run without showing its progress.
+    pub async fn run_once(
+        &self,
+        spec: Spec,
+        seed: u64,
+        explorer: Option<Arc<Explorer>>,
+    ) -> Result<CheckedRun> {
+        let (binary, runs, silent) = (self.binary.clone(), self.store.runs(), Progress::new(true));
+        self.session
+            .run_beside(spec, seed, binary, runs, silent, explorer)
+            .await
+    }
+
+    /// Returns a path relative to the exploration's directory, as the records store it.
+    pub fn relative(&self, path: &Path) -> String {
+        let relative = path.strip_prefix(self.store.path()).unwrap_or(path);
+        relative.display().to_string()
+    }
+}
+
+pub(super) struct Search<'a> {
+    pub launcher: &'a Launcher<'a>,
+    pub header: Exploration,
+    spec: Spec,
+    explorer: Explorer,
+    entries: Vec<Entry>,
+    /// The summary of `entries`.
+    pub summary: Summary,
+    pub unreduced: Vec<Violation>,
+    /// When the exploration would have begun if it had never been interrupted.
+    pub began: Instant,
+    /// The shortest time that a round has taken besides its load.
+    overhead: Option<Duration>,
+    rounds_begun: usize,
+    /// The injections before it was resumed.
+    injections_before: usize,
+    /// The recent rounds in a row that have tried no new action.
+    fruitless_rounds: usize,
+    errors: ConsecutiveErrors,
+}
+
+/// A round that has begun.
+struct Begun {
+    index: usize,
+    seed: u64,
+    spec: Spec,
+    explorer: Arc<Explorer>,
+    at: Instant,
+}
+
+enum Ended {
+    Round(Box<(Begun, Result<CheckedRun>)>),
+    Reduction(Box<Result<Finding>>),
+}
+
+/// Runs or resumes the exploration in a directory that the caller has locked, until its time is up or `is_done` holds.
+pub(super) async fn run(
+    store: &Store,
+    binary: Option<PathBuf>,
+    session: &Session,
+    is_done: &(dyn Fn(&Summary) -> bool + Sync),
+) -> Result<()> {
+    let (rounds, stop_rounds) = session.with_trigger();
+    let launcher = Launcher {
+        store,
+        binary,
+        session,
+        rounds,
+    };
+    let mut search = Search::open(&launcher)?;
+    let (mut jobs, mut activity) = (Jobs::new(session.jobs()), Activity::new());
+    let mut running = FuturesUnordered::<LocalBoxFuture<'_, (usize, Ended)>>::new();
+    let (mut result, mut has_answer) = (Ok(()), search.has_answer() || is_done(&search.summary));
+    for number in 0.. {
+        if has_answer || result.is_err() {
+            stop_rounds.send_replace(true);
+        }
+        let is_over = has_answer || search.is_out_of_time() || session.interrupt().happened();
+        let proving = if session.can_isolate() {
+            activity.proving().min(jobs.limit())
+        } else {
+            0
+        };
+        let has_room = activity.running() < jobs.limit() + proving;
+        // The last reductions have the machine to themselves.
+        let may_reduce = !activity.is_reducing() && (!is_over || running.is_empty());
+        if result.is_ok()
+            && has_room
+            && may_reduce
+            && let Some(violation) = search.next_to_reduce(jobs.limit(), is_over)
+        {
+            activity.begin(number, None);
+            let reduction = reduce::reduce(&launcher, violation);
+            running.push(Box::pin(async move {
+                (number, Ended::Reduction(Box::new(reduction.await)))
+            }));
+        } else if result.is_ok() && has_room && !is_over {
+            match search.begin_round() {
+                Ok(round) => {
+                    let progress = Progress::new(true);
+                    activity.begin(number, Some((round.explorer.clone(), progress.clone())));
+                    let (spec, explorer) = (round.spec.clone(), Some(round.explorer.clone()));
+                    let run = launcher.rounds.run_beside(
+                        spec,
+                        round.seed,
+                        launcher.binary.clone(),
+                        store.runs(),
+                        progress,
+                        explorer,
+                    );
+                    running.push(Box::pin(async move {
+                        (number, Ended::Round(Box::new((round, run.await))))
+                    }));
+                }
+                Err(failure) => result = Err(failure),
+            }
+        }
+        // A job that has begun must end by itself, so that it cleans up.
+        let ended = tokio::time::timeout(SAMPLE_INTERVAL, running.next()).await;
+        jobs.observe(activity.sample(), activity.running() - proving);
+        search.show_progress(activity.running());
+        match ended {
+            Ok(None) => break,
+            Ok(Some((number, ended))) => {
+                let recorded = search.record(ended, activity.end(number));
+                result = result
+                    .and(recorded)
+                    .and_then(|()| search.merge_duplicates());
+                has_answer = has_answer || search.has_answer() || is_done(&search.summary);
+            }
+            Err(_timeout) => {}
+        }
+    }
+    result
+}
+
+impl<'a> Search<'a> {
+    /// Resumes from the records in the directory.
+    fn open(launcher: &'a Launcher<'a>) -> Result<Self> {
+        let store = launcher.store;
+        let (header, entries) = (store.header()?, store.lines()?);
+        let (summary, now) = (Summary::new(&header, &entries), Instant::now());
+        Ok(Self {
+            spec: Spec::read(&Store::spec(store.path()))?,
+            began: now
+                .checked_sub(Duration::from_secs_f64(summary.seconds))
+                .unwrap_or(now),
+            explorer: resume_explorer(store, &header, &summary)?,
+            rounds_begun: summary.rounds.len(),
+            injections_before: summary.injections,
+            fruitless_rounds: 0,
+            errors: ConsecutiveErrors::default(),
+            overhead: None,
+            unreduced: Vec::new(),
+            launcher,
+            header,
+            entries,
+            summary,
+        })
+    }
+
+    /// Returns the time that is left for the load of another round.
+    fn remaining(&self) -> Duration {
+        let limit = Duration::from_secs_f64(self.header.time_s);
+        limit.saturating_sub(self.began.elapsed() + self.overhead.unwrap_or_default())
+    }
+
+    fn is_out_of_time(&self) -> bool {
+        self.remaining() < MIN_ROUND_TIME && self.rounds_begun > 0
+    }
+
+    /// Returns whether more rounds would add nothing that was asked for.
+    fn has_answer(&self) -> bool {
+        let (summary, (tried, all)) = (&self.summary, self.summary.actions_tried());
+        let is_covered = tried == all && tried > 0 || self.fruitless_rounds >= MAX_FRUITLESS_ROUNDS;
+        self.header.fail_fast && !summary.findings.is_empty()
+            || self.header.until_covered && is_covered
+            || summary.rounds.last().is_some_and(|round| round.bypassed)
+            || summary.why_nothing_can_run().is_some()
+    }
+
+    pub fn append(&mut self, entry: Entry) -> Result<()> {
+        self.launcher.store.append(&entry)?;
+        self.entries.push(entry);
+        self.summary = Summary::new(&self.header, &self.entries);
+        Ok(())
+    }
+
+    fn begin_round(&mut self) -> Result<Begun> {
+        let (index, explorer, session) = (
+            self.rounds_begun,
+            self.explorer.fork(),
+            self.launcher.session,
+        );
+        let (seed, binary) = (
+            variation::round_seed(&self.header, index),
+            self.launcher.binary.clone(),
+        );
+        let mut spec = variation::draw(
+            &self.spec,
+            binary,
+            session.environment(),
+            seed,
+            index,
+            &explorer,
+        )?;
+        let default_time = (ROUND_TIME * spec.stretch.unwrap_or(1))
+            .max(self.overhead.unwrap_or_default() * LOAD_PER_OVERHEAD);
+        spec.time = Span::whole_seconds(default_time.min(self.remaining()).max(MIN_ROUND_TIME));
+        self.rounds_begun += 1;
+        if index == self.summary.rounds.len() {
+            session
+                .progress()
+                .phase("explore", &format!("round {}", index + 1));
+        }
+        Ok(Begun {
+            index,
+            seed,
+            spec,
+            explorer: Arc::new(explorer),
+            at: Instant::now(),
+        })
+    }
+
+    fn record(&mut self, ended: Ended, usage: Usage) -> Result<()> {
+        let (round, run) = match ended {
+            Ended::Round(ended) => *ended,
+            Ended::Reduction(finding) => {
+                let mut finding = (*finding)?;
+                finding.share_s = Some(usage.share.as_secs_f64());
+                return self.append(Entry::Finding(Box::new(finding)));
+            }
+        };
+        let failure = match run {
+            Ok(checked) => {
+                self.errors.should_stop(true);
+                let tried_before = self.summary.actions_tried().0;
+                self.record_round(round, checked, usage)?;
+                let is_fruitless = self.summary.actions_tried().0 == tried_before;
+                self.fruitless_rounds = if is_fruitless {
+                    self.fruitless_rounds + 1
+                } else {
+                    0
+                };
+                return Ok(());
+            }
+            Err(failure) => failure,
+        };
+        // If a round fails to run before any injection, the setup is wrong, so do not retry.
+        let has_worked = self.summary.has_injected() || self.explorer.injections() > 0;
+        if !usage.is_starved() && (!has_worked || self.errors.should_stop(false)) {
+            return Err(failure);
+        }
+        (self.launcher.session.progress()).note(&format!("a round failed to run: {failure}"));
+        let mut record = Round::default();
+        (record.seed, record.seconds) = (round.seed, round.at.elapsed().as_secs_f64());
+        (record.share_s, record.reason) = (Some(usage.share.as_secs_f64()), failure.to_string());
+        record.blame = Some(crate::campaigns::suite::runner::blame_for(&failure));
+        self.append(Entry::Round(record))
+    }
+
+    fn record_round(&mut self, begun: Begun, mut checked: CheckedRun, usage: Usage) -> Result<()> {
+        let (took, log) = (begun.at.elapsed(), begun.explorer.take_round());
+        outcome::excuse_starvation(&mut checked.results, &usage);
+        let marks = &checked.results.marks;
+        let overhead = took.saturating_sub(Duration::from_nanos(
+            marks.load_end.saturating_sub(marks.load_start),
+        ));
+        let is_stopped = self.launcher.rounds.interrupt().happened();
+        if checked.results.valid != Validity::Invalid && !is_stopped {
+            self.overhead = Some(self.overhead.map_or(overhead, |min| min.min(overhead)));
+        }
+
+        let sites = outcome::sites(&log, &self.explorer);
+        let last_sites = self
+            .entries
+            .iter()
+            .rfind(|entry| matches!(entry, Entry::Sites { .. }));
+        if last_sites != Some(&sites) {
+            self.append(sites)?;
+        }
+        let scenarios = outcome::scenarios(&log);
+        if !log.scenarios.is_empty() && !self.entries.contains(&scenarios) {
+            self.append(scenarios)?;
+        }
+        let suspects = outcome::suspects(&checked, &log.episodes);
+        let mut round = outcome::round(&checked, &log, suspects.last().copied());
+        (round.run, round.seconds) = (
+            self.launcher.relative(checked.folder.path()),
+            took.as_secs_f64(),
+        );
+        (round.share_s, round.steps) = (Some(usage.share.as_secs_f64()), usage.steps);
+        round.settings = begun.spec.system_settings();
+        round
+            .settings
+            .retain(|name, _| !self.header.settings.contains_key(name));
+        if round.valid == Some(Validity::Invalid) {
+            let episodes = suspects.iter().map(|at| log.episodes[*at].clone());
+            return self.record_violation(round, &checked, begun.spec, episodes.collect());
+        }
+        if round.valid == Some(Validity::Unknown) && !is_stopped {
+            let note = format!("round {} is undecided: {}", begun.index + 1, round.reason);
+            self.launcher.session.progress().note(&note);
+        }
+        self.append(Entry::Round(round))?;
+        remove_data(checked.folder.path())
+    }
+
+    fn show_progress(&self, jobs: usize) {
+        let (summary, (tried, known)) = (&self.summary, self.explorer.coverage());
+        let elapsed_s = self.began.elapsed().as_secs();
+        let time = match (self.header.until_covered, summary.minutes_to_cover()) {
+            (true, Some(minutes)) => format!("{elapsed_s} s, at least {minutes} min left"),
+            (true, None) => format!("{elapsed_s} s"),
+            (false, _) => format!("{elapsed_s}/{:.0} s", self.header.time_s),
+        };
+        self.launcher.session.progress().show(format!(
+            "{time}, round {}, {}, {}, {tried} of {} tried, {}",
+            self.rounds_begun,
+            pluralize(jobs, "job"),
+            pluralize(
+                self.injections_before + self.explorer.injections() as usize,
+                "injection"
+            ),
+            pluralize(known, "crash point"),
+            pluralize(summary.findings.len(), "finding"),
+        ));
+    }
+}
+
+/// Returns an explorer that knows what the exploration has tried so far.
+fn resume_explorer(store: &Store, header: &Exploration, summary: &Summary) -> Result<Explorer> {
+    let part: Option<Part> = header
+        .part
+        .as_deref()
+        .map(str::parse)
+        .transpose()
+        .map_err(Failure::usage)?;
+    let explorer = Explorer::new(move |site| {
+        let hash = workloads::seed::derive(0, &site.to_string());
+        part.is_none_or(|part| part.has(hash as usize))
+    });
+    // The other names are those of scenarios.
+    for kind in header.without.iter().filter_map(|name| name.parse().ok()) {
+        explorer.exclude(kind);
+    }
+    explorer.set_scenarios(library::selected(store, header)?);
+    for known in &summary.scenarios {
+        let time = Duration::try_from_secs_f64(known.seconds).unwrap_or_default();
+        explorer.remember_scenario(&known.scenario.name, time, known.episodes);
+    }
+    for known in &summary.sites {
+        // Skip sites that a later release wrote in a format that this one cannot parse.
+        let Ok(site) = serde_json::from_value::<Site>(serde_json::json!(known.site)) else {
+            continue;
+        };
+        let tries = |action: Action| {
+            known
+                .actions
+                .get(action.name())
+                .map_or(0, |tally| tally.tried)
+        };
+        let tries = Action::ALL.map(|action| (action, tries(action)));
+        explorer.remember(
+            site.clone(),
+            tries.into_iter().filter(|(_, tries)| *tries > 0),
+        );
+        if header.earlier.iter().any(|old| old.site == known.site) {
+            explorer.mark_as_old(&site);
+        }
+    }
+    Ok(explorer)
+}
