@@ -8,11 +8,11 @@ use super::machine;
 use std::time::{Duration, Instant};
 use testbed::process::usage::total_cpu_time;
 
-const DEFAULT_JOBS_PER_CPU: usize = 3;
+const DEFAULT_JOBS_PER_CPU: usize = 4;
 /// No job is added with less memory available than this, which three Java servers need.
 const MEMORY_PER_JOB: u64 = 1 << 30;
 /// A job is added while the CPUs are less busy than this.
-const TARGET_BUSY: f64 = 0.8;
+const TARGET_BUSY: f64 = 0.85;
 /// A job is removed while both of these are exceeded.
 const MAX_BUSY: f64 = 0.92;
 const MAX_PRESSURE: f64 = 3.0;

@@ -36,7 +36,7 @@ impl Watchers {
                 observations: observations.clone(),
             };
             let control = prepared.load_control();
-            let is_paused = move || control.as_ref().is_some_and(|control| control.is_paused());
+            let is_paused = move || control.as_ref().is_some_and(|control| control.is_silent());
             tasks.spawn(prober.run_unless(Arc::new(is_paused), stopped.clone()));
         }
         if let Some(environment) = &prepared.environment {

@@ -11,7 +11,9 @@ use std::time::Duration;
 use testbed::NodeId;
 use testbed::disk::{Disk, Point, PointAction};
 
+/// The wait for a freeze begins with the first interval, and lengthens it up to the second. A frozen disk stays frozen.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
+const MAX_POLL_INTERVAL: Duration = Duration::from_millis(12);
 /// Number of points that are suggested when the armed one was not reached.
 const SUGGESTIONS: usize = 5;
 
@@ -116,11 +118,13 @@ impl<'c> Trap<'c> {
 
     /// Waits until a disk is frozen, and returns its node. Cancelling this has no effect on the disks.
     pub async fn await_freeze(&self) -> Result<NodeId> {
+        let mut interval = POLL_INTERVAL;
         loop {
             if let Some(node) = self.first_frozen().await? {
                 return Ok(node);
             }
-            tokio::time::sleep(POLL_INTERVAL).await;
+            tokio::time::sleep(interval).await;
+            interval = MAX_POLL_INTERVAL.min(interval * 5 / 4);
         }
     }
 

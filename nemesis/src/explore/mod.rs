@@ -11,10 +11,12 @@
 //! | `action` | the actions, and the scheduled fault that stands for each |
 //! | `sites` | the known sites, how often each was tried, and which to arm |
 //! | `shares` | how the time is divided among the scenarios |
+//! | `coverage` | what the rounds do that only inject what is untried |
 //! | `pace` | how long the store takes to start, to elect a leader and to compact its log |
 //! | `masking` | which faults fail so often that most rounds leave them out |
 
 mod action;
+mod coverage;
 mod masking;
 pub(crate) mod pace;
 mod shares;
@@ -28,6 +30,7 @@ use crate::names::named;
 use crate::scenario::draw::SnapshotRate;
 use crate::scenario::{LoadControl, Scenario};
 use crate::{Kind, PlannedFault};
+use coverage::Coverage;
 use masking::Masking;
 use pace::Pace;
 use parking_lot::{Mutex, MutexGuard};
@@ -156,6 +159,7 @@ pub struct Explorer {
 pub(crate) struct State {
     pub sites: Sites,
     pub shares: Shares,
+    pub coverage: Coverage,
     pub pace: Pace,
     /// Whether it only repeats one scenario, as a test does.
     pub is_repeating: bool,
@@ -169,6 +173,7 @@ pub(crate) struct State {
 
 /// What an explorer knows about its current round.
 pub(crate) struct RoundState {
+    pub is_for_coverage: bool,
     pub snapshots: SnapshotRate,
     pub reachable: Reachable,
     pub log: RoundLog,
@@ -180,6 +185,7 @@ pub(crate) struct RoundState {
 impl RoundState {
     fn new() -> Mutex<Self> {
         Mutex::new(Self {
+            is_for_coverage: false,
             snapshots: SnapshotRate::Fixed,
             reachable: Reachable::default(),
             log: RoundLog::default(),
@@ -195,6 +201,7 @@ impl Explorer {
         let state = Mutex::new(State {
             sites: Sites::new(Box::new(is_own)),
             shares: Shares::new(Scenario::built_in().cloned()),
+            coverage: Coverage::default(),
             pace: Pace::default(),
             is_repeating: false,
             masking: Masking::default(),
@@ -259,17 +266,36 @@ impl Explorer {
         self.state().shares = Shares::new(scenarios);
     }
 
+    /// Makes its next round a coverage round, unless nothing is left to try. Such a round only injects what is untried, crashes
+    /// each recovery again and again, and has load only while a step needs it.
+    pub fn prefer_coverage(&self) {
+        let state = self.state();
+        let scenarios = state.shares.possible(None);
+        let next = (state.coverage).peek(scenarios, &state.sites, &state.actions);
+        self.round().is_for_coverage = next.is_some();
+    }
+
+    pub fn is_for_coverage(&self) -> bool {
+        self.round().is_for_coverage
+    }
+
     /// Decides whether the next round has a long checkpoint interval, which the caller then sets. Without this call,
     /// every scenario runs in every round.
     pub fn choose_rare_snapshots(&self) -> bool {
-        let snapshots = self.state().shares.next_snapshot_rate();
+        let snapshots = if self.is_for_coverage() {
+            SnapshotRate::Frequent
+        } else {
+            self.state().shares.next_snapshot_rate()
+        };
         self.round().snapshots = snapshots;
         snapshots == SnapshotRate::Rare
     }
 
-    /// Adds the time that an earlier search has spent on a scenario, in this many episodes.
-    pub fn remember_scenario(&self, name: &str, time: Duration, episodes: u32) {
-        self.state().shares.remember(name, time, episodes);
+    /// Adds the time that an earlier search has spent on each scenario, and the number of its episodes.
+    pub fn remember_scenarios<'n>(&self, used: impl Iterator<Item = (&'n str, Duration, u32)>) {
+        let shares = &mut self.state().shares;
+        used.for_each(|(name, time, episodes)| shares.remember(name, time, episodes));
+        shares.level();
     }
 
     /// Returns the state through which the scenarios steer the clients.

@@ -93,7 +93,7 @@ impl Pace {
     }
 
     /// Decides whether the next follower is left behind by restarting the other servers.
-    pub fn take_restart_shortcut(&mut self) -> bool {
+    pub fn take_restart_shortcut(&mut self, is_for_coverage: bool) -> bool {
         let RestartShortcut {
             chances,
             successes,
@@ -101,7 +101,8 @@ impl Pace {
         } = &mut self.shortcut;
         *chances += 1;
         let works = *successes > 0 && *failures <= 2 * *successes;
-        (works || *chances <= SHORTCUT_TRIALS) && !chances.is_multiple_of(SHORTCUT_PERIOD)
+        let is_due = is_for_coverage || !chances.is_multiple_of(SHORTCUT_PERIOD);
+        (works || *chances <= SHORTCUT_TRIALS) && is_due
     }
 
     /// Records whether a follower was seen to need a snapshot after such a restart.
@@ -139,7 +140,7 @@ mod tests {
         for (works, expected) in [(false, 3), (true, 10)] {
             let (mut pace, mut uses) = (Pace::default(), 0);
             for _ in 0..12 {
-                if pace.take_restart_shortcut() {
+                if pace.take_restart_shortcut(false) {
                     uses += 1;
                     pace.record_restart_shortcut(works);
                 }

@@ -7,7 +7,7 @@ use super::Phase;
 use crate::Stream;
 use crate::scenario::Scenario;
 use crate::scenario::draw::{Choices, Conditions, SnapshotRate};
-use crate::scenario::step::{Inject, Step};
+use crate::scenario::step::Inject;
 use std::time::Duration;
 
 /// Every scenario begins as if it had used this much time, so that those with the largest shares come first.
@@ -70,6 +70,43 @@ impl Shares {
         }
     }
 
+    /// Forgives the scenarios that are ahead of most others. The records include the time of the coverage rounds.
+    pub fn level(&mut self) {
+        let per_weight = |entry: &Entry| entry.spent / entry.scenario.weight;
+        let mut times = Vec::from_iter(self.entries.iter().map(per_weight));
+        times.sort();
+        for entry in self.entries.iter_mut().filter(|entry| entry.episodes > 0) {
+            let max = times[times.len() * 2 / 3] * entry.scenario.weight;
+            entry.spent = entry.spent.min(max);
+        }
+    }
+
+    /// Returns the scenarios that these conditions allow, or else those of the last round with frequent snapshots.
+    pub fn possible(&self, conditions: Option<&Conditions>) -> impl Iterator<Item = &Scenario> {
+        let conditions = conditions.cloned().unwrap_or_else(|| Conditions {
+            snapshots: SnapshotRate::Frequent,
+            ..self
+                .conditions
+                .clone()
+                .unwrap_or_else(Conditions::permissive)
+        });
+        (self.scenarios()).filter(move |scenario| conditions.why_not(&scenario.steps).is_none())
+    }
+
+    /// Chooses the alternatives of a scenario, for an episode that is not charged to it. Returns `None` if it is impossible.
+    pub fn draw(
+        &mut self,
+        name: &str,
+        conditions: &Conditions,
+        stream: &mut Stream,
+    ) -> Option<Scenario> {
+        let Entry {
+            scenario, choices, ..
+        } = self.entry(name)?;
+        let is_possible = conditions.why_not(&scenario.steps).is_none();
+        is_possible.then(|| scenario.with_steps(choices.draw(&scenario.steps, conditions, stream)))
+    }
+
     /// Returns the rate of snapshots whose own scenarios are further behind their shares.
     pub fn next_snapshot_rate(&self) -> SnapshotRate {
         let allows = |snapshots, entry: &Entry| {
@@ -127,7 +164,7 @@ impl Shares {
         };
         entry.episodes += 1;
         entry.running = entry.running.saturating_sub(1);
-        entry.spent += match own_injection(&entry.scenario) {
+        entry.spent += match entry.scenario.own_injection() {
             Some(inject) if is_for_coverage(inject) && is_lagging(inject.phase) => {
                 took / LAGGING_DISCOUNT
             }
@@ -142,20 +179,14 @@ impl Shares {
 }
 
 fn initial_time(scenario: &Scenario) -> Duration {
-    let is_plain = own_injection(scenario).is_some_and(|inject| !inject.witness);
+    let is_plain = scenario
+        .own_injection()
+        .is_some_and(|inject| !inject.witness);
     if is_plain || Scenario::built_in().all(|built_in| built_in != scenario) {
         HEAD_START
     } else {
         HEAD_START + CLUSTER_DELAY * scenario.weight
     }
-}
-
-/// Returns the first `inject` of a scenario, not counting those of its parts and alternatives.
-fn own_injection(scenario: &Scenario) -> Option<&Inject> {
-    scenario.steps.iter().find_map(|step| match step {
-        Step::Inject(inject) => Some(inject),
-        _ => None,
-    })
 }
 
 /// Returns whether an injection is the cheapest way to file operations that the steady phase does not reach.

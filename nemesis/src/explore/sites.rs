@@ -6,6 +6,7 @@
 //! seen are armed too, so a rare one is hit at its first appearance.
 
 mod cost;
+mod untried;
 
 use super::{Action, Phase, Role, Site};
 use crate::Stream;
@@ -97,7 +98,7 @@ impl SiteStats {
 #[derive(Debug)]
 pub(crate) struct Choice {
     phase: Phase,
-    action: Action,
+    injects: Injects,
     armed: Vec<Site>,
     /// The armed sites that a server is expected to reach.
     awaited: Vec<Site>,
@@ -105,21 +106,36 @@ pub(crate) struct Choice {
     pub skips: u64,
 }
 
+#[derive(Debug)]
+enum Injects {
+    Action(Action),
+    /// One of these that the site has not had.
+    Untried(Vec<Action>),
+}
+
 impl Choice {
     /// Arms only sites that are new, or rare and never killed.
     pub fn only_rare(phase: Phase) -> Self {
         Self {
             phase,
-            action: Action::Kill,
+            injects: Injects::Action(Action::Kill),
             armed: Vec::new(),
             awaited: Vec::new(),
             skips: 0,
         }
     }
 
+    /// Keeps a window from counting as a miss, if it need not pass all sites of its phase.
+    pub fn await_nothing(&mut self) {
+        self.awaited.clear();
+    }
+
     /// Returns the action for a site that was hit, or `None` if it was armed only for being new or rare.
-    pub fn action_at(&self, site: &Site) -> Option<Action> {
-        self.armed.contains(site).then_some(self.action)
+    pub fn action_at(&self, site: &Site, sites: &Sites) -> Option<Action> {
+        match &self.injects {
+            Injects::Action(action) => self.armed.contains(site).then_some(*action),
+            Injects::Untried(possible) => sites.next_untried(site, possible),
+        }
     }
 }
 
@@ -216,6 +232,7 @@ impl Sites {
     pub fn record_try(&mut self, site: &Site, action: Action) {
         if let Some(known) = self.known.get_mut(site) {
             *known.tries.entry(action).or_default() += 1;
+            known.misses = known.misses.min(MAX_MISSES - 1);
         }
     }
 
@@ -299,7 +316,7 @@ impl Sites {
         let awaited = costs.iter().filter(|(.., expected)| *expected == threshold);
         let mut choice = Choice {
             phase,
-            action,
+            injects: Injects::Action(action),
             skips: 0,
             armed: armed.map(|(site, ..)| (*site).clone()).collect(),
             awaited: awaited.map(|(site, ..)| (*site).clone()).collect(),

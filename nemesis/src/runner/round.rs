@@ -25,7 +25,7 @@ use testbed::NodeId;
 use tokio::time::Instant;
 use unsynced::CaughtUp;
 
-const VERIFICATION_POLL_INTERVAL: Duration = Duration::from_millis(10);
+const VERIFICATION_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The round ends if an episode has no verdict within this time, in addition to a server's startup time.
 const VERIFICATION_TIMEOUT: Duration = Duration::from_secs(90);
 /// Margin added to the pauses of a schedule, in case it runs on a slower machine.
@@ -46,6 +46,9 @@ pub(super) struct Round<'r, 'a> {
     run: &'r Run<'a>,
     explorer: &'r Explorer,
     load: Arc<LoadControl>,
+    is_for_coverage: bool,
+    /// The phase whose backlog the current episode is meant to reduce.
+    covering: Mutex<Option<Phase>>,
     stream: Mutex<Stream>,
     /// What the cluster allows in any round.
     conditions: Conditions,
@@ -88,6 +91,8 @@ impl<'r, 'a> Round<'r, 'a> {
             run,
             explorer,
             load,
+            is_for_coverage: round.is_for_coverage,
+            covering: Mutex::default(),
             stream: Mutex::new(Stream::derive(run.plan.seed, "nemesis/explore")),
             conditions,
             actions,
@@ -112,12 +117,16 @@ impl<'r, 'a> Round<'r, 'a> {
         let end = (run.ctx.clock).at(Duration::from_millis(run.plan.duration_ms));
         loop {
             self.explorer.set_activity("await a healthy cluster");
+            self.need_load(false);
             let any_leader = fault(Kind::Kill, Target::Leader, 0);
             let Some(view) = run.await_turn(&any_leader).await? else {
                 break;
             };
             let Some(scenario) = self.next_scenario(&view) else {
-                run.wait(end, None).await?;
+                // A coverage round has tried everything, and makes room for another round.
+                if !self.is_for_coverage {
+                    run.wait(end, None).await?;
+                }
                 break;
             };
             let began = Instant::now();
@@ -173,7 +182,31 @@ impl<'r, 'a> Round<'r, 'a> {
                 }
             }
         }
-        state.shares.next(&conditions, &mut self.stream.lock())
+        let (possible, stream) = (
+            state.shares.possible(Some(&conditions)),
+            &mut self.stream.lock(),
+        );
+        if self.is_for_coverage {
+            let (scenario, phase, backlog) =
+                (state.coverage).peek(possible, &state.sites, &self.actions)?;
+            let name = scenario.name().to_owned();
+            state.coverage.begin(phase, backlog);
+            *self.covering.lock() = Some(phase);
+            // A hand-over takes several times as long as an injection, so it is left out where it is optional.
+            let without_hand_over = Conditions {
+                restart: Restart::AllNodes,
+                ..conditions.clone()
+            };
+            let plain = state.shares.draw(&name, &without_hand_over, stream);
+            return plain.or_else(|| state.shares.draw(&name, &conditions, stream));
+        }
+        drop(possible);
+        state.shares.next(&conditions, stream)
+    }
+
+    /// Suspends or resumes the load of a coverage round. The load is most of the CPU time that a cluster uses.
+    fn need_load(&self, is_needed: bool) {
+        self.load.set_resting(self.is_for_coverage && !is_needed);
     }
 
     fn can_transfer(&self) -> bool {
@@ -209,6 +242,7 @@ impl<'r, 'a> Round<'r, 'a> {
         }
         let timeout = VERIFICATION_TIMEOUT + 2 * run.ctx.servers()?.answers_within();
         self.explorer.set_activity("verify");
+        self.need_load(false);
         loop {
             self.explorer.round().is_proving_failure = self.has_crash_loop();
             let is_verified = run.observer.lock().has_verified();
@@ -282,9 +316,10 @@ impl<'r, 'a> Round<'r, 'a> {
             took
         };
         // A scenario that fails at once would otherwise end every round.
-        state
-            .shares
-            .charge(scenario, cost, |phase| state.sites.is_lagging(phase));
+        match self.covering.lock().take() {
+            Some(phase) => state.coverage.charge(phase, cost),
+            None => (state.shares).charge(scenario, cost, |phase| state.sites.is_lagging(phase)),
+        }
         if let Some(first) = episode.hits.first().filter(|_| !is_verified) {
             state.sites.record_violation(first.action);
         }

@@ -30,6 +30,8 @@ pub struct LoadControl(Mutex<State>);
 struct State {
     /// `None` leaves the load to the spec.
     load: Option<Load>,
+    /// Whether the spec's load is suspended to save CPU time. The probes go on.
+    is_resting: bool,
     order: Option<Order>,
     /// Number of orders so far, which identifies the current one.
     orders: u64,
@@ -68,8 +70,14 @@ struct Open {
 }
 
 impl LoadControl {
-    /// Returns whether nothing but ordered requests may be sent.
+    /// Returns whether the clients may send nothing but ordered requests.
     pub fn is_paused(&self) -> bool {
+        let state = self.0.lock();
+        (state.load).map_or(state.is_resting, |load| load == Load::Pause)
+    }
+
+    /// Returns whether not even probes may be sent.
+    pub fn is_silent(&self) -> bool {
         self.0.lock().load == Some(Load::Pause)
     }
 
@@ -133,6 +141,10 @@ impl LoadControl {
 
     pub(crate) fn set_load(&self, load: Option<Load>) {
         self.0.lock().load = load;
+    }
+
+    pub(crate) fn set_resting(&self, is_resting: bool) {
+        self.0.lock().is_resting = is_resting;
     }
 
     /// Replaces the current order.

@@ -70,6 +70,14 @@ static BUILT_IN: LazyLock<Vec<Scenario>> = LazyLock::new(|| {
 });
 
 impl Scenario {
+    /// Returns its first `inject`, not counting those of its parts and alternatives.
+    pub(crate) fn own_injection(&self) -> Option<&step::Inject> {
+        self.steps.iter().find_map(|step| match step {
+            Step::Inject(inject) => Some(inject),
+            _ => None,
+        })
+    }
+
     /// Parses and validates a user's scenario. `origin` names its file in errors.
     pub fn parse(name: &str, text: &str, origin: &str) -> Result<Self> {
         let refuse = |error: text::yaml::Error| Error::Refused(error.to_string());

@@ -28,6 +28,10 @@ use std::time::{Duration, Instant};
 /// `LOAD_PER_OVERHEAD` times as long as deploying and checking a round.
 const ROUND_TIME: Duration = Duration::from_secs(20);
 const LOAD_PER_OVERHEAD: u32 = 4;
+/// A coverage round lasts this many times as long. Its history grows slowly, and it has nothing to gain from other settings.
+const COVERAGE_TIME_FACTOR: u32 = 3;
+/// While something is untried, there are up to this many coverage rounds for each other round that is running.
+const COVERAGE_ROUNDS_PER_OTHER: usize = 4;
 /// No round begins with less time than this left.
 const MIN_ROUND_TIME: Duration = Duration::from_secs(3);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
@@ -80,6 +84,8 @@ pub(super) struct Search<'a> {
     /// The shortest time that a round has taken besides its load.
     overhead: Option<Duration>,
     rounds_begun: usize,
+    /// The numbers of ordinary rounds and of coverage rounds.
+    rounds_of_kind: [usize; 2],
     /// The injections before it was resumed.
     injections_before: usize,
     /// The recent rounds in a row that have tried no new action.
@@ -143,7 +149,8 @@ pub(super) async fn run(
                 (number, Ended::Reduction(Box::new(reduction.await)))
             }));
         } else if result.is_ok() && has_room && !is_over {
-            match search.begin_round() {
+            let (for_coverage, others) = activity.rounds();
+            match search.begin_round(for_coverage < COVERAGE_ROUNDS_PER_OTHER * others) {
                 Ok(round) => {
                     let progress = Progress::new(true);
                     activity.begin(number, Some((round.explorer.clone(), progress.clone())));
@@ -195,6 +202,7 @@ impl<'a> Search<'a> {
                 .unwrap_or(now),
             explorer: resume_explorer(store, &header, &summary)?,
             rounds_begun: summary.rounds.len(),
+            rounds_of_kind: [summary.rounds.len(), 0],
             injections_before: summary.injections,
             fruitless_rounds: 0,
             errors: ConsecutiveErrors::default(),
@@ -234,7 +242,7 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    fn begin_round(&mut self) -> Result<Begun> {
+    fn begin_round(&mut self, may_cover: bool) -> Result<Begun> {
         let (index, explorer, session) = (
             self.rounds_begun,
             self.explorer.fork(),
@@ -244,15 +252,26 @@ impl<'a> Search<'a> {
             variation::round_seed(&self.header, index),
             self.launcher.binary.clone(),
         );
+        if may_cover && self.header.only.is_empty() {
+            explorer.prefer_coverage();
+        }
+        // Each kind of round cycles through all variations.
+        let count = &mut self.rounds_of_kind[usize::from(explorer.is_for_coverage())];
+        let variation = std::mem::replace(count, *count + 1);
         let mut spec = variation::draw(
             &self.spec,
             binary,
             session.environment(),
             seed,
-            index,
+            variation,
             &explorer,
         )?;
-        let default_time = (ROUND_TIME * spec.stretch.unwrap_or(1))
+        let factor = if explorer.is_for_coverage() {
+            COVERAGE_TIME_FACTOR
+        } else {
+            1
+        };
+        let default_time = (ROUND_TIME * factor * spec.stretch.unwrap_or(1))
             .max(self.overhead.unwrap_or_default() * LOAD_PER_OVERHEAD);
         spec.time = Span::whole_seconds(default_time.min(self.remaining()).max(MIN_ROUND_TIME));
         self.rounds_begun += 1;
@@ -393,10 +412,10 @@ fn resume_explorer(store: &Store, header: &Exploration, summary: &Summary) -> Re
         explorer.exclude(kind);
     }
     explorer.set_scenarios(library::selected(store, header)?);
-    for known in &summary.scenarios {
+    explorer.remember_scenarios(summary.scenarios.iter().map(|known| {
         let time = Duration::try_from_secs_f64(known.seconds).unwrap_or_default();
-        explorer.remember_scenario(&known.scenario.name, time, known.episodes);
-    }
+        (known.scenario.name.as_str(), time, known.episodes)
+    }));
     for known in &summary.sites {
         // Skip sites that a later release wrote in a format that this one cannot parse.
         let Ok(site) = serde_json::from_value::<Site>(serde_json::json!(known.site)) else {

@@ -39,6 +39,11 @@ const BACKGROUND_KEYS: u64 = 200;
 const SLOW_RECOVERY: Duration = Duration::from_secs(1);
 /// Interval between probes in rounds whose load pauses during recoveries. Probes write too.
 const QUIET_PROBE_INTERVAL: Span = Span(Duration::from_millis(120));
+/// Interval between probes, and between status samples, in a coverage round. At the usual intervals they cost an idle cluster of
+/// etcd eight times the CPU time that it needs by itself.
+const COVERAGE_SAMPLE_INTERVAL: Span = Span(Duration::from_millis(250));
+/// Time between two snapshots in a coverage round, in tenths of a second.
+const COVERAGE_INTERVAL_TENTHS: u64 = 3;
 /// Minimum number of operations in a valid round. It is low because the last round may be very short.
 const MIN_OPS: u64 = 10;
 
@@ -115,7 +120,7 @@ pub(super) fn draw(
     let (mut spec, mut stream) = (base.clone(), Stream::derive(seed, "explore/variation"));
     spec.name = "round".into();
     let checked = check(&spec)?;
-    let system = checked.system.as_ref();
+    let (system, is_for_coverage) = (checked.system.as_ref(), explorer.is_for_coverage());
 
     let (requested, default_faults) = (&spec.nemesis, Spec::default().nemesis);
     let kinds = Vec::from_iter(requested.iter().filter_map(|name| name.parse().ok()));
@@ -131,7 +136,13 @@ pub(super) fn draw(
     let has_no_points = index > 0 && explorer.coverage().1 == 0;
     spec.nemesis = kinds
         .iter()
-        .filter(|_| stream.coin() || has_no_points)
+        .filter(|kind| {
+            if is_for_coverage {
+                **kind == Kind::Wipe
+            } else {
+                stream.coin() || has_no_points
+            }
+        })
         .map(Kind::to_string)
         .collect();
     make_faults_explicit(&mut spec);
@@ -159,7 +170,10 @@ pub(super) fn draw(
     } else {
         2
     };
-    if spec.nodes >= 3 && index % loaded_every != 1 {
+    if is_for_coverage {
+        spec.probe_every = spec.probe_every.max(COVERAGE_SAMPLE_INTERVAL);
+        spec.status_every = spec.status_every.max(COVERAGE_SAMPLE_INTERVAL);
+    } else if spec.nodes >= 3 && index % loaded_every != 1 {
         let rule = LoadRule {
             servers: RECOVERING.into(),
             during: None,
@@ -173,6 +187,8 @@ pub(super) fn draw(
     let writes = spec.rate / 2 + spec.background.as_ref().map_or(0, |writes| writes.rate);
     let tenths = if has_rare_snapshots {
         RARE_INTERVAL_TENTHS
+    } else if is_for_coverage {
+        COVERAGE_INTERVAL_TENTHS
     } else {
         INTERVAL_TENTHS[index % INTERVAL_TENTHS.len()]
     };

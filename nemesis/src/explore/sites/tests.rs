@@ -202,3 +202,41 @@ fn a_point_that_only_the_new_build_has_comes_first() {
     assert_ne!(kill(&mut observed(), &SEQUENCE), Some(new));
     assert_eq!(kill(&mut sites, &SEQUENCE), Some(new));
 }
+
+#[test]
+fn a_coverage_round_kills_everywhere_and_then_tries_each_other_action_once() {
+    let (mut sites, mut injections) = (observed(), Vec::new());
+    let possible = [Action::IoError, Action::PowerLoss, Action::Kill];
+    while sites.backlog(Phase::Steady, &possible) > 0 {
+        let all = Reachable::default();
+        let choice = sites.choose_untried(Phase::Steady, &[Role::Server], &possible, &all);
+        let unarmed = sites.unarmed(&choice, Role::Server);
+        let is_armed = |name: &&str| !unarmed.contains(&name.parse().unwrap());
+        let hit = SEQUENCE.into_iter().position(|name| is_armed(&name)).unwrap();
+        let site = sites.site(Phase::Steady, Role::Server, &SEQUENCE[hit].parse().unwrap());
+        let action = choice.action_at(&site, &sites).unwrap();
+        sites.record_try(&site, action);
+        injections.push(format!("{hit} {action}"));
+    }
+    let kills = "0 kill, 1 kill, 2 kill, 3 kill";
+    let others = "0 power-loss, 0 eio, 1 power-loss, 2 power-loss, 2 eio, 3 power-loss";
+    assert_eq!(injections.join(", "), format!("{kills}, {others}"));
+}
+
+#[test]
+fn a_site_that_does_not_recur_stops_holding_back_the_other_actions() {
+    let (mut sites, possible) = (observed(), [Action::Kill, Action::PowerLoss]);
+    for name in &SEQUENCE[..3] {
+        let site = sites.site(Phase::Steady, Role::Server, &name.parse().unwrap());
+        sites.record_try(&site, Action::Kill);
+    }
+    let mut armed = Vec::new();
+    for _ in 0..=MAX_MISSES {
+        let all = Reachable::default();
+        let choice = sites.choose_untried(Phase::Steady, &[Role::Server], &possible, &all);
+        armed.push(choice.armed.len());
+        sites.record_miss(&choice);
+    }
+    assert_eq!(armed, [1, 1, 1, 1, 4]);
+    assert!(!sites.lacks_kills(Phase::Steady));
+}

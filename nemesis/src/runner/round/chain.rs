@@ -1,7 +1,7 @@
 //! A chain of injections: each crash opens a window on the following recovery, in which the next fault may be injected.
 
 use super::Round;
-use super::sequel::{self, MAX_ROUTINE_INJECTIONS};
+use super::sequel::{self, Persistence};
 use super::window::{Armed, Reached, Window};
 use crate::crash_point::trap::Trap;
 use crate::explore::{Action, Hit, Phase, Role, fault};
@@ -64,11 +64,11 @@ impl Round<'_, '_> {
         view: &View,
         mut chain: Chain,
     ) -> Result<Chained> {
-        let run = self.run;
+        let (run, persistence) = (self.run, self.persistence(window.phase));
         let (mut next, mut interrupted, mut chained) =
             (Some(window), Vec::new(), Chained::default());
         let (mut change, mut process_with_error) = (None, None);
-        for injections in 1..=2 * MAX_ROUTINE_INJECTIONS {
+        for injections in 1..=persistence.max_injections() {
             let Some(mut window) = next.take() else { break };
             let injected = self.inject_in(
                 &mut window,
@@ -86,6 +86,8 @@ impl Round<'_, '_> {
             else {
                 break;
             };
+            // A server that survives its fault should have something to write meanwhile.
+            self.need_load(!hit.action.is_crash() && window.phase == Phase::Steady);
             chained.victim = Some(reached.node.clone());
             process_with_error = run
                 .ctx
@@ -98,16 +100,15 @@ impl Round<'_, '_> {
             }
             in_force = Some(injection);
             hit.replace_leader |= chain.planned.is_none()
-                && sequel::replaces_leader(&window, &reached, &mut self.stream.lock());
+                && sequel::replaces_leader(&window, &reached, persistence, &mut self.stream.lock());
             if hit.replace_leader {
                 change = self.change_sender(&reached).await?;
             } else {
-                let is_costly = self.explorer.state().pace.is_catch_up_costly();
                 next = sequel::next_window(
                     &window,
                     reached,
                     injections,
-                    is_costly,
+                    persistence,
                     &mut self.stream.lock(),
                 );
             }
@@ -139,6 +140,22 @@ impl Round<'_, '_> {
                 .record_survived_error(&hit.site());
         }
         Ok(chained)
+    }
+
+    /// Returns how persistently a chain that begins in this phase goes on.
+    fn persistence(&self, phase: Phase) -> Persistence {
+        let state = self.explorer.state();
+        // The kills of every phase come before the other actions of the recovery.
+        let is_recovery_due =
+            state.sites.lacks_kills(Phase::Recovery) || !state.sites.lacks_kills(phase);
+        let is_continued = matches!(phase, Phase::CatchUp | Phase::Join | Phase::Truncation);
+        if self.is_for_coverage && (is_recovery_due || is_continued) {
+            Persistence::Always
+        } else if state.pace.is_catch_up_costly() {
+            Persistence::ThroughCatchUp
+        } else {
+            Persistence::Sometimes
+        }
     }
 
     /// Arms a window, heals the active fault, and injects at the first site that is reached. If that interrupts the

@@ -19,6 +19,7 @@ mod requests;
 mod waits;
 
 use super::Round;
+use crate::explore::Phase;
 use crate::runner::Flow;
 use crate::scenario::Scenario;
 use crate::scenario::step::{ALL, Count, FOLLOWERS, LEADER, Names, Naming, Step, Wait};
@@ -109,6 +110,7 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             }
             tracing::debug!(?step, "step");
             self.round.explorer.set_activity(activity(&step));
+            self.round.need_load(needs_load(&step));
             match self.step(&mut step).await {
                 Ok(Acted::Yes) => filled.push(step),
                 Ok(Acted::No) => {}
@@ -281,6 +283,15 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
     /// Records that a schedule cannot repeat this episode.
     fn needs_scenario(&self) {
         self.round.episode.lock().needs_scenario = true;
+    }
+}
+
+/// Returns whether a step waits for something that only the load brings about.
+fn needs_load(step: &Step) -> bool {
+    match step {
+        Step::Inject(inject) => inject.phase == Phase::Steady,
+        Step::Wait(wait) => matches!(wait, Wait::Compaction { .. } | Wait::Ms(_)),
+        _ => false,
     }
 }
 

@@ -5,7 +5,9 @@ use crate::Stream;
 use crate::explore::{Action, Phase};
 
 /// After this many consecutive injections, only new and rare sites are armed. After twice as many, the chain ends.
-pub(super) const MAX_ROUTINE_INJECTIONS: usize = 3;
+const MAX_ROUTINE_INJECTIONS: usize = 3;
+/// Maximum length of a chain in a coverage round. Each injection in it costs little more than one start of the server.
+const MAX_COVERING_INJECTIONS: usize = 10;
 /// How often the window after a crash arms ordinary sites. Making a follower lag is slow, so its catch-up is
 /// interrupted more often than a recovery.
 const CATCH_UP_CHAIN_PERCENT: u64 = 70;
@@ -15,9 +17,33 @@ const RECOVERY_CHAIN_PERCENT: u64 = 35;
 const REPLACE_AFTER_RENAME_PERCENT: u64 = 80;
 const REPLACE_PERCENT: u64 = 20;
 
-/// Decides whether the leader is replaced during this injection.
-pub(super) fn replaces_leader(window: &Window, reached: &Reached, stream: &mut Stream) -> bool {
+/// Which of the windows that follow a crash arm ordinary sites.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Persistence {
+    Sometimes,
+    /// Also all that continue a catch-up, which is costly to reach.
+    ThroughCatchUp,
+    Always,
+}
+
+impl Persistence {
+    pub fn max_injections(self) -> usize {
+        match self {
+            Self::Always => MAX_COVERING_INJECTIONS,
+            _ => 2 * MAX_ROUTINE_INJECTIONS,
+        }
+    }
+}
+
+/// Decides whether the leader is replaced during this injection, which ends the chain.
+pub(super) fn replaces_leader(
+    window: &Window,
+    reached: &Reached,
+    persistence: Persistence,
+    stream: &mut Stream,
+) -> bool {
     let is_receiver_down = window.phase == Phase::CatchUp
+        && persistence != Persistence::Always
         && !window.is_degraded
         && reached.action.is_crash()
         && reached.action != Action::PowerLossAll;
@@ -35,7 +61,7 @@ pub(super) fn next_window(
     window: &Window,
     reached: Reached,
     injections: usize,
-    is_catch_up_costly: bool,
+    persistence: Persistence,
     stream: &mut Stream,
 ) -> Option<Window> {
     if !reached.action.is_crash() {
@@ -51,13 +77,17 @@ pub(super) fn next_window(
     } else {
         RECOVERY_CHAIN_PERCENT
     };
-    next.only_rare = !(is_catch_up && is_catch_up_costly)
-        && (injections >= MAX_ROUTINE_INJECTIONS || stream.below(100) >= percent);
+    next.only_rare = match persistence {
+        Persistence::Always => false,
+        Persistence::ThroughCatchUp if is_catch_up => false,
+        _ => injections >= MAX_ROUTINE_INJECTIONS || stream.below(100) >= percent,
+    };
     Some(next)
 }
 
 #[cfg(test)]
 mod tests {
+    use super::Persistence::{Always, Sometimes, ThroughCatchUp};
     use super::*;
     use crate::explore::{Role, Site};
 
@@ -85,19 +115,26 @@ mod tests {
             Window::steady(Vec::new(), None),
             &mut Stream::derive(1, "test"),
         );
-        for (window, action, is_costly, expected) in [
-            (&steady, Action::IoError, false, None),
-            (&steady, Action::Kill, true, Some((Phase::Recovery, true))),
+        let (recovery, catch_up) = (Phase::Recovery, &catch_up());
+        for (window, action, persistence, expected) in [
+            (&steady, Action::IoError, Always, None),
             (
-                &catch_up(),
+                &steady,
                 Action::Kill,
-                false,
+                ThroughCatchUp,
+                Some((recovery, true)),
+            ),
+            (&steady, Action::Kill, Always, Some((recovery, false))),
+            (
+                catch_up,
+                Action::Kill,
+                Sometimes,
                 Some((Phase::CatchUp, true)),
             ),
             (
-                &catch_up(),
+                catch_up,
                 Action::PowerLoss,
-                true,
+                ThroughCatchUp,
                 Some((Phase::CatchUp, false)),
             ),
         ] {
@@ -105,7 +142,7 @@ mod tests {
                 window,
                 reached(action),
                 MAX_ROUTINE_INJECTIONS,
-                is_costly,
+                persistence,
                 stream,
             );
             assert_eq!(next.map(|next| (next.phase, next.only_rare)), expected);
@@ -122,7 +159,8 @@ mod tests {
             (&catch_up(), Action::Kill, 60..=95),
             (&catch_up(), Action::HoldLink, 100..=100),
         ] {
-            let draws = (0..100).filter(|_| replaces_leader(window, &reached(action), stream));
+            let draws =
+                (0..100).filter(|_| replaces_leader(window, &reached(action), Sometimes, stream));
             assert!(expected.contains(&draws.count()), "{action}");
         }
     }

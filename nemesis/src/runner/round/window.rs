@@ -35,6 +35,8 @@ pub(super) struct Window {
     pub is_degraded: bool,
     /// Whether the window's node is the target of the previous fault.
     pub is_on_victim: bool,
+    /// Whether it continues a phase after a crash, and so may begin beyond some of its sites.
+    is_continued: bool,
     /// If set, this action is injected at the first site that is reached.
     action: Option<Action>,
     end: End,
@@ -79,6 +81,7 @@ impl Window {
             only_rare: false,
             is_degraded: false,
             is_on_victim: false,
+            is_continued: false,
             action: None,
             end,
             armed: None,
@@ -145,11 +148,10 @@ impl Window {
         let End::Applied(goal) = self.end else {
             return None;
         };
-        Some(Self::new(
-            self.phase,
-            self.nodes.clone(),
-            End::Applied(goal),
-        ))
+        Some(Self {
+            is_continued: true,
+            ..Self::new(self.phase, self.nodes.clone(), End::Applied(goal))
+        })
     }
 }
 
@@ -210,10 +212,16 @@ impl Round<'_, '_> {
             if !sites.has_seen(phase) || actions.is_empty() {
                 return Ok(Armed::Nothing);
             }
+            let reachable = &self.explorer.round().reachable;
             if window.only_rare {
                 Choice::only_rare(phase)
+            } else if self.is_for_coverage {
+                let mut choice = sites.choose_untried(phase, &roles, actions, reachable);
+                if window.is_continued {
+                    choice.await_nothing();
+                }
+                choice
             } else {
-                let reachable = &self.explorer.round().reachable;
                 sites.choose(phase, &roles, actions, reachable, &mut self.stream.lock())
             }
         };
@@ -288,7 +296,7 @@ impl Round<'_, '_> {
         let site = sites.site(window.phase, *role, &freeze.point);
         let (site, action) = match armed {
             Armed::Chosen(choice, default) => {
-                let action = choice.action_at(&site).unwrap_or(*default);
+                let action = choice.action_at(&site, sites).unwrap_or(*default);
                 (site, action)
             }
             Armed::Planned(hit) if hit.at.has_any_path() => (site, hit.action),

@@ -219,11 +219,13 @@ impl Play<'_, '_, '_> {
         let round = self.round;
         if task.is_none() {
             let tasks = round.run.ctx.system.maintenance();
-            *task = round
-                .stream
-                .lock()
-                .pick(&tasks)
-                .map(|name| (*name).to_owned());
+            let (state, stream) = (round.explorer.state(), &mut round.stream.lock());
+            let chosen = if round.is_for_coverage {
+                state.coverage.choose_task(&tasks, stream)
+            } else {
+                stream.pick(&tasks).copied()
+            };
+            *task = chosen.map(str::to_owned);
         }
         let mut maintenance = fault(Kind::Maintenance, Target::All, 0);
         maintenance.details.task.clone_from(task);
@@ -236,9 +238,16 @@ impl Play<'_, '_, '_> {
             performed
         };
         let window = window.during_maintenance(armed, is_done);
+        let passes_before = round.explorer.state().sites.passes(Phase::Maintenance);
         let (chained, performed) =
             tokio::join!(round.chain(window, None, &self.view, chain), perform);
-        Ok(performed.and(chained)?)
+        let chained = performed.and(chained)?;
+        if let Some(task) = task.as_ref().filter(|_| round.is_for_coverage) {
+            let state = &mut *round.explorer.state();
+            let has_own_sites = state.sites.passes(Phase::Maintenance) > passes_before;
+            state.coverage.record_task(task, has_own_sites);
+        }
+        Ok(chained)
     }
 
     /// Counts the snapshots that a server has installed since the episode began, and adapts the next absence to that.

@@ -61,12 +61,12 @@ impl Play<'_, '_, '_> {
                 restart,
             } => {
                 let nodes = self.servers(on).await?;
-                let absence = self.round.explorer.state().pace.absence;
-                let blind = blind_ms.get_or_insert(absence.as_millis() as u64);
-                let blind = Duration::from_millis(*blind);
                 if *restart == Some(RestartShortcut::IfFaster) {
                     *restart = self.is_restart_faster().then_some(RestartShortcut::Always);
                 }
+                let absence = self.round.explorer.state().pace.absence;
+                let blind = blind_ms.get_or_insert(absence.as_millis() as u64);
+                let blind = Duration::from_millis(*blind);
                 if restart.is_some() {
                     self.compact_by_restart(on, blind).await
                 } else {
@@ -178,13 +178,20 @@ impl Play<'_, '_, '_> {
             FillerAmount::beyond_retained_log(system).is_some() || pace.is_catch_up_costly();
         // Only a store that reports a leader, and that a majority can restart, is sure to come back.
         let is_safe = self.evidence.reports_roles && system.restart() == Restart::Majority;
-        is_costly && is_safe && pace.take_restart_shortcut()
+        // Without the counter, there is no telling whether it works.
+        let counts_snapshots =
+            (self.view.responses()).any(|(_, status)| status.snapshots_installed.is_some());
+        is_costly
+            && is_safe
+            && counts_snapshots
+            && pace.take_restart_shortcut(self.round.is_for_coverage)
     }
 
     /// Lets these servers write a snapshot, and restarts them.
     async fn compact_by_restart(&mut self, servers: &Names, snapshot_time: Duration) -> Played {
         self.has_compacted_by_restart = true;
         self.sleep(snapshot_time).await?;
+        self.round.need_load(false);
         let mut kill = Fault {
             kind: Kind::Kill,
             variant: None,

@@ -1,0 +1,117 @@
+//! Decides what the coverage rounds do.
+//!
+//! Such a round only injects what has not been tried. It takes the cheapest scenario that reaches each phase, and gives it time
+//! in proportion to the backlog of that phase.
+
+use super::sites::Sites;
+use super::{Action, Phase};
+use crate::Stream;
+use crate::scenario::Scenario;
+use crate::scenario::step::Inject;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// A phase without known sites has this backlog for its first episodes. It may have no file operations at all.
+const UNSEEN_BACKLOG: usize = 300;
+const UNSEEN_EPISODES: u32 = 3;
+/// The time that a phase is charged when an episode begins, so that rounds side by side choose different ones.
+const ADVANCE: Duration = Duration::from_secs(1);
+/// Each choice discounts the earlier times by this factor, since the backlogs change.
+const DECAY: f64 = 0.95;
+/// A phase is given up after this many episodes in a row that have not reduced its backlog.
+const MAX_FRUITLESS_EPISODES: u32 = 12;
+
+#[derive(Default)]
+pub(crate) struct Coverage {
+    phases: BTreeMap<Phase, Effort>,
+    /// For each maintenance task, the number of times that it was performed since it last passed a site of its own.
+    fruitless_tasks: BTreeMap<String, u64>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Effort {
+    spent: Duration,
+    episodes: u32,
+    fruitless_episodes: u32,
+    /// The backlog when the last episode began.
+    backlog: usize,
+}
+
+impl Coverage {
+    /// Returns the scenario that is furthest behind, or `None` if none has anything left to try.
+    pub fn peek<'s>(
+        &self,
+        possible: impl Iterator<Item = &'s Scenario>,
+        sites: &Sites,
+        actions: &[Action],
+    ) -> Option<(&'s Scenario, Phase, usize)> {
+        let mut cheapest = BTreeMap::<Phase, (&Scenario, &Inject)>::new();
+        for (scenario, inject) in possible.filter_map(|each| Some((each, each.own_injection()?))) {
+            let is_plain = !inject.witness || inject.phase == Phase::Truncation;
+            let is_preferred = (cheapest.get(&inject.phase))
+                .is_none_or(|(other, _)| scenario.weight > other.weight);
+            if is_plain && is_preferred && inject.hits.is_none() {
+                cheapest.insert(inject.phase, (scenario, inject));
+            }
+        }
+        let open = cheapest.into_values().filter_map(|(scenario, inject)| {
+            let effort = self.phases.get(&inject.phase).copied().unwrap_or_default();
+            let backlog = effort.backlog(inject, sites, actions);
+            let time_per_backlog = (effort.spent + ADVANCE).checked_div(backlog as u32)?;
+            Some((time_per_backlog, (scenario, inject.phase, backlog)))
+        });
+        open.min_by_key(|(time, _)| *time).map(|(_, next)| next)
+    }
+
+    /// Records that an episode begins in a phase that has this backlog.
+    pub fn begin(&mut self, phase: Phase, backlog: usize) {
+        for effort in self.phases.values_mut() {
+            effort.spent = effort.spent.mul_f64(DECAY);
+        }
+        let effort = self.phases.entry(phase).or_default();
+        let has_changed = std::mem::replace(&mut effort.backlog, backlog) != backlog;
+        effort.fruitless_episodes = if has_changed {
+            0
+        } else {
+            effort.fruitless_episodes + 1
+        };
+        effort.episodes += 1;
+        effort.spent += ADVANCE;
+    }
+
+    pub fn charge(&mut self, phase: Phase, took: Duration) {
+        self.phases.entry(phase).or_default().spent += took.saturating_sub(ADVANCE);
+    }
+
+    /// Chooses a maintenance task. Many have no file operations of their own.
+    pub fn choose_task<'t>(&self, tasks: &[&'t str], stream: &mut Stream) -> Option<&'t str> {
+        let mut tasks = tasks.to_vec();
+        stream.shuffle(&mut tasks);
+        (tasks.into_iter()).min_by_key(|task| self.fruitless_tasks.get(*task).unwrap_or(&0))
+    }
+
+    pub fn record_task(&mut self, task: &str, has_own_sites: bool) {
+        let count = self.fruitless_tasks.entry(task.to_owned()).or_default();
+        *count = if has_own_sites { 0 } else { *count + 1 };
+    }
+}
+
+impl Effort {
+    fn backlog(&self, inject: &Inject, sites: &Sites, actions: &[Action]) -> usize {
+        let mut actions = actions.to_vec();
+        actions.retain(|action| {
+            let is_listed = inject.actions.is_empty() || inject.actions.contains(&action.base());
+            is_listed && action.is_on_witness() == inject.witness
+        });
+        let backlog = match inject.phase {
+            phase if !sites.has_seen(phase) && self.episodes < UNSEEN_EPISODES => UNSEEN_BACKLOG,
+            // Most recoveries follow a steady crash.
+            Phase::Steady => {
+                sites.backlog(Phase::Steady, &actions) + sites.backlog(Phase::Recovery, &actions)
+            }
+            phase => sites.backlog(phase, &actions),
+        };
+        let is_stuck = backlog == self.backlog && self.fruitless_episodes >= MAX_FRUITLESS_EPISODES;
+        if is_stuck { 0 } else { backlog }
+    }
+}

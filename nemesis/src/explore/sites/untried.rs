@@ -1,0 +1,74 @@
+//! What a coverage round injects: each action once at each site, and the kills first.
+//!
+//! All sites that still lack something are armed together, so a window seldom ends without an injection. The action is chosen
+//! only when a site is hit, because another round may have been there meanwhile.
+
+use super::{Choice, Injects, MAX_MISSES, Reachable, SiteStats, Sites};
+use crate::explore::{Action, Phase, Role, Site};
+
+/// A missing kill counts as this many other untried actions.
+const KILL_WEIGHT: usize = 30;
+
+impl SiteStats {
+    fn is_within_reach(&self) -> bool {
+        self.misses < MAX_MISSES
+    }
+
+    /// Returns the actions that have not been tried, in the order of `possible`.
+    fn untried(&self, site: &Site, possible: &[Action]) -> Vec<Action> {
+        let is_untried = |action: &&Action| action.applies_at(site) && self.tries(**action) == 0;
+        possible.iter().filter(is_untried).copied().collect()
+    }
+}
+
+impl Sites {
+    /// Returns a measure of what remains to be tried in a phase. Sites that hardly ever recur do not count.
+    pub fn backlog(&self, phase: Phase, possible: &[Action]) -> usize {
+        let own = (self.in_phase(phase))
+            .filter(|(site, known)| known.is_within_reach() && (self.is_own)(site));
+        own.map(|(site, known)| match known.untried(site, possible).len() {
+            untried if untried > 0 && !known.is_killed() => KILL_WEIGHT,
+            untried => untried,
+        })
+        .sum()
+    }
+
+    /// Returns whether a phase has sites that recur and have had no kill.
+    pub fn lacks_kills(&self, phase: Phase) -> bool {
+        (self.in_phase(phase)).any(|(site, known)| {
+            !known.is_killed() && known.is_within_reach() && (self.is_own)(site)
+        })
+    }
+
+    /// Arms the sites of these roles that have had no kill, or else all that have an untried action.
+    pub fn choose_untried(
+        &self,
+        phase: Phase,
+        roles: &[Role],
+        possible: &[Action],
+        reachable: &Reachable,
+    ) -> Choice {
+        let open = Vec::from_iter(self.in_phase(phase).filter(|(site, known)| {
+            let is_candidate = roles.contains(&site.role) && reachable.contains(site);
+            is_candidate && (self.is_own)(site) && !known.untried(site, possible).is_empty()
+        }));
+        // A site that comes earlier in the phase would otherwise be hit in their place.
+        let only_unkilled =
+            (open.iter()).any(|(_, known)| !known.is_killed() && known.is_within_reach());
+        let armed = || (open.iter()).filter(|(_, known)| !only_unkilled || !known.is_killed());
+        let awaited = armed().filter(|(_, known)| known.is_within_reach());
+        Choice {
+            phase,
+            injects: Injects::Untried(possible.to_vec()),
+            armed: armed().map(|(site, _)| (*site).clone()).collect(),
+            awaited: awaited.map(|(site, _)| (*site).clone()).collect(),
+            skips: 0,
+        }
+    }
+
+    /// Returns the next of these actions for a site. Crashes come first, because a chain goes on after them.
+    pub(super) fn next_untried(&self, site: &Site, possible: &[Action]) -> Option<Action> {
+        let untried = self.known.get(site)?.untried(site, possible).into_iter();
+        untried.min_by_key(|action| (action.base() != Action::Kill, !action.is_crash()))
+    }
+}
