@@ -207,7 +207,8 @@ fn a_store_that_syncs_too_late_survives_an_exploration_without_power_losses() {
 
 #[test]
 fn a_store_whose_writes_bypass_the_faulty_disk_is_unknown() {
-    let flags = "--for 60s --nodes 1 --rate 40 --prefill 0B --set fsync=never --set directory=.";
+    let flags =
+        "--for 60s --jobs 1 --nodes 1 --rate 40 --prefill 0B --set fsync=never --set directory=.";
     let Some(explored) = Explored::new(Some("journal"), flags, UNKNOWN) else {
         return;
     };

@@ -137,7 +137,8 @@ fn a_restored_cluster_is_formed_before_its_status_is_needed_and_its_load_is_retr
     ];
     edit(&sandbox, "shipper.yaml", &fields);
     let _permit = cluster_permit();
-    shipper::run(&sandbox, LOSS, "--set backup.verify=last", 0);
+    // Some writes must succeed after the restore, which may undo all earlier ones.
+    shipper::run(&sandbox, LOSS, "--set backup.verify=last --time 10s", 0);
 }
 
 #[test]

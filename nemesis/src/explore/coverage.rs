@@ -8,7 +8,7 @@ use super::{Action, Phase};
 use crate::Stream;
 use crate::scenario::Scenario;
 use crate::scenario::step::Inject;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// A phase without known sites has this backlog for its first episodes. It may have no file operations at all.
@@ -26,6 +26,7 @@ pub(crate) struct Coverage {
     phases: BTreeMap<Phase, Effort>,
     /// For each maintenance task, the number of times that it was performed since it last passed a site of its own.
     fruitless_tasks: BTreeMap<String, u64>,
+    tasks_with_sites: BTreeSet<String>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -93,6 +94,11 @@ impl Coverage {
     pub fn record_task(&mut self, task: &str, has_own_sites: bool) {
         let count = self.fruitless_tasks.entry(task.to_owned()).or_default();
         *count = if has_own_sites { 0 } else { *count + 1 };
+        (self.tasks_with_sites).extend(has_own_sites.then(|| task.to_owned()));
+    }
+
+    pub fn has_sites(&self, task: &str) -> bool {
+        self.tasks_with_sites.contains(task)
     }
 }
 
@@ -113,5 +119,55 @@ impl Effort {
         };
         let is_stuck = backlog == self.backlog && self.fruitless_episodes >= MAX_FRUITLESS_EPISODES;
         if is_stuck { 0 } else { backlog }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::explore::Role;
+
+    /// Returns the scenarios of the episodes, none of which injects anything, until the coverage gives up.
+    fn episodes(sites: &Sites) -> Vec<&'static str> {
+        let (mut coverage, mut names) = (Coverage::default(), Vec::new());
+        while let Some((scenario, phase, backlog)) =
+            coverage.peek(Scenario::built_in(), sites, &Action::ALL)
+        {
+            coverage.begin(phase, backlog);
+            names.push(scenario.name());
+        }
+        names
+    }
+
+    #[test]
+    fn each_phase_is_tried_by_its_plain_scenario_until_that_proves_fruitless() {
+        let mut sites = Sites::new(Box::new(|_| true));
+        let mut names = episodes(&sites);
+        assert_eq!(names.len(), 6 * UNSEEN_EPISODES as usize);
+        names.sort_unstable();
+        names.dedup();
+        assert_eq!(
+            names.join(" "),
+            "catch-up election maintenance-task overwritten-tail rejoin steady"
+        );
+
+        let passed = [("after write log".parse().unwrap(), 1)];
+        sites.observe(Phase::CatchUp, Role::Follower, &passed);
+        let catch_ups = episodes(&sites)
+            .into_iter()
+            .filter(|name| *name == "catch-up");
+        assert_eq!(catch_ups.count(), 1 + MAX_FRUITLESS_EPISODES as usize);
+    }
+
+    #[test]
+    fn a_task_with_file_operations_of_its_own_is_preferred() {
+        let (mut coverage, stream) = (Coverage::default(), &mut Stream::derive(1, "tasks"));
+        let chosen = (0..10).filter(|_| {
+            let task = coverage.choose_task(&["a", "b", "c"], stream).unwrap();
+            coverage.record_task(task, task == "b");
+            task == "b"
+        });
+        assert!(chosen.count() >= 8);
+        assert!(coverage.has_sites("b") && !coverage.has_sites("a"));
     }
 }

@@ -202,6 +202,13 @@ impl Sites {
 
     /// Records the points that one server has passed, in order. A new site is inserted after its predecessor.
     pub fn observe(&mut self, phase: Phase, role: Role, passed: &[(Point, u64)]) {
+        // A task that changes no file does what the kernel's writeback may do at any time. Each file would add a site.
+        let is_no_change = |(point, _): &(Point, u64)| {
+            point.operation().starts_with("sync") || self.is_known_in(Phase::Steady, point)
+        };
+        if phase == Phase::Maintenance && passed.iter().all(is_no_change) {
+            return;
+        }
         let (mut position, mut free_slots) =
             (None, MAX_SITES.saturating_sub(self.count(phase, role)));
         for (point, count) in passed {

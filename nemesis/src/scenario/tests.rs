@@ -142,10 +142,20 @@ fn shorter_variants_end_after_each_injection_or_keep_only_the_last() {
         Vec::from_iter(lengths),
         [
             ("nothing after step 3".to_owned(), 1),
-            ("nothing after step 4".to_owned(), 2),
             ("only the last injection".to_owned(), 1),
+            ("nothing after step 4".to_owned(), 2),
         ]
     );
+
+    let chain = parse(
+        "[{inject: {phase: steady, hits: [{action: kill, at: before sync w}, {action: kill, at: before sync x},
+            {action: kill, at: before sync y}, {action: kill, at: before sync z}]}}]",
+    );
+    let files = chain.shorter().into_iter().map(|variant| {
+        let hits = variant.scenario.hits().into_iter();
+        String::from_iter(hits.filter_map(|(site, _)| site.point.to_string().pop()))
+    });
+    assert_eq!(Vec::from_iter(files), ["w", "wx", "wz", "wxy"]);
 }
 
 #[test]

@@ -48,19 +48,25 @@ impl Scenario {
         }
         let mut steps = self.steps.clone();
         for step in &mut steps {
-            // A recovery needs the crash before it.
             if let Step::Inject(Inject {
                 hits: Some(hits),
                 healing,
                 ..
             }) = step
-                && !healing.is_empty()
             {
-                hits.drain(..hits.len().saturating_sub(1));
+                // A recovery needs the crash before it.
+                let needed = usize::from(healing.is_empty()).min(hits.len());
+                hits.drain(needed..hits.len().saturating_sub(1).max(needed));
             }
         }
         if steps != self.steps {
-            variants.push(self.variant("only the last injection", steps));
+            let last = self.with_steps(steps.clone()).hits().len();
+            let change = match last {
+                1 => "only the last injection",
+                _ => "without the crashes between the first and the last",
+            };
+            let position = variants.partition_point(|other| other.scenario.hits().len() <= last);
+            variants.insert(position, self.variant(change, steps));
         }
         variants
     }

@@ -28,6 +28,8 @@ pub const NODES_DETAIL: &str = "process_nodes";
 
 /// A longer description is cut at the end of its first clause.
 const MAX_DESCRIPTION_BYTES: usize = 240;
+/// Of more faults than this, as in a chain of crashes, only the first and the last are named.
+const MAX_NAMED_FAULTS: usize = 3;
 const SECOND: u64 = 1_000_000_000;
 
 /// An anomaly and a clause that describes this instance of it.
@@ -238,6 +240,14 @@ fn fault_context(history: &History, since: u64, during: RangeInclusive<u64>) -> 
         Vec::from_iter(faults.filter(|fault| fault.span.to.is_none_or(|to| to >= time)))
     };
     let in_force = still_active_at(*during.start());
+    if let [first, others @ .., last] = &in_force[..]
+        && in_force.len() > MAX_NAMED_FAULTS
+    {
+        let (first, last, others) = (name(first), name(last), others.len());
+        return Some(format!(
+            "Faults {first}, {last} and {others} others were in force"
+        ));
+    }
     if let Some(names) = join(in_force.iter().map(|fault| name(fault))) {
         return Some(match in_force.len() {
             1 => format!("Fault {names} was in force"),

@@ -115,6 +115,15 @@ fn a_fault_is_in_force_only_if_it_overlaps_the_read() {
             &[(2_000, 4_585), (4_586, 6_000)],
             " Faults 1 (partition on n2) and 2 (partition on n2) were in force.",
         ),
+        (
+            &[
+                (2_000, 6_000),
+                (2_100, 6_100),
+                (2_200, 6_200),
+                (2_300, 6_300),
+            ],
+            " Faults 1 (partition on n2), 4 (partition on n2) and 2 others were in force.",
+        ),
     ] {
         let verdict = violation("register", &history(&stale_read(), partitions));
         let (_, context) = verdict.first_line().split_once("4.52 s.").unwrap();

@@ -212,7 +212,10 @@ fn a_coverage_round_kills_everywhere_and_then_tries_each_other_action_once() {
         let choice = sites.choose_untried(Phase::Steady, &[Role::Server], &possible, &all);
         let unarmed = sites.unarmed(&choice, Role::Server);
         let is_armed = |name: &&str| !unarmed.contains(&name.parse().unwrap());
-        let hit = SEQUENCE.into_iter().position(|name| is_armed(&name)).unwrap();
+        let hit = SEQUENCE
+            .into_iter()
+            .position(|name| is_armed(&name))
+            .unwrap();
         let site = sites.site(Phase::Steady, Role::Server, &SEQUENCE[hit].parse().unwrap());
         let action = choice.action_at(&site, &sites).unwrap();
         sites.record_try(&site, action);
@@ -239,4 +242,15 @@ fn a_site_that_does_not_recur_stops_holding_back_the_other_actions() {
     }
     assert_eq!(armed, [1, 1, 1, 1, 4]);
     assert!(!sites.lacks_kills(Phase::Steady));
+}
+
+#[test]
+fn a_maintenance_task_that_only_syncs_has_no_sites() {
+    let mut sites = observed();
+    let syncs = ["after create snap.tmp", "before sync a", "after sync-dir ."];
+    sites.observe(Phase::Maintenance, Role::Server, &passes(&syncs));
+    assert!(!sites.has_seen(Phase::Maintenance));
+    let rewrite = ["after write a", "before sync a"];
+    sites.observe(Phase::Maintenance, Role::Server, &passes(&rewrite));
+    assert_eq!(sites.coverage(), (0, SEQUENCE.len() + 2));
 }

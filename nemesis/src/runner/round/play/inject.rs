@@ -214,7 +214,7 @@ impl Play<'_, '_, '_> {
         &self,
         task: &mut Option<String>,
         window: Window,
-        chain: Chain,
+        mut chain: Chain,
     ) -> Played<Chained> {
         let round = self.round;
         if task.is_none() {
@@ -226,6 +226,10 @@ impl Play<'_, '_, '_> {
                 stream.pick(&tasks).copied()
             };
             *task = chosen.map(str::to_owned);
+        }
+        // A task is only observed until it has shown sites of its own.
+        if !(task.as_ref()).is_some_and(|task| round.explorer.state().coverage.has_sites(task)) {
+            chain.actions.clear();
         }
         let mut maintenance = fault(Kind::Maintenance, Target::All, 0);
         maintenance.details.task.clone_from(task);
@@ -242,7 +246,7 @@ impl Play<'_, '_, '_> {
         let (chained, performed) =
             tokio::join!(round.chain(window, None, &self.view, chain), perform);
         let chained = performed.and(chained)?;
-        if let Some(task) = task.as_ref().filter(|_| round.is_for_coverage) {
+        if let Some(task) = task {
             let state = &mut *round.explorer.state();
             let has_own_sites = state.sites.passes(Phase::Maintenance) > passes_before;
             state.coverage.record_task(task, has_own_sites);
