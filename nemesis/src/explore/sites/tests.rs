@@ -254,3 +254,15 @@ fn a_maintenance_task_that_only_syncs_has_no_sites() {
     sites.observe(Phase::Maintenance, Role::Server, &passes(&rewrite));
     assert_eq!(sites.coverage(), (0, SEQUENCE.len() + 2));
 }
+
+#[test]
+fn sites_that_were_passed_without_a_leader_are_no_backlog_in_a_store_with_roles() {
+    let mut sites = observed();
+    assert!(sites.lacks_kills(Phase::Steady));
+    let passed = passes(&SEQUENCE[..1]);
+    sites.observe(Phase::Steady, Role::Follower, &passed);
+    let site = sites.site(Phase::Steady, Role::Follower, &passed[0].0);
+    sites.record_try(&site, Action::Kill);
+    assert!(!sites.lacks_kills(Phase::Steady));
+    assert_eq!(sites.backlog(Phase::Steady, &[Action::Kill]), 0);
+}

@@ -22,22 +22,30 @@ impl SiteStats {
 }
 
 impl Sites {
-    /// Returns a measure of what remains to be tried in a phase. Sites that hardly ever recur do not count.
-    pub fn backlog(&self, phase: Phase, possible: &[Action]) -> usize {
-        let own = (self.in_phase(phase))
-            .filter(|(site, known)| known.is_within_reach() && (self.is_own)(site));
-        own.map(|(site, known)| match known.untried(site, possible).len() {
-            untried if untried > 0 && !known.is_killed() => KILL_WEIGHT,
-            untried => untried,
+    /// Returns the sites of a phase that this search can expect to reach again.
+    fn recurring(&self, phase: Phase) -> impl Iterator<Item = (&Site, &SiteStats)> {
+        // Where there are roles, a server only lacks one by accident. No window awaits that, so it never counts as a miss.
+        let has_roles = self.count(phase, Role::Follower) > 0;
+        self.in_phase(phase).filter(move |(site, known)| {
+            known.is_within_reach()
+                && (self.is_own)(site)
+                && !(has_roles && site.role == Role::Server)
         })
-        .sum()
+    }
+
+    /// Returns a measure of what remains to be tried in a phase.
+    pub fn backlog(&self, phase: Phase, possible: &[Action]) -> usize {
+        self.recurring(phase)
+            .map(|(site, known)| match known.untried(site, possible).len() {
+                untried if untried > 0 && !known.is_killed() => KILL_WEIGHT,
+                untried => untried,
+            })
+            .sum()
     }
 
     /// Returns whether a phase has sites that recur and have had no kill.
     pub fn lacks_kills(&self, phase: Phase) -> bool {
-        (self.in_phase(phase)).any(|(site, known)| {
-            !known.is_killed() && known.is_within_reach() && (self.is_own)(site)
-        })
+        self.recurring(phase).any(|(_, known)| !known.is_killed())
     }
 
     /// Arms the sites of these roles that have had no kill, or else all that have an untried action.
