@@ -14,6 +14,7 @@ const STARVATION_TIME: Duration = Duration::from_secs(10);
 /// failure is proved by a later round.
 const STARVING: f64 = 10.0;
 const STARVING_WHEN_SHARED: f64 = 5.0;
+const STALLING: f64 = 15.0;
 
 /// The jobs that are running, by their numbers.
 pub(super) struct Activity {
@@ -41,6 +42,12 @@ pub(super) struct Usage {
 }
 
 impl Usage {
+    /// Returns whether a server may have lacked the CPU to make any progress at all, which takes more than to make it late. A
+    /// server that is stuck in a loop raises the pressure itself.
+    pub fn can_stall_a_server(&self) -> bool {
+        self.max_pressure >= STALLING
+    }
+
     /// Returns whether its servers may have lacked the CPU to meet their timeouts.
     pub fn is_starved(&self) -> bool {
         self.max_pressure

@@ -47,7 +47,11 @@ pub(super) fn symptoms(results: &Results) -> Vec<(&'static str, &str)> {
 /// Marks a round as undecided if its servers were starved of CPU, and that can explain all its symptoms. It explains an outage,
 /// a stall and a late status, but neither wrong data nor a server that exits.
 pub(super) fn excuse_starvation(results: &mut Results, usage: &Usage) {
-    let is_timing = |(symptom, _): &(&str, &str)| ![WRONG_DATA, "crash"].contains(symptom);
+    let is_timing = |(symptom, _): &(&str, &str)| match *symptom {
+        WRONG_DATA | "crash" => false,
+        "does-not-recover" => usage.can_stall_a_server(),
+        _ => true,
+    };
     if !usage.is_starved() || !symptoms(results).iter().all(is_timing) {
         return;
     }
@@ -222,7 +226,9 @@ mod tests {
         for (invalid, max_pressure, expected) in [
             (&["availability"][..], 20.0, Validity::Unknown),
             (&["availability"], 4.0, Validity::Invalid),
-            (&["availability", "recovery"], 6.0, Validity::Unknown),
+            (&["availability"], 6.0, Validity::Unknown),
+            (&["availability", "recovery"], 8.0, Validity::Invalid),
+            (&["availability", "recovery"], 20.0, Validity::Unknown),
             (
                 &["availability", "recovery", "crashes"],
                 20.0,
