@@ -10,6 +10,8 @@ use testbed::NodeId;
 
 /// Number of acknowledged writes that are remembered. A proof counts no more than these.
 const MAX_REMEMBERED_WRITES: usize = 100_000;
+/// The load does not rest before this many acknowledged writes. A run is unknown unless every kind of operation has succeeded.
+const MIN_WRITES_BEFORE_REST: usize = 150;
 /// The first writes of an order are appends. The loss of one always shows, whereas a register is soon overwritten.
 const FIRST_APPENDS: u64 = 3;
 
@@ -73,7 +75,8 @@ impl LoadControl {
     /// Returns whether the clients may send nothing but ordered requests.
     pub fn is_paused(&self) -> bool {
         let state = self.0.lock();
-        (state.load).map_or(state.is_resting, |load| load == Load::Pause)
+        let is_resting = state.is_resting && state.acknowledged.len() >= MIN_WRITES_BEFORE_REST;
+        (state.load).map_or(is_resting, |load| load == Load::Pause)
     }
 
     /// Returns whether not even probes may be sent.

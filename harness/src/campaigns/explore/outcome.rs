@@ -127,8 +127,13 @@ pub(super) fn suspects(checked: &CheckedRun, episodes: &[Episode]) -> Vec<usize>
 /// Returns a check of the store that could not decide. Gates and the check of a scenario only verify that a run followed
 /// its plan, whereas an exploration simply does not count a fault that had no effect.
 pub(super) fn undecided_check(results: &Results) -> Option<(&String, &Verdict)> {
-    let mut checks = results.checks.iter();
-    checks.find(|(name, verdict)| verdict.valid == Validity::Unknown && *name != episodes::CHECK)
+    // A round of a few seconds may see only mismatches. Its reads and writes have been checked all the same.
+    const ONLY_MISMATCHES: &str = "no cas ever succeeded";
+    results.checks.iter().find(|(name, verdict)| {
+        verdict.valid == Validity::Unknown
+            && *name != episodes::CHECK
+            && verdict.reason != ONLY_MISMATCHES
+    })
 }
 
 /// Returns the record of a round, given the index of the episode that its violation is attributed to.
@@ -218,6 +223,18 @@ mod tests {
         ] {
             let outcomes = [0, 1, 2, 3].map(|at| episode_outcome(valid, &episodes, at, culprit));
             assert_eq!(outcomes, expected);
+        }
+    }
+
+    #[test]
+    fn a_round_without_a_successful_cas_is_decided_but_not_one_without_a_write() {
+        for (failing, is_undecided) in [("cas", false), ("write", true)] {
+            let stats = Verdict::unknown(format!("no {failing} ever succeeded"));
+            let results = results::measure(&results::Recorded {
+                verdicts: [("stats".to_owned(), stats)].into(),
+                ..Default::default()
+            });
+            assert_eq!(undecided_check(&results).is_some(), is_undecided);
         }
     }
 
