@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::runtime::Builder;
 use tokio::sync::oneshot;
 
-/// That of a main thread. The futures of a run are large in a debug build.
+/// Stack size of a job, equal to that of a main thread. The futures of a run are large in a debug build.
 const STACK_BYTES: usize = 8 << 20;
 /// How long the end of a run waits for its blocking tasks.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);

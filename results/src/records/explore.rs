@@ -197,7 +197,7 @@ pub struct Round {
 #[non_exhaustive]
 pub struct StepTime {
     pub wall_s: f64,
-    /// Of the harness, the servers and the clients together. Runs that take place side by side are charged equal parts.
+    /// CPU time of the harness, the servers and the clients together. Runs that take place side by side are charged equal parts.
     pub cpu_s: f64,
 }
 

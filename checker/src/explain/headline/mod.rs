@@ -28,7 +28,7 @@ pub const NODES_DETAIL: &str = "process_nodes";
 
 /// A longer description is cut at the end of its first clause.
 const MAX_DESCRIPTION_BYTES: usize = 240;
-/// Of more faults than this, as in a chain of crashes, only the first and the last are named.
+/// Maximum number of active faults that a headline lists. If there are more, it names only the first and the last.
 const MAX_NAMED_FAULTS: usize = 3;
 const SECOND: u64 = 1_000_000_000;
 

@@ -14,6 +14,7 @@ const STARVATION_TIME: Duration = Duration::from_secs(10);
 /// failure is proved by a later round.
 const STARVING: f64 = 10.0;
 const STARVING_WHEN_SHARED: f64 = 5.0;
+/// The pressure at which a server may make no progress at all.
 const STALLING: f64 = 15.0;
 
 /// The jobs that are running, by their numbers.

@@ -19,7 +19,7 @@ const ENTRIES_IN_FLIGHT: u64 = 10;
 const RATE_SAMPLE: Duration = Duration::from_secs(3);
 /// Maximum number of a candidate's terms to wait for, until it has the term that is wanted.
 const MAX_CAMPAIGNS: u32 = 5;
-/// Applies to a campaign, and to an election while no link is delayed. Each poll costs the servers a connection.
+/// Poll interval for a campaign, and for an election while no link is delayed. Each poll costs the servers a connection.
 const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// Maximum time for a new leader to commit, with delayed links. A leader without a no-op entry may never do so.
 const COMMIT_TIMEOUT: Duration = Duration::from_millis(1_500);
