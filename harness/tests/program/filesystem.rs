@@ -3,10 +3,13 @@
 use crate::crash_points::{BEFORE_RENAME, Run, at};
 use crate::disk::{INVALID, POWER_LOSS, VALID};
 
+/// With this seed, the first power loss at `posix` undoes all unsynced renames. With some others, the last one survives.
+pub const LOSES_ALL_NAMES: &str = "1";
+
 #[test]
 fn a_missing_directory_sync_loses_writes_only_if_names_can_be_lost() {
     Run::with_toy_store("no-directory-sync", &[POWER_LOSS], &[], VALID);
-    let posix = ["--filesystem", "posix"];
+    let posix = ["--filesystem", "posix", "--seed", LOSES_ALL_NAMES];
     let Some(run) = Run::with_toy_store("no-directory-sync", &[POWER_LOSS], &posix, INVALID) else {
         return;
     };

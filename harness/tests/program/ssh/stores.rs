@@ -6,6 +6,7 @@ use crate::container_images;
 use crate::crash_points::{BEFORE_RENAME, IN_RECOVERY, at};
 use crate::disk::{self, DISK_ERROR, POWER_LOSS};
 use crate::faults::can_inject;
+use crate::filesystem::LOSES_ALL_NAMES;
 use crate::systems::store;
 use crate::tools::has;
 
@@ -64,7 +65,8 @@ fn a_power_loss_undoes_renames_on_machines() {
 #[ignore = "runs inside a lab"]
 fn filesystem_verdict() {
     let spec = disk::spec("mistake: no-directory-sync", &[POWER_LOSS]);
-    assert_verdict("rewrite", &spec.replacen('{', "{filesystem: posix, ", 1), 1);
+    let spec = spec.replacen('{', "{filesystem: posix, ", 1);
+    assert_exit_code(&["test", "--seed", LOSES_ALL_NAMES], "rewrite", &spec, 1);
 }
 
 #[test]
