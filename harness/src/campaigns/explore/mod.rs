@@ -16,6 +16,7 @@
 //! | `reduce` | the runs that find the mildest variant that still fails |
 //! | `missing_sync` | the syncs whose absence may have caused a finding |
 //! | `finding` | the bug report |
+//! | `retention` | which runs stay on the disk |
 
 mod activity;
 mod finding;
@@ -24,6 +25,7 @@ mod missing_sync;
 mod outcome;
 mod reduce;
 mod replay;
+mod retention;
 mod search;
 mod triage;
 mod variation;

@@ -127,12 +127,21 @@ pub(super) fn suspects(checked: &CheckedRun, episodes: &[Episode]) -> Vec<usize>
 /// Returns a check of the store that could not decide. Gates and the check of a scenario only verify that a run followed
 /// its plan, whereas an exploration simply does not count a fault that had no effect.
 pub(super) fn undecided_check(results: &Results) -> Option<(&String, &Verdict)> {
-    // A round of a few seconds may see only mismatches. Its reads and writes have been checked all the same.
-    const ONLY_MISMATCHES: &str = "no cas ever succeeded";
     results.checks.iter().find(|(name, verdict)| {
-        verdict.valid == Validity::Unknown
-            && *name != episodes::CHECK
-            && verdict.reason != ONLY_MISMATCHES
+        verdict.valid == Validity::Unknown && *name != episodes::CHECK && !lacks_only_cas(verdict)
+    })
+}
+
+/// Returns whether every kind of operation but `cas` has succeeded. A round of a few seconds may see only mismatches, and its
+/// reads and writes have been checked all the same.
+fn lacks_only_cas(stats: &Verdict) -> bool {
+    let kinds = stats
+        .details
+        .get("by_f")
+        .and_then(|kinds| kinds.as_object());
+    kinds.is_some_and(|kinds| {
+        let failing = kinds.iter().filter(|(_, counts)| counts["ok"] == 0);
+        kinds.len() > 1 && failing.map(|(kind, _)| kind).eq(["cas"])
     })
 }
 
@@ -229,7 +238,8 @@ mod tests {
     #[test]
     fn a_round_without_a_successful_cas_is_decided_but_not_one_without_a_write() {
         for (failing, is_undecided) in [("cas", false), ("write", true)] {
-            let stats = Verdict::unknown(format!("no {failing} ever succeeded"));
+            let counts = serde_json::json!({"read": {"ok": 1}, failing: {"ok": 0}});
+            let stats = Verdict::unknown("").with("by_f", counts);
             let results = results::measure(&results::Recorded {
                 verdicts: [("stats".to_owned(), stats)].into(),
                 ..Default::default()

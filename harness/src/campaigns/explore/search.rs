@@ -1,9 +1,11 @@
 //! The loop of an exploration. It starts as many jobs as the machine can carry, and records each when it has ended. A job is a
 //! round, or the reduction of a finding.
 
-use super::activity::{Activity, Usage};
+mod record;
+
+use super::activity::Activity;
 use super::triage::Violation;
-use super::{library, outcome, reduce, variation};
+use super::{library, reduce, variation};
 use crate::campaigns::ConsecutiveErrors;
 use crate::campaigns::part::Part;
 use crate::exit::{Failure, Result};
@@ -11,15 +13,13 @@ use crate::progress::Progress;
 use crate::run::evaluation::CheckedRun;
 use crate::run::jobs::Jobs;
 use crate::run::session::Session;
-use crate::run_store::remove_data;
 use crate::spec::{Span, Spec};
-use checker::Validity;
 use futures::StreamExt;
 use futures::future::LocalBoxFuture;
 use futures::stream::FuturesUnordered;
 use nemesis::explore::{Action, Explorer, Site};
 use results::amounts::pluralize;
-use results::explore::{Entry, Exploration, Finding, Round, Store, Summary};
+use results::explore::{Entry, Exploration, Finding, Store, Summary};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -177,10 +177,7 @@ pub(super) async fn run(
         match ended {
             Ok(None) => break,
             Ok(Some((number, ended))) => {
-                let recorded = search.record(ended, activity.end(number));
-                result = result
-                    .and(recorded)
-                    .and_then(|()| search.merge_duplicates());
+                result = result.and(search.finish_job(ended, activity.end(number)));
                 has_answer = has_answer || search.has_answer() || is_done(&search.summary);
             }
             Err(_timeout) => {}
@@ -287,90 +284,6 @@ impl<'a> Search<'a> {
             explorer: Arc::new(explorer),
             at: Instant::now(),
         })
-    }
-
-    fn record(&mut self, ended: Ended, usage: Usage) -> Result<()> {
-        let (round, run) = match ended {
-            Ended::Round(ended) => *ended,
-            Ended::Reduction(finding) => {
-                let mut finding = (*finding)?;
-                finding.share_s = Some(usage.share.as_secs_f64());
-                return self.append(Entry::Finding(Box::new(finding)));
-            }
-        };
-        let failure = match run {
-            Ok(checked) => {
-                self.errors.should_stop(true);
-                let tried_before = self.summary.actions_tried().0;
-                self.record_round(round, checked, usage)?;
-                let is_fruitless = self.summary.actions_tried().0 == tried_before;
-                self.fruitless_rounds = if is_fruitless {
-                    self.fruitless_rounds + 1
-                } else {
-                    0
-                };
-                return Ok(());
-            }
-            Err(failure) => failure,
-        };
-        // If a round fails to run before any injection, the setup is wrong, so do not retry.
-        let has_worked = self.summary.has_injected() || self.explorer.injections() > 0;
-        if !usage.is_starved() && (!has_worked || self.errors.should_stop(false)) {
-            return Err(failure);
-        }
-        (self.launcher.session.progress()).note(&format!("a round failed to run: {failure}"));
-        let mut record = Round::default();
-        (record.seed, record.seconds) = (round.seed, round.at.elapsed().as_secs_f64());
-        (record.share_s, record.reason) = (Some(usage.share.as_secs_f64()), failure.to_string());
-        record.blame = Some(crate::campaigns::suite::runner::blame_for(&failure));
-        self.append(Entry::Round(record))
-    }
-
-    fn record_round(&mut self, begun: Begun, mut checked: CheckedRun, usage: Usage) -> Result<()> {
-        let (took, log) = (begun.at.elapsed(), begun.explorer.take_round());
-        outcome::excuse_starvation(&mut checked.results, &usage);
-        let marks = &checked.results.marks;
-        let overhead = took.saturating_sub(Duration::from_nanos(
-            marks.load_end.saturating_sub(marks.load_start),
-        ));
-        let is_stopped = self.launcher.rounds.interrupt().happened();
-        if checked.results.valid != Validity::Invalid && !is_stopped {
-            self.overhead = Some(self.overhead.map_or(overhead, |min| min.min(overhead)));
-        }
-
-        let sites = outcome::sites(&log, &self.explorer);
-        let last_sites = self
-            .entries
-            .iter()
-            .rfind(|entry| matches!(entry, Entry::Sites { .. }));
-        if last_sites != Some(&sites) {
-            self.append(sites)?;
-        }
-        let scenarios = outcome::scenarios(&log);
-        if !log.scenarios.is_empty() && !self.entries.contains(&scenarios) {
-            self.append(scenarios)?;
-        }
-        let suspects = outcome::suspects(&checked, &log.episodes);
-        let mut round = outcome::round(&checked, &log, suspects.last().copied());
-        (round.run, round.seconds) = (
-            self.launcher.relative(checked.folder.path()),
-            took.as_secs_f64(),
-        );
-        (round.share_s, round.steps) = (Some(usage.share.as_secs_f64()), usage.steps);
-        round.settings = begun.spec.system_settings();
-        round
-            .settings
-            .retain(|name, _| !self.header.settings.contains_key(name));
-        if round.valid == Some(Validity::Invalid) {
-            let episodes = suspects.iter().map(|at| log.episodes[*at].clone());
-            return self.record_violation(round, &checked, begun.spec, episodes.collect());
-        }
-        if round.valid == Some(Validity::Unknown) && !is_stopped {
-            let note = format!("round {} is undecided: {}", begun.index + 1, round.reason);
-            self.launcher.session.progress().note(&note);
-        }
-        self.append(Entry::Round(round))?;
-        remove_data(checked.folder.path())
     }
 
     fn show_progress(&self, jobs: usize) {

@@ -45,7 +45,7 @@ pub fn document(summary: &Summary, directory: &Path) -> Document {
         scenarios::scenarios(summary),
         Section::new("sequence", "Observed sequence").push_details(sequence::draw(summary)),
         time::steps(summary),
-        rounds(summary),
+        rounds(summary, directory),
     ];
     let unfinished = (!exploration.finished)
         .then_some("The exploration has not finished: it is running, or it was interrupted.");
@@ -320,7 +320,7 @@ fn undecided(summary: &Summary) -> Section {
     Section::new("undecided", "Undecided rounds").push(Block::List(lines))
 }
 
-fn rounds(summary: &Summary) -> Section {
+fn rounds(summary: &Summary, directory: &Path) -> Section {
     let rows = Rows::new((1u32..).zip(&summary.rounds))
         .number("round", |(number, _)| *number)
         .text("verdict", |(_, round)| match round.valid {
@@ -329,7 +329,13 @@ fn rounds(summary: &Summary) -> Section {
             Some(Validity::Unknown) => "unknown".into(),
             None => "failed to run".into(),
         })
-        .text("report", |(_, round)| report_of(&round.run))
+        .text("report", |(_, round)| {
+            if directory.join(&round.run).exists() {
+                report_of(&round.run)
+            } else {
+                "removed".into()
+            }
+        })
         .number("took", |(_, round)| duration(round.seconds * 1e3))
         .text("drawn settings", |(_, round)| {
             assigned(&round.settings, " ")
