@@ -9,6 +9,8 @@ use std::time::{Duration, Instant};
 use testbed::process::usage::total_cpu_time;
 
 const DEFAULT_JOBS_PER_CPU: usize = 4;
+/// A larger number is only reached step by step. Too many clusters that start at once can take minutes to time out.
+const MAX_INITIAL_JOBS_PER_CPU: usize = 2;
 /// No job is added with less memory available than this, which three Java servers need.
 const MEMORY_PER_JOB: u64 = 1 << 30;
 /// A job is added while the CPUs are less busy than this.
@@ -16,6 +18,8 @@ const TARGET_BUSY: f64 = 0.85;
 /// A job is removed while both of these are exceeded.
 const MAX_BUSY: f64 = 0.92;
 const MAX_PRESSURE: f64 = 3.0;
+/// At this pressure, the number keeps falling while the surplus jobs are still finishing.
+const SEVERE_PRESSURE: f64 = 15.0;
 /// The time over which these are averaged. The number changes at most once in that time.
 const SETTLING_TIME: Duration = Duration::from_secs(3);
 
@@ -93,20 +97,27 @@ pub(crate) struct Jobs {
 }
 
 impl Jobs {
-    /// Starts with the number that the user has asked for, which is also the maximum, or else with one.
+    /// Starts with one job, unless the user has asked for a number, which is then the maximum.
     pub fn new(requested: Option<usize>) -> Self {
         Self {
             max: requested.unwrap_or_else(default_max),
-            limit: requested.unwrap_or(1),
+            limit: requested.map_or(1, |jobs| {
+                jobs.min(MAX_INITIAL_JOBS_PER_CPU * machine::cpus())
+            }),
             busy: 0.0,
             pressure: 0.0,
             since_change: Duration::ZERO,
         }
     }
 
-    /// Returns how many jobs should be running. Those beyond it are left to finish.
+    /// Returns how many jobs should be running.
     pub fn limit(&self) -> usize {
         self.limit
+    }
+
+    /// Returns whether the machine is so overloaded that the jobs beyond the limit should be stopped.
+    pub fn is_thrashing(&self) -> bool {
+        self.busy > MAX_BUSY && self.pressure > SEVERE_PRESSURE
     }
 
     pub fn observe(&mut self, sample: Sample, running: usize) {
@@ -122,6 +133,8 @@ impl Jobs {
             && (is_overloaded || sample.free_memory < MEMORY_PER_JOB / 2)
         {
             running - running.div_ceil(8)
+        } else if self.is_thrashing() {
+            (self.limit - 1).max(running / 2).min(self.limit)
         } else if running >= self.limit
             && self.busy < TARGET_BUSY
             && sample.free_memory >= MEMORY_PER_JOB
@@ -161,6 +174,25 @@ mod tests {
             );
         }
         jobs.limit()
+    }
+
+    #[test]
+    fn a_severe_overload_halves_the_number_before_any_job_has_finished() {
+        for (runnable_per_cpu, expected) in [(5.0, 7), (50.0, 4)] {
+            let mut jobs = Jobs {
+                limit: 8,
+                ..Jobs::new(Some(8))
+            };
+            let sample = Sample {
+                elapsed: 3 * SETTLING_TIME,
+                busy: 1.0,
+                runnable_per_cpu,
+                free_memory: u64::MAX,
+                ..Sample::default()
+            };
+            (0..20).for_each(|_| jobs.observe(sample, 8));
+            assert_eq!(jobs.limit(), expected);
+        }
     }
 
     #[test]

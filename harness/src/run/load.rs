@@ -6,6 +6,7 @@ use super::maintenance::Maintenance;
 use super::recovering::Recovering;
 use super::recovery::{self, Control, RecoveryMonitor};
 use super::replicas::{self, WriteTracker, Written};
+use super::server_checks::await_logged_violation;
 use super::server_load::ServerLoad;
 use super::watchers::Watchers;
 use super::{online::OnlineCheckers, prefill, prepare::Prepared};
@@ -198,6 +199,15 @@ impl<'a> RunState<'a> {
         ));
         if spec.fail_fast {
             background_tasks.spawn(forward_flag(self.violation.clone(), stop_faults.clone()));
+        }
+        if let Some(explorer) = self.prepared.explorer.clone().filter(|_| spec.fail_fast) {
+            // A server may recover from a panic, but the episodes after a violation can no longer be decided.
+            let logged =
+                await_logged_violation(self.directory.clone(), self.stored.run.clone(), clock);
+            background_tasks.spawn(async move {
+                logged.await;
+                explorer.end_round();
+            });
         }
         self.stored.marks.load_start = clock.now();
         self.stored.save(self.directory).await?;

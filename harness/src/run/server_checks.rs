@@ -10,6 +10,7 @@ use super::server_logs::ServerLogs;
 use super::suspect::{Evidence, Fault};
 use super::{backups, client_errors, episodes, failed_steps, recovery, replicas};
 use crate::exit::Result;
+use crate::interpreter::Clock;
 use checker::availability::{Attempt, Availability};
 use checker::crashes::{self, Exit};
 use checker::fault_windows::FaultWindow;
@@ -23,7 +24,8 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::BufReader;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 use systems::described::description::Extensions;
 use systems::log_excerpt;
 use testbed::ProcessState;
@@ -37,6 +39,9 @@ pub(super) const LOG_PATTERNS: &str = "log-patterns";
 const CLIENTS: &str = "clients";
 /// The check that is reported only if a helper process failed to run.
 const HELPERS: &str = "helpers";
+/// During a run, the pause after a search of the logs is at least this long, and this multiple of the time that it took.
+const MIN_LOG_SEARCH_PAUSE: Duration = Duration::from_secs(1);
+const LOG_SEARCH_PAUSE_FACTOR: u32 = 100;
 
 /// Records the servers that exited after the nemesis stopped supervising them, so that they are checked like other
 /// exits. Returns a remark for each server that could not be inspected.
@@ -98,11 +103,7 @@ pub fn check(
     let last_probe = probes.last().map(|probe| probe.done);
     let end = last_probe.max(history.events.last().map(|event| event.time));
     let logs = ServerLogs::new(directory, end.unwrap_or(0));
-    let stops = run
-        .nodes
-        .iter()
-        .map(|node| (node.as_str(), DiskStops::new(node, &windows, &logs)));
-    let stops = BTreeMap::from_iter(stops);
+    let stops = disk_stops(run, &windows, &logs);
     let (events, unreadable) = match events::read(directory) {
         Ok(events) => (events, None),
         Err(error) => (Vec::new(), Some(Verdict::unknown(error.to_string()))),
@@ -170,6 +171,36 @@ pub fn check(
     evidence.attach_suspect(&mut verdicts);
     evidence.add_headlines(history, &mut verdicts);
     verdicts
+}
+
+/// Returns once the logs of a running cluster on this machine fail the check `log-patterns`.
+pub async fn await_logged_violation(directory: RunDir, run: Run, clock: Clock) {
+    let (inputs, mut pause) = (Arc::new((directory, run)), MIN_LOG_SEARCH_PAUSE);
+    loop {
+        tokio::time::sleep(pause).await;
+        let (inputs, began) = (inputs.clone(), Instant::now());
+        let search = tokio::task::spawn_blocking(move || {
+            let (directory, run) = &*inputs;
+            let windows = FaultWindow::from_records(&directory.read_faults().ok()?.items);
+            let logs = ServerLogs::new(directory, clock.now());
+            Some(search_logs(directory, run, &logs, &disk_stops(run, &windows, &logs)).valid)
+        });
+        if let Ok(Some(Validity::Invalid)) = search.await {
+            return;
+        }
+        pause = MIN_LOG_SEARCH_PAUSE.max(LOG_SEARCH_PAUSE_FACTOR * began.elapsed());
+    }
+}
+
+fn disk_stops<'a>(
+    run: &'a Run,
+    faults: &[FaultWindow],
+    logs: &ServerLogs,
+) -> BTreeMap<&'a str, DiskStops> {
+    let nodes = run.nodes.iter();
+    nodes
+        .map(|node| (node.as_str(), DiskStops::new(node, faults, logs)))
+        .collect()
 }
 
 fn check_crashes(

@@ -95,6 +95,26 @@ fn a_correct_store_survives_and_its_exploration_can_be_resumed() {
 }
 
 #[test]
+fn a_logged_panic_ends_its_round_although_the_server_recovers() {
+    if !has(&["python3"]) || !can_inject("power-loss") {
+        return;
+    }
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
+    let read = |file| std::fs::read_to_string(store(file)).unwrap();
+    let panic = "import os, sys\nif os.listdir(sys.argv[2]): print('panic: planted', flush=True)\n";
+    sandbox.write(
+        "checkpointer.py",
+        &(panic.to_owned() + &read("checkpointer.py")),
+    );
+    sandbox.write("store.yaml", &read("checkpointer.yaml"));
+    let args = "explore --system store.yaml --json --fail-fast --no-reduce --jobs 1 --seed 1";
+    let summary = run(&sandbox, &Vec::from_iter(args.split(' ')), INVALID);
+    assert_eq!(summary["findings"][0]["symptom"], "crash");
+    // A whole round has several times as many.
+    assert!(summary["undecided"].as_u64().unwrap() < 25, "{summary}");
+}
+
+#[test]
 fn jobs_run_side_by_side_and_an_interrupted_search_resumes() {
     if !has(&["python3"]) || !can_inject("power-loss") {
         return;

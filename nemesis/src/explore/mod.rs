@@ -180,6 +180,8 @@ pub(crate) struct RoundState {
     /// The step that it is taking.
     pub activity: String,
     pub is_proving_failure: bool,
+    /// Whether the current episode is its last.
+    pub is_ending: bool,
 }
 
 impl RoundState {
@@ -191,6 +193,7 @@ impl RoundState {
             log: RoundLog::default(),
             activity: String::new(),
             is_proving_failure: false,
+            is_ending: false,
         })
     }
 }
@@ -235,6 +238,11 @@ impl Explorer {
     /// Returns whether its round only waits for the proof that a server never starts again.
     pub fn is_proving_failure(&self) -> bool {
         self.round().is_proving_failure
+    }
+
+    /// Ends its round after the current episode.
+    pub fn end_round(&self) {
+        self.round().is_ending = true;
     }
 
     /// Makes the disks of its runs sync after the operation at this point, as if the store did.

@@ -84,6 +84,7 @@ impl<'r, 'a> Round<'r, 'a> {
         let omitted = state.masking.begin_round();
         actions.retain(|action| !omitted.at_points.contains(&action.kind()));
         let round = &mut *explorer.round();
+        round.is_ending = false;
         round.reachable = Reachable::new(round.snapshots == SnapshotRate::Rare);
         let load = explorer.load();
         load.reset();
@@ -135,7 +136,7 @@ impl<'r, 'a> Round<'r, 'a> {
             // An exit that no injected error explains is a violation, which later episodes would only obscure.
             let is_verified = played? && !self.has_unexplained_exit();
             self.finish_episode(scenario.name(), began.elapsed(), is_verified);
-            if !is_verified || Instant::now() >= end {
+            if !is_verified || Instant::now() >= end || self.explorer.round().is_ending {
                 break;
             }
             run.wait(began + MIN_EPISODE, None).await?;

@@ -68,6 +68,19 @@ pub(super) fn excuse_starvation(results: &mut Results, usage: &Usage) {
     }
 }
 
+/// Keeps a round whose servers wrote nothing from ending the search, if they were starved or other rounds have hit crash points.
+pub(super) fn excuse_bypass(round: &mut Round, usage: &Usage, has_injected: bool) {
+    if round.bypassed && (usage.is_starved() || has_injected) {
+        round.bypassed = false;
+        if round.valid == Some(Validity::Unknown) {
+            round.reason = format!(
+                "the servers wrote nothing in time, at {:.0} runnable threads per CPU",
+                usage.max_pressure
+            );
+        }
+    }
+}
+
 pub(super) fn site(site: &nemesis::explore::Site) -> Site {
     Site::new(site.phase, site.role, &site.point)
 }
@@ -245,6 +258,24 @@ mod tests {
                 ..Default::default()
             });
             assert_eq!(undecided_check(&results).is_some(), is_undecided);
+        }
+    }
+
+    #[test]
+    fn starved_servers_that_write_nothing_have_not_bypassed_the_disk() {
+        for (max_pressure, has_injected, expected) in
+            [(1.0, false, true), (50.0, false, false), (1.0, true, false)]
+        {
+            let (mut round, usage) = (
+                Round::default(),
+                Usage {
+                    max_pressure,
+                    ..Usage::default()
+                },
+            );
+            round.bypassed = true;
+            excuse_bypass(&mut round, &usage, has_injected);
+            assert_eq!(round.bypassed, expected);
         }
     }
 

@@ -20,6 +20,7 @@ use futures::stream::FuturesUnordered;
 use nemesis::explore::{Action, Explorer, Site};
 use results::amounts::pluralize;
 use results::explore::{Entry, Exploration, Finding, Store, Summary};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -125,6 +126,7 @@ pub(super) async fn run(
     let (mut jobs, mut activity) = (Jobs::new(session.jobs()), Activity::new());
     let mut running = FuturesUnordered::<LocalBoxFuture<'_, (usize, Ended)>>::new();
     let (mut result, mut has_answer) = (Ok(()), search.has_answer() || is_done(&search.summary));
+    let mut triggers = BTreeMap::new();
     for number in 0.. {
         if has_answer || result.is_err() {
             stop_rounds.send_replace(true);
@@ -155,15 +157,18 @@ pub(super) async fn run(
                     let progress = Progress::new(true);
                     activity.begin(number, Some((round.explorer.clone(), progress.clone())));
                     let (spec, explorer) = (round.spec.clone(), Some(round.explorer.clone()));
-                    let run = launcher.rounds.run_beside(
-                        spec,
-                        round.seed,
-                        launcher.binary.clone(),
-                        store.runs(),
-                        progress,
-                        explorer,
-                    );
+                    let (binary, (session, trigger)) =
+                        (launcher.binary.clone(), launcher.rounds.with_trigger());
+                    triggers.insert(number, trigger);
                     running.push(Box::pin(async move {
+                        let run = session.run_beside(
+                            spec,
+                            round.seed,
+                            binary,
+                            store.runs(),
+                            progress,
+                            explorer,
+                        );
                         (number, Ended::Round(Box::new((round, run.await))))
                     }));
                 }
@@ -173,10 +178,18 @@ pub(super) async fn run(
         // A job that has begun must end by itself, so that it cleans up.
         let ended = tokio::time::timeout(SAMPLE_INTERVAL, running.next()).await;
         jobs.observe(activity.sample(), activity.running() - proving);
+        // Starved clusters wait out one timeout after the other, which keeps the others starved for minutes.
+        if jobs.is_thrashing()
+            && triggers.len() > jobs.limit() + proving
+            && let Some((_, newest)) = triggers.pop_last()
+        {
+            newest.send_replace(true);
+        }
         search.show_progress(activity.running());
         match ended {
             Ok(None) => break,
             Ok(Some((number, ended))) => {
+                triggers.remove(&number);
                 result = result.and(search.finish_job(ended, activity.end(number)));
                 has_answer = has_answer || search.has_answer() || is_done(&search.summary);
             }

@@ -82,6 +82,7 @@ impl Search<'_> {
         }
         let suspects = outcome::suspects(&checked, &log.episodes);
         let mut round = outcome::round(&checked, &log, suspects.last().copied());
+        outcome::excuse_bypass(&mut round, &usage, self.summary.injections > 0);
         (round.run, round.seconds) = (
             self.launcher.relative(checked.folder.path()),
             took.as_secs_f64(),
