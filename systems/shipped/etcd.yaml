@@ -128,6 +128,7 @@ tuning:
   # From 3.6 on, the default is 10000.
   store-defaults: {snapshot.count: 100000}
   checkpoint-files: "member/snap/*-{index|hex}.snap"
+  backup-file: snapshot.db
   batch:
     # A transaction may have 128 operations.
     size: 128

@@ -119,6 +119,7 @@ tuning:
   store-defaults: {auto-aof-rewrite-percentage: 100}
   checkpoint-files: "appendonlydir/*.base.*"
   log-files: "appendonlydir/*.incr.aof"
+  backup-file: dump.rdb
   batch: {size: 256, each: ["{key}", "{value}"], request: {redis: [MSET]}}
 
 operations:

@@ -1,10 +1,11 @@
 //! The interface that `shakedown tune` uses to build a large state quickly and to measure its log.
 
+use crate::backups::Backup;
 use crate::{Error, Result};
 use async_trait::async_trait;
 use checker::Op;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use testbed::NodeId;
 
 /// The state of a server's log, as read from its data directory. Unknown values are `None`.
@@ -15,6 +16,8 @@ pub struct LogFiles {
     pub checkpoint_index: Option<u64>,
     /// Size of the newest checkpoint.
     pub checkpoint_bytes: Option<u64>,
+    /// When the newest checkpoint was written.
+    pub checkpoint_modified: Option<SystemTime>,
     /// Size of the log that a restart replays.
     pub log_bytes: Option<u64>,
 }
@@ -34,6 +37,16 @@ pub trait Tunable: Send + Sync {
     /// Inspects a data directory on this machine.
     fn log_files(&self, _data: &Path) -> LogFiles {
         LogFiles::default()
+    }
+
+    /// Returns the name of the only file of a backup, if backups consist of one file.
+    fn backup_file(&self) -> Option<&str> {
+        None
+    }
+
+    /// Copies such a file to a node on this machine, and returns it as a backup that can be restored.
+    async fn import_backup(&self, _file: &Path) -> Result<Backup> {
+        Err(Error::Failed("backups cannot be imported".into()))
     }
 
     /// Returns the maximum number of writes in a batch, or `None` if batches are not supported.

@@ -59,7 +59,7 @@ pub struct TuneArgs {
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(500..=1_000_000_000))]
     pub writes: Option<u64>,
     #[command(flatten)]
-    pub sizing: sizing::SizingArgs,
+    pub sizing: Box<sizing::SizingArgs>,
     #[command(flatten)]
     pub deployment: Deployment,
     /// Fixes the operations and the times of faults
@@ -203,7 +203,7 @@ fn base(args: &TuneArgs) -> Result<Spec> {
     spec.nemesis.clear();
     spec.schedule.clear();
     args.deployment.apply(&mut spec)?;
-    args.sizing.apply(&mut spec);
+    args.sizing.apply(&mut spec)?;
     spec.validate()?;
     Ok(spec)
 }
@@ -286,7 +286,9 @@ fn check_values(args: &TuneArgs, base: &Spec) -> Result<()> {
 }
 
 fn fixes_prefill(args: &TuneArgs) -> bool {
-    args.from.is_some() || args.deployment.prefill.or(args.sizing.state).is_some()
+    args.from.is_some()
+        || args.sizing.source.is_some()
+        || args.deployment.prefill.or(args.sizing.state).is_some()
 }
 
 /// Returns whether recoveries can be measured by restarting servers on this machine from copies of their files.
@@ -355,7 +357,8 @@ fn design(args: &TuneArgs, checked: &ValidatedSpec, directory: &Path) -> Result<
         control: text::shell::command(
             ["shakedown", "tune", &file]
                 .into_iter()
-                .chain(flags.flatten()),
+                .chain(flags.flatten())
+                .chain(args.sizing.shared_machine.then_some("--shared-machine")),
         ),
         ..Design::default()
     })

@@ -122,7 +122,7 @@ fn planted_effects_are_measured_within_a_fifth() {
 fn a_tuning_fills_the_logs_restarts_cold_and_warm_and_caches_its_base_state() {
     let _permit = cluster_permit();
     let sandbox = Sandbox::new();
-    let flags = "tune --env loopback --nodes 1 --rto 20s --state 1MiB --write-rate 500/s --vary checkpoint.every --values 3000 --for 2m";
+    let flags = "tune --env loopback --rto 20s --state 1MiB --write-rate 500/s --vary checkpoint.every --values 3000 --for 2m";
     let args = Vec::from_iter(flags.split(' '));
     let directory = killed_at(
         &sandbox,
@@ -144,7 +144,12 @@ fn a_tuning_fills_the_logs_restarts_cold_and_warm_and_caches_its_base_state() {
             point["warm_ms"].is_f64() && point["p99_ms"]["high"].is_f64(),
             "{point}"
         );
+        assert!(point["breakdown"]["one_server_ms"].is_f64(), "{point}");
+        assert!(point["writes"].as_u64().unwrap() >= 1_400, "{point}");
     }
+    let samples = std::fs::read_to_string(format!("{directory}/samples.jsonl")).unwrap();
+    let counts = ["\"load\"", "\"empty-restarts\""].map(|kind| samples.matches(kind).count());
+    assert_eq!(counts, [4, 1], "{samples}");
 
     let cache = sandbox.dir.path().join("runs/tune-cache");
     assert_eq!(std::fs::read_dir(&cache).unwrap().count(), 1);
@@ -154,6 +159,43 @@ fn a_tuning_fills_the_logs_restarts_cold_and_warm_and_caches_its_base_state() {
         "{stdout}{stderr}"
     );
     assert_eq!(std::fs::read_dir(&cache).unwrap().count(), 0);
+}
+
+#[test]
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_tuning_starts_from_a_backup_and_measures_what_a_power_loss_takes() {
+    if !has(&["redis-server"]) || !crate::faults::can_inject("power-loss") {
+        return;
+    }
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
+    // An RDB file with one string. A checksum of zero is not verified.
+    let backup = b"REDIS0009\xfe\x00\x00\x04name\x0cconfidential\xff\0\0\0\0\0\0\0\0";
+    let original = sandbox.dir.path().join("monday.rdb");
+    std::fs::write(&original, backup).unwrap();
+    let flags = "tune --system redis-rdb --from monday.rdb --rto 20s --for 4m --vary save --values";
+    let args = Vec::from_iter(flags.split(' ').chain(["1 1", "--set", "save=4 1"]));
+    let directory = killed_at(
+        &sandbox,
+        &args,
+        "runs/tune/redis-rdb",
+        "trials.jsonl",
+        "\"round\":4",
+    );
+    let state = std::fs::read(format!("{directory}/states/0/kept/n1/data/dump.rdb")).unwrap();
+    assert!(String::from_utf8_lossy(&state).contains("confidential"));
+
+    let (_, stdout, stderr) = sandbox.run(&["tune", &directory, "--for", "1s", "--json"]);
+    let results: Value = serde_json::from_str(&stdout).expect(&stderr);
+    let [short, long] = [0, 1].map(|at| {
+        results["tradeoff"]["points"][at]["power_loss"]["ms"]
+            .as_f64()
+            .expect(&stdout)
+    });
+    assert!(0.0 < short && short < long, "{short} and {long}");
+    let report = std::fs::read_to_string(format!("{directory}/report.html")).unwrap();
+    assert!(!(report + &stdout).contains("confidential"));
+    assert_eq!(std::fs::read(original).unwrap(), backup);
+    assert!(!sandbox.dir.path().join("runs/tune-cache").exists());
 }
 
 #[test]
@@ -204,6 +246,8 @@ fn more_time_counts_from_the_end_of_a_trial_that_ran_over() {
 fn invalid_arguments_are_rejected_by_name() {
     let sandbox = Sandbox::new();
     std::fs::create_dir(sandbox.dir.path().join("empty")).unwrap();
+    std::fs::create_dir(sandbox.dir.path().join("data")).unwrap();
+    sandbox.write("data/file", "text");
     for (args, expected_error) in [
         (&["tune"][..], "--rto is missing"),
         (&["tune", "--rto", "2"], "write it with its unit"),
@@ -281,6 +325,24 @@ fn invalid_arguments_are_rejected_by_name() {
                 "5000",
             ],
             "already takes 8192 writes",
+        ),
+        (&["tune", "--rto", "1s", "--from", "absent.db"], "absent.db"),
+        (&["tune", "--rto", "1s", "--from", "empty"], "it is empty"),
+        (
+            &["tune", "--rto", "1s", "--from", "data/file"],
+            "tuning.backup-file",
+        ),
+        (
+            &["tune", "--rto", "1s", "--from", "."],
+            "would be written into it",
+        ),
+        (
+            &["tune", "--rto", "1s", "--from", "data", "--shared-machine"],
+            "only one server",
+        ),
+        (
+            &["tune", "--rto", "1s", "--from", "data", "--env", "loopback"],
+            "needs --env netns",
         ),
         (&["tune", "empty"], "not a tuning directory"),
     ] {

@@ -5,6 +5,7 @@ use super::description::Setting;
 use super::request::Request;
 use super::template::{Check, Placeholder, Resolver, Template, fill_all};
 use super::{Described, operations, redis};
+use crate::backups::Backup;
 use crate::{Error, LogFiles, Result, Tunable};
 use async_trait::async_trait;
 use checker::Op;
@@ -31,6 +32,8 @@ pub(crate) struct Section {
     checkpoint_files: Option<FilePattern>,
     /// The files that a restart replays. The file name may contain `*`.
     log_files: Option<FilePattern>,
+    /// The only file in `{backup}` that a restore reads. `tune --from FILE` provides it.
+    backup_file: Option<String>,
     /// How to load many writes with one request.
     batch: Option<Batch>,
 }
@@ -133,6 +136,14 @@ impl Section {
                 .and_then(|setting| setting.accept(&value.literal().unwrap_or_default()))
                 .map_err(|problem| ("tuning.store-defaults", format!("`{key}`: {problem}")))?;
         }
+        if let Some(name) = &self.backup_file
+            && Path::new(name).file_name() != Some(name.as_ref())
+        {
+            return Err((
+                "tuning.backup-file",
+                "expected a file name without a directory".into(),
+            ));
+        }
         let batch = self.batch.as_ref();
         batch.map_or(Ok(()), |batch| {
             batch.check(known).map_err(|why| ("tuning.batch", why))
@@ -145,6 +156,7 @@ impl Section {
             let files = pattern.find(data).into_iter();
             let newest = files.max_by_key(|(index, file)| (*index, file.modified().ok()));
             found.checkpoint_bytes = newest.as_ref().map(|(_, file)| file.len());
+            found.checkpoint_modified = newest.as_ref().and_then(|(_, file)| file.modified().ok());
             let index = newest.and_then(|(index, _)| index).unwrap_or(0);
             found.checkpoint_index = pattern.index.map(|_| index);
         }
@@ -234,6 +246,17 @@ impl Tunable for Described {
         section.map_or_else(LogFiles::default, |section| section.log_files(data))
     }
 
+    fn backup_file(&self) -> Option<&str> {
+        self.extensions.tuning.as_ref()?.backup_file.as_deref()
+    }
+
+    async fn import_backup(&self, file: &Path) -> Result<Backup> {
+        let name = self
+            .backup_file()
+            .ok_or_else(|| self.unsupported_error("import a backup"))?;
+        self.backup_from_file(file, name).await
+    }
+
     fn batch_size(&self) -> Option<usize> {
         Some(self.extensions.tuning.as_ref()?.batch.as_ref()?.size)
     }
@@ -300,7 +323,9 @@ mod tests {
         ] {
             fs::write(data.path().join(name), vec![0; bytes]).unwrap();
         }
+        let newest = data.path().join("snap/02-00ff.snap").metadata().unwrap();
         let expected = LogFiles {
+            checkpoint_modified: newest.modified().ok(),
             checkpoint_index: Some(255),
             checkpoint_bytes: Some(7),
             log_bytes: Some(30),
@@ -332,6 +357,7 @@ mod tests {
         for (section, expected) in [
             ("{store-defaults: {other: 1}}", "no such setting"),
             ("{store-defaults: {every: 10}}", "not allowed"),
+            ("{backup-file: ../a}", "without a directory"),
             ("{log-files: ../a}", "below the data directory"),
             ("{log-files: '*/a'}", "only its file name"),
             (

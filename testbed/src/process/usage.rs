@@ -26,6 +26,16 @@ impl Usage {
     }
 }
 
+/// Returns the CPU time of a program and its descendants, and the bytes that they have read from disk if the kernel counts them.
+pub fn cpu_time_and_bytes_read(process: &Process) -> (Duration, Option<u64>) {
+    let descendants = super::family::members(process);
+    let all = || descendants.iter().chain([process]);
+    let cpu_times =
+        all().filter_map(|member| super::stat::cpu_time_with_children(member.pid as u32));
+    let read = all().filter_map(|member| io_counter(member, "read_bytes: "));
+    (cpu_times.sum(), read.reduce(|sum, bytes| sum + bytes))
+}
+
 /// Returns the CPU time that this program has used. Inside its own namespaces, that includes everything that it has started.
 pub fn total_cpu_time() -> Duration {
     let mut pids = vec![std::process::id()];
@@ -39,8 +49,12 @@ pub fn total_cpu_time() -> Duration {
 }
 
 fn written(process: &Process) -> Option<u64> {
+    io_counter(process, "write_bytes: ")
+}
+
+fn io_counter(process: &Process, label: &str) -> Option<u64> {
     let counts = fs::read_to_string(format!("/proc/{}/io", process.pid)).ok()?;
     counts
         .lines()
-        .find_map(|line| line.strip_prefix("write_bytes: ")?.parse().ok())
+        .find_map(|line| line.strip_prefix(label)?.parse().ok())
 }

@@ -10,7 +10,7 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use std::time::Duration;
 use systems::System;
 use testbed::NodeId;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use workloads::keys::PROBES;
 
 /// Pause after a rejected write.
@@ -19,6 +19,8 @@ const PAUSE: Duration = Duration::from_millis(5);
 /// programs, which need a process for each.
 const RESEND_AFTER: Duration = Duration::from_millis(25);
 const RESEND_AFTER_FOR_PROGRAMS: Duration = Duration::from_millis(250);
+/// Writes are also at least the elapsed time divided by this apart. Otherwise thousands would queue up at a loading server.
+const RESOLUTION: u32 = 100;
 const DEADLINE: Duration = Duration::from_secs(1);
 
 /// Returns when any node has accepted a write. The caller must set a timeout.
@@ -39,7 +41,9 @@ async fn at(system: &dyn System, node: &NodeId) -> Result<()> {
         RESEND_AFTER
     };
     let (mut in_flight, mut idle_client) = (FuturesUnordered::new(), None);
+    let start = Instant::now();
     loop {
+        let pause = PAUSE.max(start.elapsed() / RESOLUTION);
         let mut client = match idle_client.take() {
             Some(client) => client,
             None => system.connect(node).await?,
@@ -52,10 +56,10 @@ async fn at(system: &dyn System, node: &NodeId) -> Result<()> {
                 return None;
             }
             client.disconnect();
-            sleep(PAUSE).await;
+            sleep(pause).await;
             Some(client)
         });
-        match timeout(resend_after, in_flight.next()).await {
+        match timeout(resend_after.max(2 * pause), in_flight.next()).await {
             Ok(Some(None)) => return Ok(()),
             refused => idle_client = refused.ok().flatten().flatten(),
         }

@@ -43,3 +43,11 @@ impl TuneEngine<'_> {
         trials::run(self, session).await
     }
 }
+
+/// Returns why a tuning cannot mount simulated disks in this environment, if that is so.
+pub(crate) fn why_no_disks(environment: &str) -> Option<String> {
+    match environment {
+        "netns" => testbed::disk::unavailable(),
+        other => Some(format!("the environment is {other}, not netns")),
+    }
+}

@@ -1,22 +1,30 @@
 //! Measures many recoveries from one crash: a cluster takes its writes and is killed, its files are kept, and servers are
 //! restarted from a copy of them as often as needed.
 //!
-//! [`base`] loads the state that variants share, [`tail`] writes the rest of each variant's state, and [`catch_up`] times a
-//! returning follower. Servers write paths and addresses into their files, so all variants take turns on the same nodes:
+//! [`base`] loads the state that variants share, or takes it from [`source`]. [`tail`] writes the rest of each variant's state,
+//! and [`catch_up`] times a returning follower. [`empty`] and [`power_loss`] measure what needs no state.
+//!
+//! Each cluster of each variant is kept in a numbered *slot*. Servers write paths and addresses into their files, so all
+//! slots take turns on the same nodes:
 //!
 //! | below `states/` | content |
 //! |---|---|
 //! | `nodes/` | the directories of the running cluster |
 //! | `empty/` | the same, as the environment created them |
 //! | `base-BYTES/` | the data directories of a base state |
-//! | `N/kept/` | the directories of variant N after the crash |
+//! | `N/kept/` | the directories of slot N after the crash |
 //! | `N/nodes.txt` | paths and addresses of the nodes; written last |
 
 mod base;
 mod catch_up;
+mod cycle;
+mod empty;
+mod power_loss;
+mod source;
 mod tail;
 
 pub use catch_up::Absence;
+pub use power_loss::Moment;
 pub use tail::Tail;
 
 use super::design::sized::writes_in;
@@ -42,7 +50,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use systems::{ServerStatus, System};
 use testbed::disk::{self, Disk};
-use testbed::process::usage::Usage;
+use testbed::process::usage::{Usage, cpu_time_and_bytes_read};
 use testbed::{Environment, Node, NodeId, files};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -65,15 +73,23 @@ const IDLE: (u64, Duration) = (64 << 10, Duration::from_millis(400));
 const MIN_BYTES_PER_S: u64 = 4 << 20;
 
 pub struct Restarts {
-    environment: Arc<dyn Environment>,
+    /// `None` only while it is being replaced.
+    environment: Option<Arc<dyn Environment>>,
     directory: PathBuf,
-    /// The system of each variant whose nodes have been prepared.
+    /// The system of each slot whose nodes have been prepared.
     systems: BTreeMap<usize, Arc<dyn System>>,
     /// Bandwidth and latency of the disks in cold restarts, and the disks that are mounted for it.
     throttle: Option<(Option<u64>, Duration)>,
     disks: Vec<Arc<dyn Disk>>,
     /// For stores that only count their checkpoints: the applied index just before the count last rose.
     observed_checkpoint: Cell<Option<u64>>,
+}
+
+/// The measurements of one restart.
+pub struct Restart {
+    pub recovered: Recovered,
+    /// The CPU time of the first server until the first write, and the bytes that it had read from disk.
+    pub usage: Option<(Duration, Option<u64>)>,
 }
 
 /// The peak usage of each server, in bytes.
@@ -98,16 +114,13 @@ impl Restarts {
         directory: &Path,
         sizing: Option<&Sizing>,
     ) -> Result<Self> {
-        let (running, empty) = (directory.join("nodes"), directory.join("empty"));
-        files::remove_dir(&running)?;
-        let environment = testbed::open(environment, nodes, &running).await?;
-        mirror::sync(&running, &empty).harness_at(&empty)?;
+        let environment = open_nodes(environment, nodes, directory).await?;
         let throttle = sizing.filter(|sizing| sizing.is_throttled()).map(|sizing| {
             let latency_s = sizing.disk_latency_ms.unwrap_or(0.0) / 1e3;
             (sizing.disk_bytes_per_s, Duration::from_secs_f64(latency_s))
         });
         Ok(Self {
-            environment,
+            environment: Some(environment),
             directory: directory.to_owned(),
             systems: BTreeMap::new(),
             throttle,
@@ -116,13 +129,34 @@ impl Restarts {
         })
     }
 
-    pub async fn close(self) -> Result<()> {
-        Ok(self.environment.teardown().await?)
+    /// Replaces the nodes, and whatever runs on them, with this many empty ones.
+    pub async fn reset(&mut self, nodes: usize) -> Result<()> {
+        let name = self.environment().name();
+        self.environment().teardown().await?;
+        self.systems.clear();
+        self.disks.clear();
+        // The new environment needs the sockets of the old one.
+        self.environment = None;
+        self.environment = Some(open_nodes(name, nodes, &self.directory).await?);
+        Ok(())
     }
 
-    /// Returns whether a variant can be restarted. A state from before a resume is valid if the nodes are unchanged.
-    pub fn has_state(&self, variant: usize) -> bool {
-        std::fs::read_to_string(self.path(variant, "nodes.txt"))
+    pub async fn close(self) -> Result<()> {
+        match &self.environment {
+            Some(environment) => Ok(environment.teardown().await?),
+            None => Ok(()),
+        }
+    }
+
+    fn environment(&self) -> &Arc<dyn Environment> {
+        self.environment
+            .as_ref()
+            .expect("only `close` follows a failed reset")
+    }
+
+    /// Returns whether a slot can be restarted. A state from before a resume is valid if the nodes are unchanged.
+    pub fn has_state(&self, slot: usize) -> bool {
+        std::fs::read_to_string(self.path(slot, "nodes.txt"))
             .is_ok_and(|nodes| nodes == self.node_list())
     }
 
@@ -155,22 +189,22 @@ impl Restarts {
     /// Writes the whole state of a variant on a new cluster, and keeps it. Returns the cost, and the log length if it is known.
     pub async fn write_state(
         &mut self,
-        variant: usize,
+        slot: usize,
         checked: &ValidatedSpec,
         design: &Design,
         seed: u64,
         progress: &Progress,
     ) -> Result<(Cost, Option<u64>)> {
         let system = checked.system.as_ref();
-        files::remove_dir(&self.path(variant, ""))?;
+        files::remove_dir(&self.path(slot, ""))?;
         self.deploy(system).await?;
         system.ready(READY_TIMEOUT).await?;
         let load = self.write_all(checked, design, seed, progress);
         let (cost, peaks) = self.with_peaks(system, load).await?;
         let log = self.log(checked).await.filter(|log| log.bytes.is_none());
         let cost = self.complete(system, cost, &peaks).await;
-        self.keep(variant, checked).await?;
-        self.seal(variant)?;
+        self.keep(slot, checked).await?;
+        self.seal(slot)?;
         Ok((cost, log.map(|log| log.writes)))
     }
 
@@ -241,7 +275,7 @@ impl Restarts {
         system: &dyn System,
         load: impl Future<Output = Result<T>>,
     ) -> Result<(T, Peaks)> {
-        let nodes = self.environment.nodes();
+        let nodes = self.environment().nodes();
         let mut peaks = Peaks {
             memory: vec![0; nodes.len()],
             disk: vec![0; nodes.len()],
@@ -320,70 +354,69 @@ impl Restarts {
         })
     }
 
-    /// Kills the cluster and moves its files to the variant's directory.
-    async fn keep(&mut self, variant: usize, checked: &ValidatedSpec) -> Result<()> {
+    /// Kills the cluster and moves its files to the slot's directory.
+    async fn keep(&mut self, slot: usize, checked: &ValidatedSpec) -> Result<()> {
         self.kill(checked.system.as_ref()).await?;
         self.disks.clear();
-        files::create_dir(&self.path(variant, ""))?;
-        self.systems.insert(variant, checked.system.clone());
-        rename(&self.directory.join("nodes"), &self.path(variant, "kept"))
+        files::create_dir(&self.path(slot, ""))?;
+        self.systems.insert(slot, checked.system.clone());
+        rename(&self.directory.join("nodes"), &self.path(slot, "kept"))
     }
 
-    /// Marks the kept files of a variant as complete.
-    fn seal(&self, variant: usize) -> Result<()> {
+    /// Marks the kept files of a slot as complete.
+    fn seal(&self, slot: usize) -> Result<()> {
         // Otherwise their writeback would slow down the next measurement.
-        let saved = self.path(variant, "kept");
+        let saved = self.path(slot, "kept");
         PageCache::Cold.prepare(&saved).harness_at(&saved)?;
         Ok(files::write(
-            &self.path(variant, "nodes.txt"),
+            &self.path(slot, "nodes.txt"),
             self.node_list().as_bytes(),
         )?)
     }
 
-    /// Restarts all servers of a variant from its state, and measures the time until a write succeeds.
+    /// Restarts all servers of a slot from its state, and measures the time until a write succeeds.
     pub async fn recover(
         &mut self,
-        variant: usize,
+        slot: usize,
         checked: &ValidatedSpec,
         cache: PageCache,
         limit: Duration,
-    ) -> Result<Recovered> {
-        let system = self.prepared(variant, checked).await?;
+    ) -> Result<Restart> {
+        let system = self.prepared(slot, checked).await?;
         let system = system.as_ref();
         let nodes = self.directory.join("nodes");
-        mirror::sync(&self.path(variant, "kept"), &nodes).harness_at(&nodes)?;
-        for node in self.environment.clone().nodes() {
+        mirror::sync(&self.path(slot, "kept"), &nodes).harness_at(&nodes)?;
+        for node in self.environment().clone().nodes() {
             self.prepare_disk(node.as_ref(), cache)?;
         }
         let service = self.time_to_serve(system, limit).await?;
+        let usage = servers::process(system, &self.nodes()[0])
+            .map(|server| cpu_time_and_bytes_read(&server));
         let (_, leader) = self.leader(system).await.unzip();
         let leader = leader
             .filter(|status| status.role == "leader")
             .unwrap_or_default();
         self.kill(system).await?;
         self.disks.clear();
-        Ok(Recovered {
+        let recovered = Recovered {
             service: Some(service),
             replayed_entries: leader.recovery_counts.get("replayed_entries").copied(),
             loaded_bytes: leader.recovery_counts.get("loaded_bytes").copied(),
             phases_ms: leader.recovery_ms,
             ..Recovered::default()
-        })
+        };
+        Ok(Restart { recovered, usage })
     }
 
-    /// Returns the system of a variant, starting it once on empty nodes if needed. The first start writes files, so it
+    /// Returns the system of a slot, starting it once on empty nodes if needed. The first start writes files, so it
     /// must not run on the saved state.
-    async fn prepared(
-        &mut self,
-        variant: usize,
-        checked: &ValidatedSpec,
-    ) -> Result<Arc<dyn System>> {
-        if !self.systems.contains_key(&variant) {
+    async fn prepared(&mut self, slot: usize, checked: &ValidatedSpec) -> Result<Arc<dyn System>> {
+        if !self.systems.contains_key(&slot) {
             self.deploy(checked.system.as_ref()).await?;
             self.kill(checked.system.as_ref()).await?;
-            self.systems.insert(variant, checked.system.clone());
+            self.systems.insert(slot, checked.system.clone());
         }
-        Ok(self.systems[&variant].clone())
+        Ok(self.systems[&slot].clone())
     }
 
     /// Prepares the page cache of a stopped server, and throttles its disk if the restart is cold.
@@ -410,13 +443,7 @@ impl Restarts {
 
     /// Starts the servers on existing data, and waits until all of them have caught up and are idle.
     async fn resume(&self, checked: &ValidatedSpec) -> Result<()> {
-        let (system, limit) = (checked.system.as_ref(), state_timeout(checked));
-        if let WaitTime::LongerThanMs(_) = self.time_to_serve(system, limit).await? {
-            self.kill(system).await?;
-            return Err(Failure::harness(format!(
-                "the cluster accepted no write within {limit:?} of its start"
-            )));
-        }
+        self.start_serving(checked).await?;
         self.settle(checked).await;
         Ok(())
     }
@@ -428,6 +455,7 @@ impl Restarts {
             .leader(system)
             .await
             .and_then(|(_, leader)| leader.applied)
+            .filter(|_| self.environment().nodes().len() > 1)
         {
             // Redis reports 0 on all servers until a replica has connected, which must not count as caught up.
             let nodes = self.nodes();
@@ -441,7 +469,7 @@ impl Restarts {
     async fn await_idle(&self, checked: &ValidatedSpec) {
         let (system, limit) = (checked.system.as_ref(), state_timeout(checked));
         let activity = || {
-            let nodes = self.environment.nodes().iter();
+            let nodes = self.environment().nodes().iter();
             let stored: u64 = nodes.map(|node| data_bytes(node.as_ref())).sum();
             (stored, self.written_bytes(system).unwrap_or(0))
         };
@@ -461,12 +489,12 @@ impl Restarts {
         let nodes = self.directory.join("nodes");
         mirror::sync(&self.directory.join("empty"), &nodes).harness_at(&nodes)?;
         self.observed_checkpoint.set(None);
-        system.setup(self.environment.clone()).await?;
+        system.setup(self.environment().clone()).await?;
         self.start(system).await
     }
 
     async fn start(&self, system: &dyn System) -> Result<()> {
-        for node in self.environment.nodes() {
+        for node in self.environment().nodes() {
             servers::require(system)?.start(node.id()).await?;
         }
         Ok(())
@@ -475,12 +503,12 @@ impl Restarts {
     /// Kills all servers. Fails if one has already exited, because the trial then did not measure the whole cluster.
     async fn kill(&self, system: &dyn System) -> Result<()> {
         let processes = servers::require(system)?.processes();
-        for node in self.environment.nodes() {
+        for node in self.environment().nodes() {
             if let Some(exit) = processes.exit_report(node.id()).await {
                 return Err(exit.into());
             }
         }
-        let nodes = self.environment.nodes().iter();
+        let nodes = self.environment().nodes().iter();
         let kills = nodes.map(|node| servers::kill(system, node.as_ref(), KILL_TIMEOUT));
         try_join_all(kills).await.map(drop)
     }
@@ -502,7 +530,7 @@ impl Restarts {
 
     /// Returns the number of bytes that all servers have written to disk since they started.
     fn written_bytes(&self, system: &dyn System) -> Option<u64> {
-        let nodes = self.environment.nodes().iter();
+        let nodes = self.environment().nodes().iter();
         nodes
             .filter_map(|node| usage(system, node.id()))
             .map(|usage| usage.written)
@@ -510,12 +538,12 @@ impl Restarts {
     }
 
     fn node(&self, id: &NodeId) -> Option<&dyn Node> {
-        let mut nodes = self.environment.nodes().iter();
+        let mut nodes = self.environment().nodes().iter();
         nodes.find(|node| node.id() == id).map(Arc::as_ref)
     }
 
     fn nodes(&self) -> Vec<NodeId> {
-        self.environment
+        self.environment()
             .nodes()
             .iter()
             .map(|node| node.id().clone())
@@ -523,15 +551,28 @@ impl Restarts {
     }
 
     fn node_list(&self) -> String {
-        let nodes = self.environment.nodes().iter();
+        let nodes = self.environment().nodes().iter();
         nodes
             .map(|node| format!("{} {}\n", node.addr(), node.dir().display()))
             .collect()
     }
 
-    fn path(&self, variant: usize, name: &str) -> PathBuf {
-        self.directory.join(variant.to_string()).join(name)
+    fn path(&self, slot: usize, name: &str) -> PathBuf {
+        self.directory.join(slot.to_string()).join(name)
     }
+}
+
+/// Creates empty nodes, and keeps a copy of their directories.
+async fn open_nodes(
+    environment: &str,
+    nodes: usize,
+    directory: &Path,
+) -> Result<Arc<dyn Environment>> {
+    let (running, empty) = (directory.join("nodes"), directory.join("empty"));
+    files::remove_dir(&running)?;
+    let environment = testbed::open(environment, nodes, &running).await?;
+    mirror::sync(&running, &empty).harness_at(&empty)?;
+    Ok(environment)
 }
 
 /// Returns unpaced writes to random keys of the state, shaped like the background load of the spec.

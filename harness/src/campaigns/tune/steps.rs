@@ -322,7 +322,9 @@ impl Planner<'_> {
 
     fn state_s(&self) -> f64 {
         let seen = self.seconds(|purpose| matches!(purpose, Purpose::State { .. }));
-        seen.unwrap_or(self.design.setup_s + self.design.load_s)
+        let clusters = f64::from(self.sizing.map_or(1, Sizing::cluster_count));
+        seen.map(|seconds| clusters * seconds)
+            .unwrap_or(self.design.setup_s + self.design.load_s)
     }
 
     fn trial_s(&self, of: usize) -> f64 {

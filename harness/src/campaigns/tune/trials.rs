@@ -1,12 +1,13 @@
 //! Executes and records the trials that [`steps`] or [`plan`] chooses.
 
-use super::cache::Cache;
+mod empty;
+mod states;
+
 use super::design::sized::{self, MAX_CHECK_STATE_BYTES};
 use super::design::{self, Candidates, Speed};
-use super::page_cache::{self, PageCache};
-use super::restarts::{Absence, Restarts, Tail, state_timeout};
+use super::restarts::Restarts;
 use super::steps::{self, CHECK_S, TuningStep};
-use super::{TuneEngine, plan};
+use super::{TuneEngine, page_cache, plan, why_no_disks};
 use crate::campaigns::sweep::executor::{RunExecutor, RunRequest};
 use crate::campaigns::sweep::grid::title;
 use crate::campaigns::sweep::schedule::{self, QUIET};
@@ -17,25 +18,21 @@ use crate::run::session::Session;
 use crate::spec::{Setting, Size, Span};
 use itertools::Itertools;
 use results::amounts::{assigned, count, duration, or_else};
-use results::sweep::{Cell, Durability, Interval, Recovered, Repeat, Scenario};
+use results::sweep::{Cell, Durability, Interval, Repeat, Scenario, WaitTime};
 use results::trials;
 use results::tune::{
     BASELINE, Design, Method, Outcome, Purpose, STATE_SIZE, Sample, Sizing, Store, Trial, Tuning,
 };
 use std::time::{Duration, Instant};
-use systems::{IntervalSetting, Unit};
+use systems::IntervalSetting;
 
 /// Assumed deployment time, in seconds, for a tuning by whole runs, which has no pilot.
 const DEPLOY_S: f64 = 3.0;
 /// Minimum seconds between two faults of a run.
 const FAULT_S: f64 = 4.0;
 const MAX_FAULTS: u32 = 10;
-/// Rounds that also have warm restarts. They are only reported, so a few are enough.
-const WARM_ROUNDS: [u32; 5] = [2, 6, 10, 14, 18];
 /// Share of the time budget for which the pilot loads a sample of the state.
 const PILOT_LOAD_SHARE: f64 = 0.01;
-/// An interval in entries has this value while the base state is loaded, whatever the user's setting is.
-const LOADING_INTERVAL: u64 = 1_000;
 
 /// Runs until there is an answer, the time runs out, or it is interrupted.
 pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session) -> Result<()> {
@@ -62,7 +59,7 @@ pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session) -> Result<()
         Method::Restarts => {
             let mut restarts = Restarts::open(
                 session.environment(),
-                engine.base.nodes,
+                trials.timed_nodes(),
                 &states,
                 trials.sizing.as_ref(),
             )
@@ -73,9 +70,14 @@ pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session) -> Result<()
                 () = session.interrupt().wait() => None,
             };
             restarts.close().await?;
+            let has_source = trials
+                .sizing
+                .as_ref()
+                .is_some_and(|sizing| sizing.source.is_some());
             match measured {
                 Some(Err(refusal))
-                    if !trials.design.is_laid_out() && matches!(refusal, Failure::Usage(_)) =>
+                    if has_source
+                        || !trials.design.is_laid_out() && matches!(refusal, Failure::Usage(_)) =>
                 {
                     testbed::files::remove_dir(&states)?;
                     return Err(refusal);
@@ -130,16 +132,27 @@ impl Trials<'_> {
             )?;
         }
         if !self.design.is_laid_out() {
+            if let Some(restarts) = &mut restarts {
+                self.try_one_server(restarts).await?;
+            }
             match (restarts.as_deref(), self.sizing.clone()) {
                 (Some(restarts), Some(sizing)) => self.plan(restarts, sizing).await?,
                 (restarts, _) => self.lay_out(restarts).await?,
             }
         }
+        if let Some(restarts) = &mut restarts
+            && self.next_step(|_| true).is_some()
+        {
+            self.measure_elections(restarts).await?;
+            self.measure_losses(restarts).await?;
+        }
         while !self.session.interrupt().happened() {
             let has_state = |variant| {
-                restarts
-                    .as_ref()
-                    .is_some_and(|restarts| restarts.has_state(variant))
+                restarts.as_ref().is_some_and(|restarts| {
+                    self.slots(variant)
+                        .iter()
+                        .all(|slot| restarts.has_state(*slot))
+                })
             };
             match (self.next_step(has_state), &mut restarts) {
                 (Some(TuningStep::Check(variant)), _) => return Ok(Some(variant)),
@@ -229,17 +242,25 @@ impl Trials<'_> {
 
     /// Lays out a tuning with a sizing, and announces what it will measure.
     async fn plan(&mut self, restarts: &Restarts, mut sizing: Sizing) -> Result<()> {
-        let (current, directory) = (self.checked(BASELINE)?, self.engine.store.path());
+        let (current, directory) = (self.timed(BASELINE)?, self.engine.store.path());
         self.note("measuring how fast the store accepts writes");
         let load_time = Duration::from_secs_f64(PILOT_LOAD_SHARE * self.tuning.budget_s);
-        let capacity = restarts.measure_capacity(&current, load_time).await?;
+        let setting = self.interval_setting(&current)?;
+        let (loading, _) = self.loading(setting, current.spec.prefill.0)?;
+        let piloted = if sized::is_time(setting.unit) {
+            &loading
+        } else {
+            &current
+        };
+        let capacity = restarts.measure_capacity(piloted, load_time).await?;
         self.record(Purpose::Pilot, BASELINE, Repeat::default())?;
         sizing.is_in_memory = page_cache::is_in_memory(directory);
+        sizing.why_no_power_loss = why_no_disks(self.session.environment());
         let planner = sized::Planner {
             tuning: &self.tuning,
             design: &self.design,
             sizing: &sizing,
-            setting: self.interval_setting(&current)?,
+            setting,
             candidates: &Candidates::for_system(current.system.as_ref()),
             capacity,
         };
@@ -262,132 +283,6 @@ impl Trials<'_> {
                 self.tuning.system
             ))
         })
-    }
-
-    /// Provides the base state of every size in the plan. Each is loaded on top of the next smaller one.
-    async fn provide_bases(
-        &self,
-        restarts: &Restarts,
-        sizing: &Sizing,
-        setting: IntervalSetting,
-    ) -> Result<()> {
-        let cache = Cache {
-            directory: &sizing.cache,
-            max_bytes: sizing.max_cache_bytes,
-        };
-        let (mut spec, mut flush_writes, mut smaller) = (self.engine.base.clone(), 0, None);
-        if setting.unit == Unit::Entries {
-            let interval = LOADING_INTERVAL.min(setting.to).max(setting.from);
-            spec.settings
-                .insert(setting.key.to_owned(), Setting(interval.to_string()));
-            flush_writes = interval + interval / 10;
-        }
-        let sizes = sizing.smaller.iter().map(|state| state.bytes);
-        for bytes in sizes.chain([self.design.prefill_bytes]).sorted().dedup() {
-            spec.prefill = Size(bytes);
-            let checked = prepare::check(spec.clone(), self.engine.binary.clone())?;
-            let provided = restarts.provide_base(
-                &checked,
-                smaller,
-                flush_writes,
-                &cache,
-                self.session.progress(),
-            );
-            provided
-                .await
-                .map_err(|failure| failure.context("base state"))?;
-            smaller = Some(bytes);
-        }
-        Ok(())
-    }
-
-    async fn state(&mut self, restarts: &mut Restarts, variant: usize) -> Result<()> {
-        let (checked, progress) = (self.checked(variant)?, self.session.progress());
-        let (name, setting) = (self.name(variant), self.interval_setting(&checked)?);
-        let needs_bases = checked.system.tunable().is_some() && !self.has_bases;
-        if let Some(sizing) = self.sizing.as_ref().filter(|_| needs_bases) {
-            self.provide_bases(restarts, sizing, setting).await?;
-            self.has_bases = true;
-            // Record this time separately, so that it does not inflate the estimate for the next state.
-            self.record(Purpose::Pilot, BASELINE, Repeat::default())?;
-        }
-        let left = Span::whole_seconds(self.left());
-        progress.phase("state", &format!("{name} ({left} left)"));
-        let (cost, log) = if let Some(sizing) = &self.sizing {
-            let tail = Tail {
-                tuning: &self.tuning,
-                design: &self.design,
-                sizing,
-                setting,
-                progress,
-            };
-            let written = restarts.write_tail(variant, &checked, &tail).await;
-            let (cost, costs, log) = written.map_err(|failure| failure.context(name))?;
-            self.add_sample(Sample::Load { variant, costs })?;
-            (cost, log)
-        } else {
-            let written =
-                restarts.write_state(variant, &checked, &self.design, self.tuning.seed, progress);
-            written.await.map_err(|failure| failure.context(name))?
-        };
-        let repeat = Repeat {
-            cost,
-            ..Repeat::default()
-        };
-        self.record(Purpose::State { variant, log }, variant, repeat)
-    }
-
-    /// Measures the recovery of a variant that is checked against the RTO, and in some rounds a warm restart as well.
-    async fn recover(
-        &mut self,
-        restarts: &mut Restarts,
-        variant: usize,
-        round: u32,
-    ) -> Result<Recovered> {
-        let mut checked = self.checked(variant)?;
-        let rto = Duration::from_secs_f64(self.tuning.target.rto_ms.unwrap_or_default() / 1e3);
-        let limit = state_timeout(&checked).max(2 * rto);
-        let Some(sizing) = &self.sizing else {
-            return restarts
-                .recover(variant, &checked, PageCache::Warm, limit)
-                .await;
-        };
-        if self.tuning.after == Scenario::Lag {
-            let absence = Absence {
-                design: &self.design,
-                seconds: sizing.away_s,
-                seed: trials::seed(self.tuning.seed, round),
-                limit,
-            };
-            let progress = self.session.progress();
-            let (waited, snapshot) = restarts
-                .catch_up(variant, &mut checked, &absence, progress)
-                .await?;
-            if let Some(snapshot) = snapshot {
-                self.add_sample(Sample::CatchUp { variant, snapshot })?;
-            }
-            return Ok(Recovered {
-                restart: Some(waited),
-                ..Recovered::default()
-            });
-        }
-        let cold = restarts
-            .recover(variant, &checked, PageCache::Cold, limit)
-            .await?;
-        let is_on_curve = self
-            .design
-            .factors
-            .first()
-            .is_some_and(|tuned| tuned.level_of(variant).is_some());
-        if is_on_curve && WARM_ROUNDS.contains(&round) {
-            let warm = restarts
-                .recover(variant, &checked, PageCache::Warm, limit)
-                .await?;
-            if let Some(recovery) = warm.service {
-                self.add_sample(Sample::Warm { variant, recovery })?;
-            }
-        }
-        Ok(cold)
     }
 
     fn add_sample(&mut self, sample: Sample) -> Result<()> {
@@ -462,7 +357,20 @@ impl Trials<'_> {
             Purpose::Check { variant },
             trials::seed(self.tuning.seed, 0),
         );
+        // A loss that the store has not declared would fail the check, although the report already gives it as the RPO.
+        let undeclared = self
+            .sizing
+            .as_ref()
+            .filter(|_| self.tuning.durability.is_none());
+        let lost = undeclared.and_then(|sizing| sizing.power_loss(variant));
+        if undeclared.is_some_and(Sizing::keeps_only_checkpoints) {
+            self.note("the check has no fault, because this store keeps only its checkpoints");
+            return self
+                .run(purpose, variant, Scenario::Control, CHECK_S, seed)
+                .await;
+        }
         if self.tuning.target.rpo_s.is_some()
+            && lost.is_none_or(|lost| lost == WaitTime::Ms(0.0))
             && self.tuning.durability != Some(Durability::Checkpointed)
         {
             match self
@@ -529,6 +437,7 @@ impl Trials<'_> {
         let pace = SweepSpec {
             warmup: Span(Duration::from_secs(1)),
             gap: Span(gap),
+            control_time: Span(gap + spread),
             ..SweepSpec::default()
         };
         let planned = schedule::schedule(&pace, cell.scenario, cell.wanted, spread, seed);
@@ -544,8 +453,32 @@ impl Trials<'_> {
         self.executor.make(self.session, spec, wanted).await
     }
 
+    /// Returns the number of servers in the clusters whose restarts are timed.
+    fn timed_nodes(&self) -> usize {
+        if self
+            .sizing
+            .as_ref()
+            .is_some_and(|sizing| sizing.is_isolated)
+        {
+            1
+        } else {
+            self.engine.base.nodes
+        }
+    }
+
+    /// Returns the spec of a variant with that many servers.
+    fn timed(&self, variant: usize) -> Result<ValidatedSpec> {
+        self.with_nodes(variant, self.timed_nodes())
+    }
+
+    /// Returns the spec of a variant with all servers.
     fn checked(&self, variant: usize) -> Result<ValidatedSpec> {
+        self.with_nodes(variant, self.engine.base.nodes)
+    }
+
+    fn with_nodes(&self, variant: usize, nodes: usize) -> Result<ValidatedSpec> {
         let mut spec = self.engine.base.clone();
+        spec.nodes = nodes;
         spec.prefill = Size(self.design.prefill_bytes);
         for (key, value) in self.cell(variant).settings {
             match key.as_str() {

@@ -1,12 +1,14 @@
 //! The flags of `shakedown tune` that describe the user's system, and the choice of the method that uses them.
 
 use super::{TuneArgs, can_restart, fixes_prefill};
+use crate::campaigns::tune::why_no_disks;
 use crate::exit::{At as _, Failure, Result};
 use crate::run::prepare::ValidatedSpec;
 use crate::spec::{Background, Size, Span, Spec};
 use clap::Args;
 use results::sweep::Scenario;
 use results::tune::Sizing;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use systems::{IntervalSetting, Unit};
 
@@ -16,6 +18,10 @@ const MIN_STATE_BYTES: u64 = 1 << 20;
 const MAX_STATE_BYTES: u64 = 1 << 50;
 const DEFAULT_ABSENCE: Duration = Duration::from_secs(10);
 const DEFAULT_CACHE_BYTES: u64 = 10 << 30;
+/// Number of clusters that are built for each variant. An effect must show in each.
+const CLUSTERS: u32 = 2;
+/// The keys that the load adds to the user's data have at most this fraction of their size, as a divisor.
+const MAX_GROWTH_DIVISOR: u64 = 100;
 /// The cache of base states, below the directory of all runs.
 const CACHE: &str = "tune-cache";
 
@@ -24,6 +30,12 @@ pub struct SizingArgs {
     /// Size of your data, for example 2GiB; if it is too large for the time, a smaller state is measured and yours is predicted
     #[arg(long, value_name = "SIZE", conflicts_with = "prefill", value_parser = state)]
     pub state: Option<Size>,
+    /// Start from a copy of your data: a backup file, or the data directory of a server that can start alone
+    #[arg(long = "from", value_name = "PATH", conflicts_with_all = ["state", "prefill"])]
+    pub source: Option<PathBuf>,
+    /// Your servers share one machine, so restart them together; by default, one is timed with the machine to itself
+    #[arg(long)]
+    pub shared_machine: bool,
     /// Your write rate, for example 3000/s; default: 2000/s
     #[arg(long, value_name = "RATE", value_parser = write_rate)]
     pub write_rate: Option<u64>,
@@ -46,16 +58,36 @@ impl SizingArgs {
         *self != Self::default()
     }
 
-    pub fn apply(&self, spec: &mut Spec) {
+    pub fn apply(&self, spec: &mut Spec) -> Result<()> {
         spec.prefill = self.state.unwrap_or(spec.prefill);
         if let Some(rate) = self.write_rate {
             spec.background.get_or_insert_with(Background::default).rate = rate;
         }
+        if let Some(source) = &self.source {
+            let resolved = source.canonicalize().usage_at(source)?;
+            let bytes = testbed::files::bytes(&resolved).map_err(Failure::usage)?;
+            if bytes == 0 {
+                return Err(Failure::usage(format!(
+                    "--from {}: it is empty",
+                    source.display()
+                )));
+            }
+            spec.prefill = Size(bytes);
+            let load = spec.background.get_or_insert_with(Background::default);
+            if load.keys == 0 {
+                load.keys = (bytes / MAX_GROWTH_DIVISOR / load.value.0.max(1)).max(1);
+            }
+        }
+        Ok(())
     }
 
     /// Returns the flags that change a recovery trial and have no field in a spec, each with its value if it was given.
-    pub fn trial_flags(&self) -> [(&'static str, Option<String>); 3] {
+    pub fn trial_flags(&self) -> [(&'static str, Option<String>); 4] {
         [
+            (
+                "--from",
+                self.source.as_ref().map(|path| path.display().to_string()),
+            ),
             ("--downtime", self.away.map(|time| time.to_string())),
             (
                 "--disk-bandwidth",
@@ -97,14 +129,17 @@ pub fn new(
         )
     } else if args.writes.or(spec.overwrites).is_some() {
         Some("a tuning without --writes or `overwrites`")
-    } else if !matches!(setting.unit, Unit::Entries | Unit::Bytes | Unit::Percent) {
-        Some("an interval that counts entries or bytes, not seconds")
+    } else if tunable.is_none()
+        && (flags.source.is_some()
+            || !matches!(setting.unit, Unit::Entries | Unit::Bytes | Unit::Percent))
+    {
+        Some("the section `tuning` in this store's description (docs/your-store.md)")
     } else if tunable
         .zip(args.vary.as_ref())
         .is_some_and(|(tunable, key)| tunable.is_part_of_state(key))
     {
         Some("a --vary setting that can change on existing data")
-    } else if spec.prefill.0 < MIN_STATE_BYTES {
+    } else if spec.prefill.0 < MIN_STATE_BYTES && flags.source.is_none() {
         Some("a --state of at least 1MiB")
     } else {
         None
@@ -125,6 +160,12 @@ pub fn new(
     } else {
         DEFAULT_STATE_BYTES
     };
+    // A returning follower has the machine to itself anyway.
+    sizing.is_isolated = !is_lag && (!flags.shared_machine || spec.nodes == 1);
+    sizing.clusters = Some(CLUSTERS);
+    if let Some(source) = &flags.source {
+        sizing.source = Some(check_source(source, &sizing, args, checked)?);
+    }
     if is_lag {
         sizing.away_s = flags
             .away
@@ -139,15 +180,54 @@ pub fn new(
     Ok(Some(sizing))
 }
 
-/// Rejects disk limits in an environment that cannot mount a disk.
+/// Rejects data that cannot be used, and returns their absolute path.
+fn check_source(
+    source: &Path,
+    sizing: &Sizing,
+    args: &TuneArgs,
+    checked: &ValidatedSpec,
+) -> Result<PathBuf> {
+    let refuse = |why: &str| {
+        Err(Failure::usage(format!(
+            "--from {}: {why}",
+            source.display()
+        )))
+    };
+    let (system, resolved) = (&checked.system, source.canonicalize().usage_at(source)?);
+    let runs = std::path::absolute(&args.store.runs).usage_at(&args.store.runs)?;
+    let existing = runs.ancestors().find_map(|path| path.canonicalize().ok());
+    if !resolved.is_dir() {
+        match system
+            .backups()
+            .zip(system.tunable().and_then(|tunable| tunable.backup_file()))
+        {
+            Some((backups, _)) => backups.check_installed()?,
+            None => {
+                return refuse(
+                    "a backup file needs `backup` and `tuning.backup-file` in the store's description; pass a data directory instead",
+                );
+            }
+        }
+    } else if !sizing.is_isolated {
+        return refuse("a data directory starts only one server; pass a backup file instead");
+    } else if existing.is_some_and(|path| path.starts_with(&resolved)) {
+        return refuse("the tuning would be written into it; pass --runs with another directory");
+    }
+    Ok(resolved)
+}
+
+/// Rejects what the environment cannot do safely: limit the disks, or start a server on the user's data directory.
 pub fn check_environment(sizing: Option<&Sizing>, environment: &str) -> Result<()> {
+    let source = sizing.and_then(|sizing| sizing.source.as_deref());
+    if source.is_some_and(Path::is_dir) && environment != "netns" {
+        return Err(Failure::usage(
+            "--from with a data directory needs --env netns, where the server cannot reach the peers that its data name",
+        ));
+    }
     if !sizing.is_some_and(Sizing::is_throttled) {
         return Ok(());
     }
-    let why_unavailable = match environment {
-        "netns" => testbed::disk::unavailable(),
-        other => Some(format!("the environment is {other}, not netns")),
-    };
+    let why_unavailable = why_no_disks(environment);
     why_unavailable.map_or(Ok(()), |why_unavailable| {
         Err(Failure::usage(format!(
             "cannot limit the disks: {why_unavailable}. `shakedown doctor` shows what is missing"

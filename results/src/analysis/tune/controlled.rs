@@ -35,13 +35,15 @@ pub struct ControlledExperiment {
 
 impl ControlledExperiment {
     pub fn new(tuning: &Tuning, design: &Design) -> Self {
-        Self::adjusted(tuning, design, |_| {})
+        Self::adjusted(tuning, design, 1, |_| {})
     }
 
-    /// Like [`Self::new`], but lets `adjust` change each variant before it is checked against the targets.
+    /// Like [`Self::new`], for variants whose `clusters` take turns in the rounds. `adjust` may change each variant before it
+    /// is checked against the targets.
     pub(super) fn adjusted(
         tuning: &Tuning,
         design: &Design,
+        clusters: u32,
         adjust: impl Fn(&mut VariantResult),
     ) -> Self {
         let tested = |variant| VariantResult::new(tuning, design.method, variant);
@@ -52,7 +54,7 @@ impl ControlledExperiment {
         let effects = design
             .factors
             .iter()
-            .flat_map(|factor| experiment.estimate_effects(factor));
+            .flat_map(|factor| experiment.estimate_effects(factor, clusters));
         experiment.effects = effects.collect();
         experiment.tuned = experiment.strongest(design);
         let tuned = experiment.factor(design);
@@ -136,7 +138,7 @@ impl ControlledExperiment {
         })
     }
 
-    fn estimate_effects(&self, factor: &Factor) -> Vec<Effect> {
+    fn estimate_effects(&self, factor: &Factor, clusters: u32) -> Vec<Effect> {
         let levels = self.levels(factor);
         let Some((base, before)) = levels.iter().find(|(level, _)| level.screened) else {
             return Vec::new();
@@ -145,12 +147,14 @@ impl ControlledExperiment {
             .iter()
             .filter(|(level, _)| level.variant != base.variant);
         let effects = others.filter_map(|(level, after)| {
-            let pairs = before
-                .rounds
-                .iter()
-                .filter_map(|(round, ms)| Some((*ms, *after.rounds.get(round)?)));
+            let mut pairs = vec![Vec::new(); clusters as usize];
+            for (round, ms) in &before.rounds {
+                let pair = after.rounds.get(round).map(|after_ms| (*ms, *after_ms));
+                pairs[(round % clusters) as usize].extend(pair);
+            }
             let what = [&*factor.name, &base.value, &level.value];
-            Effect::estimate(what, "recovery_ms", &Vec::from_iter(pairs), RESOLUTION_MS)
+            let effect = Effect::estimate(what, "recovery_ms", &pairs.concat(), RESOLUTION_MS)?;
+            Some(effect.across_clusters(&pairs))
         });
         effects.collect()
     }

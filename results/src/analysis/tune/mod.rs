@@ -4,16 +4,20 @@
 //! the result. [`Tradeoff`] adds the costs and a tested [`Prediction`] for tunings that start from the user's state
 //! size. [`Model`] is a linear fit of recovery time to log length, for tunings without a controlled experiment.
 
+mod breakdown;
 mod controlled;
 mod extrapolation;
+mod gain;
 mod model;
 pub(crate) mod prediction;
 mod tested;
 mod tradeoff;
 mod tuning_result;
 
+pub use breakdown::Breakdown;
 pub use controlled::ControlledExperiment;
 pub use extrapolation::Extrapolation;
+pub use gain::Gain;
 pub use model::Model;
 pub use prediction::{Dimension, FitCheck, PredictedRecovery, Prediction};
 pub use tested::{Miss, VariantResult};

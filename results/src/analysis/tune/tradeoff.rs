@@ -1,13 +1,15 @@
 //! The findings of a tuning with a [`Sizing`]: recovery against cost for each setting, and the answer for the user's state size.
 
+use super::breakdown::Breakdown;
 use super::controlled::{ControlledExperiment, NEARLY_FULL};
+use super::gain::{Gain, gains};
 use super::prediction::{Dimension, Prediction};
 use super::tested::{Miss, VariantResult};
 use super::tuning_result::{Outcome, TuningResult};
 use crate::analysis::statistics::{mean, median};
 use crate::analysis::sweep::Spread;
-use crate::records::sweep::Durability;
-use crate::records::tune::{BASELINE, Design, LoadCosts, Sample, Sizing, Tuning};
+use crate::records::sweep::{Durability, WaitTime};
+use crate::records::tune::{BASELINE, Design, Level, LoadCosts, Sample, Sizing, Tuning};
 use serde::Serialize;
 
 /// A recovery time counts as extrapolated if at least this share of it is.
@@ -25,6 +27,8 @@ pub struct Tradeoff {
     /// Whether there is no recommendation because the requested state was too large to measure and could not be
     /// predicted.
     pub is_unpredictable: bool,
+    /// The reasons for a change, if the current setting meets the targets too.
+    pub gains: Vec<Gain>,
 }
 
 /// The measurements of one setting. The range of a cost is that of its windows or servers; see [`LoadCosts`].
@@ -39,6 +43,11 @@ pub struct TradeoffPoint {
     pub warm_ms: Option<f64>,
     /// Seconds of writes that a power loss may take, according to the settings.
     pub rpo_s: Option<f64>,
+    /// The period whose acknowledged writes a power loss took.
+    pub power_loss: Option<WaitTime>,
+    pub breakdown: Option<Breakdown>,
+    /// Number of writes on top of the base state.
+    pub writes: Option<u64>,
     pub log_bytes: Option<u64>,
     /// Number of catch-ups that needed a snapshot, and number of those for which this is known.
     pub snapshot_transfers: Option<(usize, usize)>,
@@ -59,10 +68,15 @@ impl Tradeoff {
                 ..Self::default()
             };
         };
-        let measured = ControlledExperiment::new(tuning, design);
+        let clusters = sizing.cluster_count();
+        let measured = ControlledExperiment::adjusted(tuning, design, clusters, |_| {});
+        let log = |level: &Level, result: &VariantResult| {
+            let planned = level.log.filter(|_| !sizing.keeps_only_checkpoints());
+            result.log.map(|log| log as f64).or(planned)
+        };
         let levels = Vec::from_iter(
             (measured.tuned_levels(design).into_iter())
-                .map(|(level, result)| (result.log.map(|log| log as f64).or(level.log), result)),
+                .map(|(level, result)| (log(level, result), result)),
         );
         let prediction = Prediction::new(sizing, design.prefill_bytes, &levels, &measured.tested);
 
@@ -78,7 +92,13 @@ impl Tradeoff {
             let planned = level.and_then(|level| level.log.zip(level.interval));
             planned.is_some_and(|(log, interval)| log < NEARLY_FULL * interval)
         };
-        let mut experiment = ControlledExperiment::adjusted(tuning, design, |result| {
+        let mut experiment = ControlledExperiment::adjusted(tuning, design, clusters, |result| {
+            let loss = sizing.power_loss(result.variant).zip(tuning.target.rpo_s);
+            if loss.is_some_and(|(lost, rpo_s)| !lost.reading().is_within(rpo_s * 1e3))
+                && !result.misses.contains(&Miss::Rpo)
+            {
+                result.misses.push(Miss::Rpo);
+            }
             // Without an effect there is no slope to extrapolate with. `may_hide_a_miss` covers the current setting.
             if !measured.matters && result.variant != BASELINE && has_short_log(result.variant) {
                 result.misses.push(Miss::Unbounded);
@@ -95,6 +115,7 @@ impl Tradeoff {
             result.computed_ms += added_ms;
             result.p95_error_ms *= scale;
         });
+        let gains = require_gain(&mut experiment, tuning, design, sizing);
         // Memory and disk usage also grow with the state, but there is no tested model for them.
         let has_size_limits = tuning
             .limits
@@ -113,7 +134,9 @@ impl Tradeoff {
         let points = experiment.tuned_levels(design).into_iter();
         let points = points
             .map(|(level, result)| {
-                TradeoffPoint::new(tuning, design, sizing, level.interval, result)
+                let log = log(level, result);
+                let replay_ms = experiment.ms_per_entry.zip(log).map(|(ms, log)| ms * log);
+                TradeoffPoint::new(tuning, design, sizing, level.interval, replay_ms, result)
             })
             .collect();
         Self {
@@ -125,8 +148,41 @@ impl Tradeoff {
             points,
             prediction,
             is_unpredictable,
+            gains,
         }
     }
+}
+
+/// Keeps a current interval that meets the targets, unless a longer one has a measured gain. Returns that gain.
+fn require_gain(
+    experiment: &mut ControlledExperiment,
+    tuning: &Tuning,
+    design: &Design,
+    sizing: &Sizing,
+) -> Vec<Gain> {
+    let meets_targets = |result: &VariantResult| result.misses.is_empty();
+    if experiment.chosen.is_none() || !experiment.variant(BASELINE).is_some_and(meets_targets) {
+        return Vec::new();
+    }
+    let gain = |from, to| gains(&sizing.loads(from), &sizing.loads(to));
+    // Only an RPO says how many more writes the user is willing to lose.
+    let risks_writes = tuning.target.rpo_s.is_none()
+        && (sizing.keeps_only_checkpoints() || tuning.durability == Some(Durability::Checkpointed));
+    let mut chosen = BASELINE;
+    let levels = experiment.tuned_levels(design).into_iter();
+    for (level, result) in levels.skip_while(|(level, _)| level.variant != BASELINE) {
+        let is_cheaper = [BASELINE, chosen]
+            .iter()
+            .all(|other| !gain(*other, level.variant).is_empty());
+        if level.interval.is_some() && meets_targets(result) && is_cheaper && !risks_writes {
+            chosen = level.variant;
+        }
+    }
+    experiment.chosen = Some(chosen);
+    if chosen != BASELINE {
+        experiment.outcome = Outcome::Found;
+    }
+    gain(BASELINE, chosen)
 }
 
 impl VariantResult {
@@ -141,12 +197,13 @@ impl TradeoffPoint {
         design: &Design,
         sizing: &Sizing,
         interval_writes: Option<f64>,
+        replay_ms: Option<f64>,
         tested: &VariantResult,
     ) -> Self {
-        let (mut warm, mut snapshots, mut load) = (Vec::new(), Vec::new(), &LoadCosts::default());
+        let (mut warm, mut snapshots) = (Vec::new(), Vec::new());
+        let load = pooled(&sizing.loads(tested.variant));
         for sample in &sizing.samples {
             match sample {
-                Sample::Load { variant, costs } if *variant == tested.variant => load = costs,
                 Sample::Warm { variant, recovery } if *variant == tested.variant => {
                     warm.push(recovery.reading().known());
                 }
@@ -159,11 +216,16 @@ impl TradeoffPoint {
         let seconds_per_write = Vec::from_iter(load.writes_per_s.iter().map(|rate| rate.recip()));
         let transfers = snapshots.iter().filter(|snapshot| **snapshot).count();
         let load_writes = sizing.unpaced_writes.min(sizing.paced_writes) as f64;
+        let breakdown = Breakdown::new(tuning, sizing, tested.variant, median(&warm), replay_ms);
+        let election_ms = breakdown.as_ref().map_or(0.0, |parts| parts.election_ms);
         Self {
             variant: tested.variant,
             setting: tested.name.clone(),
             interval_writes,
-            warm_ms: median(&warm),
+            warm_ms: median(&warm).map(|ms| ms + election_ms),
+            power_loss: sizing.power_loss(tested.variant),
+            breakdown,
+            writes: load.writes,
             rpo_s: tuning.durability.and_then(|durability| match durability {
                 Durability::Always => Some(0.0),
                 Durability::WithinSeconds(seconds) => Some(seconds),
@@ -184,6 +246,26 @@ impl TradeoffPoint {
             disk_bytes: with_range(tested.disk_bytes, &load.disk_bytes),
             outlasts_load: interval_writes.is_some_and(|writes| writes > load_writes),
         }
+    }
+}
+
+/// Returns the measurements of all clusters of a variant as one.
+fn pooled(clusters: &[&LoadCosts]) -> LoadCosts {
+    let all = |values: fn(&LoadCosts) -> &Vec<f64>| {
+        clusters
+            .iter()
+            .flat_map(|load| values(load))
+            .copied()
+            .collect()
+    };
+    LoadCosts {
+        writes_per_s: all(|load| &load.writes_per_s),
+        p99_ms: all(|load| &load.p99_ms),
+        disk_bytes_per_write: all(|load| &load.disk_bytes_per_write),
+        memory_bytes: all(|load| &load.memory_bytes),
+        disk_bytes: all(|load| &load.disk_bytes),
+        log_bytes: clusters.first().and_then(|load| load.log_bytes),
+        writes: clusters.first().and_then(|load| load.writes),
     }
 }
 

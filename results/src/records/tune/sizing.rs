@@ -16,6 +16,15 @@ use std::path::{Path, PathBuf};
 pub struct Sizing {
     /// The state size that the recommendation applies to. The trials may measure a smaller state.
     pub state_bytes: u64,
+    /// The backup file or data directory from which the state comes, if it is not generated.
+    pub source: Option<PathBuf>,
+    /// Whether one server is timed with the machine to itself, and the recovery of the cluster is composed from that.
+    pub is_isolated: bool,
+    /// Number of clusters that are built for each variant, with about the same number of writes in all variants. If it is
+    /// absent, there is one, with only the writes that fill its log.
+    pub clusters: Option<u32>,
+    /// Why the RPO cannot be measured, if that is so.
+    pub why_no_power_loss: Option<String>,
     /// How long the follower is down in a catch-up trial, in seconds.
     pub away_s: f64,
     /// Disk limits during cold restarts.
@@ -63,6 +72,24 @@ pub enum Sample {
     Warm { variant: usize, recovery: WaitTime },
     /// Whether a returning follower needed a snapshot.
     CatchUp { variant: usize, snapshot: bool },
+    /// Restarts without data, of the whole cluster and of a single server.
+    EmptyRestarts {
+        variant: usize,
+        cluster_ms: Vec<f64>,
+        server_ms: Vec<f64>,
+    },
+    /// What a server has used from a cold start to its first write.
+    Usage {
+        variant: usize,
+        cpu_ms: f64,
+        read_bytes: Option<u64>,
+    },
+    /// The period whose acknowledged writes a power loss took, and whether only the last checkpoint survived.
+    PowerLoss {
+        variant: usize,
+        lost: WaitTime,
+        is_back_at_checkpoint: bool,
+    },
 }
 
 /// The raw cost measurements of one variant.
@@ -80,6 +107,8 @@ pub struct LoadCosts {
     pub disk_bytes: Vec<f64>,
     /// Size of the log at the crash, for stores that count it in bytes.
     pub log_bytes: Option<u64>,
+    /// Number of writes on top of the base state.
+    pub writes: Option<u64>,
 }
 
 impl Header for Sizing {
@@ -111,6 +140,40 @@ impl Sizing {
         Campaign::<Self>::at(directory).append(&sample)?;
         self.samples.push(sample);
         Ok(())
+    }
+
+    /// Returns the number of clusters of each variant. They take turns in the rounds.
+    pub fn cluster_count(&self) -> u32 {
+        self.clusters.unwrap_or(1).max(1)
+    }
+
+    /// Returns the costs of the clusters of a variant. Earlier ones were replaced after an interruption.
+    pub(crate) fn loads(&self, of: usize) -> Vec<&LoadCosts> {
+        let loads = self.samples.iter().rev().filter_map(|sample| match sample {
+            Sample::Load { variant, costs } if *variant == of => Some(costs),
+            _ => None,
+        });
+        loads.take(self.cluster_count() as usize).collect()
+    }
+
+    /// Returns the measured RPO of a variant.
+    pub fn power_loss(&self, of: usize) -> Option<WaitTime> {
+        self.samples.iter().find_map(|sample| match *sample {
+            Sample::PowerLoss { variant, lost, .. } if variant == of => Some(lost),
+            _ => None,
+        })
+    }
+
+    /// Returns whether power losses were measured, and each left nothing but the last checkpoint.
+    pub fn keeps_only_checkpoints(&self) -> bool {
+        let losses = self.samples.iter().filter_map(|sample| match *sample {
+            Sample::PowerLoss {
+                is_back_at_checkpoint,
+                ..
+            } => Some(is_back_at_checkpoint),
+            _ => None,
+        });
+        losses.reduce(|all, next| all && next).unwrap_or(false)
     }
 
     pub fn is_throttled(&self) -> bool {

@@ -51,7 +51,18 @@ impl Wording<VariantResult> for DesignReport<'_> {
         let mut misses = variant_result.misses.iter().map(|miss| match miss {
             Miss::Rto => format!("recovery takes {}", self.estimate(variant_result)),
             Miss::Unbounded => "its log grows beyond what was measured".to_owned(),
-            Miss::Rpo => "the writes between two checkpoints exceed the RPO".to_owned(),
+            Miss::Rpo => {
+                let lost = self
+                    .sized
+                    .and_then(|(sizing, _)| sizing.power_loss(variant_result.variant));
+                let rpo_ms = self.tuning.target.rpo_s.unwrap_or_default() * 1e3;
+                match lost.filter(|lost| !lost.reading().is_within(rpo_ms)) {
+                    Some(lost) => {
+                        format!("a power loss took {} of writes", super::reasons::lost(lost))
+                    }
+                    None => "the writes between two checkpoints exceed the RPO".to_owned(),
+                }
+            }
             Miss::Memory => format!("memory is {}", bytes(variant_result.memory_bytes)),
             Miss::P99 => format!("p99 is {}", optional(variant_result.p99_ms)),
             Miss::Disk => format!("disk usage is {}", bytes(variant_result.disk_bytes)),
@@ -166,13 +177,14 @@ impl<'a> DesignReport<'a> {
                     self.misses(current)
                 ),
             ],
-            Outcome::Found | Outcome::Impossible => {
-                recommendation::sentences(&ranking, &targets, self)
-            }
+            Outcome::Found | Outcome::Impossible => match self.tradeoff().zip(chosen) {
+                Some((report, chosen)) => report.recommendation(chosen),
+                None => recommendation::sentences(&ranking, &targets, self),
+            },
         };
         let next = ranking
             .next_cheaper()
-            .filter(|_| found.outcome == Outcome::Found);
+            .filter(|_| found.outcome == Outcome::Found && self.sized.is_none());
         let fastest = ranking.fastest().filter(|_| found.matters);
         let mentioned = [chosen.or(fastest).or(Some(current)), next];
         lines.extend(
@@ -393,9 +405,9 @@ impl<'a> DesignReport<'a> {
         Section::new("conditions", "Conditions").push(facts.with("settings", settings.join(", ")))
     }
 
-    pub fn method(&self) -> &'static str {
-        match (self.tradeoff(), self.design.method) {
-            (Some(report), _) => report.method(),
+    pub fn method(&self) -> String {
+        let text = match (self.tradeoff(), self.design.method) {
+            (Some(report), _) => return report.method(),
             (None, Method::Restarts) => {
                 "For each setting, a new cluster took the same writes and was killed when its log was about as long as it gets. In \
                  each round, every cluster was restarted from a copy of its files, in random order, and timed until the first write \
@@ -406,7 +418,8 @@ impl<'a> DesignReport<'a> {
                 "In each round, every setting had one run, in random order. The runs of a round have the same seed, load, length \
                  and fault times."
             }
-        }
+        };
+        text.to_owned()
     }
 
     /// Returns the command that compares the two values of the main effect again.
@@ -418,6 +431,7 @@ impl<'a> DesignReport<'a> {
             self.design.writes.to_string(),
         );
         let size = match self.sized {
+            Some((sizing, _)) if sizing.source.is_some() => Vec::new(),
             Some(_) => vec!["--state", &state],
             None => vec!["--writes", &writes, "--prefill", &state],
         };

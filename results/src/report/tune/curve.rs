@@ -2,7 +2,7 @@
 
 use crate::amounts::{count, duration, size};
 use crate::report::draw::{Axis, Canvas, Color, Font, Frame, Line, Plot, Side};
-use crate::sweep::{Scenario, Spread};
+use crate::sweep::{Scenario, Spread, WaitTime};
 use crate::tune::{ControlledExperiment, Factor, Tradeoff, TradeoffPoint, Tuning, VariantResult};
 
 const WIDTH: i32 = 480;
@@ -39,12 +39,13 @@ enum Unit {
     Count,
 }
 
-/// Returns `None` unless at least two intervals were measured.
+/// Returns `None` unless at least two intervals were measured. A state whose recovery is only predicted gets its own panel.
 pub(super) fn plot(
     tuning: &Tuning,
     tradeoff: &Tradeoff,
     experiment: &ControlledExperiment,
     factor: &Factor,
+    (measured_bytes, predicted_bytes): (u64, Option<u64>),
 ) -> Option<Plot> {
     let measured = Vec::from_iter(tradeoff.points.iter().filter_map(|point| {
         let number = factor.level_of(point.variant)?.number?;
@@ -74,6 +75,7 @@ pub(super) fn plot(
         + RECOVERY_PANEL_HEIGHT
         + 2 * LABELS_HEIGHT
         + (1 + costs.len() as i32) * (TITLE_HEIGHT + PANEL_HEIGHT)
+        + predicted_bytes.map_or(0, |_| TITLE_HEIGHT + RECOVERY_PANEL_HEIGHT)
         + 40;
     let frame = Frame {
         width: WIDTH,
@@ -90,10 +92,13 @@ pub(super) fn plot(
             columns: &columns,
             recommended: experiment.chosen,
         };
-        panels.recovery_time(tuning);
+        panels.recovery_time(tuning, measured_bytes, predicted_bytes.is_none());
+        if let Some(bytes) = predicted_bytes {
+            panels.predicted_time(tuning, bytes);
+        }
         panels.label_axis();
         panels.canvas.frame.bottom += LABELS_HEIGHT;
-        panels.recovery_point(tuning, tradeoff);
+        panels.recovery_point(tuning);
         costs.iter().for_each(|cost| panels.cost(cost));
         panels.label_axis();
         let below = ((LEFT + RIGHT) / 2, height - 10);
@@ -208,7 +213,16 @@ impl Panels<'_> {
         }
     }
 
-    fn recovery_time(&mut self, tuning: &Tuning) {
+    /// Draws the recoveries of the measured state. The target applies to them only if that is the user's size.
+    fn recovery_time(&mut self, tuning: &Tuning, state_bytes: u64, has_target: bool) {
+        let p95 = |column: &Column| {
+            column.tested.p95_ms
+                - if has_target {
+                    0.0
+                } else {
+                    column.tested.computed_ms
+                }
+        };
         let columns = self.columns;
         let is_lag = tuning.after == Scenario::Lag;
         let mut key = vec![("p95", Color::Blue), ("each recovery", Color::Muted)];
@@ -224,19 +238,18 @@ impl Panels<'_> {
                 .recoveries
                 .iter()
                 .map(|recovery| recovery.reading().known());
-            recoveries
-                .chain([column.tested.p95_ms])
-                .chain(column.point.warm_ms)
+            recoveries.chain([p95(column)]).chain(column.point.warm_ms)
         });
         let title = if is_lag {
             "Catch-up time (RTO)"
         } else {
             "Cold recovery time (RTO)"
         };
+        let title = format!("{title}, measured at {}", size(state_bytes));
         let y = self.begin(
-            (title, RECOVERY_PANEL_HEIGHT, Unit::Milliseconds),
+            (&title, RECOVERY_PANEL_HEIGHT, Unit::Milliseconds),
             times,
-            tuning.target.rto_ms,
+            tuning.target.rto_ms.filter(|_| has_target),
         );
         for column in columns {
             for reading in column
@@ -254,33 +267,51 @@ impl Panels<'_> {
             }
         }
         self.series(&y, Color::Amber, |column| column.point.warm_ms);
+        self.series(&y, Color::Blue, |column| Some(p95(column)));
+    }
+
+    fn predicted_time(&mut self, tuning: &Tuning, state_bytes: u64) {
+        let title = format!("p95, predicted for {}", size(state_bytes));
+        let times = self.columns.iter().map(|column| column.tested.p95_ms);
+        let y = self.begin(
+            (&title, RECOVERY_PANEL_HEIGHT, Unit::Milliseconds),
+            times,
+            tuning.target.rto_ms,
+        );
         self.series(&y, Color::Blue, |column| Some(column.tested.p95_ms));
     }
 
-    fn recovery_point(&mut self, tuning: &Tuning, tradeoff: &Tradeoff) {
-        let declared = |column: &Column| Some(column.point.rpo_s? * 1e3);
-        let measured = tradeoff.answer.loss.map(|loss| loss.seconds * 1e3);
-        let y = self.begin(
+    /// Draws the measured losses, or else those that the settings allow.
+    fn recovery_point(&mut self, tuning: &Tuning) {
+        let columns = self.columns;
+        let is_measured = columns
+            .iter()
+            .any(|column| column.point.power_loss.is_some());
+        let (title, value): (_, fn(&Column) -> Option<f64>) = if is_measured {
+            ("Writes lost in a power loss (RPO), measured", |column| {
+                Some(column.point.power_loss?.reading().known())
+            })
+        } else {
             (
-                "Writes at risk in a power loss (RPO)",
-                PANEL_HEIGHT,
-                Unit::Milliseconds,
-            ),
-            self.columns.iter().filter_map(declared).chain(measured),
+                "Writes at risk in a power loss (RPO), by the settings",
+                |column| Some(column.point.rpo_s? * 1e3),
+            )
+        };
+        let y = self.begin(
+            (title, PANEL_HEIGHT, Unit::Milliseconds),
+            columns.iter().filter_map(value),
             tuning.target.rpo_s.map(|seconds| seconds * 1e3),
         );
-        self.series(&y, Color::Blue, declared);
-        let tested = self.recommended.unwrap_or(crate::tune::BASELINE);
-        let tested = self
-            .columns
-            .iter()
-            .find(|column| column.point.variant == tested);
-        if let Some((column, ms)) = tested.zip(measured) {
-            self.canvas.cross((column.x, y.at(ms)), 4, Color::Ink);
-        } else if self.columns.iter().all(|column| declared(column).is_none()) {
+        self.series(&y, Color::Blue, value);
+        for column in columns {
+            if let Some(WaitTime::LongerThanMs(ms)) = column.point.power_loss {
+                self.canvas.at_least((column.x, y.at(ms)), Color::Ink);
+            }
+        }
+        if columns.iter().all(|column| value(column).is_none()) {
             let center = ((LEFT + RIGHT) / 2, self.canvas.frame.top + PANEL_HEIGHT / 2);
-            let text = "unknown; --rpo tests a power loss";
-            self.canvas.label(text, center, Font::SMALL, Side::Center);
+            self.canvas
+                .label("unknown", center, Font::SMALL, Side::Center);
         }
     }
 

@@ -44,12 +44,12 @@ pub(super) fn build(
     sections.push(runs(tuning));
     let method = report.as_ref().map_or(
         "The first run had no checkpoints, so that its log kept growing. Later runs tested the resulting setting and one with a \
-        longer interval. Faults were injected at random times, so that they hit checkpoints of all ages.",
+        longer interval. Faults were injected at random times, so that they hit checkpoints of all ages.".to_owned(),
         DesignReport::method,
     );
     sections.push(
         Section::new("method", "Method")
-            .push_detail(method)
+            .push_detail(method.as_str())
             .push_detail(facts),
     );
     let control = report.as_ref().and_then(DesignReport::control);

@@ -4,6 +4,7 @@ mod controlled;
 mod curve;
 mod document;
 mod plot;
+mod reasons;
 mod tradeoff;
 mod wording;
 

@@ -2,7 +2,7 @@
 
 use super::controlled::{DesignReport, p95};
 use super::curve;
-use crate::amounts::{count, duration, optional, size};
+use crate::amounts::{count, duration, optional, pluralize, size};
 use crate::analysis::tune::prediction::TOLERANCE;
 use crate::report::document::{Block, Document, Rows, Section, Text, bad, code, good};
 use crate::report::sweep::wording::percent;
@@ -73,14 +73,23 @@ impl TradeoffReport<'_> {
             )
         } else if self.sizing.is_in_memory {
             "restarts from a file system in memory, which cannot be cold".to_owned()
+        } else if self.sizing.is_isolated {
+            "cold restarts of one server with the machine to itself".to_owned()
         } else {
-            "cold restarts".to_owned()
+            "cold restarts of all servers on one machine".to_owned()
         };
-        let mut lines = vec![format!(
-            "Measured with a state of {}, {} writes per second and {trial}.",
+        let mut lines = self.time_sentences();
+        lines.extend(self.loss_sentence());
+        let state = if self.sizing.source.is_some() {
+            "your data"
+        } else {
+            "a state"
+        };
+        lines.push(format!(
+            "Measured with {state} of {}, {} writes per second and {trial}.",
             size(design.prefill_bytes),
             count(design.writes_per_s as u64)
-        )];
+        ));
         let checks = prediction
             .checks
             .iter()
@@ -126,6 +135,7 @@ impl TradeoffReport<'_> {
     pub fn sections(&self) -> Vec<Section> {
         vec![
             self.recoveries(),
+            self.time_section(),
             self.plot(),
             self.costs(),
             self.prediction(),
@@ -133,10 +143,7 @@ impl TradeoffReport<'_> {
     }
 
     fn recoveries(&self) -> Section {
-        let point = |row: &VariantResult| {
-            let mut points = self.tradeoff.points.iter();
-            points.find(|point| point.variant == row.variant)
-        };
+        let point = |row: &VariantResult| self.point(row.variant);
         let on_curve = self
             .tradeoff
             .points
@@ -170,6 +177,9 @@ impl TradeoffReport<'_> {
                 bytes.or(row.log.map(count))
             })
         };
+        let rows = rows.number("RPO", |row| {
+            point(row)?.power_loss.map(super::reasons::lost)
+        });
         let extrapolated = tested
             .iter()
             .filter(|row| row.is_extrapolated() && !self.is_reduced());
@@ -181,7 +191,7 @@ impl TradeoffReport<'_> {
             } else {
                 "The time runs from the start of all servers until the first write succeeds. A cold restart reads its files from \
                  disk, as after a reboot, and is checked against the target. The warm time is the median with the files in the page \
-                 cache. The log is given in entries unless it has a unit."
+                 cache. The log is given in entries unless it has a unit. The RPO is the period whose writes a power loss took."
             })
     }
 
@@ -217,12 +227,13 @@ impl TradeoffReport<'_> {
             ..
         } = self.base;
         let factor = found.factor(design);
-        match factor.and_then(|factor| curve::plot(tuning, self.tradeoff, found, factor)) {
+        let sizes = (design.prefill_bytes, self.predicted_state());
+        match factor.and_then(|factor| curve::plot(tuning, self.tradeoff, found, factor, sizes)) {
             Some(plot) => section
                 .push_detail(Block::Drawn(PreEscaped(plot.within(480, 1.4)), Vec::new()))
                 .explain(
-                    "Checkpoints become rarer to the right. Vertical bars are the ranges of the cost table. The RPO line follows \
-                     from the settings; a cross is the loss in a simulated power failure.",
+                    "Checkpoints become rarer to the right. Vertical bars are the ranges of the cost table. A triangle is a lower \
+                     bound.",
                 ),
             None => section,
         }
@@ -244,6 +255,7 @@ impl TradeoffReport<'_> {
             })
             .number("memory", |point| spread(point.memory_bytes, bytes))
             .wide(true)
+            .number("writes", |point| point.writes.map(count))
             .number("disk", |point| spread(point.disk_bytes, bytes));
         let outlasts = self.tradeoff.points.iter().any(|point| point.outlasts_load);
         let note = outlasts.then_some(
@@ -252,7 +264,7 @@ impl TradeoffReport<'_> {
         Section::new("costs", "Costs").push(rows).push_all(note).explain(format!(
             "Every setting got {} writes at full speed, which gave the throughput, and then {} at the write rate, which gave the \
              latency and the bytes that all servers wrote. These have their range over consecutive windows of the load. Memory and \
-             disk are the peak of the largest server, with the range over the servers. Settings are loaded one after the other, so \
+             disk are the peak of the largest server, with the range over all that were measured. Settings are loaded one after the other, so \
              other activity on the machine can cause differences: do not trust one whose ranges overlap.",
             count(self.sizing.unpaced_writes),
             count(self.sizing.paced_writes),
@@ -301,17 +313,22 @@ impl TradeoffReport<'_> {
             .push_detail(recoveries)
     }
 
-    pub fn method(&self) -> &'static str {
-        if self.is_lag() {
-            "Each setting got a cluster with the same base state. In each round, the clusters took turns in random order: a \
-             follower was killed, the others took the writes of its absence, and it was started again with a cold page cache. The \
-             first absence includes a checkpoint, and later ones move through the checkpoint cycle. A final run with clients \
-             checked the store for consistency."
+    pub fn method(&self) -> String {
+        let trial = if self.is_lag() {
+            "a follower was killed, the others took the writes of its absence, and it was started again with a cold page cache. \
+             The first absence includes a checkpoint, and later ones move through the checkpoint cycle"
+        } else if self.sizing.is_isolated {
+            "the cluster, which had a single server, was restarted from a copy of its files. The time for all servers is that \
+             time plus an election: what a whole cluster without data took beyond a single server without data"
         } else {
-            "Each setting got a cluster with the same base state and the same load, followed by as many writes as made its log \
-             nearly as long as it gets. The servers were then killed. In each round, every cluster was restarted from a copy of its \
-             files, in random order and without any load but probes. A final run with clients checked the store for consistency."
-        }
+            "all servers were restarted together from a copy of their files"
+        };
+        format!(
+            "Each setting got {} with the same base state and the same load, which ended when the log was nearly as long as it \
+             gets. In each round, the settings took turns in random order: {trial}. A final run with clients checked the store for \
+             consistency.",
+            pluralize(self.sizing.cluster_count() as usize, "cluster")
+        )
     }
 
     /// Returns the disk limits, if there are any.

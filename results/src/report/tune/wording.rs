@@ -35,7 +35,13 @@ pub(super) fn sentences(
         warning.map(|warning| format!("{warning} See {}.", result.violations.join(", "))),
     );
     if let Some(report) = DesignReport::new(tuning, result, sized) {
-        return [lines, report.sentences(), loss(tuning, result)].concat();
+        lines.extend(report.sentences());
+        let has_curve = sized
+            .is_some_and(|(_, found)| found.points.iter().any(|point| point.power_loss.is_some()));
+        if !has_curve || result.loss.is_some() {
+            lines.extend(loss(tuning, result));
+        }
+        return lines;
     }
     match (result.outcome, result.chosen()) {
         (Outcome::Found, Some(chosen)) => {

@@ -1,8 +1,8 @@
 //! Plans a tuning that starts from the user's state size and write rate.
 //!
 //! The intervals depend only on the arguments, so that tunings with different seeds compare the same values. The speed of the
-//! store decides how much is measured. If the time is short, the plan first limits the longest log, then leaves out the other
-//! settings, and then halves the state. What is not measured is extrapolated.
+//! store decides how much is measured. If the time is short, the plan leaves out the other settings, the smaller states and
+//! every other interval, in this order. Only then does it halve the state. What is not measured is extrapolated.
 
 use super::{Candidates, Changes, ENTRY_BYTES, HEADROOM, Layout, Speed, number_of};
 use crate::run::prefill::VALUE;
@@ -11,6 +11,7 @@ use itertools::Itertools;
 use results::amounts::{count, size};
 use results::sweep::Scenario;
 use results::tune::{Design, Factor, Level, STATE_SIZE, Sizing, SmallerState, Tuning, two_digits};
+use std::cmp::Reverse;
 use std::time::Duration;
 use systems::{IntervalSetting, Unit};
 
@@ -24,7 +25,13 @@ const MIN_STATE_BYTES: u64 = 4 << 20;
 const INTERVALS: usize = 5;
 /// Shares of the time budget: one cycle of the longest interval at the write rate, and filling all logs at full speed.
 const LONGEST_CYCLE_SHARE: f64 = 0.1;
-const FILLING_SHARE: f64 = 0.35;
+const FILLING_SHARE: f64 = 0.45;
+/// Share of the time budget for a checkpoint cycle that is awaited, because it cannot be hurried by writing faster.
+pub const MAX_CYCLE_SHARE: f64 = 0.02;
+/// Average number of cycles until the end of one is found by watching.
+pub const CYCLES_TO_ALIGN: f64 = 2.5;
+/// Assumed time of a power loss with its load, besides the three starts that it needs.
+const POWER_LOSS_S: f64 = 2.0;
 /// Shares of the time budget for each variant's load at full speed and at the write rate.
 const UNPACED_SHARE: f64 = 0.005;
 const PACED_SHARE: f64 = 0.01;
@@ -71,11 +78,12 @@ pub struct Plan {
 }
 
 /// The optional parts of a plan, from the most complete to the least.
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
 enum Scope {
     Everything,
     NoOtherSettings,
     NoPrediction,
+    FewIntervals,
 }
 
 pub struct Planner<'a> {
@@ -89,12 +97,18 @@ pub struct Planner<'a> {
 }
 
 /// Returns the number of writes in one unit of an interval. A percentage refers to `checkpoint_bytes`.
-pub fn writes_per_unit(unit: Unit, write_bytes: u64, checkpoint_bytes: u64) -> f64 {
+pub fn writes_per_unit(unit: Unit, tuning: &Tuning, design: &Design, checkpoint_bytes: u64) -> f64 {
+    let write_bytes = tuning.write_bytes;
     match unit {
         Unit::Bytes => writes_in(1, write_bytes),
         Unit::Percent => writes_in(checkpoint_bytes, write_bytes) / 100.0,
-        _ => 1.0,
+        Unit::Entries => 1.0,
+        _ => design.writes_per_s,
     }
+}
+
+pub fn is_time(unit: Unit) -> bool {
+    !matches!(unit, Unit::Entries | Unit::Bytes | Unit::Percent)
 }
 
 /// Returns the approximate number of writes in a log of `log_bytes`.
@@ -115,30 +129,45 @@ impl Planner<'_> {
     /// Returns the most complete plan that fits into the time, or why there is not enough disk space for it.
     pub fn plan(&self) -> Result<Plan, String> {
         let (capacity, is_fixed) = (self.capacity, self.design.fixed_prefill);
-        let halved =
-            |bytes: &u64| Some(bytes / 2 / VALUE * VALUE).filter(|half| *half >= MIN_STATE_BYTES);
+        let halved = |bytes: &u64| {
+            Some(bytes / 2 / VALUE * VALUE)
+                .filter(|half| *half >= MIN_STATE_BYTES && self.sizing.source.is_none())
+        };
         let sizes = Vec::from_iter(std::iter::successors(Some(self.sizing.state_bytes), halved));
-        let fits = |plan: &Plan| {
-            plan.min_s <= PLANNED_SHARE * self.tuning.left_s()
-                && MEMORY_PER_BYTE * capacity.nodes * plan.design.prefill_bytes
-                    <= capacity.free_memory_bytes
+        let has_room = |plan: &Plan| {
+            MEMORY_PER_BYTE * capacity.nodes * plan.design.prefill_bytes
+                <= capacity.free_memory_bytes
                 && (is_fixed || plan.sizing.disk_bytes <= capacity.free_disk_bytes)
         };
-        let smallest = sizes[sizes.len() - 1];
-        let scopes = sizes
-            .iter()
-            .cartesian_product([Scope::Everything, Scope::NoOtherSettings]);
-        let mut plans = scopes.map(|(bytes, scope)| self.with(*bytes, scope));
-        // Without the smaller states, a reduced state says nothing about the requested one.
-        let needs_prediction = is_fixed && smallest < self.sizing.state_bytes;
-        let last_resort = if needs_prediction {
-            Scope::NoOtherSettings
-        } else {
-            Scope::NoPrediction
+        // Of the plans for one size, the first with the longest log wins. Only the user's size is worth fewer intervals.
+        let best = |bytes: &u64| {
+            let is_users = is_fixed && *bytes == self.sizing.state_bytes;
+            let fitting = |scope| {
+                let plan = self.with(*bytes, scope);
+                (has_room(&plan) && plan.min_s <= PLANNED_SHARE * self.tuning.left_s())
+                    .then_some(plan)
+            };
+            let plans = [
+                Scope::Everything,
+                Scope::NoOtherSettings,
+                Scope::NoPrediction,
+            ]
+            .into_iter()
+            .filter_map(fitting);
+            let longest = plans.min_by_key(|plan| Reverse(plan.design.writes));
+            longest.or_else(|| fitting(Scope::FewIntervals).filter(|_| is_users))
         };
-        let plan = plans
-            .find(fits)
-            .unwrap_or_else(|| self.with(smallest, last_resort));
+        // A reduced state needs further variants for its prediction, so it may take longer than the full one.
+        let quickest = || {
+            let [full, smallest] =
+                [0, sizes.len() - 1].map(|at| self.with(sizes[at], Scope::FewIntervals));
+            if has_room(&full) && full.min_s <= smallest.min_s {
+                full
+            } else {
+                smallest
+            }
+        };
+        let plan = sizes.iter().find_map(best).unwrap_or_else(quickest);
         if plan.sizing.disk_bytes > capacity.free_disk_bytes {
             return Err(format!(
                 "tuning a state of {} needs about {} of disk space, but only {} is free. Free some space, pass --runs with a \
@@ -160,8 +189,9 @@ impl Planner<'_> {
         if !self.design.fixed_prefill {
             sizing.state_bytes = state_bytes;
         }
-        sizing.unpaced_writes = two_digits(UNPACED_SHARE * tuning.budget_s * max_per_s).max(100);
-        sizing.paced_writes = two_digits(PACED_SHARE * tuning.budget_s * rate).max(100);
+        let budget_s = tuning.budget_s / f64::from(sizing.cluster_count());
+        sizing.unpaced_writes = two_digits(UNPACED_SHARE * budget_s * max_per_s).max(100);
+        sizing.paced_writes = two_digits(PACED_SHARE * budget_s * rate).max(100);
         let design = Design {
             prefill_bytes: state_bytes,
             writes_per_s: rate,
@@ -169,9 +199,11 @@ impl Planner<'_> {
             ..self.design.clone()
         };
         let mut layout = Layout { tuning, design };
-        self.add_tuned_factor(&mut layout);
-        let is_predicted = self.design.values.is_empty() && tuning.after != Scenario::Lag;
-        if state_bytes < sizing.state_bytes || is_predicted && scope != Scope::NoPrediction {
+        self.add_tuned_factor(&mut layout, scope);
+        let is_predicted = self.design.values.is_empty()
+            && tuning.after != Scenario::Lag
+            && sizing.source.is_none();
+        if state_bytes < sizing.state_bytes || is_predicted && scope < Scope::NoPrediction {
             sizing.smaller = add_smaller_states(&mut layout);
         }
         if scope == Scope::Everything && self.design.only.is_none() {
@@ -196,7 +228,7 @@ impl Planner<'_> {
         plan
     }
 
-    fn add_tuned_factor(&self, layout: &mut Layout<'_>) {
+    fn add_tuned_factor(&self, layout: &mut Layout<'_>, scope: Scope) {
         let (setting, user_values) = (&self.setting, &self.design.values);
         if let Some(key) = self
             .design
@@ -216,12 +248,14 @@ impl Planner<'_> {
         }
         let per_unit = writes_per_unit(
             setting.unit,
-            self.tuning.write_bytes,
+            self.tuning,
+            &layout.design,
             layout.design.prefill_bytes,
         );
         let mut values = user_values.clone();
         if values.is_empty() {
-            let ladder = self.ladder(per_unit).into_iter();
+            let step = if scope == Scope::FewIntervals { 2 } else { 1 };
+            let ladder = self.ladder(per_unit).into_iter().rev().step_by(step);
             values.extend(ladder.map(|number| setting.unit.text(number)));
             values.extend(self.sizing.store_default.clone());
         }
@@ -251,7 +285,8 @@ impl Planner<'_> {
         });
     }
 
-    /// Returns consecutive numbers of the series 1, 3, 10, 30, ... that the setting accepts.
+    /// Returns consecutive numbers of the series 1, 3, 10, 30, ... that the setting accepts. Seconds have smaller steps, since
+    /// few of them fit into a tuning.
     fn ladder(&self, writes_per_unit: f64) -> Vec<u64> {
         let (tuning, setting) = (self.tuning, &self.setting);
         let default = self
@@ -263,8 +298,17 @@ impl Planner<'_> {
         // A slow store gets shorter intervals. Otherwise most of them would be extrapolated.
         let reachable =
             FILLING_SHARE * tuning.budget_s * self.capacity.speed.most_per_s / writes_per_unit;
-        let longest = nominal.max(default.unwrap_or(0) as f64).min(reachable);
-        let series = (0..18).flat_map(|power| [1, 3].map(|digit| digit * 10u64.pow(power)));
+        let reachable = reachable / f64::from(self.sizing.cluster_count());
+        let (longest, digits): (_, &[u64]) = if is_time(setting.unit) {
+            (MAX_CYCLE_SHARE * tuning.budget_s, &[1, 2, 3, 5])
+        } else {
+            (
+                nominal.max(default.unwrap_or(0) as f64).min(reachable),
+                &[1, 3],
+            )
+        };
+        let series =
+            (0..18).flat_map(|power| digits.iter().map(move |digit| digit * 10u64.pow(power)));
         let series =
             Vec::from_iter(series.filter(|number| (setting.from..=setting.to).contains(number)));
         let end = series.partition_point(|number| *number as f64 <= longest);
@@ -292,7 +336,7 @@ impl Planner<'_> {
                 let value = changes
                     .get(setting.key)
                     .or(design.settings.get(setting.key));
-                let per_unit = writes_per_unit(setting.unit, self.tuning.write_bytes, bytes);
+                let per_unit = writes_per_unit(setting.unit, self.tuning, design, bytes);
                 let number = value.and_then(|value| number_of(setting, value));
                 (bytes, number.map(|number| number as f64 * per_unit))
             });
@@ -319,9 +363,13 @@ impl Planner<'_> {
             .into_iter()
             .filter_map(|(_, interval)| interval);
         plan.design.writes = (intervals.fold(0.0, f64::max).ceil() as u64).max(min);
-        while plan.design.writes / 2 >= min
-            && self.logs(plan).iter().map(|(_, log)| log).sum::<f64>() > affordable
-        {
+        if is_time(self.setting.unit) {
+            let max = MAX_CYCLE_SHARE * self.tuning.budget_s * plan.design.writes_per_s;
+            plan.design.writes = plan.design.writes.min(max as u64);
+        }
+        // Every cluster gets as many writes as the longest log has.
+        let clusters = plan.design.variants.len() as u64 * u64::from(plan.sizing.cluster_count());
+        while plan.design.writes / 2 >= min && (clusters * plan.design.writes) as f64 > affordable {
             plan.design.writes /= 2;
         }
         let logs = self.logs(plan);
@@ -371,9 +419,11 @@ impl Planner<'_> {
         let clone_s = |bytes: u64| RESTART_S + RESTARTS_PER_CLONE * restart_s(bytes, 0.0);
         let settling_s =
             |bytes: u64| SETTLING_S + LONG_WAITS * bytes as f64 * capacity.settling_s_per_byte;
+        let clusters = f64::from(sizing.cluster_count());
         let (mut states_s, mut round_s, mut disk_bytes, mut largest_bytes) = (0.0, 0.0, 0.0, 0.0);
         for (bytes, log) in &logs {
-            let files = cluster_bytes(*bytes, *log);
+            let writes = target_log(design, self.setting.unit, None, *bytes);
+            let files = cluster_bytes(*bytes, writes);
             let data = data_bytes(*bytes, *log);
             let throttled_s = sizing
                 .disk_bytes_per_s
@@ -383,10 +433,13 @@ impl Planner<'_> {
             } else {
                 deploy_s + load_s(*bytes)
             };
-            let filling_s = (log - common_writes).max(0.0) / max_per_s;
-            states_s += base_s + common_s + settling_s(*bytes) + filling_s;
+            let mut filling_s = (writes - common_writes).max(0.0) / max_per_s;
+            if is_time(self.setting.unit) {
+                filling_s += CYCLES_TO_ALIGN * log / design.writes_per_s;
+            }
+            states_s += clusters * (base_s + common_s + settling_s(*bytes) + filling_s);
             round_s += restart_s(*bytes, *log) + throttled_s + absence_s;
-            disk_bytes += files;
+            disk_bytes += clusters * files;
             largest_bytes = files.max(largest_bytes);
         }
         let mut bases_s = 0.0;
@@ -406,7 +459,9 @@ impl Planner<'_> {
         sizing.trial_s = round_s / logs.len() as f64;
         // The cluster that is running has a copy of its own.
         sizing.disk_bytes = (disk_bytes + largest_bytes) as u64;
-        *min_s = bases_s + states_s + MIN_ROUNDS * round_s;
+        let levels = design.factors.first().map_or(0, |tuned| tuned.levels.len());
+        let losses_s = levels as f64 * (POWER_LOSS_S + 3.0 * deploy_s);
+        *min_s = losses_s + bases_s + states_s + MIN_ROUNDS * round_s;
     }
 }
 
@@ -440,6 +495,12 @@ impl Plan {
             "plan: a state of {measured} at {} writes per second",
             count(design.writes_per_s as u64)
         )];
+        if sizing.is_isolated {
+            lines.push(
+                "  one server is timed alone; if yours share a machine, pass --shared-machine"
+                    .into(),
+            );
+        }
         if design.writes_per_s < tuning.aimed_per_s {
             let requested = count(tuning.aimed_per_s as u64);
             lines.push(format!(

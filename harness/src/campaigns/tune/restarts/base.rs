@@ -58,7 +58,7 @@ impl Restarts {
         let empty_start_s = deployed.elapsed().as_secs_f64();
         system.ready(READY_TIMEOUT).await?;
         let largest = || {
-            let nodes = self.environment.nodes().iter();
+            let nodes = self.environment().nodes().iter();
             nodes
                 .map(|node| data_bytes(node.as_ref()))
                 .max()
@@ -71,6 +71,7 @@ impl Restarts {
         }
         let loaded = (writes.begun.into_inner().clamp(1, writes.count) * VALUE) as f64;
         let load_bytes_per_s = loaded / start.elapsed().as_secs_f64();
+        self.await_timed_checkpoint(checked).await?;
         self.settle(checked).await;
         let growth = largest().saturating_sub(empty_bytes) as f64;
         self.kill(system).await?;
@@ -146,16 +147,7 @@ impl Restarts {
         }
         self.fill(checked, smaller_bytes.unwrap_or(0), flush_writes, progress)
             .await?;
-        self.kill(system).await?;
-        files::create_dir(&base)?;
-        for node in self.environment.nodes() {
-            rename(
-                &systems::data_dir(node.as_ref()),
-                &base.join(node.id().to_string()),
-            )?;
-        }
-        PageCache::Cold.prepare(&base).harness_at(&base)?;
-        key.seal(&base).harness_at(&base)?;
+        self.keep_base(system, &key, &base).await?;
         let cached = match is_cacheable.then(|| cache.store(&key, &base)) {
             Some(Ok(true)) => format!("cached in {}", entry.display()),
             Some(Ok(false)) => "not cached: it exceeds --cache-size".to_owned(),
@@ -168,6 +160,46 @@ impl Restarts {
             size(bytes)
         ));
         Ok(())
+    }
+
+    /// Like [`Self::provide_base`], from the user's data. They are not cached, so that no copy outlives the tuning.
+    pub async fn import_base(
+        &self,
+        checked: &ValidatedSpec,
+        source: &Path,
+        flush_writes: u64,
+        progress: &Progress,
+    ) -> Result<()> {
+        let (system, spec) = (checked.system.as_ref(), &checked.spec);
+        let (base, key) = (self.base_path(spec.prefill.0), self.key(checked)?);
+        if key.matches(&base) {
+            return Ok(());
+        }
+        files::remove_dir(&base)?;
+        progress.phase("load", &source.display().to_string());
+        self.start_from(checked, source).await?;
+        self.send(
+            system,
+            &overwrites(spec, flush_writes, 1),
+            state_timeout(checked),
+        )
+        .await?;
+        self.settle(checked).await;
+        self.keep_base(system, &key, &base).await
+    }
+
+    /// Kills the cluster, and moves its data directories to `base`.
+    async fn keep_base(&self, system: &dyn System, key: &Key, base: &Path) -> Result<()> {
+        self.kill(system).await?;
+        files::create_dir(base)?;
+        for node in self.environment().nodes() {
+            rename(
+                &systems::data_dir(node.as_ref()),
+                &base.join(node.id().to_string()),
+            )?;
+        }
+        PageCache::Cold.prepare(base).harness_at(base)?;
+        key.seal(base).harness_at(base)
     }
 
     /// Grows the state of the running cluster from `present_bytes` to the size in the spec.
@@ -203,6 +235,7 @@ impl Restarts {
         .await?;
         self.settle(checked).await;
         Maintenance::new(system, spec, progress).once().await;
+        self.await_timed_checkpoint(checked).await?;
         self.settle(checked).await;
         Ok(())
     }
@@ -269,7 +302,7 @@ impl Restarts {
         let system: &dyn System = checked.system.as_ref();
         self.deploy(system).await?;
         self.kill(system).await?;
-        for node in self.environment.nodes() {
+        for node in self.environment().nodes() {
             let data = systems::data_dir(node.as_ref());
             mirror::sync(&self.base_path(bytes).join(node.id().to_string()), &data)
                 .harness_at(&data)?;
@@ -278,9 +311,9 @@ impl Restarts {
     }
 
     /// Saves disk space by linking the files that a variant has not changed to those of its base state.
-    pub(super) fn share_with_base(&self, variant: usize, bytes: u64) -> Result<()> {
-        let (running, saved) = (self.directory.join("nodes"), self.path(variant, "kept"));
-        for node in self.environment.nodes() {
+    pub(super) fn share_with_base(&self, slot: usize, bytes: u64) -> Result<()> {
+        let (running, saved) = (self.directory.join("nodes"), self.path(slot, "kept"));
+        for node in self.environment().nodes() {
             let data = systems::data_dir(node.as_ref());
             let relative = std::path::absolute(&running)
                 .ok()
@@ -305,7 +338,7 @@ impl Restarts {
             ("system".into(), system.name().into()),
             ("state".into(), spec.prefill.0.to_string()),
             ("upkeep".into(), (spec.upkeep == Some(true)).to_string()),
-            ("environment".into(), self.environment.name().into()),
+            ("environment".into(), self.environment().name().into()),
         ];
         let load = spec.background.clone().unwrap_or_default();
         facts.push((
@@ -328,7 +361,7 @@ impl Restarts {
                 facts.extend(hash(&path).map(|hash| (format!("file {}", path.display()), hash)));
             }
         }
-        let nodes = self.environment.nodes().iter();
+        let nodes = self.environment().nodes().iter();
         facts.extend(nodes.map(|node| (node.id().to_string(), node.addr().to_string())));
         facts.extend(
             checked

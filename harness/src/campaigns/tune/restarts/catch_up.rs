@@ -35,20 +35,17 @@ impl Restarts {
     /// Returns the time from the follower's start until it has caught up, and whether it needed a snapshot, if that is known.
     pub async fn catch_up(
         &mut self,
-        variant: usize,
+        slot: usize,
         checked: &mut ValidatedSpec,
         absence: &Absence<'_>,
         progress: &Progress,
     ) -> Result<(WaitTime, Option<bool>)> {
-        checked.system = self.prepared(variant, checked).await?;
-        let (system, environment) = (checked.system.as_ref(), self.environment.clone());
-        let (nodes, marker) = (
-            self.directory.join("nodes"),
-            self.path(variant, "nodes.txt"),
-        );
+        checked.system = self.prepared(slot, checked).await?;
+        let (system, environment) = (checked.system.as_ref(), self.environment().clone());
+        let (nodes, marker) = (self.directory.join("nodes"), self.path(slot, "nodes.txt"));
         std::fs::remove_file(&marker).harness_at(&marker)?;
         files::remove_dir(&nodes)?;
-        rename(&self.path(variant, "kept"), &nodes)?;
+        rename(&self.path(slot, "kept"), &nodes)?;
         self.resume(checked).await?;
 
         let (leader, _) = self.leader_index(system).await?;
@@ -98,8 +95,8 @@ impl Restarts {
                     patterns.iter().any(|pattern| text.contains(pattern))
                 })
             });
-        self.keep(variant, checked).await?;
-        self.seal(variant)?;
+        self.keep(slot, checked).await?;
+        self.seal(slot)?;
         Ok((waited, installed.map(|count| count > 0).or(logged)))
     }
 

@@ -1,11 +1,14 @@
 //! Writes what a variant adds to the base state: two loads that measure its costs, and then the writes that fill its log.
 //!
-//! The two loads are the same for all variants. The last part is a feedback loop on the measured log length, so the crash comes
-//! just before a checkpoint no matter when the earlier ones happened.
+//! The two loads are the same for all variants. A short interval then gets about as many writes as fill the longest log, because
+//! writes also fragment a database and add log files, whatever the setting is. The last part is a feedback loop on the measured
+//! log length, so the crash comes just before a checkpoint no matter when the earlier ones happened.
 
 use super::{Log, POLL_INTERVAL, Restarts, nominal_time, overwrites};
 use crate::campaigns::tune::design::number_of;
-use crate::campaigns::tune::design::sized::{target_log, writes_per_unit};
+use crate::campaigns::tune::design::sized::{
+    CYCLES_TO_ALIGN, LOG_FILL, is_time, target_log, writes_per_unit,
+};
 use crate::exit::Result;
 use crate::progress::Progress;
 use crate::run::READY_TIMEOUT;
@@ -16,6 +19,7 @@ use results::amounts::count;
 use results::statistics::{median, quantile};
 use results::sweep::{Cost, Scenario};
 use results::tune::{Design, LoadCosts, Sizing, Tuning};
+use std::cell::Cell;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use systems::IntervalSetting;
@@ -55,18 +59,20 @@ struct Writer<'a> {
     tail: &'a Tail<'a>,
     checked: &'a ValidatedSpec,
     maintenance: Maintenance<'a>,
+    /// Number of writes so far.
+    written: Cell<u64>,
 }
 
 impl Restarts {
     /// Builds the state of a variant on its base state, and keeps it. Returns the costs, and the log length if it is known.
     pub async fn write_tail(
         &mut self,
-        variant: usize,
+        slot: usize,
         checked: &ValidatedSpec,
         tail: &Tail<'_>,
     ) -> Result<(Cost, LoadCosts, Option<u64>)> {
         let (system, bytes) = (checked.system.as_ref(), checked.spec.prefill.0);
-        files::remove_dir(&self.path(variant, ""))?;
+        files::remove_dir(&self.path(slot, ""))?;
         let is_clonable = system.tunable().is_some();
         if is_clonable {
             self.clone_base(checked, bytes).await?;
@@ -81,6 +87,7 @@ impl Restarts {
             checked,
             maintenance: Maintenance::new(system, &checked.spec, tail.progress)
                 .with_max_period(MAX_MAINTENANCE_PERIOD),
+            written: Cell::new(0),
         };
         let load = async { Ok((writer.measure_costs().await?, writer.fill_log().await?)) };
         let (((cost, mut costs), log), peaks) = self.with_peaks(system, load).await?;
@@ -88,12 +95,13 @@ impl Restarts {
         let floats = |peaks: &[u64]| peaks.iter().map(|bytes| *bytes as f64).collect();
         (costs.memory_bytes, costs.disk_bytes) = (floats(&peaks.memory), floats(&peaks.disk));
         costs.log_bytes = log.and_then(|log| log.bytes);
-        self.keep(variant, checked).await?;
+        costs.writes = Some(writer.written.get());
+        self.keep(slot, checked).await?;
         // Catch-up trials run on the kept files themselves, which therefore must not be shared.
         if is_clonable && tail.tuning.after != Scenario::Lag {
-            self.share_with_base(variant, bytes)?;
+            self.share_with_base(slot, bytes)?;
         }
-        self.seal(variant)?;
+        self.seal(slot)?;
         Ok((cost, costs, log.map(|log| log.writes)))
     }
 }
@@ -149,10 +157,29 @@ impl Writer<'_> {
         let number = settings
             .get(setting.key)
             .and_then(|value| number_of(setting, value));
-        let mut written = sizing.unpaced_writes + sizing.paced_writes;
-        if self.checked.system.tunable().is_none() {
-            written += Writes::filling(state_bytes, Duration::ZERO).count;
+        let interval_for = |checkpoint_bytes| {
+            let per_unit = writes_per_unit(setting.unit, tuning, design, checkpoint_bytes);
+            number.map(|number| number as f64 * per_unit)
+        };
+        let longest = target_log(design, setting.unit, None, state_bytes);
+        let own = interval_for(state_bytes).map_or(longest, |writes| writes.min(longest));
+        if is_time(setting.unit) {
+            return self.fill_by_time(interval_for(state_bytes), longest).await;
         }
+        if sizing.clusters.is_some() {
+            // The loop below adds half an interval on average.
+            let padding = (LOG_FILL * longest - own / 2.0) as u64;
+            self.write(
+                "same writes",
+                padding.saturating_sub(self.written.get()),
+                None,
+            )
+            .await?;
+        }
+        let prefill = match self.checked.system.tunable() {
+            Some(_) => 0,
+            None => Writes::filling(state_bytes, Duration::ZERO).count,
+        };
         let mut attempt = 0;
         loop {
             self.maintenance.once().await;
@@ -161,8 +188,8 @@ impl Writer<'_> {
             let checkpoint_bytes = log
                 .and_then(|log| log.checkpoint_bytes)
                 .unwrap_or(state_bytes);
-            let per_unit = writes_per_unit(setting.unit, tuning.write_bytes, checkpoint_bytes);
-            let interval = number.map(|number| number as f64 * per_unit);
+            let (interval, written) =
+                (interval_for(checkpoint_bytes), prefill + self.written.get());
             let target = target_log(design, setting.unit, interval, state_bytes);
             // Without a measurement, assume that every checkpoint came exactly on time.
             let length = log.map_or(written as f64 % interval.unwrap_or(f64::INFINITY), |log| {
@@ -175,8 +202,33 @@ impl Writer<'_> {
             let missing = (target - length) as u64;
             self.write(&format!("fill the log, attempt {attempt}"), missing, None)
                 .await?;
-            written += missing;
         }
+    }
+
+    /// Like [`Self::fill_log`], for checkpoints on a timer. Both arguments are in writes at the write rate.
+    async fn fill_by_time(&self, interval: Option<f64>, longest: f64) -> Result<Option<Log>> {
+        let (restarts, rate) = (self.restarts, self.tail.design.writes_per_s);
+        if self.tail.sizing.keeps_only_checkpoints() && restarts.log(self.checked).await.is_none() {
+            // There is no log to fill.
+            return Ok(None);
+        }
+        let Some(interval) = interval.filter(|writes| *writes <= longest) else {
+            self.write("fill the log", longest as u64, None).await?;
+            return Ok(restarts.log(self.checked).await);
+        };
+        self.write(
+            "same writes",
+            (CYCLES_TO_ALIGN * (longest - interval)) as u64,
+            None,
+        )
+        .await?;
+        let end = restarts.await_end_of_cycle(
+            self.checked.system.as_ref(),
+            Duration::from_secs_f64(interval / rate),
+        );
+        let (_, writes) = restarts.write_during(self.checked, rate, end).await?;
+        self.written.update(|written| written + writes);
+        Ok(restarts.log(self.checked).await)
     }
 
     /// Sends one load. Returns its latencies if it is paced, and the boundaries of its windows.
@@ -228,6 +280,7 @@ impl Writer<'_> {
             never = marking => never,
         };
         marks.push(mark(total));
+        self.written.update(|written| written + total);
         Ok((latencies, marks))
     }
 }

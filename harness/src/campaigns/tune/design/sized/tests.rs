@@ -4,7 +4,7 @@ use super::*;
 use crate::campaigns::tune::steps::{self, TuningStep};
 use results::statistics::random::Random;
 use results::sweep::{Cell, Recovered, Repeat, WaitTime};
-use results::tune::{Dimension, Outcome, Purpose, Tradeoff, Trial};
+use results::tune::{Dimension, LoadCosts, Outcome, Purpose, Sample, Tradeoff, Trial};
 use std::collections::BTreeSet;
 
 const MIB: u64 = 1 << 20;
@@ -30,6 +30,10 @@ struct Case {
     trial_s: Option<fn(f64) -> f64>,
     /// Recovery time for a state in MiB and a log in entries.
     recovery_ms: fn(f64, f64) -> f64,
+    /// Write latency, and the period that a power loss takes, for a log in entries.
+    p99_ms: fn(f64) -> f64,
+    lost_ms: fn(f64) -> f64,
+    rpo_s: Option<f64>,
 }
 
 const CASE: Case = Case {
@@ -44,13 +48,16 @@ const CASE: Case = Case {
     free_disk_bytes: u64::MAX,
     trial_s: None,
     recovery_ms: |mib, log| 300.0 + 10.0 * mib + 0.02 * log,
+    p99_ms: |log| 1e6 / log,
+    lost_ms: |_| 0.0,
+    rpo_s: None,
 };
 
 impl Case {
     fn plan(&self) -> Result<(Tuning, Plan), String> {
         let tuning: Tuning = serde_json::from_value(serde_json::json!({
             "name": "planted", "seed": self.seed, "system": "planted", "started": "", "version": "", "resume": "", "machine": [],
-            "setting": "every", "unit": self.setting.unit, "from": 1, "to": 1_000_000, "target": {"rto_ms": self.rto_ms},
+            "setting": "every", "unit": self.setting.unit, "from": 1, "to": 1_000_000, "target": {"rto_ms": self.rto_ms, "rpo_s": self.rpo_s},
             "after": "kill-all", "budget_s": 600.0, "aimed_per_s": 2_000.0, "write_bytes": 1_024,
             "design": {"settings": {"every": self.store_default.min(1_000).to_string()}, "fixed_prefill": true},
         }))
@@ -90,7 +97,12 @@ impl Case {
 
     /// Returns the findings and the text of the report.
     fn simulate(&self) -> (Tradeoff, String) {
-        let (mut tuning, Plan { design, sizing, .. }) = self.plan().unwrap();
+        let (
+            mut tuning,
+            Plan {
+                design, mut sizing, ..
+            },
+        ) = self.plan().unwrap();
         tuning.design = Some(design.clone());
         let state = |variant: usize| {
             let smaller = sizing
@@ -102,6 +114,20 @@ impl Case {
             let bytes = smaller.map_or(design.prefill_bytes, |candidate| candidate.bytes);
             ((bytes / MIB) as f64, level.unwrap().log.unwrap())
         };
+        for level in &design.factors[0].levels {
+            let (variant, log, mut costs) =
+                (level.variant, level.interval.unwrap(), LoadCosts::default());
+            costs.p99_ms = vec![(self.p99_ms)(log); 2];
+            let lost_ms = (self.lost_ms)(log);
+            sizing.samples.extend([
+                Sample::Load { variant, costs },
+                Sample::PowerLoss {
+                    variant,
+                    lost: WaitTime::Ms(lost_ms),
+                    is_back_at_checkpoint: lost_ms > 0.0,
+                },
+            ]);
+        }
         let (mut random, mut states) = (Random::new(self.seed), BTreeSet::new());
         while let Some(step) = steps::next_step(&tuning, &design, Some(&sizing), |variant| {
             states.contains(&variant)
@@ -119,6 +145,9 @@ impl Case {
             };
             for purpose in purposes {
                 let (mut repeat, mut seconds) = (Repeat::default(), design.setup_s + design.load_s);
+                if let Purpose::State { log: Some(log), .. } = purpose {
+                    repeat.cost.p99_ms = Some((self.p99_ms)(log as f64));
+                }
                 if let Purpose::Recovery { variant, .. } = purpose {
                     let (mib, log) = state(variant);
                     let ms = (self.recovery_ms)(mib, log) + 30.0 * random.normal();
@@ -146,7 +175,10 @@ impl Case {
         }
         let tradeoff = Tradeoff::new(&tuning, &sizing);
         let document = tradeoff.document(&tuning, &sizing);
-        assert!(document.html().contains("Cold recovery time (RTO)"));
+        let (page, measured) = (document.html(), size(design.prefill_bytes));
+        assert!(page.contains(&format!("Cold recovery time (RTO), measured at {measured}")));
+        let is_predicted = tradeoff.prediction.recovery(0, self.state_bytes).is_some();
+        assert_eq!(page.contains("p95, predicted for"), is_predicted);
         (
             tradeoff,
             document.terminal(false).split_whitespace().join(" "),
@@ -214,17 +246,22 @@ fn a_plan_that_exceeds_the_free_disk_space_is_refused() {
 }
 
 #[test]
-fn long_restarts_reduce_the_state_so_that_every_interval_is_measured() {
-    let plan = |restart_s_per_mib| {
+fn long_restarts_first_cost_intervals_and_then_reduce_the_state() {
+    let plan = |mib: u64, restart_s_per_mib| {
         let case = Case {
-            state_bytes: 256 * MIB,
+            state_bytes: mib * MIB,
             restart_s_per_mib,
             ..CASE
         };
         case.plan().unwrap().1
     };
-    assert_eq!(plan(0.001).design.prefill_bytes, 256 * MIB);
-    let reduced = plan(0.04);
+    assert_eq!(plan(256, 0.001).design.prefill_bytes, 256 * MIB);
+    let Plan { design, .. } = plan(256, 0.04);
+    assert_eq!(
+        (design.prefill_bytes, design.factors[0].levels.len()),
+        (256 * MIB, 3)
+    );
+    let reduced = plan(1_024, 0.02);
     assert!(reduced.design.prefill_bytes <= 128 * MIB);
     assert_eq!(reduced.design.factors[0].levels.len(), 5);
     assert!(reduced.min_s <= PLANNED_SHARE * 600.0);
@@ -241,7 +278,7 @@ fn followers_that_are_slow_to_catch_up_reduce_the_state() {
         };
         case.plan().unwrap().1.design.prefill_bytes
     };
-    assert!(measured_bytes(0.1) < measured_bytes(0.0));
+    assert!(measured_bytes(0.3) < measured_bytes(0.0));
 }
 
 #[test]
@@ -337,4 +374,47 @@ fn a_log_that_is_too_long_to_write_is_extrapolated_only_if_the_fit_holds() {
         "{report}"
     );
     assert!(recommended(&quadratic) < Some(100_000), "{report}");
+}
+
+#[test]
+fn a_setting_that_meets_the_target_is_changed_only_for_a_measured_gain() {
+    let (_, report) = CASE.simulate();
+    assert!(
+        report.contains(
+            "Use every=30000: it meets RTO 2.00 s, with 34.4 ms of p99 latency instead of 1.03 s."
+        ),
+        "{report}"
+    );
+
+    let (same_costs, report) = Case {
+        p99_ms: |_| 5.0,
+        ..CASE
+    }
+    .simulate();
+    assert_eq!(recommended(&same_costs), Some(1_000), "{report}");
+    assert!(report.contains("Keep every=1000"), "{report}");
+
+    let (early_gain, report) = Case {
+        p99_ms: |log| 1e6 / log.min(3_000.0),
+        ..CASE
+    }
+    .simulate();
+    assert_eq!(recommended(&early_gain), Some(3_000), "{report}");
+}
+
+#[test]
+fn a_longer_interval_that_loses_more_writes_needs_an_rpo_that_allows_it() {
+    for (rpo_s, expected) in [
+        (None, Some(1_000)),
+        (Some(6.0), Some(10_000)),
+        (Some(0.1), None),
+    ] {
+        let (tradeoff, report) = Case {
+            lost_ms: |log| log / 2.0,
+            rpo_s,
+            ..CASE
+        }
+        .simulate();
+        assert_eq!(recommended(&tradeoff), expected, "{report}");
+    }
 }

@@ -1,0 +1,212 @@
+//! The trials that build the states of the variants, and recover from them.
+
+use super::Trials;
+use crate::campaigns::tune::cache::Cache;
+use crate::campaigns::tune::design::sized::is_time;
+use crate::campaigns::tune::page_cache::PageCache;
+use crate::campaigns::tune::restarts::{Absence, Restart, Restarts, Tail, state_timeout};
+use crate::exit::Result;
+use crate::run::prepare::{self, ValidatedSpec};
+use crate::spec::{Setting, Size, Span};
+use itertools::Itertools;
+use results::sweep::{Recovered, Repeat, Scenario, WaitTime};
+use results::trials;
+use results::tune::{BASELINE, Purpose, Sample, Sizing};
+use std::time::Duration;
+use systems::{IntervalSetting, Unit};
+
+/// Rounds that also have warm restarts. They are only reported, so a few are enough.
+const WARM_ROUNDS: [u32; 5] = [2, 5, 10, 13, 18];
+/// An interval in entries has this value while the base state is loaded, whatever the user's setting is.
+const LOADING_INTERVAL: u64 = 1_000;
+
+impl Trials<'_> {
+    /// Returns the slot of each cluster of a variant.
+    pub(super) fn slots(&self, variant: usize) -> Vec<usize> {
+        let clusters = self.sizing.as_ref().map_or(1, Sizing::cluster_count) as usize;
+        Vec::from_iter((0..clusters).map(|cluster| variant + cluster * self.design.variants.len()))
+    }
+
+    /// Returns the spec with which a base state is loaded, and the number of writes that trigger a checkpoint under it.
+    pub(super) fn loading(
+        &self,
+        setting: IntervalSetting,
+        bytes: u64,
+    ) -> Result<(ValidatedSpec, u64)> {
+        let (mut spec, mut flush_writes) = (self.engine.base.clone(), 0);
+        (spec.nodes, spec.prefill) = (self.timed_nodes(), Size(bytes));
+        let mut set = |number| {
+            spec.settings
+                .insert(setting.key.to_owned(), Setting(setting.unit.text(number)))
+        };
+        if setting.unit == Unit::Entries {
+            let interval = LOADING_INTERVAL.min(setting.to).max(setting.from);
+            set(interval);
+            flush_writes = interval + interval / 10;
+        } else if is_time(setting.unit) {
+            set(setting.from);
+        }
+        Ok((
+            prepare::check(spec, self.engine.binary.clone())?,
+            flush_writes,
+        ))
+    }
+
+    /// Provides the base state of every size in the plan. Each is loaded on top of the next smaller one.
+    async fn provide_bases(
+        &self,
+        restarts: &Restarts,
+        sizing: &Sizing,
+        setting: IntervalSetting,
+    ) -> Result<()> {
+        let cache = Cache {
+            directory: &sizing.cache,
+            max_bytes: sizing.max_cache_bytes,
+        };
+        let (progress, mut smaller) = (self.session.progress(), None);
+        let sizes = sizing.smaller.iter().map(|state| state.bytes);
+        for bytes in sizes.chain([self.design.prefill_bytes]).sorted().dedup() {
+            let (checked, flush_writes) = self.loading(setting, bytes)?;
+            if let Some(source) = &sizing.source {
+                return restarts
+                    .import_base(&checked, source, flush_writes, progress)
+                    .await;
+            }
+            let provided = restarts.provide_base(&checked, smaller, flush_writes, &cache, progress);
+            provided
+                .await
+                .map_err(|failure| failure.context("base state"))?;
+            smaller = Some(bytes);
+        }
+        Ok(())
+    }
+
+    /// Builds the clusters of a variant that are missing.
+    pub(super) async fn state(&mut self, restarts: &mut Restarts, variant: usize) -> Result<()> {
+        let checked = self.timed(variant)?;
+        let setting = self.interval_setting(&checked)?;
+        let needs_bases = checked.system.tunable().is_some() && !self.has_bases;
+        if let Some(sizing) = self.sizing.as_ref().filter(|_| needs_bases) {
+            self.provide_bases(restarts, sizing, setting).await?;
+            self.has_bases = true;
+            // Record this time separately, so that it does not inflate the estimate for the next state.
+            self.record(Purpose::Pilot, BASELINE, Repeat::default())?;
+        }
+        for (cluster, slot) in (1..).zip(self.slots(variant)) {
+            if !restarts.has_state(slot) {
+                let (name, left) = (self.name(variant), Span::whole_seconds(self.left()));
+                self.session
+                    .progress()
+                    .phase("state", &format!("{name}, cluster {cluster} ({left} left)"));
+                let built = self.build(restarts, variant, slot, setting).await;
+                built.map_err(|failure| failure.context(name))?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn build(
+        &mut self,
+        restarts: &mut Restarts,
+        variant: usize,
+        slot: usize,
+        setting: IntervalSetting,
+    ) -> Result<()> {
+        let (checked, progress) = (self.timed(variant)?, self.session.progress());
+        let (cost, log) = if let Some(sizing) = &self.sizing {
+            let tail = Tail {
+                tuning: &self.tuning,
+                design: &self.design,
+                sizing,
+                setting,
+                progress,
+            };
+            let (cost, costs, log) = restarts.write_tail(slot, &checked, &tail).await?;
+            self.add_sample(Sample::Load { variant, costs })?;
+            (cost, log)
+        } else {
+            restarts
+                .write_state(slot, &checked, &self.design, self.tuning.seed, progress)
+                .await?
+        };
+        let repeat = Repeat {
+            cost,
+            ..Repeat::default()
+        };
+        self.record(Purpose::State { variant, log }, variant, repeat)
+    }
+
+    /// Measures the recovery of a variant that is checked against the RTO, and in some rounds a warm restart as well.
+    pub(super) async fn recover(
+        &mut self,
+        restarts: &mut Restarts,
+        variant: usize,
+        round: u32,
+    ) -> Result<Recovered> {
+        let (mut checked, slots) = (self.timed(variant)?, self.slots(variant));
+        let slot = slots[round as usize % slots.len()];
+        let rto = Duration::from_secs_f64(self.tuning.target.rto_ms.unwrap_or_default() / 1e3);
+        let limit = state_timeout(&checked).max(2 * rto);
+        let Some(sizing) = &self.sizing else {
+            let restart = restarts.recover(slot, &checked, PageCache::Warm, limit);
+            return Ok(restart.await?.recovered);
+        };
+        if self.tuning.after == Scenario::Lag {
+            let absence = Absence {
+                design: &self.design,
+                seconds: sizing.away_s,
+                seed: trials::seed(self.tuning.seed, round),
+                limit,
+            };
+            let progress = self.session.progress();
+            let (waited, snapshot) = restarts
+                .catch_up(slot, &mut checked, &absence, progress)
+                .await?;
+            if let Some(snapshot) = snapshot {
+                self.add_sample(Sample::CatchUp { variant, snapshot })?;
+            }
+            return Ok(Recovered {
+                restart: Some(waited),
+                ..Recovered::default()
+            });
+        }
+        let Restart {
+            mut recovered,
+            usage,
+        } = restarts
+            .recover(slot, &checked, PageCache::Cold, limit)
+            .await?;
+        if sizing.is_isolated {
+            recovered.restart = recovered.service;
+            // The rounds go through the measured elections, so that the 95th percentile includes their spread.
+            let election_ms = sizing
+                .elections_ms(variant)
+                .into_iter()
+                .cycle()
+                .nth(round as usize);
+            if let Some(WaitTime::Ms(ms) | WaitTime::LongerThanMs(ms)) = &mut recovered.service {
+                *ms += election_ms.unwrap_or(0.0);
+            }
+        }
+        if let Some((cpu_time, read_bytes)) = usage {
+            let cpu_ms = cpu_time.as_secs_f64() * 1e3;
+            self.add_sample(Sample::Usage {
+                variant,
+                cpu_ms,
+                read_bytes,
+            })?;
+        }
+        let tuned = self.design.factors.first();
+        if tuned.is_some_and(|tuned| tuned.level_of(variant).is_some())
+            && WARM_ROUNDS.contains(&round)
+        {
+            let warm = restarts
+                .recover(slot, &checked, PageCache::Warm, limit)
+                .await?;
+            if let Some(recovery) = warm.recovered.service {
+                self.add_sample(Sample::Warm { variant, recovery })?;
+            }
+        }
+        Ok(recovered)
+    }
+}

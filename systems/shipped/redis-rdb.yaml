@@ -1,0 +1,58 @@
+# One Redis or Valkey server with its default kind of persistence: RDB snapshots, and no append-only file.
+system: redis-rdb
+about: one Redis server with RDB snapshots alone, for `tune`; a crash loses the writes since the last one
+written-for: "7.0"
+package: redis-server
+port: 6379
+
+defaults: {nodes: 1}
+
+settings:
+  save: {default: "10 1", help: "when a snapshot is written: SECONDS CHANGES, as in redis.conf; empty: never", means: interval-seconds-changes}
+  rdbcompression: {default: "yes", one-of: ["yes", "no"], help: whether strings in a snapshot are compressed}
+
+server:
+  version: [redis-server, --version]
+  files:
+    redis.conf: |
+      bind {addr}
+      port 6379
+      dir "{data}"
+      protected-mode no
+      appendonly no
+      save "{set.save}"
+      rdbcompression {set.rdbcompression}
+      crash-memcheck-enabled no
+  start: [redis-server, "{dir}/redis.conf"]
+  ready: {redis: [INFO, persistence], ok: {field.loading: 0}}
+  status: {redis: [INFO, replication], is-leader: {field.role: master}}
+
+backup:
+  full:
+    - redis: [SAVE]
+    - command: [cp, "{data}/dump.rdb", "{backup}"]
+  restore: {command: [cp, "{backup}/dump.rdb", "{data}"]}
+
+tuning:
+  checkpoint-files: dump.rdb
+  backup-file: dump.rdb
+  batch: {size: 256, each: ["{key}", "{value}"], request: {redis: [MSET]}}
+
+operations:
+  read: {redis: [GET, "{key}"], value: json}
+  write: {redis: [SET, "{key}", "{value}"]}
+  cas:
+    redis:
+      - EVAL
+      - if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end redis.call('SET', KEYS[1], ARGV[2]) return 1
+      - 1
+      - "{key}"
+      - "{from}"
+      - "{to}"
+    ok: {json: 1}
+    fail: {json: 0}
+  append: {redis: [RPUSH, "{key}", "{value}"]}
+  list: {redis: [LRANGE, "{key}", 0, -1], value: json}
+
+fail:
+  error: [LOADING, MISCONF, WRONGTYPE, ERR, OOM]
