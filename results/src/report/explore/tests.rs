@@ -145,7 +145,16 @@ fn the_page_draws_an_operation_once_with_both_points() {
     assert_eq!(table.matches("rename a.tmp -&gt; a").count(), 1);
     assert_eq!(table.matches("✓1").count(), 1);
     assert_eq!(table.matches("never reached").count(), 3);
-    assert_has(table, &["href=\"runs/round/1/report.html\""]);
+}
+
+#[test]
+fn a_round_has_a_link_unless_it_was_removed() {
+    let root = tempfile::tempdir().unwrap();
+    let page = || document(&clean(&header()), root.path()).html();
+    let link = "href=\"runs/round/1/report.html\"";
+    assert!(!page().contains(link));
+    std::fs::create_dir_all(root.path().join("runs/round/1")).unwrap();
+    assert_has(&page(), &[link]);
 }
 
 #[test]
