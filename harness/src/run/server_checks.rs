@@ -41,7 +41,7 @@ const CLIENTS: &str = "clients";
 const HELPERS: &str = "helpers";
 /// During a run, the pause after a search of the logs is at least this long, and this multiple of the time that it took.
 const MIN_LOG_SEARCH_PAUSE: Duration = Duration::from_secs(1);
-const LOG_SEARCH_PAUSE_FACTOR: u32 = 100;
+const LOG_SEARCH_PAUSE_FACTOR: u32 = 20;
 
 /// Records the servers that exited after the nemesis stopped supervising them, so that they are checked like other
 /// exits. Returns a remark for each server that could not be inspected.
