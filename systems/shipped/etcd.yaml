@@ -125,8 +125,8 @@ maintenance:
     requests: {post: /v3/maintenance/snapshot, body: {}}
 
 tuning:
-  # From 3.6 on, the default is 10000.
   store-defaults: {snapshot.count: 100000}
+  store-defaults-since: {"3.6": {snapshot.count: 10000}}
   checkpoint-files: "member/snap/*-{index|hex}.snap"
   backup-file: snapshot.db
   batch:

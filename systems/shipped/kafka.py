@@ -1,7 +1,7 @@
-"""A client of Kafka. Argument: the setting `acks`.
+"""A client of Kafka. Arguments: the settings `acks` and `load`.
 
 It asks its own node who leads a partition, and sends each request to that broker once. A log or a list is the records of one key.
-What `write` sends goes to partition 0 and is never read: it is for the prefill and for probes.
+What `write` sends goes where `load` says and is never read: it is for the prefill and for probes.
 """
 import json
 import sys
@@ -13,10 +13,11 @@ from wire import Link, Reader, pack, sized
 
 ALL = -1
 ACKS = ALL if sys.argv[1] == "all" else int(sys.argv[1])
+LOAD = sys.argv[2] if len(sys.argv) > 2 else "partition"
 TOPIC, PARTITIONS = b"shakedown", 8
 # Requests, with the version in which they are made.
 PRODUCE, FETCH, METADATA, CREATE_TOPICS, ELECT_LEADERS, REASSIGN = (0, 3), (1, 4), (3, 7), (19, 2), (43, 1), (45, 0)
-DELETE_RECORDS, DESCRIBE_QUORUM = (21, 1), (55, 0)
+DELETE_RECORDS, DESCRIBE_QUORUM, ALTER_CLIENT_QUOTAS = (21, 1), (55, 0), (49, 0)
 METADATA_TOPIC = b"__cluster_metadata"
 HIGH_WATERMARK = -1
 NOT_ENOUGH_REPLICAS, TOPIC_EXISTS, ELECTION_NOT_NEEDED = 19, 36, 84
@@ -202,6 +203,12 @@ class Cluster:
         answer.take("i"), skip_topic(answer)
         check(answer.take("16xh"))
 
+    def write_metadata(self, key: int, size: int) -> None:
+        """Appends a record of about `size` bytes to the KRaft log, by changing the quota of a client with a long name."""
+        entity = array([sized("h", b"client-id") + sized("h", str(key).ljust(size, "x").encode())])
+        change = array([sized("h", b"producer_byte_rate") + pack("db", time.time_ns() // 1000, 0)])
+        check(self.ask(self.own, ALTER_CLIENT_QUOTAS, array([entity + change]) + b"\0").take("8xh"))
+
     def in_sync_at_leader(self, request: dict) -> int:
         """Returns the smallest number of in-sync replicas that the leader of partition 0 reports."""
         self.partitions()
@@ -238,6 +245,10 @@ def perform(cluster, request):
         return cluster.elect()
     if f == "hand-over":
         return cluster.hand_over(int(value[0][1:]))
+    if f == "write" and LOAD == "metadata":
+        return cluster.write_metadata(key, len(str(value)))
+    if f == "write" and LOAD == "partitions":
+        return cluster.produce(key % PARTITIONS, request, key, value, ACKS)
     partition = 0 if f == "write" else 1 + key % (PARTITIONS - 1)
     if f == "poll":
         return cluster.fetch(partition, request, value)

@@ -13,6 +13,9 @@ settings:
   unclean.election: {default: false, one-of: [false, true], help: a replica that is not in sync may become leader}
   log.segment.bytes: {default: 1073741824, from: 1048576, to: 2147483647, means: interval-bytes, help: "a full segment is synced, and is not checked again after a crash"}
   sync.records: {default: 1000000000, from: 1, to: 1000000000, means: interval-entries, help: "records of a partition between two syncs (log.flush.interval.messages); 1: each is synced"}
+  recovery.threads: {default: 2, from: 1, to: 256, help: "threads that check logs after a crash, one partition each (num.recovery.threads.per.data.dir)"}
+  metadata.snapshot.bytes: {default: 20971520, from: 65536, to: 10000000000, means: interval-bytes, help: "metadata log between two KRaft snapshots (metadata.log.max.record.bytes.between.snapshots)"}
+  load: {default: partition, one-of: [partition, partitions, metadata], help: "where the prefill, the background load and probes write: to one partition, to all eight, or client quotas to the KRaft log"}
   session.ms: {default: 4000, from: 1000, to: 600000, try: [9000], help: "silence after which a broker is fenced or out of sync; Kafka's own defaults are 9000 and 30000"}
   heap.mib: {default: 256, from: 128, to: 1000000, help: heap size of each server}
 
@@ -28,6 +31,8 @@ server:
       log.dirs=data/logs
       log.segment.bytes={set.log.segment.bytes}
       log.flush.interval.messages={set.sync.records}
+      num.recovery.threads.per.data.dir={set.recovery.threads}
+      metadata.log.max.record.bytes.between.snapshots={set.metadata.snapshot.bytes}
       log.index.size.max.bytes=1048576
       log.cleaner.dedupe.buffer.size=4194304
       min.insync.replicas={majority}
@@ -75,5 +80,5 @@ maintenance:
   preferred-leaders: {every: 60s, requests: {client: [elect]}}
 
 client:
-  program: [python3, -S, kafka.py, "{set.acks}"]
+  program: [python3, -S, kafka.py, "{set.acks}", "{set.load}"]
   operations: [write, append, list, send, poll]

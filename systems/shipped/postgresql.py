@@ -1,4 +1,5 @@
 """A client of one PostgreSQL server, by the simple queries of its protocol. Arguments: isolation level, which reads."""
+import json
 import socket
 import struct
 import sys
@@ -89,6 +90,13 @@ def numbers(text):
 
 def perform(connection, request):
     f, key, value = request["f"], request.get("key"), request["value"]
+    if f == "write-batch":
+        rows = ", ".join(f"({k}, '{v}')" for k, v in json.loads(value[0]))
+        connection.query(f"INSERT INTO kv VALUES {rows} ON CONFLICT (k) DO UPDATE SET v = excluded.v")
+        return None
+    if f == "ping":
+        connection.query("SELECT v FROM kv LIMIT 0")
+        return None
     steps = {
         "read": [["r", key, None]],
         "list": [["r", key, None]],

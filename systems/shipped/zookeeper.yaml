@@ -6,8 +6,9 @@ port: 2181
 
 settings:
   reads: {default: sync, one-of: [sync, local], help: "local: each server reads its own state, which may be stale; sync: it first catches up with its leader, which asks no quorum and may just have been replaced"}
-  snap.count: {default: 1000, from: 2, to: 10000000, help: log entries after which a snapshot is written, means: interval-entries}
+  snap.count: {default: 1000, from: 2, to: 10000000, help: "snapCount: a snapshot is written after half to all of this many log entries, at random", means: interval-entries}
   commit.log: {default: 500, from: 1, to: 10000000, help: entries that a leader keeps in memory for followers; ZooKeeper raises anything below 500 to 500}
+  heap.mib: {default: 256, from: 64, to: 1000000, help: heap size of each server}
   home: {default: /usr/share/java, help: "where Debian's package puts zookeeper.jar, or the directory of a release on this machine, with its lib/"}
 
 server:
@@ -27,6 +28,18 @@ server:
       standaloneEnabled=false
       {servers}
     data/myid: "{number}"
+    log-entries.py: |
+      """Prints the number of transactions after the newest snapshot. Arguments: address, directory."""
+      import os
+      import socket
+      import sys
+
+      with socket.create_connection((sys.argv[1], 2181), timeout=5) as server:
+          server.sendall(b"srvr")
+          last = int(server.makefile().read().split("Zxid:")[1].split()[0], 16)
+      snapshots = [int(name.split(".")[1], 16) for name in os.listdir(sys.argv[2]) if name.startswith("snapshot.")]
+      # The upper half of a zxid is the epoch, and a leader begins each with a snapshot.
+      print(max(0, last - max([last >> 32 << 32, *snapshots])))
     backup.py: |
       """Copies the newest complete snapshot and the committed transactions since. Arguments: address, source, destination."""
       import shutil
@@ -100,7 +113,7 @@ server:
   addresses: shared
   start:
     - java
-    - -Xmx256m
+    - -Xmx{set.heap.mib}m
     - -XX:+UseSerialGC
     - -Dzookeeper.snapCount={set.snap.count}
     - -Dzookeeper.commitLogCount={set.commit.log}
@@ -142,6 +155,10 @@ wipe: {}
 backup:
   full: {command: [python3, -S, "{dir}/backup.py", "{addr}", "{data}/version-2", "{backup}"]}
   restore: {command: [cp, -R, "{backup}", "{data}/version-2"]}
+
+tuning:
+  store-defaults: {snap.count: 100000}
+  log-entries: [python3, -S, "{dir}/log-entries.py", "{addr}", "{data}/version-2"]
 
 client:
   program: [python3, -S, zookeeper.py, "{set.reads}"]

@@ -20,6 +20,8 @@ pub struct LogFiles {
     pub checkpoint_modified: Option<SystemTime>,
     /// Size of the log that a restart replays.
     pub log_bytes: Option<u64>,
+    /// Number of entries that a restart replays.
+    pub log_entries: Option<u64>,
 }
 
 /// A system whose state can be cloned: a new cluster, in another directory and with other settings, starts from copies of the
@@ -37,6 +39,11 @@ pub trait Tunable: Send + Sync {
     /// Inspects a data directory on this machine.
     fn log_files(&self, _data: &Path) -> LogFiles {
         LogFiles::default()
+    }
+
+    /// Inspects the log of a running server, on any machine.
+    async fn inspect_log(&self, _node: &NodeId) -> Result<LogFiles> {
+        Ok(LogFiles::default())
     }
 
     /// Returns the name of the only file of a backup, if backups consist of one file.

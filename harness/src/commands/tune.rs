@@ -56,7 +56,7 @@ pub struct TuneArgs {
     pub values: Vec<String>,
     /// Give every variant this many writes, including the prefill, and restart it from the page cache; this bounds the
     /// intervals
-    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(500..=1_000_000_000))]
+    #[arg(long, hide = true, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(500..=1_000_000_000))]
     pub writes: Option<u64>,
     #[command(flatten)]
     pub sizing: Box<sizing::SizingArgs>,
@@ -106,6 +106,9 @@ pub fn run(args: &TuneArgs) -> Result<u8> {
             Some((path, _)) => Store::at(path),
             None => {
                 sizing::check_environment(sizing.as_ref(), session.environment())?;
+                if let Some(need) = sizing::unmet_requirement(args, &checked) {
+                    session.progress().note(&format!("all servers recover together, from the page cache: cold restarts need {need}"));
+                }
                 begin(args, &base, &checked, setting, sizing.as_ref())?
             }
         };
@@ -291,19 +294,24 @@ fn fixes_prefill(args: &TuneArgs) -> bool {
         || args.deployment.prefill.or(args.sizing.state).is_some()
 }
 
-/// Returns whether recoveries can be measured by restarting servers on this machine from copies of their files.
-fn can_restart(args: &TuneArgs, checked: &ValidatedSpec) -> Result<bool> {
+/// Returns what is missing to measure recoveries by restarting servers from copies of their files.
+fn restart_requirement(args: &TuneArgs, checked: &ValidatedSpec) -> Option<&'static str> {
     let system = checked.system.as_ref();
-    Ok(matches!(args.after, Scenario::KillAll | Scenario::Lag)
-        && !prepare::requested_environment(&checked.spec)?.is_remote()
-        && prefill::takes_texts(system)
-        && system.archive().is_none_or(|archive| archive.is_in_run()))
+    if !matches!(args.after, Scenario::KillAll | Scenario::Lag) {
+        Some("--after kill-all or lag")
+    } else if !prefill::takes_texts(system) {
+        Some("a store that accepts text values")
+    } else if system.archive().is_some_and(|archive| !archive.is_in_run()) {
+        Some("a store without an external archive")
+    } else {
+        None
+    }
 }
 
 /// Returns the part of the design that is known before the pilot.
-fn design(args: &TuneArgs, checked: &ValidatedSpec, directory: &Path) -> Result<Design> {
+fn design(args: &TuneArgs, checked: &ValidatedSpec, directory: &Path, has_sizing: bool) -> Result<Design> {
     let (system, spec) = (checked.system.as_ref(), &checked.spec);
-    let can_restart = can_restart(args, checked)?;
+    let can_restart = has_sizing || restart_requirement(args, checked).is_none() && !prepare::requested_environment(spec)?.is_remote();
     let mut conditions = system.versions();
     conditions.push(("nodes".into(), spec.nodes.to_string()));
     let maintenance = Vec::from_iter(
@@ -383,7 +391,7 @@ fn begin(
     let (runs, binary) = (&args.store.runs, args.binary.as_deref());
     let (path, resume) = campaigns::new_dir(runs, "tune", system, seed, binary);
     let background = base.background.clone().unwrap_or_default();
-    let mut design = design(args, checked, &path)?;
+    let mut design = design(args, checked, &path, sizing.is_some())?;
     if let Some(sizing) = sizing {
         design.prefill_bytes = sizing.state_bytes;
         // Write the sizing first, because a directory with a `tune.json` counts as complete.

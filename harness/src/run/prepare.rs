@@ -47,6 +47,11 @@ pub struct Prepared {
 }
 
 impl ValidatedSpec {
+    /// Creates the environment `name` in `dir`, without the disks and clocks that faults need.
+    pub(crate) async fn open_environment(&self, name: &str, dir: &Path, progress: &Progress) -> Result<Arc<dyn Environment>> {
+        open_environment(name, &self.spec, self.system.as_ref(), &self.binary, dir, progress).await
+    }
+
     /// Creates the environment in `dir` and builds the fault plan.
     pub async fn prepare(
         self,
@@ -104,14 +109,9 @@ impl ValidatedSpec {
         // Use a separate instance, because a workload remembers the operations that it has generated.
         let load = workloads::simulate::operations(workload::by_names(&spec.workloads)?.as_ref());
         let probes = Requests::choose(|op| system.supports(op), &load);
-        let name = choice.name.as_str();
-        let environment = match environments::by_name(name) {
-            _ if system.servers().is_none() => None,
-            Some(known) if known.elsewhere => {
-                let required = system.requirements()?;
-                Some(machines::open_for(name, &spec, dir, binary.path(), required, progress).await?)
-            }
-            _ => Some(testbed::open(name, spec.nodes, dir).await?),
+        let environment = match system.servers() {
+            Some(_) => Some(open_environment(&choice.name, &spec, system.as_ref(), &binary, dir, progress).await?),
+            None => None,
         };
         if let Some(environment) = &environment
             && let Err(error) =
@@ -135,6 +135,14 @@ impl ValidatedSpec {
             missing,
             explorer,
         })
+    }
+}
+
+async fn open_environment(name: &str, spec: &Spec, system: &dyn System, binary: &Binary, dir: &Path, progress: &Progress) -> Result<Arc<dyn Environment>> {
+    if environments::by_name(name).is_some_and(|known| known.elsewhere) {
+        machines::open_for(name, spec, dir, binary.path(), system.requirements()?, progress).await
+    } else {
+        Ok(testbed::open(name, spec.nodes, dir).await?)
     }
 }
 

@@ -37,6 +37,21 @@ impl NodeContext {
         Ok(self.run_logged(argv, shown, "prepare.log", timeout).await?)
     }
 
+    /// Like [`Self::run`], and returns the end of what the command has printed. One such command runs at a time.
+    pub(super) async fn output(&self, argv: &[String]) -> Result<String> {
+        self.output_on_host(&self.in_context(argv.to_vec(), None)?, &argv.join(" ")).await
+    }
+
+    /// Like [`Self::output`], outside any container.
+    pub(super) async fn output_on_host(&self, argv: &[String], shown: &str) -> Result<String> {
+        const FILE: &str = "query.log";
+        const MAX_BYTES: u64 = 1 << 20;
+        let log = self.node.dir().join(FILE);
+        self.node.write(&log, b"").await?;
+        self.run_logged(argv, shown, FILE, PREPARE_TIMEOUT).await?;
+        Ok(String::from_utf8_lossy(&self.node.read(&log, None, MAX_BYTES).await?).into_owned())
+    }
+
     /// Like [`Self::run_on_host`], with the output appended to the node's file `output`. Commands that run at the same
     /// time need different files.
     pub(super) async fn run_logged(

@@ -168,6 +168,12 @@ impl Server {
 
     /// Returns the `retained-entries-since` entry that applies to a server that prints this version line.
     pub(super) fn retained_entries_for(&self, version: &str) -> Option<u64> {
+        for_version(&self.keeps_entries_since, version).copied()
+    }
+}
+
+/// Returns the entry of the highest version that is not above the one in a server's version line.
+pub(super) fn for_version<'a, T>(since: &'a BTreeMap<String, T>, version: &str) -> Option<&'a T> {
         let numbers = |word: &str| -> Vec<u64> {
             word.split('.')
                 .map_while(|number| number.parse().ok())
@@ -175,14 +181,8 @@ impl Server {
         };
         let tokens = version.split(|c: char| c != '.' && !c.is_ascii_digit());
         let version = tokens.map(numbers).find(|numbers| numbers.len() > 1)?;
-        let all = self
-            .keeps_entries_since
-            .iter()
-            .map(|(since, retained)| (numbers(since), *retained));
-        all.filter(|(since, _)| !since.is_empty() && *since <= version)
-            .max()
-            .map(|(_, retained)| retained)
-    }
+    let all = since.iter().map(|(since, entry)| (numbers(since), entry));
+    all.filter(|(since, _)| !since.is_empty() && *since <= version).max_by(|a, b| a.0.cmp(&b.0)).map(|(_, entry)| entry)
 }
 
 /// A duration that is parsed from a number and a unit, such as `30s`.

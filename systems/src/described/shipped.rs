@@ -24,13 +24,14 @@ macro_rules! shipped {
 }
 
 /// The built-in descriptions, in display order.
-const ALL: [Shipped; 13] = [
+const ALL: [Shipped; 14] = [
     shipped!("etcd"),
     shipped!("rqlite"),
     shipped!("redis-sentinel"),
     shipped!("redis-cluster", "redis-cluster.py", "lines.py"),
     shipped!("redis-rdb"),
     shipped!("postgresql", "postgresql.py", "lines.py"),
+    shipped!("postgresql-single", "postgresql.py", "lines.py"),
     shipped!("galera", "galera.py", "lines.py"),
     shipped!("zookeeper", "zookeeper.py", "lines.py"),
     shipped!("nats", "nats.py", "lines.py"),

@@ -1,10 +1,13 @@
 //! The section `tuning` of a description: the store's own defaults, its log and checkpoint files, and batch loading.
 
+mod files;
+
+use files::{FilePattern, MatchedFile};
 use super::body::Body;
-use super::description::Setting;
+use super::description::{Setting, for_version};
 use super::request::Request;
 use super::template::{Check, Placeholder, Resolver, Template, fill_all};
-use super::{Described, operations, redis};
+use super::{Described, NodeContext, operations, redis};
 use crate::backups::Backup;
 use crate::{Error, LogFiles, Result, Tunable};
 use async_trait::async_trait;
@@ -13,13 +16,10 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::fs::{self, Metadata};
-use std::path::{Component, Path};
+use std::path::Path;
 use std::time::Duration;
 use testbed::NodeId;
 
-/// Placeholders for the log index in a file name, each with its radix.
-const INDEX_PLACEHOLDERS: [(&str, u32); 2] = [("{index}", 10), ("{index|hex}", 16)];
 const MAX_BATCH_SIZE: usize = 10_000;
 
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
@@ -28,6 +28,12 @@ const MAX_BATCH_SIZE: usize = 10_000;
 pub(crate) struct Section {
     /// For each interval setting, the value that the store uses when it is not configured.
     store_defaults: BTreeMap<String, Template>,
+    /// Overrides `store-defaults` for the given version and later ones.
+    store_defaults_since: BTreeMap<String, BTreeMap<String, Template>>,
+    /// A command that prints the number of log entries that a restart would replay.
+    log_entries: Vec<Template>,
+    /// A command that prints the number of log bytes that a restart would replay.
+    log_bytes: Vec<Template>,
     /// The checkpoint files. The file name may contain `*`, and `{index}` or `{index|hex}`.
     checkpoint_files: Option<FilePattern>,
     /// The files that a restart replays. The file name may contain `*`.
@@ -46,81 +52,8 @@ struct Batch {
     /// One write. An HTTP request gets the JSON array of all writes as `{batch}`; a Redis command gets their words appended.
     #[schemars(with = "serde_json::Value")]
     each: Body,
-    /// An HTTP request with `{batch|json}` in its body, or a Redis command.
+    /// An HTTP request with `{batch|json}` in its body, a call of the client program with `{batch}`, or a Redis command.
     request: Request,
-}
-
-/// A path below the data directory. Its file name may contain `*` and one of [`INDEX_PLACEHOLDERS`].
-#[derive(Clone, Debug, Deserialize, JsonSchema)]
-#[serde(try_from = "String")]
-#[schemars(description = "A path below the data directory.")]
-struct FilePattern {
-    directory: String,
-    /// The file name, with `*` in place of the index.
-    name: String,
-    /// Which `*` is the index, and its radix.
-    index: Option<(usize, u32)>,
-}
-
-impl TryFrom<String> for FilePattern {
-    type Error = String;
-
-    fn try_from(text: String) -> std::result::Result<Self, String> {
-        let (directory, name) = text.rsplit_once('/').unwrap_or(("", &text));
-        let (mut name, mut index) = (name.to_owned(), None);
-        for (placeholder, radix) in INDEX_PLACEHOLDERS {
-            if let Some((before, after)) = name.split_once(placeholder).filter(|_| index.is_none())
-            {
-                index = Some((before.matches('*').count(), radix));
-                name = format!("{before}*{after}");
-            }
-        }
-        let mut components = Path::new(&text).components();
-        if name.is_empty()
-            || name.contains('{')
-            || directory.contains(['*', '{'])
-            || !components.all(|part| matches!(part, Component::Normal(_)))
-        {
-            return Err(format!(
-                "{text:?} must be a path below the data directory; only its file name may contain `*` and one `{{index}}` or \
-                 `{{index|hex}}`"
-            ));
-        }
-        Ok(Self {
-            directory: directory.to_owned(),
-            name,
-            index,
-        })
-    }
-}
-
-impl FilePattern {
-    /// Returns the matching files, each with the index in its name if the pattern has one.
-    fn find(&self, data: &Path) -> Vec<(Option<u64>, Metadata)> {
-        let entries = fs::read_dir(data.join(&self.directory));
-        let matching = entries.into_iter().flatten().flatten().filter_map(|entry| {
-            let name = entry.file_name().into_string().ok()?;
-            let parts = captures(&self.name, &name)?;
-            let index = match self.index {
-                Some((part, radix)) => Some(u64::from_str_radix(parts[part], radix).ok()?),
-                None => None,
-            };
-            Some((index, entry.metadata().ok()?))
-        });
-        matching.collect()
-    }
-}
-
-/// Returns the text that each `*` of `pattern` matches in `name`, or `None` if the name does not match.
-fn captures<'a>(pattern: &str, name: &'a str) -> Option<Vec<&'a str>> {
-    let Some((prefix, rest)) = pattern.split_once('*') else {
-        return (pattern == name).then(Vec::new);
-    };
-    let name = name.strip_prefix(prefix)?;
-    (0..=name.len()).find_map(|end| {
-        let (captured, after) = name.split_at_checked(end)?;
-        Some([vec![captured], captures(rest, after)?].concat())
-    })
 }
 
 impl Section {
@@ -130,7 +63,10 @@ impl Section {
         settings: &BTreeMap<String, Setting>,
         known: Check<'_>,
     ) -> std::result::Result<(), (&'static str, String)> {
-        for (key, value) in &self.store_defaults {
+        for (path, command) in [("tuning.log-entries", &self.log_entries), ("tuning.log-bytes", &self.log_bytes)] {
+            command.iter().try_for_each(|word| word.check(known)).map_err(|problem| (path, problem))?;
+        }
+        for (key, value) in self.store_defaults.iter().chain(self.store_defaults_since.values().flatten()) {
             let setting = settings.get(key).ok_or("there is no such setting".into());
             setting
                 .and_then(|setting| setting.accept(&value.literal().unwrap_or_default()))
@@ -150,21 +86,54 @@ impl Section {
         })
     }
 
-    fn log_files(&self, data: &Path) -> LogFiles {
-        let mut found = LogFiles::default();
-        if let Some(pattern) = &self.checkpoint_files {
-            let files = pattern.find(data).into_iter();
-            let newest = files.max_by_key(|(index, file)| (*index, file.modified().ok()));
-            found.checkpoint_bytes = newest.as_ref().map(|(_, file)| file.len());
-            found.checkpoint_modified = newest.as_ref().and_then(|(_, file)| file.modified().ok());
-            let index = newest.and_then(|(index, _)| index).unwrap_or(0);
-            found.checkpoint_index = pattern.index.map(|_| index);
-        }
-        if let Some(pattern) = &self.log_files {
-            found.log_bytes = Some(pattern.find(data).iter().map(|(_, file)| file.len()).sum());
-        }
-        found
+    /// Returns the store's default for a setting, in the release that prints this version line.
+    fn store_default(&self, setting: &str, version: Option<&str>) -> Option<String> {
+        let newer = version.and_then(|version| for_version(&self.store_defaults_since, version)?.get(setting));
+        newer.or(self.store_defaults.get(setting))?.literal()
     }
+
+    fn log_files(&self, data: &Path) -> LogFiles {
+        let find = |pattern: &Option<FilePattern>| Some(pattern.as_ref()?.find(data));
+        self.summarize(find(&self.checkpoint_files), find(&self.log_files))
+    }
+
+    async fn inspect_log(&self, node: &NodeContext, is_remote: bool) -> Result<LogFiles> {
+        let [mut checkpoints, mut logs] = [None, None];
+        for (files, pattern) in [(&mut checkpoints, &self.checkpoint_files), (&mut logs, &self.log_files)] {
+            if let Some(pattern) = pattern {
+                *files = Some(pattern.find_on(node, is_remote).await?);
+            }
+        }
+        let found = self.summarize(checkpoints, logs);
+        Ok(LogFiles {
+            log_entries: printed_number(node, &self.log_entries, "tuning.log-entries").await?,
+            log_bytes: printed_number(node, &self.log_bytes, "tuning.log-bytes").await?.or(found.log_bytes),
+            ..found
+        })
+    }
+
+    fn summarize(&self, checkpoints: Option<Vec<MatchedFile>>, logs: Option<Vec<MatchedFile>>) -> LogFiles {
+        let newest = checkpoints.iter().flatten().max_by_key(|file| (file.index, file.modified));
+        let has_index = self.checkpoint_files.as_ref().is_some_and(FilePattern::has_index);
+        LogFiles {
+            checkpoint_index: has_index.then(|| newest.and_then(|file| file.index).unwrap_or(0)),
+            checkpoint_bytes: newest.map(|file| file.bytes),
+            checkpoint_modified: newest.map(|file| file.modified),
+            log_bytes: logs.map(|files| files.iter().map(|file| file.bytes).sum()),
+            log_entries: None,
+        }
+    }
+}
+
+/// Returns the number on the last line that a command prints, or `None` if there is no command.
+async fn printed_number(node: &NodeContext, command: &[Template], field: &str) -> Result<Option<u64>> {
+    if command.is_empty() {
+        return Ok(None);
+    }
+    let output = node.output(&node.command(command, field)?).await?;
+    let last = output.trim().lines().last().unwrap_or_default().trim();
+    let number = last.parse().map_err(|_| Error::Failed(format!("{field}: expected a number, but the command printed {last:?}")))?;
+    Ok(Some(number))
 }
 
 impl Batch {
@@ -194,9 +163,9 @@ impl Batch {
                 Ok(())
             }
             _ if is_redis => Err("for a Redis command, `each` must be a list of strings".into()),
-            _ if has_batch.get() && self.request.body.is_some() => Ok(()),
+            _ if has_batch.get() && (self.request.body.is_some() || !self.request.client.is_empty()) => Ok(()),
             _ => Err(
-                "`request` must be a Redis command, or an HTTP request with `{batch}` in its body"
+                "`request` must be a Redis command, a `client` call with `{batch}`, or an HTTP request with `{batch}` in its body"
                     .into(),
             ),
         }
@@ -238,7 +207,14 @@ fn write_resolver(write: &Op) -> impl Resolver {
 impl Tunable for Described {
     fn store_default(&self, setting: &str) -> Option<String> {
         let section = self.extensions.tuning.as_ref()?;
-        section.store_defaults.get(setting)?.literal()
+        section.store_default(setting, self.version().as_deref())
+    }
+
+    async fn inspect_log(&self, id: &NodeId) -> Result<LogFiles> {
+        match &self.extensions.tuning {
+            Some(section) => section.inspect_log(&self.deployment.on(id)?, self.deployment.installation.elsewhere).await,
+            None => Ok(LogFiles::default()),
+        }
     }
 
     fn log_files(&self, data: &Path) -> LogFiles {
@@ -292,6 +268,7 @@ impl Tunable for Described {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::fs;
     use crate::described::Description;
     use crate::described::description::EmptyResolver;
 
@@ -329,6 +306,7 @@ mod tests {
             checkpoint_index: Some(255),
             checkpoint_bytes: Some(7),
             log_bytes: Some(30),
+            log_entries: None,
         };
         assert_eq!(section.log_files(data.path()), expected);
     }
@@ -350,6 +328,13 @@ mod tests {
             .unwrap()
             .command(&writes, &EmptyResolver);
         assert_eq!(command.unwrap(), ["MSET", "1", "10", "2", "20"]);
+    }
+
+    #[test]
+    fn a_default_depends_on_the_version() {
+        let section = parse("{store-defaults: {every: 9}, store-defaults-since: {'3.6': {every: 2}}}").unwrap();
+        let versions = [None, Some("a 3.5.21"), Some("a 3.6.0"), Some("a 3.10.1")];
+        assert_eq!(versions.map(|version| section.store_default("every", version).unwrap()), ["9", "9", "2", "2"]);
     }
 
     #[test]

@@ -58,6 +58,7 @@ pub(super) fn namespaces() -> io::Result<()> {
     let maps = Maps::for_caller();
     let all = CloneFlags::CLONE_NEWNET
         | CloneFlags::CLONE_NEWNS
+        | CloneFlags::CLONE_NEWIPC
         | CloneFlags::CLONE_NEWPID
         | CloneFlags::CLONE_NEWUTS;
     attempt(move || {

@@ -108,6 +108,7 @@ fn unshare_all() -> Result<()> {
     let (uid, gid) = (geteuid(), getegid());
     let namespaces = CloneFlags::CLONE_NEWNET
         | CloneFlags::CLONE_NEWNS
+        | CloneFlags::CLONE_NEWIPC
         | CloneFlags::CLONE_NEWPID
         | CloneFlags::CLONE_NEWUTS;
     if unshare(namespaces).is_ok() {

@@ -5,6 +5,7 @@
 //! bisection, if it has further levels. Rounds continue with the variants whose result is still open, and a run with a
 //! consistency check ends the tuning.
 
+use super::design::sized::longest_variant;
 use results::statistics::mean;
 use results::trials::{Effect, MIN_PAIRS, SUFFICIENT_PAIRS};
 use results::tune::{
@@ -142,7 +143,9 @@ impl Planner<'_> {
         let needs_first_round = self.sizing.is_some()
             && done == 0
             && open.iter().filter(|variant| is_ready(variant)).count() > 1;
-        if !needs_first_round && let Some(variant) = open.iter().find(|variant| !is_ready(variant))
+        let longest = self.sizing.and_then(|_| longest_variant(self.design));
+        let missing = open.iter().filter(|variant| !is_ready(variant));
+        if !needs_first_round && let Some(variant) = missing.min_by_key(|variant| Some(**variant) != longest)
         {
             let ready = open
                 .iter()

@@ -1,24 +1,22 @@
-//! Executes and records the trials that [`steps`] or [`plan`] chooses.
+//! Executes and records the trials that [`steps`] chooses.
 
 mod empty;
+mod runs;
 mod states;
 
-use super::design::sized::{self, MAX_CHECK_STATE_BYTES};
+use super::design::sized;
 use super::design::{self, Candidates, Speed};
 use super::restarts::Restarts;
-use super::steps::{self, CHECK_S, TuningStep};
-use super::{TuneEngine, page_cache, plan, why_no_disks};
-use crate::campaigns::sweep::executor::{RunExecutor, RunRequest};
-use crate::campaigns::sweep::grid::title;
-use crate::campaigns::sweep::schedule::{self, QUIET};
-use crate::campaigns::sweep::spec::SweepSpec;
+use super::steps::{self, TuningStep};
+use super::{TuneEngine, why_no_disks};
+use crate::campaigns::sweep::executor::RunExecutor;
 use crate::exit::{Failure, Result};
 use crate::run::prepare::{self, ValidatedSpec};
 use crate::run::session::Session;
 use crate::spec::{Setting, Size, Span};
 use itertools::Itertools;
 use results::amounts::{assigned, count, duration, or_else};
-use results::sweep::{Cell, Durability, Interval, Repeat, Scenario, WaitTime};
+use results::sweep::{Cell, Repeat};
 use results::trials;
 use results::tune::{
     BASELINE, Design, Method, Outcome, Purpose, STATE_SIZE, Sample, Sizing, Store, Trial, Tuning,
@@ -28,9 +26,6 @@ use systems::IntervalSetting;
 
 /// Assumed deployment time, in seconds, for a tuning by whole runs, which has no pilot.
 const DEPLOY_S: f64 = 3.0;
-/// Minimum seconds between two faults of a run.
-const FAULT_S: f64 = 4.0;
-const MAX_FAULTS: u32 = 10;
 /// Share of the time budget for which the pilot loads a sample of the state.
 const PILOT_LOAD_SHARE: f64 = 0.01;
 
@@ -59,9 +54,10 @@ pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session) -> Result<()
         Method::Restarts => {
             let mut restarts = Restarts::open(
                 session.environment(),
-                trials.timed_nodes(),
+                &trials.timed(BASELINE)?,
                 &states,
                 trials.sizing.as_ref(),
+                session.progress(),
             )
             .await?;
             let left = trials.left();
@@ -95,7 +91,8 @@ pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session) -> Result<()
     // The states are large, so they are kept only if the tuning is likely to be resumed.
     let found = steps::findings(&trials.tuning, &trials.design, trials.sizing.as_ref());
     let is_open = found.outcome == Outcome::Unsure && found.tuned.is_some();
-    if (session.interrupt().happened() || is_open) && states.exists() {
+    let is_remote = trials.sizing.as_ref().is_some_and(|sizing| sizing.is_remote);
+    if (session.interrupt().happened() || is_open) && states.exists() && !is_remote {
         trials.note(&format!(
             "keeping the servers' data in {} for a resume",
             states.display()
@@ -171,37 +168,6 @@ impl Trials<'_> {
         Ok(None)
     }
 
-    /// Resumes a tuning that an earlier version started without a design.
-    async fn without_design(&mut self) -> Result<()> {
-        while let Some(trial) = plan::next(&self.tuning, self.executor.total(Duration::ZERO)) {
-            let tuning = &self.tuning;
-            let value = match (trial.number, &self.engine.never) {
-                (None, Some(never)) => never.clone(),
-                (number, _) => tuning.unit.text(number.unwrap_or(tuning.to)),
-            };
-            let mut cell = Cell {
-                scenario: trial.scenario,
-                settings: [(tuning.setting.clone(), value.clone())].into(),
-                interval: trial.number.is_none().then_some(Interval::Never),
-                wanted: trial.faults,
-                ..self.cell(BASELINE)
-            };
-            let mut spec = self.engine.base.clone();
-            spec.settings.insert(tuning.setting.clone(), Setting(value));
-            let checked = prepare::check(spec, self.engine.binary.clone())?;
-            let run = format!("run {}", cell.number);
-            let title = title(cell.scenario, &cell.settings);
-            self.note(&format!("{run}, {}: {title}", trial.why));
-            let seed = workloads::seed::derive(tuning.seed, &run) % 1_000_000_000;
-            let pauses = (trial.gap, trial.spread);
-            match self.make(checked, &mut cell, pauses, seed).await? {
-                Some(repeat) => self.append(None, trial.number, cell, repeat)?,
-                None => break,
-            }
-        }
-        Ok(())
-    }
-
     async fn lay_out(&mut self, restarts: Option<&Restarts>) -> Result<()> {
         let current = self.checked(BASELINE)?;
         let speed = match restarts {
@@ -252,9 +218,10 @@ impl Trials<'_> {
         } else {
             &current
         };
-        let capacity = restarts.measure_capacity(piloted, load_time).await?;
+        let mut capacity = restarts.measure_capacity(piloted, load_time).await?;
+        capacity.is_clonable = self.is_clonable(&current);
         self.record(Purpose::Pilot, BASELINE, Repeat::default())?;
-        sizing.is_in_memory = page_cache::is_in_memory(directory);
+        sizing.is_in_memory = restarts.is_in_memory().await?;
         sizing.why_no_power_loss = why_no_disks(self.session.environment());
         let planner = sized::Planner {
             tuning: &self.tuning,
@@ -345,112 +312,6 @@ impl Trials<'_> {
             self.session.progress().phase(&phase, &times.join("; "));
         }
         Ok(())
-    }
-
-    /// Runs the consistency check. With an RPO, its fault is a power loss if the environment can inject one.
-    async fn check(&mut self, variant: usize) -> Result<()> {
-        self.note(&format!(
-            "checking the store for consistency with {}",
-            self.name(variant)
-        ));
-        let (purpose, seed) = (
-            Purpose::Check { variant },
-            trials::seed(self.tuning.seed, 0),
-        );
-        // A loss that the store has not declared would fail the check, although the report already gives it as the RPO.
-        let undeclared = self
-            .sizing
-            .as_ref()
-            .filter(|_| self.tuning.durability.is_none());
-        let lost = undeclared.and_then(|sizing| sizing.power_loss(variant));
-        if undeclared.is_some_and(Sizing::keeps_only_checkpoints) {
-            self.note("the check has no fault, because this store keeps only its checkpoints");
-            return self
-                .run(purpose, variant, Scenario::Control, CHECK_S, seed)
-                .await;
-        }
-        if self.tuning.target.rpo_s.is_some()
-            && lost.is_none_or(|lost| lost == WaitTime::Ms(0.0))
-            && self.tuning.durability != Some(Durability::Checkpointed)
-        {
-            match self
-                .run(purpose, variant, Scenario::PowerLoss, CHECK_S, seed)
-                .await
-            {
-                Err(Failure::Usage(why)) => self.note(&format!("skipping the power loss: {why}")),
-                run_result => return run_result,
-            }
-        }
-        let scenario = match self.tuning.after {
-            Scenario::Lag => Scenario::KillFollower,
-            other => other,
-        };
-        self.run(purpose, variant, scenario, CHECK_S, seed).await
-    }
-
-    /// Executes a run whose length and faults depend only on the seed.
-    async fn run(
-        &mut self,
-        purpose: Purpose,
-        variant: usize,
-        scenario: Scenario,
-        load_s: f64,
-        seed: u64,
-    ) -> Result<()> {
-        let faults = if scenario.may_lose() || matches!(purpose, Purpose::Check { .. }) {
-            1
-        } else {
-            ((load_s / FAULT_S) as u32).clamp(1, MAX_FAULTS)
-        };
-        let spacing = Duration::from_secs_f64((load_s / f64::from(faults)).max(FAULT_S));
-        let mut checked = self.checked(variant)?;
-        if self.sizing.is_some() {
-            checked.spec.prefill.0 = checked.spec.prefill.0.min(MAX_CHECK_STATE_BYTES);
-        }
-        if let Some(background) = &mut checked.spec.background {
-            background.rate = self.design.writes_per_s as u64;
-        }
-        let mut cell = Cell {
-            scenario,
-            wanted: faults,
-            ..self.cell(variant)
-        };
-        let pauses = (spacing / 2, spacing / 3);
-        match self.make(checked, &mut cell, pauses, seed).await? {
-            Some(repeat) => self.append(Some(purpose), self.number(variant), cell, repeat),
-            None => Ok(()),
-        }
-    }
-
-    /// Executes the run of a cell, and fills in the cell's interval and durability. Faults are between `gap` and `gap +
-    /// spread` apart. Returns `None` if the run was interrupted.
-    async fn make(
-        &mut self,
-        checked: ValidatedSpec,
-        cell: &mut Cell,
-        (gap, spread): (Duration, Duration),
-        seed: u64,
-    ) -> Result<Option<Repeat>> {
-        let (mut spec, guarantees) = (checked.spec, checked.system.guarantees());
-        cell.interval = cell.interval.or(guarantees.interval);
-        cell.durability = guarantees.durability;
-        let pace = SweepSpec {
-            warmup: Span(Duration::from_secs(1)),
-            gap: Span(gap),
-            control_time: Span(gap + spread),
-            ..SweepSpec::default()
-        };
-        let planned = schedule::schedule(&pace, cell.scenario, cell.wanted, spread, seed);
-        spec.quiet.0 = spec.quiet.0.min(QUIET);
-        (spec.schedule, spec.time) = (planned.faults, planned.time);
-        let wanted = RunRequest {
-            cell,
-            number: 1,
-            faults: cell.wanted,
-            seed,
-            expected: planned.expected,
-        };
-        self.executor.make(self.session, spec, wanted).await
     }
 
     /// Returns the number of servers in the clusters whose restarts are timed.

@@ -1,16 +1,16 @@
 //! The flags of `shakedown tune` that describe the user's system, and the choice of the method that uses them.
 
-use super::{TuneArgs, can_restart, fixes_prefill};
+use super::{TuneArgs, fixes_prefill, restart_requirement};
 use crate::campaigns::tune::why_no_disks;
 use crate::exit::{At as _, Failure, Result};
-use crate::run::prepare::ValidatedSpec;
+use crate::run::prepare::{self, ValidatedSpec};
 use crate::spec::{Background, Size, Span, Spec};
 use clap::Args;
 use results::sweep::Scenario;
 use results::tune::Sizing;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use systems::{IntervalSetting, Unit};
+use systems::IntervalSetting;
 
 /// Default state size. It is reduced if the store is too slow for it.
 const DEFAULT_STATE_BYTES: u64 = 64 << 20;
@@ -107,7 +107,7 @@ impl SizingArgs {
     }
 }
 
-/// Returns the sizing of a new tuning, or `None` if all its variants get the same writes instead (docs/tuning.md).
+/// Returns the sizing of a new tuning, or `None` if it has an [`unmet_requirement`].
 pub fn new(
     args: &TuneArgs,
     checked: &ValidatedSpec,
@@ -123,35 +123,14 @@ pub fn new(
             "--after lag needs at least 3 nodes, so that a majority remains",
         ));
     }
-    let why_unavailable = if !can_restart(args, checked)? {
-        Some(
-            "servers on this machine, a store that accepts text values, and --after kill-all or lag",
-        )
-    } else if args.writes.or(spec.overwrites).is_some() {
-        Some("a tuning without --writes or `overwrites`")
-    } else if tunable.is_none()
-        && (flags.source.is_some()
-            || !matches!(setting.unit, Unit::Entries | Unit::Bytes | Unit::Percent))
-    {
-        Some("the section `tuning` in this store's description (docs/your-store.md)")
-    } else if tunable
-        .zip(args.vary.as_ref())
-        .is_some_and(|(tunable, key)| tunable.is_part_of_state(key))
-    {
-        Some("a --vary setting that can change on existing data")
-    } else if spec.prefill.0 < MIN_STATE_BYTES && flags.source.is_none() {
-        Some("a --state of at least 1MiB")
-    } else {
-        None
-    };
+    let is_remote = prepare::requested_environment(spec)?.is_remote();
     let required_by = is_lag.then_some("--after lag").or(flags.restart_flag());
-    match (why_unavailable, required_by) {
-        (Some(why_unavailable), Some(flag)) => {
-            return Err(Failure::usage(format!("{flag} needs {why_unavailable}")));
-        }
-        (Some(_), None) => return Ok(None),
-        (None, None) if tunable.is_none() && flags.state.is_none() => return Ok(None),
-        (None, _) => {}
+    let unmet = unmet_requirement(args, checked);
+    if let Some((flag, need)) = required_by.zip(unmet.or(is_remote.then_some("servers on this machine"))) {
+        return Err(Failure::usage(format!("{flag} needs {need}")));
+    }
+    if unmet.is_some() {
+        return Ok(None);
     }
     let cache = args.store.runs.join(CACHE);
     let mut sizing = Sizing::default();
@@ -161,7 +140,8 @@ pub fn new(
         DEFAULT_STATE_BYTES
     };
     // A returning follower has the machine to itself anyway.
-    sizing.is_isolated = !is_lag && (!flags.shared_machine || spec.nodes == 1);
+    sizing.is_isolated = !is_lag && !is_remote && (!flags.shared_machine || spec.nodes == 1);
+    sizing.is_remote = is_remote;
     sizing.clusters = Some(CLUSTERS);
     if let Some(source) = &flags.source {
         sizing.source = Some(check_source(source, &sizing, args, checked)?);
@@ -180,6 +160,20 @@ pub fn new(
     Ok(Some(sizing))
 }
 
+/// Returns what cold restarts need and this tuning lacks.
+pub fn unmet_requirement(args: &TuneArgs, checked: &ValidatedSpec) -> Option<&'static str> {
+    let spec = &checked.spec;
+    if let Some(need) = restart_requirement(args, checked) {
+        Some(need)
+    } else if args.writes.or(spec.overwrites).is_some() {
+        Some("a tuning without --writes or `overwrites`")
+    } else if spec.prefill.0 < MIN_STATE_BYTES && args.sizing.source.is_none() && fixes_prefill(args) {
+        Some("a --state of at least 1MiB")
+    } else {
+        None
+    }
+}
+
 /// Rejects data that cannot be used, and returns their absolute path.
 fn check_source(
     source: &Path,
@@ -196,10 +190,16 @@ fn check_source(
     let (system, resolved) = (&checked.system, source.canonicalize().usage_at(source)?);
     let runs = std::path::absolute(&args.store.runs).usage_at(&args.store.runs)?;
     let existing = runs.ancestors().find_map(|path| path.canonicalize().ok());
+    let Some(tunable) = system.tunable() else {
+        return refuse("it needs the section `tuning` in this store's description (docs/your-store.md)");
+    };
+    if args.vary.as_ref().is_some_and(|key| tunable.is_part_of_state(key)) {
+        return refuse("the setting of --vary cannot change on existing data");
+    }
     if !resolved.is_dir() {
         match system
             .backups()
-            .zip(system.tunable().and_then(|tunable| tunable.backup_file()))
+            .zip(tunable.backup_file())
         {
             Some((backups, _)) => backups.check_installed()?,
             None => {

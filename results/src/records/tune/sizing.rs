@@ -20,6 +20,8 @@ pub struct Sizing {
     pub source: Option<PathBuf>,
     /// Whether one server is timed with the machine to itself, and the recovery of the cluster is composed from that.
     pub is_isolated: bool,
+    /// Whether the servers run on other machines, where they restart together.
+    pub is_remote: bool,
     /// Number of clusters that are built for each variant, with about the same number of writes in all variants. If it is
     /// absent, there is one, with only the writes that fill its log.
     pub clusters: Option<u32>,
@@ -154,6 +156,11 @@ impl Sizing {
             _ => None,
         });
         loads.take(self.cluster_count() as usize).collect()
+    }
+
+    /// Returns the fewest writes that a cluster of a variant has taken on top of its base state.
+    pub fn writes(&self, of: usize) -> Option<u64> {
+        self.loads(of).iter().filter_map(|costs| costs.writes).min()
     }
 
     /// Returns the measured RPO of a variant.

@@ -73,6 +73,8 @@ impl TradeoffReport<'_> {
             )
         } else if self.sizing.is_in_memory {
             "restarts from a file system in memory, which cannot be cold".to_owned()
+        } else if self.sizing.is_remote {
+            "cold restarts of all servers on their own machines".to_owned()
         } else if self.sizing.is_isolated {
             "cold restarts of one server with the machine to itself".to_owned()
         } else {

@@ -4,6 +4,8 @@
 //! store decides how much is measured. If the time is short, the plan leaves out the other settings, the smaller states and
 //! every other interval, in this order. Only then does it halve the state. What is not measured is extrapolated.
 
+mod estimate;
+
 use super::{Candidates, Changes, ENTRY_BYTES, HEADROOM, Layout, Speed, number_of};
 use crate::run::prefill::VALUE;
 use crate::spec::{Size, Span};
@@ -28,10 +30,10 @@ const LONGEST_CYCLE_SHARE: f64 = 0.1;
 const FILLING_SHARE: f64 = 0.45;
 /// Share of the time budget for a checkpoint cycle that is awaited, because it cannot be hurried by writing faster.
 pub const MAX_CYCLE_SHARE: f64 = 0.02;
+/// The same for the second shortest interval.
+const MAX_SECOND_CYCLE_SHARE: f64 = 0.06;
 /// Average number of cycles until the end of one is found by watching.
 pub const CYCLES_TO_ALIGN: f64 = 2.5;
-/// Assumed time of a power loss with its load, besides the three starts that it needs.
-const POWER_LOSS_S: f64 = 2.0;
 /// Shares of the time budget for each variant's load at full speed and at the write rate.
 const UNPACED_SHARE: f64 = 0.005;
 const PACED_SHARE: f64 = 0.01;
@@ -39,13 +41,6 @@ const PACED_SHARE: f64 = 0.01;
 /// warm restarts. The rest of the time is a reserve, because the estimates come from a small sample of the state.
 const MIN_ROUNDS: f64 = 5.0;
 const PLANNED_SHARE: f64 = 0.8;
-/// Assumed time that any restart takes.
-const RESTART_S: f64 = 1.0;
-/// Cloning a state, starting on it and waiting for its maintenance takes about as long as this many restarts.
-const RESTARTS_PER_CLONE: f64 = 2.0;
-/// Assumed time that a variant spends waiting for checkpoints to finish, and how often such a wait grows with the state.
-const SETTLING_S: f64 = 3.0;
-const LONG_WAITS: f64 = 2.0;
 /// Assumed memory of a server for each byte of its state.
 const MEMORY_PER_BYTE: u64 = 2;
 
@@ -64,6 +59,7 @@ pub struct Capacity {
     /// Size of a new data directory, and its growth for each byte of state.
     pub empty_bytes: u64,
     pub amplification: f64,
+    /// Number of servers that share a machine.
     pub nodes: u64,
     pub is_clonable: bool,
     pub free_disk_bytes: u64,
@@ -123,6 +119,12 @@ pub fn target_log(design: &Design, unit: Unit, interval: Option<f64>, state_byte
         max *= state_bytes as f64 / design.prefill_bytes as f64;
     }
     interval.map_or(max, |writes| max.min(LOG_FILL * writes))
+}
+
+/// Returns the variant with the longest interval. Its state is written first, and shows how many writes the others need.
+pub fn longest_variant(design: &Design) -> Option<usize> {
+    let tuned = design.factors.first().filter(|factor| factor.unit.is_some())?;
+    Some(tuned.levels.last()?.variant)
 }
 
 impl Planner<'_> {
@@ -364,7 +366,11 @@ impl Planner<'_> {
             .filter_map(|(_, interval)| interval);
         plan.design.writes = (intervals.fold(0.0, f64::max).ceil() as u64).max(min);
         if is_time(self.setting.unit) {
-            let max = MAX_CYCLE_SHARE * self.tuning.budget_s * plan.design.writes_per_s;
+            let budget_writes = self.tuning.budget_s * plan.design.writes_per_s;
+            // Two intervals are needed to extrapolate to the others.
+            let second = plan.design.factors.first().and_then(|tuned| tuned.levels.get(1)?.interval);
+            let second = second.filter(|writes| *writes <= MAX_SECOND_CYCLE_SHARE * budget_writes);
+            let max = (MAX_CYCLE_SHARE * budget_writes).max(second.unwrap_or(0.0));
             plan.design.writes = plan.design.writes.min(max as u64);
         }
         // Every cluster gets as many writes as the longest log has.
@@ -385,84 +391,6 @@ impl Planner<'_> {
         }
     }
 
-    /// Estimates the time and the disk space that the plan needs.
-    fn estimate(&self, plan: &mut Plan) {
-        let (capacity, logs) = (self.capacity, self.logs(plan));
-        let Speed {
-            deploy_s,
-            most_per_s: max_per_s,
-        } = capacity.speed;
-        let Plan {
-            design,
-            sizing,
-            min_s,
-        } = plan;
-        let cluster_bytes = |state_bytes: u64, log: f64| {
-            let written = state_bytes as f64 + log * (self.tuning.write_bytes + ENTRY_BYTES) as f64;
-            capacity.nodes as f64 * (capacity.empty_bytes as f64 + capacity.amplification * written)
-        };
-        // A new data directory is mostly preallocated space, which is fast to copy.
-        let data_bytes = |bytes: u64, log: f64| {
-            cluster_bytes(bytes, log) - (capacity.nodes * capacity.empty_bytes) as f64
-        };
-        let load_s = |bytes: u64| bytes as f64 / capacity.load_bytes_per_s;
-        let common_writes = (sizing.unpaced_writes + sizing.paced_writes) as f64;
-        let common_s = sizing.unpaced_writes as f64 / max_per_s
-            + sizing.paced_writes as f64 / design.writes_per_s;
-        let absence_s = sizing.away_s * design.writes_per_s / max_per_s;
-        let restart_s = |bytes: u64, log: f64| {
-            let written = bytes as f64 + log * self.tuning.write_bytes as f64;
-            RESTART_S
-                + data_bytes(bytes, log) / capacity.copy_bytes_per_s
-                + written * capacity.restart_s_per_byte
-        };
-        let clone_s = |bytes: u64| RESTART_S + RESTARTS_PER_CLONE * restart_s(bytes, 0.0);
-        let settling_s =
-            |bytes: u64| SETTLING_S + LONG_WAITS * bytes as f64 * capacity.settling_s_per_byte;
-        let clusters = f64::from(sizing.cluster_count());
-        let (mut states_s, mut round_s, mut disk_bytes, mut largest_bytes) = (0.0, 0.0, 0.0, 0.0);
-        for (bytes, log) in &logs {
-            let writes = target_log(design, self.setting.unit, None, *bytes);
-            let files = cluster_bytes(*bytes, writes);
-            let data = data_bytes(*bytes, *log);
-            let throttled_s = sizing
-                .disk_bytes_per_s
-                .map_or(0.0, |rate| data / (capacity.nodes * rate) as f64);
-            let base_s = if capacity.is_clonable {
-                clone_s(*bytes)
-            } else {
-                deploy_s + load_s(*bytes)
-            };
-            let mut filling_s = (writes - common_writes).max(0.0) / max_per_s;
-            if is_time(self.setting.unit) {
-                filling_s += CYCLES_TO_ALIGN * log / design.writes_per_s;
-            }
-            states_s += clusters * (base_s + common_s + settling_s(*bytes) + filling_s);
-            round_s += restart_s(*bytes, *log) + throttled_s + absence_s;
-            disk_bytes += clusters * files;
-            largest_bytes = files.max(largest_bytes);
-        }
-        let mut bases_s = 0.0;
-        if capacity.is_clonable {
-            let sizes = Vec::from_iter(logs.iter().map(|(bytes, _)| *bytes).unique());
-            let base_s = |bytes: &u64| clone_s(*bytes) + SETTLING_S + settling_s(*bytes);
-            bases_s =
-                deploy_s + load_s(design.prefill_bytes) + sizes.iter().map(base_s).sum::<f64>();
-            disk_bytes += sizes
-                .iter()
-                .map(|bytes| cluster_bytes(*bytes, 0.0))
-                .sum::<f64>();
-        }
-        design.setup_s =
-            deploy_s + (design.prefill_bytes.min(MAX_CHECK_STATE_BYTES) / VALUE) as f64 / max_per_s;
-        design.load_s = (states_s / logs.len() as f64 - design.setup_s).max(0.0);
-        sizing.trial_s = round_s / logs.len() as f64;
-        // The cluster that is running has a copy of its own.
-        sizing.disk_bytes = (disk_bytes + largest_bytes) as u64;
-        let levels = design.factors.first().map_or(0, |tuned| tuned.levels.len());
-        let losses_s = levels as f64 * (POWER_LOSS_S + 3.0 * deploy_s);
-        *min_s = losses_s + bases_s + states_s + MIN_ROUNDS * round_s;
-    }
 }
 
 /// Adds variants with a half and a quarter of the state, for the first and the last level of the tuned factor.

@@ -1,19 +1,18 @@
 //! Loads the base state that all variants of one size start from, and clones it.
 
 use super::{
-    IDLE, PILOT_TIME, RETRY_TIME, Restarts, SAMPLE_INTERVAL, data_bytes, overwrites, rename,
+    RETRY_TIME, Restarts, SAMPLE_INTERVAL, overwrites, rename,
     state_timeout,
 };
 use crate::campaigns::tune::cache::{Cache, Key};
-use crate::campaigns::tune::design::sized::Capacity;
 use crate::campaigns::tune::page_cache::PageCache;
-use crate::campaigns::tune::{first_write, mirror};
+use crate::campaigns::tune::mirror;
 use crate::exit::{At as _, Failure, Result};
 use crate::progress::Progress;
 use crate::run::maintenance::Maintenance;
 use crate::run::prefill::{VALUE, Writes};
 use crate::run::prepare::ValidatedSpec;
-use crate::run::{READY_TIMEOUT, machine};
+use crate::run::READY_TIMEOUT;
 use crate::spec::Size;
 use futures::future::try_join_all;
 use results::amounts::size;
@@ -22,7 +21,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use systems::{System, Tunable};
 use testbed::{content, files};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 /// Increment this when the way of loading changes, to invalidate cached states.
 const FORMAT: u32 = 1;
@@ -31,89 +30,8 @@ const BATCH_WRITERS: usize = 4;
 const SINGLE_WRITERS: usize = 64;
 const BATCH_TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
-/// Maximum size of the state that the pilot loads.
-const MAX_PILOT_BYTES: u64 = 128 << 20;
-const MIN_RESTART_SAMPLE_BYTES: f64 = (32 << 20) as f64;
-/// Bounds for the disk usage per byte of state. The pilot's state is too small to trust an estimate outside them.
-const AMPLIFICATION: (f64, f64) = (1.1, 2.0);
 
 impl Restarts {
-    /// Measures the speed of the store and the free resources of the machine. A sample of the state is loaded for up to
-    /// `load_time`, and the cluster is restarted on it.
-    pub async fn measure_capacity(
-        &self,
-        checked: &ValidatedSpec,
-        load_time: Duration,
-    ) -> Result<Capacity> {
-        let (system, spec) = (checked.system.as_ref(), &checked.spec);
-        let speed = self.measure_speed(checked).await?;
-        self.kill(system).await?;
-        // A cluster may accept writes long before it is ready, so `speed.deploy_s` is no baseline for a restart.
-        let deployed = Instant::now();
-        self.deploy(system).await?;
-        let nodes = self.nodes();
-        if let Ok(written) = timeout(READY_TIMEOUT, first_write::at_any(system, &nodes)).await {
-            written?;
-        }
-        let empty_start_s = deployed.elapsed().as_secs_f64();
-        system.ready(READY_TIMEOUT).await?;
-        let largest = || {
-            let nodes = self.environment().nodes().iter();
-            nodes
-                .map(|node| data_bytes(node.as_ref()))
-                .max()
-                .unwrap_or(0)
-        };
-        let (empty_bytes, start) = (largest(), Instant::now());
-        let writes = Writes::filling(spec.prefill.0.min(MAX_PILOT_BYTES), spec.deadline.0);
-        if let Ok(done) = timeout(load_time.max(PILOT_TIME), self.load(checked, &writes)).await {
-            done?;
-        }
-        let loaded = (writes.begun.into_inner().clamp(1, writes.count) * VALUE) as f64;
-        let load_bytes_per_s = loaded / start.elapsed().as_secs_f64();
-        self.await_timed_checkpoint(checked).await?;
-        self.settle(checked).await;
-        let growth = largest().saturating_sub(empty_bytes) as f64;
-        self.kill(system).await?;
-        let nodes = self.directory.join("nodes");
-        PageCache::Cold.prepare(&nodes).harness_at(&nodes)?;
-        let copy_bytes_per_s = self.measure_copy_speed(&nodes)?;
-        PageCache::Cold.prepare(&nodes).harness_at(&nodes)?;
-        let restart = self.time_to_serve(system, state_timeout(checked)).await?;
-        let loading_s = (restart.reading().known() / 1e3 - empty_start_s).max(0.0);
-        let restarted = Instant::now();
-        self.settle(checked).await;
-        let settling = restarted.elapsed().saturating_sub(2 * IDLE.1);
-        // With a small sample, these times are mostly election noise.
-        let sample_bytes = loaded.max(MIN_RESTART_SAMPLE_BYTES);
-        self.kill(system).await?;
-        files::remove_dir(&nodes)?;
-        let disk = nix::sys::statvfs::statvfs(&self.directory).harness_at(&self.directory)?;
-        Ok(Capacity {
-            speed,
-            load_bytes_per_s,
-            restart_s_per_byte: loading_s / sample_bytes,
-            settling_s_per_byte: settling.as_secs_f64() / sample_bytes,
-            copy_bytes_per_s,
-            empty_bytes,
-            amplification: (growth / loaded).clamp(AMPLIFICATION.0, AMPLIFICATION.1),
-            nodes: spec.nodes as u64,
-            is_clonable: system.tunable().is_some(),
-            free_disk_bytes: disk.blocks_available() * disk.fragment_size(),
-            free_memory_bytes: machine::free_memory().unwrap_or(u64::MAX),
-        })
-    }
-
-    /// Returns the bytes per second at which `directory` is copied, as before each restart.
-    fn measure_copy_speed(&self, directory: &Path) -> Result<f64> {
-        let (copy, start) = (self.directory.join("pilot-copy"), Instant::now());
-        mirror::sync(directory, &copy).harness_at(&copy)?;
-        let seconds = start.elapsed().as_secs_f64();
-        let bytes = files::bytes(&copy).unwrap_or(0) as f64;
-        files::remove_dir(&copy)?;
-        Ok(bytes.max(MIN_RESTART_SAMPLE_BYTES) / seconds)
-    }
-
     /// Provides the base state of `checked`: it is there already, or comes from the cache, or is loaded on top of the base state
     /// of `smaller_bytes`. `flush_writes` single writes are enough to trigger a checkpoint.
     pub async fn provide_base(
@@ -131,7 +49,7 @@ impl Restarts {
         }
         files::remove_dir(&base)?;
         // A program that cannot be identified may have changed.
-        let is_cacheable = checked.program()?.is_some();
+        let is_cacheable = !self.is_remote && checked.program()?.is_some();
         let entry = cache.entry(&key);
         if is_cacheable && cache.fetch(&key, &base).harness_at(&entry)? {
             progress.note(&format!("using the cached base state {}", entry.display()));
@@ -147,11 +65,12 @@ impl Restarts {
         }
         self.fill(checked, smaller_bytes.unwrap_or(0), flush_writes, progress)
             .await?;
-        self.keep_base(system, &key, &base).await?;
+        self.keep_base(checked, &key, &base).await?;
         let cached = match is_cacheable.then(|| cache.store(&key, &base)) {
             Some(Ok(true)) => format!("cached in {}", entry.display()),
             Some(Ok(false)) => "not cached: it exceeds --cache-size".to_owned(),
             Some(Err(error)) => format!("not cached in {}: {error}", entry.display()),
+            None if self.is_remote => "not cached: nothing stays on other machines".to_owned(),
             None => "not cached: the server program cannot be identified".to_owned(),
         };
         let seconds = start.elapsed().as_secs();
@@ -185,13 +104,17 @@ impl Restarts {
         )
         .await?;
         self.settle(checked).await;
-        self.keep_base(system, &key, &base).await
+        self.keep_base(checked, &key, &base).await
     }
 
     /// Kills the cluster, and moves its data directories to `base`.
-    async fn keep_base(&self, system: &dyn System, key: &Key, base: &Path) -> Result<()> {
-        self.kill(system).await?;
+    async fn keep_base(&self, checked: &ValidatedSpec, key: &Key, base: &Path) -> Result<()> {
+        self.kill(checked.system.as_ref()).await?;
         files::create_dir(base)?;
+        if let Some(machines) = self.machines() {
+            machines.keep_base(checked.spec.prefill.0).await?;
+            return key.seal(base).harness_at(base);
+        }
         for node in self.environment().nodes() {
             rename(
                 &systems::data_dir(node.as_ref()),
@@ -241,7 +164,7 @@ impl Restarts {
     }
 
     /// Sends the writes of a state as fast as the store accepts them.
-    async fn load(&self, checked: &ValidatedSpec, writes: &Writes) -> Result<()> {
+    pub(super) async fn load(&self, checked: &ValidatedSpec, writes: &Writes) -> Result<()> {
         let system = checked.system.as_ref();
         if let Some(tunable) = system.tunable()
             && let Some(batch_size) = tunable.batch_size()
@@ -302,6 +225,10 @@ impl Restarts {
         let system: &dyn System = checked.system.as_ref();
         self.deploy(system).await?;
         self.kill(system).await?;
+        if let Some(machines) = self.machines() {
+            machines.clone_base(bytes).await?;
+            return self.resume(checked).await;
+        }
         for node in self.environment().nodes() {
             let data = systems::data_dir(node.as_ref());
             mirror::sync(&self.base_path(bytes).join(node.id().to_string()), &data)

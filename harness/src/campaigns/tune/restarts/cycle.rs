@@ -6,7 +6,7 @@ use crate::exit::Result;
 use crate::run::prefill::Writes;
 use crate::run::prepare::ValidatedSpec;
 use results::sweep::Interval;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 use systems::System;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -17,9 +17,6 @@ const MAX_DELAY: Duration = Duration::from_secs(2);
 const MAX_CYCLES: usize = 4;
 /// Writes per second that keep a store from skipping its checkpoints.
 const IDLE_RATE: f64 = 10.0;
-
-/// Changes whenever the leader has completed a checkpoint.
-type Marker = (Option<u64>, Option<u64>, Option<SystemTime>);
 
 impl Restarts {
     /// Waits until a checkpoint is almost due, and returns the age of the last one. Returns `None` if none was seen.
@@ -81,24 +78,21 @@ impl Restarts {
         Ok((output, writes.begun.into_inner()))
     }
 
+    /// Waits until the leader has another checkpoint, or a shorter log.
     async fn next_checkpoint(&self, system: &dyn System) {
-        let mut first = None;
+        let (mut first, mut longest) = (None, None);
         loop {
-            if let Some(marker) = self.marker(system).await
-                && *first.get_or_insert(marker) != marker
-            {
-                return;
+            let start = Instant::now();
+            if let Some((status, files)) = self.inspect_leader(system).await {
+                let checkpoint = (status.checkpoint_index, status.checkpoints_written, files.checkpoint_modified);
+                let length = files.log_entries.or(files.log_bytes);
+                if *first.get_or_insert(checkpoint) != checkpoint || length < longest {
+                    return;
+                }
+                longest = length;
             }
-            sleep(POLL_INTERVAL).await;
+            // An inspection may run a command, which must not take much of the CPU.
+            sleep(POLL_INTERVAL.max(4 * start.elapsed())).await;
         }
-    }
-
-    async fn marker(&self, system: &dyn System) -> Option<Marker> {
-        let (id, status) = self.leader(system).await?;
-        let data = systems::data_dir(self.node(&id)?);
-        let written = system
-            .tunable()
-            .and_then(|tunable| tunable.log_files(&data).checkpoint_modified);
-        Some((status.checkpoint_index, status.checkpoints_written, written))
     }
 }

@@ -4,10 +4,11 @@
 //! writes also fragment a database and add log files, whatever the setting is. The last part is a feedback loop on the measured
 //! log length, so the crash comes just before a checkpoint no matter when the earlier ones happened.
 
-use super::{Log, POLL_INTERVAL, Restarts, nominal_time, overwrites};
+use super::observe::Log;
+use super::{POLL_INTERVAL, Restarts, nominal_time, overwrites};
 use crate::campaigns::tune::design::number_of;
 use crate::campaigns::tune::design::sized::{
-    CYCLES_TO_ALIGN, LOG_FILL, is_time, target_log, writes_per_unit,
+    CYCLES_TO_ALIGN, LOG_FILL, is_time, longest_variant, target_log, writes_per_unit,
 };
 use crate::exit::Result;
 use crate::progress::Progress;
@@ -31,8 +32,14 @@ use workloads::seed::derive;
 const WINDOWS: u64 = 6;
 /// A log is long enough at this share of its target.
 const MIN_FILL: f64 = 0.9;
-/// An unexpected checkpoint empties the log, which is then filled again, up to this many times.
-const MAX_FILL_ATTEMPTS: u32 = 3;
+/// A checkpoint that comes early empties the log, which is then filled again, up to this many times.
+const MAX_FILL_ATTEMPTS: u32 = 8;
+/// Further attempts aim below the longest log so far, because the store evidently does not keep to its interval.
+const FULL_LENGTH_ATTEMPTS: u32 = 2;
+/// No variant is padded to more than this multiple of the planned writes.
+const MAX_WRITES_RATIO: f64 = 2.0;
+/// Interval between measurements of a log that is being filled.
+const LOG_SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 /// Less frequent maintenance tasks are skipped in a tail, because they would only affect the variants with long
 /// intervals.
 pub const MAX_MAINTENANCE_PERIOD: Duration = Duration::from_secs(30);
@@ -43,6 +50,8 @@ pub struct Tail<'a> {
     pub design: &'a Design,
     pub sizing: &'a Sizing,
     pub setting: IntervalSetting,
+    /// Whether clusters start from a base state. Otherwise each loads its own.
+    pub is_clonable: bool,
     pub progress: &'a Progress,
 }
 
@@ -73,7 +82,7 @@ impl Restarts {
     ) -> Result<(Cost, LoadCosts, Option<u64>)> {
         let (system, bytes) = (checked.system.as_ref(), checked.spec.prefill.0);
         files::remove_dir(&self.path(slot, ""))?;
-        let is_clonable = system.tunable().is_some();
+        let is_clonable = tail.is_clonable;
         if is_clonable {
             self.clone_base(checked, bytes).await?;
         } else {
@@ -98,7 +107,7 @@ impl Restarts {
         costs.writes = Some(writer.written.get());
         self.keep(slot, checked).await?;
         // Catch-up trials run on the kept files themselves, which therefore must not be shared.
-        if is_clonable && tail.tuning.after != Scenario::Lag {
+        if is_clonable && !self.is_remote && tail.tuning.after != Scenario::Lag {
             self.share_with_base(slot, bytes)?;
         }
         self.seal(slot)?;
@@ -166,9 +175,12 @@ impl Writer<'_> {
         if is_time(setting.unit) {
             return self.fill_by_time(interval_for(state_bytes), longest).await;
         }
-        if sizing.clusters.is_some() {
+        if sizing.clusters.is_some() && own < LOG_FILL * longest {
+            // The size of a write in the log is only assumed, so what the longest log really took is the better guide.
+            let took = longest_variant(design).and_then(|variant| sizing.writes(variant));
+            let scale = took.map_or(LOG_FILL, |writes| (writes as f64 / design.writes as f64).min(MAX_WRITES_RATIO));
             // The loop below adds half an interval on average.
-            let padding = (LOG_FILL * longest - own / 2.0) as u64;
+            let padding = (scale * (longest - own / 2.0)) as u64;
             self.write(
                 "same writes",
                 padding.saturating_sub(self.written.get()),
@@ -176,11 +188,8 @@ impl Writer<'_> {
             )
             .await?;
         }
-        let prefill = match self.checked.system.tunable() {
-            Some(_) => 0,
-            None => Writes::filling(state_bytes, Duration::ZERO).count,
-        };
-        let mut attempt = 0;
+        let prefill = if self.tail.is_clonable { 0 } else { Writes::filling(state_bytes, Duration::ZERO).count };
+        let (mut attempt, peak) = (0, Cell::new(0.0));
         loop {
             self.maintenance.once().await;
             self.restarts.settle(self.checked).await;
@@ -190,7 +199,11 @@ impl Writer<'_> {
                 .unwrap_or(state_bytes);
             let (interval, written) =
                 (interval_for(checkpoint_bytes), prefill + self.written.get());
-            let target = target_log(design, setting.unit, interval, state_bytes);
+            let mut target = target_log(design, setting.unit, interval, state_bytes);
+            if attempt >= FULL_LENGTH_ATTEMPTS && log.is_some_and(|log| (log.writes as f64) < peak.get()) {
+                let reached = peak.get().clamp(target / 2.0, target);
+                target = reached * LOG_FILL.powi((1 + attempt - FULL_LENGTH_ATTEMPTS) as i32);
+            }
             // Without a measurement, assume that every checkpoint came exactly on time.
             let length = log.map_or(written as f64 % interval.unwrap_or(f64::INFINITY), |log| {
                 log.writes as f64
@@ -199,9 +212,25 @@ impl Writer<'_> {
                 return Ok(log);
             }
             attempt += 1;
-            let missing = (target - length) as u64;
-            self.write(&format!("fill the log, attempt {attempt}"), missing, None)
-                .await?;
+            let phase = format!("fill the log, attempt {attempt}");
+            self.write_until(&phase, (target - length) as u64, None, self.await_log(target, &peak)).await?;
+        }
+    }
+
+    /// Returns when the log has almost reached `target`, or a checkpoint has shortened it. Raises `peak` to its length.
+    async fn await_log(&self, target: f64, peak: &Cell<f64>) {
+        let mut previous = None;
+        loop {
+            if let Some(log) = self.restarts.log(self.checked).await {
+                let length = log.writes as f64;
+                peak.update(|peak| peak.max(length));
+                let growth = length - previous.replace(length).unwrap_or(length);
+                // Entries are counted exactly, so only a log in bytes can fill before the writes end.
+                if growth < 0.0 || log.bytes.is_some() && length + growth >= target {
+                    return;
+                }
+            }
+            sleep(LOG_SAMPLE_INTERVAL).await;
         }
     }
 
@@ -238,6 +267,11 @@ impl Writer<'_> {
         total: u64,
         rate: Option<f64>,
     ) -> Result<(Vec<f64>, Vec<Mark>)> {
+        self.write_until(phase, total, rate, std::future::pending()).await
+    }
+
+    /// Like [`Self::write`], but ends early, without latencies, when `end` completes.
+    async fn write_until(&self, phase: &str, total: u64, rate: Option<f64>, end: impl Future<Output = ()>) -> Result<(Vec<f64>, Vec<Mark>)> {
         let Tail {
             tuning,
             design,
@@ -278,7 +312,9 @@ impl Writer<'_> {
         let latencies = tokio::select! {
             done = self.maintenance.run_during(|| nominal_time(&writes, design), load) => done?,
             never = marking => never,
+            () = end => Vec::new(),
         };
+        let total = total.min(writes.begun.load(Ordering::Relaxed));
         marks.push(mark(total));
         self.written.update(|written| written + total);
         Ok((latencies, marks))

@@ -27,6 +27,12 @@ impl Trials<'_> {
         Vec::from_iter((0..clusters).map(|cluster| variant + cluster * self.design.variants.len()))
     }
 
+    /// Returns whether all variants can start from one base state.
+    pub(super) fn is_clonable(&self, checked: &ValidatedSpec) -> bool {
+        let varied = self.design.only.as_deref().unwrap_or(&self.tuning.setting);
+        checked.system.tunable().is_some_and(|tunable| !tunable.is_part_of_state(varied))
+    }
+
     /// Returns the spec with which a base state is loaded, and the number of writes that trigger a checkpoint under it.
     pub(super) fn loading(
         &self,
@@ -85,7 +91,7 @@ impl Trials<'_> {
     pub(super) async fn state(&mut self, restarts: &mut Restarts, variant: usize) -> Result<()> {
         let checked = self.timed(variant)?;
         let setting = self.interval_setting(&checked)?;
-        let needs_bases = checked.system.tunable().is_some() && !self.has_bases;
+        let needs_bases = self.is_clonable(&checked) && !self.has_bases;
         if let Some(sizing) = self.sizing.as_ref().filter(|_| needs_bases) {
             self.provide_bases(restarts, sizing, setting).await?;
             self.has_bases = true;
@@ -119,6 +125,7 @@ impl Trials<'_> {
                 design: &self.design,
                 sizing,
                 setting,
+                is_clonable: self.is_clonable(&checked),
                 progress,
             };
             let (cost, costs, log) = restarts.write_tail(slot, &checked, &tail).await?;

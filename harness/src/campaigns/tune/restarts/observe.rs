@@ -1,0 +1,206 @@
+//! Observes the running cluster: its leader, its log, its use of memory and disk, and whether it is idle.
+
+use super::{IDLE, Restarts, SAMPLE_INTERVAL, applied, state_timeout, status};
+use crate::campaigns::tune::design::sized::writes_in;
+use crate::exit::Result;
+use crate::run::prepare::ValidatedSpec;
+use crate::run::servers;
+use futures::future::join_all;
+use results::sweep::Cost;
+use std::time::Duration;
+use systems::{LogFiles, ServerStatus, System};
+use testbed::process::usage::{Usage, cpu_time_and_bytes_read};
+use testbed::{Node, NodeId};
+use tokio::time::{Instant, sleep, timeout};
+
+/// The peak usage of each server, in bytes.
+pub(super) struct Peaks {
+    pub memory: Vec<u64>,
+    pub disk: Vec<u64>,
+}
+
+/// The log that a restart would replay.
+#[derive(Clone, Copy)]
+pub(super) struct Log {
+    /// Exact if the store counts entries, and estimated from `bytes` otherwise.
+    pub writes: u64,
+    pub bytes: Option<u64>,
+    pub checkpoint_bytes: Option<u64>,
+}
+
+impl Restarts {
+    /// Runs `load` while sampling the servers.
+    pub(super) async fn with_peaks<T>(
+        &self,
+        system: &dyn System,
+        load: impl Future<Output = Result<T>>,
+    ) -> Result<(T, Peaks)> {
+        let nodes = self.environment().nodes();
+        let mut peaks = Peaks {
+            memory: vec![0; nodes.len()],
+            disk: vec![0; nodes.len()],
+        };
+        let sampling = async {
+            let mut previous: Option<(u64, u64)> = None;
+            loop {
+                let stored = self.data_bytes().await;
+                for (i, node) in nodes.iter().enumerate() {
+                    let resident = self.resident_bytes(system, node.as_ref()).await;
+                    peaks.memory[i] = peaks.memory[i].max(resident);
+                    peaks.disk[i] = peaks.disk[i].max(stored[i]);
+                }
+                if system.tunable().is_none()
+                    && let Some(status) = status(system, nodes[0].id()).await
+                    && let Some((count, applied)) = status.checkpoints_written.zip(status.applied)
+                    && let Some((count_before, applied_before)) = previous.replace((count, applied))
+                    && count > count_before
+                {
+                    self.observed_checkpoint.set(Some(applied_before));
+                }
+                sleep(SAMPLE_INTERVAL).await;
+            }
+        };
+        let result = tokio::select! {
+            result = load => result?,
+            never = sampling => never,
+        };
+        Ok((result, peaks))
+    }
+
+    /// Adds what the servers and the kernel report to the cost of a load.
+    pub(super) async fn complete(&self, system: &dyn System, cost: Cost, peaks: &Peaks) -> Cost {
+        let statuses = self.statuses(system).await;
+        let statuses = || statuses.iter().map(|(_, status)| status);
+        Cost {
+            resident_bytes: peaks.memory.iter().copied().max(),
+            disk_bytes: peaks.disk.iter().copied().max(),
+            written_bytes: self.written_bytes(system),
+            checkpoints: statuses()
+                .filter_map(|status| status.checkpoints_written)
+                .sum(),
+            checkpoint_bytes: statuses()
+                .map(|status| status.checkpoint_bytes_written)
+                .sum(),
+            checkpoint_ms: statuses()
+                .map(|status| status.checkpoint_last_ms)
+                .find(|ms| *ms > 0.0),
+            ..cost
+        }
+    }
+
+    /// Returns the leader's log, from its status, its files or its count of checkpoints.
+    pub(super) async fn log(&self, checked: &ValidatedSpec) -> Option<Log> {
+        let (status, files) = self.inspect_leader(checked.system.as_ref()).await?;
+        let checkpoint = status
+            .checkpoint_index
+            .or(files.checkpoint_index)
+            .or(self.observed_checkpoint.get());
+        let entries = status
+            .applied
+            .zip(checkpoint)
+            .map(|(last, first)| last.saturating_sub(first));
+        let entries = files.log_entries.or(entries);
+        let write_bytes = checked.spec.background.clone().unwrap_or_default().value.0;
+        Some(Log {
+            writes: entries.or(files
+                .log_bytes
+                .map(|bytes| writes_in(bytes, write_bytes) as u64))?,
+            bytes: files.log_bytes.filter(|_| entries.is_none()),
+            checkpoint_bytes: files.checkpoint_bytes,
+        })
+    }
+
+    /// Waits, for a limited time, until the followers have caught up and the servers are idle.
+    pub(super) async fn settle(&self, checked: &ValidatedSpec) {
+        let (system, limit) = (checked.system.as_ref(), state_timeout(checked));
+        if let Some(index) = self
+            .leader(system)
+            .await
+            .and_then(|(_, leader)| leader.applied)
+            .filter(|_| self.environment().nodes().len() > 1)
+        {
+            // Redis reports 0 on all servers until a replica has connected, which must not count as caught up.
+            let nodes = self.nodes();
+            let followers = nodes.iter().map(|node| applied(system, node, index.max(1)));
+            timeout(limit, join_all(followers)).await.ok();
+        }
+        self.await_idle(checked).await;
+    }
+
+    /// Waits, for a limited time, until no server is writing a checkpoint.
+    pub(super) async fn await_idle(&self, checked: &ValidatedSpec) {
+        let (system, limit) = (checked.system.as_ref(), state_timeout(checked));
+        let activity = async || {
+            let stored: u64 = self.data_bytes().await.iter().sum();
+            (stored, self.written_bytes(system).unwrap_or(0))
+        };
+        let (deadline, mut before) = (Instant::now() + limit / 4, activity().await);
+        while Instant::now() < deadline {
+            sleep(IDLE.1).await;
+            let after = activity().await;
+            if after.0.abs_diff(before.0) + after.1.abs_diff(before.1) < IDLE.0 {
+                break;
+            }
+            before = after;
+        }
+    }
+
+    /// Returns the status of each server that responds.
+    pub(super) async fn statuses(&self, system: &dyn System) -> Vec<(NodeId, ServerStatus)> {
+        let requests = self.nodes().into_iter().map(|node| async move {
+            let status = status(system, &node).await?;
+            Some((node, status))
+        });
+        join_all(requests).await.into_iter().flatten().collect()
+    }
+
+    /// Returns the leader, or the first server that responds if none leads.
+    pub(super) async fn leader(&self, system: &dyn System) -> Option<(NodeId, ServerStatus)> {
+        let statuses = self.statuses(system).await.into_iter();
+        statuses.min_by_key(|(_, status)| status.role != "leader")
+    }
+
+    /// Returns the number of bytes that all servers have written to disk since they started.
+    pub(super) fn written_bytes(&self, system: &dyn System) -> Option<u64> {
+        let nodes = self.environment().nodes().iter();
+        nodes
+            .filter_map(|node| servers::process(system, node.id()))
+            .map(|server| (!self.is_remote).then(|| Usage::measure(&server).written)?)
+            .sum()
+    }
+
+
+    /// Returns the CPU time of the first server, and the bytes that it has read from disk.
+    pub(super) async fn first_server_usage(&self, system: &dyn System) -> Option<(Duration, Option<u64>)> {
+        let node = self.environment().nodes().first()?;
+        let server = servers::process(system, node.id())?;
+        if self.is_remote {
+            return Some((node.processor_time(&server).await.ok()?, None));
+        }
+        Some(cpu_time_and_bytes_read(&server))
+    }
+
+    async fn resident_bytes(&self, system: &dyn System, node: &dyn Node) -> u64 {
+        match servers::process(system, node.id()) {
+            Some(server) if self.is_remote => node.resident(&server).await.unwrap_or(0),
+            Some(server) => Usage::measure(&server).resident,
+            None => 0,
+        }
+    }
+
+    /// Returns the size of each data directory.
+    pub(super) async fn data_bytes(&self) -> Vec<u64> {
+        let size = async |node: &dyn Node| node.bytes(&systems::data_dir(node)).await.unwrap_or(0);
+        join_all(self.environment().nodes().iter().map(|node| size(node.as_ref()))).await
+    }
+
+    /// Returns the leader's status, and what the description reveals about its log.
+    pub(super) async fn inspect_leader(&self, system: &dyn System) -> Option<(ServerStatus, LogFiles)> {
+        let (id, status) = self.leader(system).await?;
+        let files = match system.tunable() {
+            Some(tunable) => tunable.inspect_log(&id).await.inspect_err(|error| tracing::warn!(%error, "cannot measure the log")).ok()?,
+            None => LogFiles::default(),
+        };
+        Some((status, files))
+    }
+}

@@ -1,0 +1,57 @@
+# One PostgreSQL server without replication. Its settings have PostgreSQL's own names and defaults.
+system: postgresql-single
+about: one PostgreSQL server, for its crash recovery and for `tune`
+written-for: "15"
+package: postgresql python3
+port: 5432
+
+defaults: {nodes: 1}
+
+settings:
+  max_wal_size: {default: 1073741824, from: 33554432, to: 1000000000000, means: interval-bytes, help: bytes of WAL by which a checkpoint is complete}
+  checkpoint_timeout: {default: 300, from: 30, to: 86400, means: interval-seconds, help: seconds between two checkpoints}
+  shared_buffers: {default: 128MB, help: size of the buffer pool}
+  synchronous_commit: {default: "on", one-of: ["on", "off"], help: whether a commit waits until its WAL is synced}
+  isolation: {default: serializable, one-of: [serializable, repeatable read, read committed], help: isolation level of all transactions}
+
+server:
+  paths: ["/usr/lib/postgresql/*/bin"]
+  version: [postgres, --version]
+  user: unprivileged
+  files:
+    pg_hba.conf: host all all all trust
+  prepare:
+    - [initdb, "--pgdata={data}/postgresql", --username=postgres, --encoding=UTF8, --locale=C, --auth=trust]
+  start:
+    - postgres
+    - -D
+    - "{data}/postgresql"
+    - --listen-addresses={addr}
+    - --unix-socket-directories=
+    - --hba-file={dir}/pg_hba.conf
+    - --max-connections=200
+    # The default would leave files in /dev/shm after a kill.
+    - --dynamic-shared-memory-type=sysv
+    - --max-wal-size={set.max_wal_size}B
+    - --checkpoint-timeout={set.checkpoint_timeout}
+    - --shared-buffers={set.shared_buffers}
+    - --synchronous-commit={set.synchronous_commit}
+  ready: {client: [ping]}
+  startup-timeout: 40s
+
+maintenance:
+  checkpoint: {every: 1h, command: [psql, "--host={addr}", --username=postgres, --no-psqlrc, --command=VACUUM, --command=CHECKPOINT]}
+
+tuning:
+  store-defaults: {max_wal_size: 1073741824, checkpoint_timeout: 300}
+  log-bytes:
+    - psql
+    - --host={addr}
+    - --username=postgres
+    - -XAtc
+    - SELECT pg_current_wal_insert_lsn() - redo_lsn FROM pg_control_checkpoint()
+  batch: {size: 4000, each: ["{key}", "{value}"], request: {client: [write-batch, "{batch}"]}}
+
+client:
+  program: [python3, -S, postgresql.py, "{set.isolation}", primary]
+  operations: [read, write, cas, append, list, txn]
