@@ -125,6 +125,7 @@ tests:
     by: Jepsen
     source: https://github.com/nats-io/nats-server/issues/7564
     system: nats
+    settings: {durability.check: strict}
     release: 2.12.1
     schedule: [{kind: power-loss, target: all, start_ms: 3000, duration_ms: 500, pause_ms: 1000}]
     finds: ledger
@@ -161,6 +162,7 @@ tests:
     trade_off: a restarted master acknowledges writes until it is demoted
     source: *sentinel
     system: redis-sentinel
+    settings: {durability.check: strict}
     time: 8s
     quiet_period: 13s
     schedule: [{kind: kill, target: leader, start_ms: 1000, duration_ms: 4000, pause_ms: 1000}]
@@ -170,6 +172,7 @@ tests:
     trade_off: a power loss takes the last second of writes
     source: https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/
     system: redis-sentinel
+    settings: {durability.check: strict}
     nodes: 1
     # A power loss may come right after a sync and lose nothing, but rarely twice.
     schedule:

@@ -47,6 +47,7 @@ tests:
     finds: ledger
   - name: redis-master-killed
     system: redis-sentinel
+    settings: {durability.check: strict}
     workloads: [ledger]
     schedule: [{kind: kill, target: leader, start_ms: 3000, duration_ms: 4000, pause_ms: 1000}]
     finds: ledger
@@ -106,6 +107,7 @@ tests:
   # https://jepsen.io/analyses/nats-2.12.1: it acknowledges writes at once and syncs every 2 minutes. 2.10 added `sync: always`.
   - name: nats-power-loss
     system: nats
+    settings: {durability.check: strict}
     workloads: [ledger]
     schedule: &power-loss [{kind: power-loss, target: all, start_ms: 5000, duration_ms: 500, pause_ms: 1000}]
     finds: ledger
@@ -113,6 +115,7 @@ tests:
   # lose nothing, but rarely twice.
   - name: redis-power-loss
     system: redis-sentinel
+    settings: {durability.check: strict}
     workloads: [ledger]
     time: 16s
     schedule:
@@ -160,7 +163,7 @@ tests:
     workloads: [ledger]
     rate: 50
     status_every: 500ms
-    settings: {consistency: quorum}
+    settings: {consistency: quorum, durability.check: strict}
     schedule: *power-loss
     finds: ledger
   - name: cassandra-batch
@@ -208,6 +211,7 @@ tests:
   # Kafka relies on replicas instead of syncs.
   - name: kafka-power-loss
     system: kafka
+    settings: {durability.check: strict}
     status_every: 250ms
     schedule: *power-loss
     finds: ledger

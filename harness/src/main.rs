@@ -13,6 +13,10 @@ use text::shown;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    if let Some(result) = systems::library::run_if_requested() {
+        let result = result.inspect_err(|error| report(&error.to_string()));
+        return result.map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
+    }
     install_output_error_hook();
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,

@@ -146,6 +146,14 @@ backup:
 maintenance:
   repair: {every: 60s, command: [sh, nodetool, repair, --full, shakedown]}
 
+durability:
+  may-lose:
+    - when: {sync: periodic}
+      at: [power-loss]
+      time: 15s # Writes block when a sync is half a period late.
+      keeps: key-prefix
+      source: https://cassandra.apache.org/doc/5.0/cassandra/architecture/storage-engine.html
+
 client:
   program: [python3, -S, cassandra.py, "{set.consistency}"]
   timestamps: true

@@ -79,6 +79,13 @@ wipe:
 maintenance:
   preferred-leaders: {every: 60s, requests: {client: [elect]}}
 
+durability:
+  may-lose:
+    - when: {sync.records: 1000000000}
+      at: [power-loss]
+      keeps: key-prefix
+      source: https://kafka.apache.org/documentation/#appvsosflush
+
 client:
   program: [python3, -S, kafka.py, "{set.acks}", "{set.load}"]
   operations: [write, append, list, send, poll]

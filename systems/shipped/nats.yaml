@@ -61,6 +61,13 @@ maintenance:
   # Writes dirty data back now, which the kernel does by itself only after half a minute.
   writeback: {servers: each, command: [find, "{data}", -type, f, -exec, sync, "{{}}", +]}
 
+durability:
+  may-lose:
+    - when: {sync: late}
+      at: [power-loss]
+      time: 2m
+      source: https://docs.nats.io/nats-concepts/jetstream
+
 client:
   program: [python3, -S, nats.py, "{set.reads}", "{set.lists}"]
   operations: [read, write, cas, append, list, publish, watch]

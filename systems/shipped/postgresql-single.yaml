@@ -42,6 +42,15 @@ server:
 maintenance:
   checkpoint: {every: 1h, command: [psql, "--host={addr}", --username=postgres, --no-psqlrc, --command=VACUUM, --command=CHECKPOINT]}
 
+durability:
+  may-lose:
+    # Three times wal_writer_delay.
+    - when: {synchronous_commit: "off"}
+      at: [kill, power-loss]
+      time: 600ms
+      source: https://www.postgresql.org/docs/15/wal-async-commit.html
+  sync: {command: [psql, "--host={addr}", --username=postgres, --no-psqlrc, --command=CHECKPOINT]}
+
 tuning:
   store-defaults: {max_wal_size: 1073741824, checkpoint_timeout: 300}
   log-bytes:

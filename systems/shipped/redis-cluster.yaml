@@ -65,6 +65,20 @@ server:
     - redis: [CLUSTER, INFO]
       reports: {term: field.cluster_current_epoch}
 
+# A failover is not declared: a master that has been replaced goes on acknowledging writes, for no stated time.
+durability:
+  may-lose:
+    # One second as a rule. While a sync is running, Redis keeps writes in memory for up to two.
+    - when: {appendfsync: everysec}
+      at: [kill, power-loss]
+      time: 2s
+      keeps: key-prefix
+      source: &persistence https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/
+    - when: {appendfsync: "no"}
+      at: [power-loss]
+      keeps: key-prefix
+      source: *persistence
+
 client:
   program: [python3, -S, redis-cluster.py, "{set.wait}"]
   operations: [read, write, cas, delete, concat, append, list, enqueue, dequeue, push, pop, generate]

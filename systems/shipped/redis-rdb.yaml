@@ -33,6 +33,12 @@ backup:
     - command: [cp, "{data}/dump.rdb", "{backup}"]
   restore: {command: [cp, "{backup}/dump.rdb", "{data}"]}
 
+durability:
+  may-lose:
+    - at: [kill, power-loss]
+      source: https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/
+  sync: {redis: [SAVE]}
+
 tuning:
   checkpoint-files: dump.rdb
   backup-file: dump.rdb
@@ -52,6 +58,8 @@ operations:
     ok: {json: 1}
     fail: {json: 0}
   append: {redis: [RPUSH, "{key}", "{value}"]}
+  batch:
+    redis: [EVAL, "redis.call('RPUSH', KEYS[1], ARGV[1]) return redis.call('RPUSH', KEYS[2], ARGV[1])", 2, "{key}", "{other}", "{value}"]
   list: {redis: [LRANGE, "{key}", 0, -1], value: json}
 
 fail:

@@ -115,6 +115,18 @@ maintenance:
   # ERR: a rewrite is under way already.
   rewrite: {every: 60m, servers: each, requests: {redis: [BGREWRITEAOF], ok: {error: [null, ERR]}}}
 
+# A failover is not declared: a master that has been replaced goes on acknowledging writes, for no stated time.
+durability:
+  may-lose:
+    # One second as a rule. While a sync is running, Redis keeps writes in memory for up to two.
+    - when: {appendfsync: everysec}
+      at: [kill, power-loss]
+      time: 2s
+      source: &persistence https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/
+    - when: {appendfsync: "no"}
+      at: [power-loss]
+      source: *persistence
+
 tuning:
   store-defaults: {auto-aof-rewrite-percentage: 100}
   checkpoint-files: "appendonlydir/*.base.*"
@@ -138,6 +150,8 @@ operations:
   delete: {redis: [DEL, "{key}"]}
   concat: {redis: [APPEND, "{key}", "{value}"]}
   append: {redis: [RPUSH, "{key}", "{value}"]}
+  batch:
+    redis: [EVAL, "redis.call('RPUSH', KEYS[1], ARGV[1]) return redis.call('RPUSH', KEYS[2], ARGV[1])", 2, "{key}", "{other}", "{value}"]
   list:
     redis: [EVAL, "#!lua\nreturn redis.call('LRANGE', KEYS[1], 0, -1)", 1, "{key}"]
     value: json

@@ -16,8 +16,11 @@ mod cluster;
 #[doc(hidden)]
 mod compat;
 pub mod described;
+pub mod durability;
 mod guarantees;
 pub mod image;
+#[doc(hidden)]
+pub mod library;
 pub mod log_excerpt;
 pub mod maelstrom;
 pub mod null;
@@ -229,6 +232,10 @@ pub trait System: Send + Sync {
     }
     /// Returns the interface for taking and restoring backups.
     fn backups(&self) -> Option<&dyn Backups> {
+        None
+    }
+    /// Returns the declared durability and the integrity check. Without it, no acknowledged write may be lost.
+    fn storage(&self) -> Option<&dyn durability::Storage> {
         None
     }
     /// Returns the interface that tuning uses to load and inspect the state, if that state can be cloned.

@@ -7,6 +7,7 @@
 pub mod adya_g2;
 pub mod availability;
 pub mod bank;
+mod batches;
 pub mod broadcast;
 pub mod causal;
 pub mod causal_reverse;
@@ -36,6 +37,7 @@ use crate::registry::Definition;
 pub(crate) const ALL: &[&Definition] = &[
     &adya_g2::DEFINITION,
     &bank::DEFINITION,
+    &batches::DEFINITION,
     &weak::BOUNDED_STALENESS,
     &broadcast::DEFINITION,
     &catalogue::CAS_REGISTER,

@@ -309,9 +309,16 @@ fn restart_requirement(args: &TuneArgs, checked: &ValidatedSpec) -> Option<&'sta
 }
 
 /// Returns the part of the design that is known before the pilot.
-fn design(args: &TuneArgs, checked: &ValidatedSpec, directory: &Path, has_sizing: bool) -> Result<Design> {
+fn design(
+    args: &TuneArgs,
+    checked: &ValidatedSpec,
+    directory: &Path,
+    has_sizing: bool,
+) -> Result<Design> {
     let (system, spec) = (checked.system.as_ref(), &checked.spec);
-    let can_restart = has_sizing || restart_requirement(args, checked).is_none() && !prepare::requested_environment(spec)?.is_remote();
+    let can_restart = has_sizing
+        || restart_requirement(args, checked).is_none()
+            && !prepare::requested_environment(spec)?.is_remote();
     let mut conditions = system.versions();
     conditions.push(("nodes".into(), spec.nodes.to_string()));
     let maintenance = Vec::from_iter(

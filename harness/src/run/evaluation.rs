@@ -2,7 +2,7 @@
 //!
 //! This module reads only the run directory, so `analyze` and `report` use the same code as the end of a run.
 
-use super::server_checks;
+use super::{durability, server_checks};
 use crate::exit::{Failure, Result};
 use crate::progress::Progress;
 use crate::spec::Spec;
@@ -42,12 +42,19 @@ pub fn check_run(directory: RunDir, spec: &Spec, progress: &Progress) -> Result<
     let faults = directory.read_faults()?.items;
     let samples = directory.read_status()?.items;
     let spans = rollback::spans(&faults, &samples);
-    // The checkers treat writes that a restore may have undone as indeterminate. The metrics use the original history,
+    let load_end = stored.marks.finale_start.checked_sub(1).unwrap_or(u64::MAX);
+    let durability = durability::check(&directory, &history, &faults, &spans, load_end)?;
+    let undone = [
+        &spans[..],
+        durability.as_ref().map_or(&[], |checked| &checked.undone),
+    ]
+    .concat();
+    // The checkers treat writes that a restore or a permitted loss may have undone as indeterminate. The metrics use the original history,
     // where they count as lost.
-    let checked = if spans.is_empty() {
+    let checked = if undone.is_empty() {
         Cow::Borrowed(&history)
     } else {
-        Cow::Owned(history.clone().with_unknown_outcomes(&spans))
+        Cow::Owned(history.clone().with_unknown_outcomes(&undone))
     };
     let mut verdicts = verdicts(&checked, &checkers, budget);
     if any_invalid(&verdicts) {
@@ -66,6 +73,11 @@ pub fn check_run(directory: RunDir, spec: &Spec, progress: &Progress) -> Result<
     };
     explain::headline::add_all(&checked, &checkers, &mut verdicts, &node_of);
     drop(checked);
+    if let Some(checked) = durability {
+        let stats = checker::stats::Stats;
+        verdicts.insert(stats.name().into(), stats.check(&history, budget));
+        verdicts.insert(durability::CHECK.into(), checked.verdict);
+    }
     verdicts.values_mut().for_each(Verdict::shorten);
     if history.truncated {
         let cut =

@@ -1,6 +1,7 @@
 //! The load phase of a run, in which clients, probes, status polls and the nemesis run together, followed by healing,
 //! the quiet period and the final reads.
 
+use super::durability::LossWatch;
 use super::faults::{self, ActiveFaults};
 use super::maintenance::Maintenance;
 use super::recovering::Recovering;
@@ -70,16 +71,22 @@ pub async fn run(
     stored.run.not_exercised.extend(prefill_shortfall);
     let mut run =
         RunState::begin(prepared, directory, processes, stored, progress, interrupt).await?;
-    let started_at = Instant::now();
+    let (started_at, losses) = (Instant::now(), run.losses.clone());
     let (clock, load) = (
         run.clock,
         maintenance.run_during(|| started_at.elapsed(), run.load()),
     );
-    let summary = super::backups::run_during(prepared, directory, clock, progress, load).await??;
+    let load = LossWatch::sync_during(losses.as_deref(), prepared, clock, Box::pin(load));
+    let summary =
+        super::backups::run_during(prepared, directory, clock, progress, load).await???;
     run.quiet(&summary).await?;
     run.final_reads().await?;
     let remarks = run.end().await?;
-    let failed_steps = prepared.system.failed_steps().into_iter();
+    let failed_steps = prepared
+        .system
+        .failed_steps()
+        .into_iter()
+        .chain(losses.and_then(|watch| watch.sync_error()));
     super::failed_steps::save(directory, failed_steps.chain(maintenance.failures()))?;
     match summary.aborted {
         Some(why) => Err(Failure::harness(why)),
@@ -104,6 +111,7 @@ struct RunState<'a> {
     /// Becomes true when a violation is detected during the run.
     violation: watch::Receiver<bool>,
     written: Written,
+    losses: Option<Arc<LossWatch>>,
     /// This and `recovery` are `None` for a system without servers.
     nemesis: Option<nemesis::Context>,
     recovery: Option<RecoveryMonitor>,
@@ -120,6 +128,7 @@ impl<'a> RunState<'a> {
         progress: &'a Progress,
         interrupt: &'a Interrupt,
     ) -> Result<Self> {
+        let losses = LossWatch::start(prepared, directory).await?;
         let clock = Clock::start();
         let (notes, nemesis_notes) = mpsc::unbounded_channel();
         let clients = prepared.clients(0..prepared.spec.clients).await?;
@@ -131,7 +140,17 @@ impl<'a> RunState<'a> {
         };
         let mut recorder = Recorder::create(&directory.history(), header)?;
         let (violated, violation) = watch::channel(false);
-        let online = online(prepared, progress, violated.clone())?;
+        // The online checkers would report the first permitted loss.
+        let online = match losses.clone() {
+            Some(watch) => {
+                recorder.subscribe(move |event| {
+                    watch.observe(event);
+                    true
+                });
+                None
+            }
+            None => online(prepared, progress, violated.clone())?,
+        };
         if let Some(online) = &online {
             let events = online.events();
             recorder.subscribe(move |event| events.send(event));
@@ -142,7 +161,7 @@ impl<'a> RunState<'a> {
         );
         let nemesis = prepared.nemesis(clock, processes);
         let recovery = nemesis.clone().map(|ctx| {
-            let observed = (watchers.recent.clone(), written.clone());
+            let observed = (watchers.recent.clone(), written.clone(), losses.clone());
             RecoveryMonitor::start(
                 prepared,
                 ctx,
@@ -173,6 +192,7 @@ impl<'a> RunState<'a> {
             online,
             violation,
             written,
+            losses,
             remarks: Vec::new(),
         })
     }

@@ -9,6 +9,7 @@ mod client_errors;
 mod consequences;
 mod crash_points;
 mod disk_stops;
+pub(crate) mod durability;
 pub(crate) mod episodes;
 pub mod evaluation;
 mod failed_steps;

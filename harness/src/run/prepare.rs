@@ -48,8 +48,21 @@ pub struct Prepared {
 
 impl ValidatedSpec {
     /// Creates the environment `name` in `dir`, without the disks and clocks that faults need.
-    pub(crate) async fn open_environment(&self, name: &str, dir: &Path, progress: &Progress) -> Result<Arc<dyn Environment>> {
-        open_environment(name, &self.spec, self.system.as_ref(), &self.binary, dir, progress).await
+    pub(crate) async fn open_environment(
+        &self,
+        name: &str,
+        dir: &Path,
+        progress: &Progress,
+    ) -> Result<Arc<dyn Environment>> {
+        open_environment(
+            name,
+            &self.spec,
+            self.system.as_ref(),
+            &self.binary,
+            dir,
+            progress,
+        )
+        .await
     }
 
     /// Creates the environment in `dir` and builds the fault plan.
@@ -110,7 +123,10 @@ impl ValidatedSpec {
         let load = workloads::simulate::operations(workload::by_names(&spec.workloads)?.as_ref());
         let probes = Requests::choose(|op| system.supports(op), &load);
         let environment = match system.servers() {
-            Some(_) => Some(open_environment(&choice.name, &spec, system.as_ref(), &binary, dir, progress).await?),
+            Some(_) => Some(
+                open_environment(&choice.name, &spec, system.as_ref(), &binary, dir, progress)
+                    .await?,
+            ),
             None => None,
         };
         if let Some(environment) = &environment
@@ -138,9 +154,24 @@ impl ValidatedSpec {
     }
 }
 
-async fn open_environment(name: &str, spec: &Spec, system: &dyn System, binary: &Binary, dir: &Path, progress: &Progress) -> Result<Arc<dyn Environment>> {
+async fn open_environment(
+    name: &str,
+    spec: &Spec,
+    system: &dyn System,
+    binary: &Binary,
+    dir: &Path,
+    progress: &Progress,
+) -> Result<Arc<dyn Environment>> {
     if environments::by_name(name).is_some_and(|known| known.elsewhere) {
-        machines::open_for(name, spec, dir, binary.path(), system.requirements()?, progress).await
+        machines::open_for(
+            name,
+            spec,
+            dir,
+            binary.path(),
+            system.requirements()?,
+            progress,
+        )
+        .await
     } else {
         Ok(testbed::open(name, spec.nodes, dir).await?)
     }

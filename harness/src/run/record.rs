@@ -2,6 +2,7 @@
 
 use super::prepare::Prepared;
 use super::program::{self, Binary};
+use super::recovery::integrity;
 use super::{machine, server_checks, upgrade, workload};
 use crate::exit::Result;
 use crate::spec::Spec;
@@ -29,6 +30,7 @@ impl Prepared {
             .map(|checker| checker.name())
             .chain(self.environment.iter().flat_map(|_| server_checks::CHECKS))
             .chain(self.environment.iter().map(|_| super::recovery::CHECK))
+            .chain(integrity::is_available(self.system.as_ref()).then_some(integrity::CHECK))
             .chain(self.backups().map(|_| super::backups::CHECK))
             .chain(self.scenario().map(|_| super::episodes::CHECK))
             .map(str::to_owned)

@@ -6,6 +6,7 @@
 use super::disk_stops::{self, DiskStops};
 use super::prepare::Prepared;
 use super::recovery::events::{self, Event, EventKind};
+use super::recovery::integrity;
 use super::server_logs::ServerLogs;
 use super::suspect::{Evidence, Fault};
 use super::{backups, client_errors, episodes, failed_steps, recovery, replicas};
@@ -138,6 +139,10 @@ pub fn check(
         (
             episodes::CHECK,
             expected(episodes::CHECK).then(|| episodes::check(directory)),
+        ),
+        (
+            integrity::CHECK,
+            expected(integrity::CHECK).then(|| integrity::verdict(&events, &injected)),
         ),
         (CLIENTS, uncertainty(&run.misunderstood)),
         (HELPERS, uncertainty(&helpers)),

@@ -201,6 +201,7 @@ impl Evidence<'_> {
             .iter()
             .filter_map(|event| match (&event.kind, check) {
                 (EventKind::Failed(finding), recovery::CHECK)
+                | (EventKind::IntegrityFailed(finding), recovery::integrity::CHECK)
                 | (EventKind::StatusViolated(finding), recovery::STATUS_CHECK)
                 | (EventKind::ReplicaDiverged(finding), replicas::CHECK) => Some(finding.clone()),
                 _ => None,

@@ -166,6 +166,12 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
         spec.probe_every = spec.probe_every.max(MIN_PROGRAM_PROBE_INTERVAL);
     }
     spec.adapt_to(described)?;
+    if described.is_some_and(Description::is_library) && spec.nodes != 1 {
+        return Err(Failure::usage(format!(
+            "nodes: {} is a library, so it runs on one node; pass --nodes 1",
+            system.name()
+        )));
+    }
     if system.shares_folder() && environment_kind.is_remote() {
         return Err(Failure::usage(format!(
             "env: {} uses {{shared}}, a directory that only nodes on this machine can share",

@@ -48,7 +48,10 @@ pub fn defaults_for(system: &dyn System) -> Vec<String> {
         });
         supported.collect()
     };
-    let found = supported(&preferred);
+    let mut found = supported(&preferred);
+    if found.iter().any(|name| name == "ledger") {
+        found.extend(supported(&[&["batches"]]));
+    }
     if found.is_empty() {
         supported(&fallbacks)
     } else {

@@ -8,6 +8,7 @@ mod board;
 mod container_images;
 mod crash_points;
 mod disk;
+mod durability;
 mod earlier;
 mod evidence;
 mod explorations;

@@ -27,6 +27,7 @@ pub(crate) struct Conditions {
     /// Why there are no crash points, if the nodes have no simulated disks.
     pub no_disks: Option<String>,
     pub has_other_faults: bool,
+    pub has_bounded_loss: bool,
 }
 
 impl Conditions {
@@ -44,6 +45,12 @@ impl Conditions {
             unavailable: unavailable.collect(),
             no_disks: capabilities.no_disks.clone(),
             has_other_faults: false,
+            has_bounded_loss: system.storage().is_some_and(|storage| {
+                storage
+                    .permitted_losses()
+                    .iter()
+                    .any(|loss| loss.is_bounded())
+            }),
         }
     }
 
@@ -57,6 +64,7 @@ impl Conditions {
             unavailable: BTreeMap::new(),
             no_disks: None,
             has_other_faults: true,
+            has_bounded_loss: true,
         }
     }
 
@@ -106,6 +114,9 @@ impl Conditions {
             }
             (Need::RareSnapshots, _) if self.snapshots == SnapshotRate::Frequent => {
                 "it needs rare snapshots"
+            }
+            (Need::BoundedLoss, _) if !self.has_bounded_loss => {
+                "the store declares no bound on lost writes"
             }
             _ => return None,
         };

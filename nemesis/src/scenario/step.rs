@@ -61,6 +61,8 @@ pub(crate) enum Need {
     FrequentSnapshots,
     /// The round does not have a short checkpoint interval.
     RareSnapshots,
+    /// The store may lose its last writes, up to a time or a number.
+    BoundedLoss,
 }
 
 /// One name or a list of names, of servers or of faults.

@@ -193,6 +193,10 @@ fn placeholder_resolver(op: &Op, node: &dyn Resolver, deadline: Duration) -> imp
         "key" | "value" | "from" | "to" | "owner" => {
             operations::value(op, &name.name).map(Cow::into_owned)
         }
+        // For other operations, a description may have a list of this name.
+        "other" if matches!(op, Op::Txn { .. }) => {
+            operations::value(op, "other").map(Cow::into_owned)
+        }
         _ => node.owned(name),
     }
 }

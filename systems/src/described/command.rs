@@ -39,7 +39,8 @@ impl NodeContext {
 
     /// Like [`Self::run`], and returns the end of what the command has printed. One such command runs at a time.
     pub(super) async fn output(&self, argv: &[String]) -> Result<String> {
-        self.output_on_host(&self.in_context(argv.to_vec(), None)?, &argv.join(" ")).await
+        self.output_on_host(&self.in_context(argv.to_vec(), None)?, &argv.join(" "))
+            .await
     }
 
     /// Like [`Self::output`], outside any container.

@@ -174,15 +174,17 @@ impl Server {
 
 /// Returns the entry of the highest version that is not above the one in a server's version line.
 pub(super) fn for_version<'a, T>(since: &'a BTreeMap<String, T>, version: &str) -> Option<&'a T> {
-        let numbers = |word: &str| -> Vec<u64> {
-            word.split('.')
-                .map_while(|number| number.parse().ok())
-                .collect()
-        };
-        let tokens = version.split(|c: char| c != '.' && !c.is_ascii_digit());
-        let version = tokens.map(numbers).find(|numbers| numbers.len() > 1)?;
+    let numbers = |word: &str| -> Vec<u64> {
+        word.split('.')
+            .map_while(|number| number.parse().ok())
+            .collect()
+    };
+    let tokens = version.split(|c: char| c != '.' && !c.is_ascii_digit());
+    let version = tokens.map(numbers).find(|numbers| numbers.len() > 1)?;
     let all = since.iter().map(|(since, entry)| (numbers(since), entry));
-    all.filter(|(since, _)| !since.is_empty() && *since <= version).max_by(|a, b| a.0.cmp(&b.0)).map(|(_, entry)| entry)
+    all.filter(|(since, _)| !since.is_empty() && *since <= version)
+        .max_by(|a, b| a.0.cmp(&b.0))
+        .map(|(_, entry)| entry)
 }
 
 /// A duration that is parsed from a number and a unit, such as `30s`.
@@ -331,7 +333,19 @@ impl Description {
         if let Some(backup) = &extensions.backup {
             backup.add_settings(&mut description.settings);
         }
+        extensions
+            .durability
+            .add_settings(&mut description.settings);
         description.text = text.to_owned();
+        if let Some(Err(problem)) = extensions
+            .library
+            .as_ref()
+            .map(|library| library.expand(&mut description))
+        {
+            return Err(to_error(
+                document.error_at(&["library"], format!("library: {problem}")),
+            ));
+        }
         if let Some(maelstrom) = &description.maelstrom
             && description.server.start.is_empty()
         {

@@ -39,7 +39,7 @@ pub struct RemotePaths {
     pub root: Option<PathBuf>,
     /// The directory under which uploaded files keep their local absolute paths.
     pub files: Option<PathBuf>,
-    /// The `shakedown` binary, which Maelstrom programs need.
+    /// The `shakedown` binary, which Maelstrom programs and libraries need.
     pub shakedown: Option<PathBuf>,
 }
 
@@ -204,7 +204,7 @@ impl Installation {
             if !self.files.is_empty() {
                 remote_paths.files = Some(node.install_tree("files", sha256, files.clone()).await?);
             }
-            if description.maelstrom.is_some() {
+            if description.maelstrom.is_some() || description.is_library() {
                 let own = std::env::current_exe().map_err(unreadable)?;
                 remote_paths.shakedown = Some(node.install(&own).await?);
             }

@@ -33,6 +33,8 @@ pub struct LinesClient {
     programs: Arc<ClientPool>,
     node: NodeContext,
     slot: Option<Slot>,
+    /// Takes the place of the slot if the store is a library.
+    connection: super::library::Connection,
     /// Whether the next request tells the program to open a new connection.
     fresh: bool,
 }
@@ -43,6 +45,7 @@ impl LinesClient {
             programs,
             node,
             slot: None,
+            connection: Default::default(),
             fresh: false,
         }
     }
@@ -125,11 +128,19 @@ impl LinesClient {
         String,
         std::result::Result<Option<ProgramResponse>, Failure>,
     )> {
+        let id = self.programs.requests.fetch_add(1, Ordering::Relaxed);
+        if self.node.deployment.description.is_library() {
+            let request = format!("{{\"id\":{id},{operation}}}\n");
+            let response = self
+                .connection
+                .send(self.node.server(None), &request, deadline)
+                .await;
+            return Ok((request, response.map(|response| Some(Ok(response)))));
+        }
         let cached = self.slot.take().filter(|slot| !slot.process.has_exited());
         // The previous user of another slot may have left a connection open.
         self.fresh |= cached.is_none();
         let slot = cached.map_or_else(|| self.programs.take(), Ok)?;
-        let id = self.programs.requests.fetch_add(1, Ordering::Relaxed);
         let request = self.request(id, slot.number, operation, local_read, deadline);
         let response = slot.process.send(id, &request, deadline + GRACE).await;
         self.fresh = false;
@@ -186,8 +197,12 @@ impl LinesClient {
         let operation = format!(r#""f":{f},"value":{value}"#);
         let exchanged = self.exchange(&operation, false, limit).await;
         let (_, response) = exchanged.map_err(|error| error.to_string())?;
-        let response =
-            response.map_err(|failure| format!("{}; see client.log", failure.reason()))?;
+        let log = if self.node.deployment.description.is_library() {
+            ""
+        } else {
+            "; see client.log"
+        };
+        let response = response.map_err(|failure| format!("{}{log}", failure.reason()))?;
         let response = response.ok_or("no response from the client program")??;
         if response["type"] == "ok" {
             Ok(response["value"].clone())

@@ -11,10 +11,10 @@
 //! | `installation`, `placement` | images and remote machines: what is uploaded, and how a command runs there |
 //! | `operations`, `client`, `subscription` | turn workload operations into requests |
 //! | [`manual_commands`] | formats operations as commands for the store's own client |
-//! | `lines` | a client program in any language |
+//! | `lines`, `library` | a client program in any language; a program that is itself the store |
 //! | `control`, `status` | readiness, status and admin requests; the status that servers report |
 //! | `steps`, `command`, `failed_steps` | an operator's procedure as a list of requests and commands; one command on a node; the procedures that have failed |
-//! | [`maintenance`], `snapshots`, `members`, `backups` | the sections that consist of such procedures |
+//! | [`maintenance`], `snapshots`, `members`, `backups`, `durability` | the sections that consist of such procedures |
 
 mod backups;
 mod body;
@@ -23,10 +23,12 @@ mod command;
 mod control;
 mod deployment;
 pub mod description;
+mod durability;
 mod failed_steps;
 mod helpers;
 mod installation;
 mod jar;
+mod library;
 mod lines;
 pub mod maintenance;
 pub mod manual_commands;
@@ -52,6 +54,7 @@ pub use description::Description;
 pub use helpers::HELPER_EXITS;
 pub use programs::{add_imports, join, named_files};
 
+use crate::durability::Storage;
 use crate::maelstrom::client::MaelstromClient;
 use crate::registry::Options;
 use crate::{
@@ -184,9 +187,16 @@ impl Described {
         clients: lines::ClientPool,
     ) -> Result<Self> {
         let named = description.server_program(&settings);
+        let extensions = description.extensions();
+        if let Err(problem) = extensions.durability.resolve(&settings) {
+            return Err(Error::Setting(format!(
+                "{}: durability.may-lose: {problem}",
+                description.system
+            )));
+        }
         Ok(Self {
             description,
-            extensions: description.extensions(),
+            extensions,
             catalog: backups::Catalog::default(),
             releases: Releases::new(&named.unwrap_or_default()),
             processes: Processes::new(&description.system),
@@ -349,8 +359,9 @@ impl System for Described {
             }
             let commands = || self.description.server.prepare.iter().flatten();
             for (name, text) in self.description.files {
-                if commands()
-                    .any(|word| word.fill(&description::EmptyResolver).as_deref() == Ok(name))
+                if self.description.is_library()
+                    || commands()
+                        .any(|word| word.fill(&description::EmptyResolver).as_deref() == Ok(name))
                 {
                     node.write(&node.dir().join(name), text.as_bytes()).await?;
                 }
@@ -444,6 +455,10 @@ impl System for Described {
         self.extensions.backup.is_some().then_some(self)
     }
 
+    fn storage(&self) -> Option<&dyn Storage> {
+        Some(self)
+    }
+
     fn tunable(&self) -> Option<&dyn crate::Tunable> {
         self.extensions.tuning.is_some().then_some(self)
     }
@@ -484,7 +499,7 @@ impl System for Described {
     }
 
     fn clients_are_programs(&self) -> bool {
-        self.description.client.is_some()
+        !self.description.client_command().is_empty()
     }
 }
 

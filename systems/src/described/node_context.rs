@@ -170,9 +170,9 @@ impl NodeContext {
         let log = |name: &str| self.node.dir().join(format!("{name}.log"));
         let mut args = self.start(program)?;
         let mut path = PathBuf::from(args.remove(0));
-        if description.maelstrom.is_some() {
+        if let Some(prefix) = self.relay_prefix() {
             args.insert(0, path.display().to_string());
-            args.splice(0..0, self.maelstrom_prefix());
+            args.splice(0..0, prefix);
             let remote_paths = self.deployment.installation.remote_paths(self.node.id());
             path = remote_paths
                 .shakedown
@@ -195,6 +195,22 @@ impl NodeContext {
             env: self.environment()?,
             log: log(&description.system),
         }))
+    }
+
+    /// Returns the arguments of `shakedown` that connect a program's standard input and output to the network, if it needs that.
+    fn relay_prefix(&self) -> Option<Vec<String>> {
+        let description = self.deployment.description;
+        if description.is_library() {
+            let address = SocketAddr::new(self.node.addr(), description.port);
+            return Some(vec![
+                crate::library::COMMAND.to_owned(),
+                address.to_string(),
+            ]);
+        }
+        description
+            .maelstrom
+            .as_ref()
+            .map(|_| self.maelstrom_prefix())
     }
 
     /// Returns the command prefix that connects a Maelstrom program to its peers.

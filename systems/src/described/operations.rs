@@ -3,7 +3,7 @@
 use super::response::{Selector, ServerResponse};
 use crate::request::{self, Failure};
 use checker::store::{self, ObjectType};
-use checker::{Key, Op, Outcome, Ret, Value};
+use checker::{Key, Mop, MopResult, Op, Outcome, Ret, Value};
 use std::borrow::Cow;
 
 /// Every operation that a description can define, with the placeholders that it has besides `key`.
@@ -31,6 +31,32 @@ pub const KNOWN: [(&str, &[&str]); 21] = [
     ("watch", &["from"]),
 ];
 
+/// The only transaction that needs no client program: it appends `{value}` to the lists `{key}` and `{other}`.
+pub(super) const BATCH: (&str, &[&str]) = ("batch", &["other", "value"]);
+
+pub(super) fn names() -> Vec<&'static str> {
+    KNOWN
+        .iter()
+        .chain([&BATCH])
+        .map(|(name, _)| *name)
+        .collect()
+}
+
+/// Returns the two keys and the value, if the operation is a [`BATCH`].
+fn as_batch(op: &Op) -> Option<([&Key; 2], i64)> {
+    let Op::Txn { ops } = op else { return None };
+    match &ops[..] {
+        [
+            Mop::Append { key, value },
+            Mop::Append {
+                key: other,
+                value: same,
+            },
+        ] if value == same => Some(([key, other], *value)),
+        _ => None,
+    }
+}
+
 /// The operations that `local-reads` can define.
 pub(super) const LOCAL_READS: [&str; 3] = ["read", "list", "elements"];
 /// The operations that `client.local-reads` can list.
@@ -39,6 +65,9 @@ pub(super) const CLIENT_LOCAL_READS: [&str; 2] = ["read", "list"];
 /// Returns the name of an operation in a description, or `None` if it needs a client program, as multi-key operations
 /// do.
 pub fn name(op: &Op) -> Option<&'static str> {
+    if as_batch(op).is_some() {
+        return Some(BATCH.0);
+    }
     let kind = op.key().map(store::object_type)?;
     Some(match (op, kind) {
         (Op::Acquire { .. } | Op::Release { .. }, ObjectType::Semaphore(_)) => return None,
@@ -54,6 +83,9 @@ pub fn name(op: &Op) -> Option<&'static str> {
 pub fn value<'a>(op: &'a Op, name: &str) -> Option<Cow<'a, str>> {
     let number = |number: &i64| Some(Cow::Owned(number.to_string()));
     match (name, op) {
+        ("key", Op::Txn { .. }) => Some(as_batch(op)?.0[0].to_string().into()),
+        ("other", _) => Some(as_batch(op)?.0[1].to_string().into()),
+        ("value", Op::Txn { .. }) => number(&as_batch(op)?.1),
         ("key", op) => op.key().map(|key| match key {
             Key::Text(text) => Cow::Borrowed(&**text),
             Key::Int(_) => Cow::Owned(key.to_string()),
@@ -86,6 +118,9 @@ fn text(value: &Value) -> Option<Cow<'_, str>> {
 pub fn outcome(op: &Op, selector: Option<&Selector>, response: &ServerResponse) -> Outcome {
     if op.has_no_result() {
         return Outcome::Ok(Ret::Done);
+    }
+    if as_batch(op).is_some() {
+        return Outcome::Ok(Ret::Txn([MopResult::Done, MopResult::Done].into()));
     }
     let found = match selector {
         Some(selector) => selector.read(response),

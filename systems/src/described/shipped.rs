@@ -24,7 +24,7 @@ macro_rules! shipped {
 }
 
 /// The built-in descriptions, in display order.
-const ALL: [Shipped; 14] = [
+const ALL: [Shipped; 18] = [
     shipped!("etcd"),
     shipped!("rqlite"),
     shipped!("redis-sentinel"),
@@ -39,6 +39,10 @@ const ALL: [Shipped; 14] = [
     shipped!("cassandra", "cassandra.py", "lines.py", "wire.py"),
     shipped!("kafka", "kafka.py", "lines.py", "wire.py"),
     shipped!("flink", "flink.py", "FlinkJob.java"),
+    shipped!("mongodb", "mongodb.py", "lines.py", "wire.py"),
+    shipped!("sqlite", "sqlite_store.py", "engine.py"),
+    shipped!("rocksdb", "rocksdb_store.py", "engine.py"),
+    shipped!("duckdb", "duckdb_store.py", "engine.py"),
 ];
 
 /// Returns all built-in descriptions. Parse errors are ignored here, because a test checks that there are none.
@@ -103,9 +107,10 @@ mod tests {
                 assert_eq!(super::super::programs::missing(&description, command), None);
             }
             assert!(
-                // Debian has no package of rqlite.
+                // Debian has no package of these two.
                 !description.about.is_empty()
-                    && (description.package.is_some() || shipped.name == "rqlite"),
+                    && (description.package.is_some()
+                        || ["rqlite", "mongodb"].contains(&shipped.name)),
                 "{}",
                 shipped.name
             );

@@ -40,6 +40,15 @@ impl StepError {
         }
     }
 
+    /// Returns what the server or the command has reported. Fails if there was no response.
+    pub fn into_refusal(self) -> Result<String> {
+        if self.is_refusal {
+            Ok(self.message)
+        } else {
+            Err(self.into())
+        }
+    }
+
     /// Names the procedure that has failed.
     pub fn within(mut self, path: &str) -> Self {
         self.message = format!("{path} failed: {}", self.message);
@@ -111,7 +120,7 @@ impl Described {
     }
 
     /// Like [`Self::perform`], but an error does not name the procedure.
-    async fn perform_steps(
+    pub(super) async fn perform_steps(
         &self,
         mut node: NodeContext,
         path: &str,

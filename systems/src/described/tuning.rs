@@ -2,7 +2,6 @@
 
 mod files;
 
-use files::{FilePattern, MatchedFile};
 use super::body::Body;
 use super::description::{Setting, for_version};
 use super::request::Request;
@@ -12,6 +11,7 @@ use crate::backups::Backup;
 use crate::{Error, LogFiles, Result, Tunable};
 use async_trait::async_trait;
 use checker::Op;
+use files::{FilePattern, MatchedFile};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use std::borrow::Cow;
@@ -63,10 +63,20 @@ impl Section {
         settings: &BTreeMap<String, Setting>,
         known: Check<'_>,
     ) -> std::result::Result<(), (&'static str, String)> {
-        for (path, command) in [("tuning.log-entries", &self.log_entries), ("tuning.log-bytes", &self.log_bytes)] {
-            command.iter().try_for_each(|word| word.check(known)).map_err(|problem| (path, problem))?;
+        for (path, command) in [
+            ("tuning.log-entries", &self.log_entries),
+            ("tuning.log-bytes", &self.log_bytes),
+        ] {
+            command
+                .iter()
+                .try_for_each(|word| word.check(known))
+                .map_err(|problem| (path, problem))?;
         }
-        for (key, value) in self.store_defaults.iter().chain(self.store_defaults_since.values().flatten()) {
+        for (key, value) in self
+            .store_defaults
+            .iter()
+            .chain(self.store_defaults_since.values().flatten())
+        {
             let setting = settings.get(key).ok_or("there is no such setting".into());
             setting
                 .and_then(|setting| setting.accept(&value.literal().unwrap_or_default()))
@@ -88,7 +98,8 @@ impl Section {
 
     /// Returns the store's default for a setting, in the release that prints this version line.
     fn store_default(&self, setting: &str, version: Option<&str>) -> Option<String> {
-        let newer = version.and_then(|version| for_version(&self.store_defaults_since, version)?.get(setting));
+        let newer = version
+            .and_then(|version| for_version(&self.store_defaults_since, version)?.get(setting));
         newer.or(self.store_defaults.get(setting))?.literal()
     }
 
@@ -99,7 +110,10 @@ impl Section {
 
     async fn inspect_log(&self, node: &NodeContext, is_remote: bool) -> Result<LogFiles> {
         let [mut checkpoints, mut logs] = [None, None];
-        for (files, pattern) in [(&mut checkpoints, &self.checkpoint_files), (&mut logs, &self.log_files)] {
+        for (files, pattern) in [
+            (&mut checkpoints, &self.checkpoint_files),
+            (&mut logs, &self.log_files),
+        ] {
             if let Some(pattern) = pattern {
                 *files = Some(pattern.find_on(node, is_remote).await?);
             }
@@ -107,14 +121,26 @@ impl Section {
         let found = self.summarize(checkpoints, logs);
         Ok(LogFiles {
             log_entries: printed_number(node, &self.log_entries, "tuning.log-entries").await?,
-            log_bytes: printed_number(node, &self.log_bytes, "tuning.log-bytes").await?.or(found.log_bytes),
+            log_bytes: printed_number(node, &self.log_bytes, "tuning.log-bytes")
+                .await?
+                .or(found.log_bytes),
             ..found
         })
     }
 
-    fn summarize(&self, checkpoints: Option<Vec<MatchedFile>>, logs: Option<Vec<MatchedFile>>) -> LogFiles {
-        let newest = checkpoints.iter().flatten().max_by_key(|file| (file.index, file.modified));
-        let has_index = self.checkpoint_files.as_ref().is_some_and(FilePattern::has_index);
+    fn summarize(
+        &self,
+        checkpoints: Option<Vec<MatchedFile>>,
+        logs: Option<Vec<MatchedFile>>,
+    ) -> LogFiles {
+        let newest = checkpoints
+            .iter()
+            .flatten()
+            .max_by_key(|file| (file.index, file.modified));
+        let has_index = self
+            .checkpoint_files
+            .as_ref()
+            .is_some_and(FilePattern::has_index);
         LogFiles {
             checkpoint_index: has_index.then(|| newest.and_then(|file| file.index).unwrap_or(0)),
             checkpoint_bytes: newest.map(|file| file.bytes),
@@ -126,13 +152,21 @@ impl Section {
 }
 
 /// Returns the number on the last line that a command prints, or `None` if there is no command.
-async fn printed_number(node: &NodeContext, command: &[Template], field: &str) -> Result<Option<u64>> {
+async fn printed_number(
+    node: &NodeContext,
+    command: &[Template],
+    field: &str,
+) -> Result<Option<u64>> {
     if command.is_empty() {
         return Ok(None);
     }
     let output = node.output(&node.command(command, field)?).await?;
     let last = output.trim().lines().last().unwrap_or_default().trim();
-    let number = last.parse().map_err(|_| Error::Failed(format!("{field}: expected a number, but the command printed {last:?}")))?;
+    let number = last.parse().map_err(|_| {
+        Error::Failed(format!(
+            "{field}: expected a number, but the command printed {last:?}"
+        ))
+    })?;
     Ok(Some(number))
 }
 
@@ -212,7 +246,14 @@ impl Tunable for Described {
 
     async fn inspect_log(&self, id: &NodeId) -> Result<LogFiles> {
         match &self.extensions.tuning {
-            Some(section) => section.inspect_log(&self.deployment.on(id)?, self.deployment.installation.elsewhere).await,
+            Some(section) => {
+                section
+                    .inspect_log(
+                        &self.deployment.on(id)?,
+                        self.deployment.installation.elsewhere,
+                    )
+                    .await
+            }
             None => Ok(LogFiles::default()),
         }
     }
@@ -268,9 +309,9 @@ impl Tunable for Described {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::fs;
     use crate::described::Description;
     use crate::described::description::EmptyResolver;
+    use std::fs;
 
     fn parse(section: &str) -> Result<Section> {
         let text = format!(
@@ -332,9 +373,14 @@ mod tests {
 
     #[test]
     fn a_default_depends_on_the_version() {
-        let section = parse("{store-defaults: {every: 9}, store-defaults-since: {'3.6': {every: 2}}}").unwrap();
+        let section =
+            parse("{store-defaults: {every: 9}, store-defaults-since: {'3.6': {every: 2}}}")
+                .unwrap();
         let versions = [None, Some("a 3.5.21"), Some("a 3.6.0"), Some("a 3.10.1")];
-        assert_eq!(versions.map(|version| section.store_default("every", version).unwrap()), ["9", "9", "2", "2"]);
+        assert_eq!(
+            versions.map(|version| section.store_default("every", version).unwrap()),
+            ["9", "9", "2", "2"]
+        );
     }
 
     #[test]

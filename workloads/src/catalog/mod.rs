@@ -4,6 +4,7 @@
 //! twice. `docs/extending.md` shows how to add a workload.
 
 pub mod bank;
+mod batches;
 pub(crate) mod kafka;
 pub mod ledger;
 mod locks;
@@ -183,6 +184,11 @@ workloads! {
         name: "watch", model: "watch", keys: Streams in 79, weight: 1, options: WATCH,
         about: "publish to a stream and subscribe to it; every event must arrive exactly once and in order",
         create: new_watch,
+    }
+    BATCHES {
+        name: "batches", model: "batches", keys: MultiKeyLists in 11, weight: 1, options: &[],
+        about: "append to two lists in one transaction; after a crash it must be in both or in neither",
+        create: |_| Box::new(batches::Batches::default()),
     }
 }
 

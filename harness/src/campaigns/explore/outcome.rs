@@ -1,8 +1,8 @@
 //! Derives the record of a checked round, and selects the episodes that may have caused its violation.
 
 use super::activity::Usage;
-use crate::run::episodes;
 use crate::run::evaluation::CheckedRun;
+use crate::run::{durability, episodes};
 use checker::{Validity, Verdict};
 use nemesis::explore::{Episode, Explorer, RoundLog};
 use results::Results;
@@ -35,20 +35,30 @@ pub(super) fn symptoms(results: &Results) -> Vec<(&'static str, &str)> {
             .iter()
             .filter(|(_, verdict)| verdict.valid == Validity::Invalid)
     };
-    let is_about_data = |name: &str| SYMPTOMS.iter().all(|(_, check)| *check != Some(name));
     let found = SYMPTOMS.iter().filter_map(|(symptom, check)| {
         let (_, verdict) = invalid()
-            .find(|(name, _)| check.map_or(is_about_data(name), |check| check == *name))?;
+            .filter(|(name, _)| check.map_or(is_about_data(name), |check| check == *name))
+            // The other checks of the data only see the consequences of a broken declaration.
+            .min_by_key(|(name, _)| *name != durability::CHECK)?;
         Some((*symptom, verdict.first_line()))
     });
     found.collect()
 }
 
+fn is_about_data(name: &str) -> bool {
+    SYMPTOMS.iter().all(|(_, check)| *check != Some(name))
+}
+
 /// Marks a round as undecided if its servers were starved of CPU, and that can explain all its symptoms. It explains an outage,
-/// a stall and a late status, but neither wrong data nor a server that exits.
+/// a stall, a late status and a late sync, but neither other wrong data nor a server that exits.
 pub(super) fn excuse_starvation(results: &mut Results, usage: &Usage) {
     let is_timing = |(symptom, _): &(&str, &str)| match *symptom {
-        WRONG_DATA | "crash" => false,
+        WRONG_DATA => results.checks.iter().all(|(name, verdict)| {
+            verdict.valid != Validity::Invalid
+                || !is_about_data(name)
+                || durability::rests_on_time(verdict)
+        }),
+        "crash" => false,
         "does-not-recover" => usage.can_stall_a_server(),
         _ => true,
     };

@@ -5,7 +5,8 @@ use super::spec::Test;
 use results::suite::{Run, RunOutcome};
 
 /// Checks that a correct store can fail by being late, or by giving up when it is.
-const TIMED_CHECKS: [&str; 5] = [
+const TIMED_CHECKS: [&str; 6] = [
+    "durability",
     "availability",
     "recovery",
     "server-status",

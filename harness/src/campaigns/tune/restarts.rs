@@ -102,7 +102,9 @@ impl Restarts {
         let environment = if is_remote {
             // The machines keep nothing from before an interruption.
             files::remove_dir(directory)?;
-            checked.open_environment(environment, directory, progress).await?
+            checked
+                .open_environment(environment, directory, progress)
+                .await?
         } else {
             open_nodes(environment, checked.spec.nodes, directory).await?
         };
@@ -227,11 +229,15 @@ impl Restarts {
         let nodes = self.directory.join("nodes");
         mirror::sync(&self.path(slot, "kept"), &nodes).harness_at(&nodes)?;
         let environment = self.environment().clone();
-        environment.nodes().iter().try_for_each(|node| self.prepare_disk(node.as_ref(), cache))
+        environment
+            .nodes()
+            .iter()
+            .try_for_each(|node| self.prepare_disk(node.as_ref(), cache))
     }
 
     fn machines(&self) -> Option<remote::Machines<'_>> {
-        self.is_remote.then(|| remote::Machines(self.environment().nodes()))
+        self.is_remote
+            .then(|| remote::Machines(self.environment().nodes()))
     }
 
     /// Returns the system of a slot, starting it once on empty nodes if needed. The first start writes files, so it

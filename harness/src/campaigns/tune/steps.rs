@@ -145,7 +145,8 @@ impl Planner<'_> {
             && open.iter().filter(|variant| is_ready(variant)).count() > 1;
         let longest = self.sizing.and_then(|_| longest_variant(self.design));
         let missing = open.iter().filter(|variant| !is_ready(variant));
-        if !needs_first_round && let Some(variant) = missing.min_by_key(|variant| Some(**variant) != longest)
+        if !needs_first_round
+            && let Some(variant) = missing.min_by_key(|variant| Some(**variant) != longest)
         {
             let ready = open
                 .iter()

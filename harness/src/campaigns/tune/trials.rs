@@ -91,7 +91,10 @@ pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session) -> Result<()
     // The states are large, so they are kept only if the tuning is likely to be resumed.
     let found = steps::findings(&trials.tuning, &trials.design, trials.sizing.as_ref());
     let is_open = found.outcome == Outcome::Unsure && found.tuned.is_some();
-    let is_remote = trials.sizing.as_ref().is_some_and(|sizing| sizing.is_remote);
+    let is_remote = trials
+        .sizing
+        .as_ref()
+        .is_some_and(|sizing| sizing.is_remote);
     if (session.interrupt().happened() || is_open) && states.exists() && !is_remote {
         trials.note(&format!(
             "keeping the servers' data in {} for a resume",

@@ -126,7 +126,9 @@ pub fn new(
     let is_remote = prepare::requested_environment(spec)?.is_remote();
     let required_by = is_lag.then_some("--after lag").or(flags.restart_flag());
     let unmet = unmet_requirement(args, checked);
-    if let Some((flag, need)) = required_by.zip(unmet.or(is_remote.then_some("servers on this machine"))) {
+    if let Some((flag, need)) =
+        required_by.zip(unmet.or(is_remote.then_some("servers on this machine")))
+    {
         return Err(Failure::usage(format!("{flag} needs {need}")));
     }
     if unmet.is_some() {
@@ -167,7 +169,10 @@ pub fn unmet_requirement(args: &TuneArgs, checked: &ValidatedSpec) -> Option<&'s
         Some(need)
     } else if args.writes.or(spec.overwrites).is_some() {
         Some("a tuning without --writes or `overwrites`")
-    } else if spec.prefill.0 < MIN_STATE_BYTES && args.sizing.source.is_none() && fixes_prefill(args) {
+    } else if spec.prefill.0 < MIN_STATE_BYTES
+        && args.sizing.source.is_none()
+        && fixes_prefill(args)
+    {
         Some("a --state of at least 1MiB")
     } else {
         None
@@ -191,16 +196,19 @@ fn check_source(
     let runs = std::path::absolute(&args.store.runs).usage_at(&args.store.runs)?;
     let existing = runs.ancestors().find_map(|path| path.canonicalize().ok());
     let Some(tunable) = system.tunable() else {
-        return refuse("it needs the section `tuning` in this store's description (docs/your-store.md)");
+        return refuse(
+            "it needs the section `tuning` in this store's description (docs/your-store.md)",
+        );
     };
-    if args.vary.as_ref().is_some_and(|key| tunable.is_part_of_state(key)) {
+    if args
+        .vary
+        .as_ref()
+        .is_some_and(|key| tunable.is_part_of_state(key))
+    {
         return refuse("the setting of --vary cannot change on existing data");
     }
     if !resolved.is_dir() {
-        match system
-            .backups()
-            .zip(tunable.backup_file())
-        {
+        match system.backups().zip(tunable.backup_file()) {
             Some((backups, _)) => backups.check_installed()?,
             None => {
                 return refuse(

@@ -38,6 +38,15 @@ pub enum EventKind {
     },
     ReplicaDiverged(Finding),
     StatusViolated(Finding),
+    /// The store's own integrity check has passed on a server, has reported damage, or has given no result.
+    IntegrityPassed {
+        node: String,
+    },
+    IntegrityFailed(Finding),
+    IntegrityUnknown {
+        node: String,
+        error: String,
+    },
     /// Monitoring of the last recovery has finished. `invariants` is false if the status reports allowed no invariant
     /// to be checked.
     Finished {

@@ -11,12 +11,14 @@
 //! | [`observer`] | takes measurements on the servers |
 //! | [`progress`] | classifies a server as recovered, advancing or stuck; no I/O |
 //! | [`acknowledged`] | whether acknowledged writes have survived the last fault |
+//! | [`integrity`] | the store's own check of its data |
 //! | [`invariants`], [`membership`] | invariants over a sequence of status reports; no I/O |
 //! | [`events`], [`verdict`] | the file, and the verdicts that follow from it |
 
 mod acknowledged;
 pub(super) mod events;
 mod fault_state;
+pub(super) mod integrity;
 mod invariants;
 mod membership;
 mod monitor;

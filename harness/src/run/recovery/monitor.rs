@@ -5,12 +5,13 @@ mod server;
 mod verification;
 
 use super::SECOND;
+use super::acknowledged::Ledgers;
 use super::events::EventKind;
 use super::observer::Observer;
 use super::progress::{Cluster, Progress};
 use super::task::{Control, Reporter};
 use crate::exit::Result;
-use crate::run::replicas::{LiveComparison, Written};
+use crate::run::replicas::LiveComparison;
 use itertools::Itertools;
 use nemesis::Context;
 use server::Server;
@@ -40,6 +41,8 @@ pub struct Settings {
     pub tick: Duration,
     /// How often the data are checked after one fault, as long as the checks are inconclusive.
     pub max_verifications: u32,
+    /// Whether the integrity check follows every recovery, and not only the last.
+    pub checks_integrity_under_load: bool,
 }
 
 pub struct Monitor<'a> {
@@ -49,13 +52,15 @@ pub struct Monitor<'a> {
     observer: Observer,
     comparison: Option<LiveComparison>,
     /// Present if acknowledged writes are read back after each recovery.
-    ledgers: Option<Written>,
+    ledgers: Option<Ledgers>,
     servers: Vec<Server>,
     settings: Settings,
     /// The fault-free period that `servers` describes.
     period: Option<u32>,
     attempts: Attempts,
     measured_at: u64,
+    /// When the integrity check last passed on all servers, or `None` once it has failed.
+    intact_at: Option<u64>,
 }
 
 impl<'a> Monitor<'a> {
@@ -65,7 +70,7 @@ impl<'a> Monitor<'a> {
         reporter: &'a Reporter,
         observer: Observer,
         comparison: Option<LiveComparison>,
-        ledgers: Option<Written>,
+        ledgers: Option<Ledgers>,
         settings: Settings,
     ) -> Self {
         Self {
@@ -85,6 +90,7 @@ impl<'a> Monitor<'a> {
             period: None,
             attempts: Attempts::new(settings.max_verifications),
             measured_at: 0,
+            intact_at: Some(0),
         }
     }
 
@@ -126,7 +132,7 @@ impl<'a> Monitor<'a> {
                 .iter()
                 .all(|server| server.progress.is_recovered);
             match finishing {
-                Some(_) if all_recovered => return Ok(()),
+                Some(_) if all_recovered => return self.check_integrity(period).await.map(drop),
                 Some(since) if now >= since + self.final_timeout(is_finishing == Some(true)) => {
                     return self.give_up(now, &cluster).await;
                 }
@@ -250,12 +256,23 @@ impl<'a> Monitor<'a> {
                 }
             }
         }
-        let is_due = self.comparison.is_some()
-            && self
-                .period
-                .is_some_and(|period| self.attempts.is_due(period));
-        (is_due && !self.settings.is_scheduled && free_for < COMPARISON_WAIT)
-            .then(|| "replicas are being compared".into())
+        let may_lose = self
+            .ledgers
+            .as_ref()
+            .is_some_and(|ledgers| ledgers.losses.is_some());
+        let is_due =
+            (self.comparison.is_some() || self.settings.checks_integrity_under_load || may_lose)
+                && self
+                    .period
+                    .is_some_and(|period| self.attempts.is_due(period));
+        (is_due && !self.settings.is_scheduled && free_for < COMPARISON_WAIT).then(|| {
+            if self.comparison.is_some() {
+                "replicas are being compared"
+            } else {
+                "the data are being checked"
+            }
+            .into()
+        })
     }
 
     fn show_waiting(&self) {

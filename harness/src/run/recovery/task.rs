@@ -1,13 +1,16 @@
 //! The background task of the recovery checks, and what it shares with the rest of the run.
 
+use super::acknowledged::Ledgers;
 use super::events::{self, Event, EventKind};
 use super::fault_state::FaultState;
+use super::integrity;
 use super::invariants::Invariants;
 use super::membership::Membership;
 use super::monitor::{Monitor, Settings, TICK};
 use super::observer::Observer;
 use crate::exit::{Failure, Result};
 use crate::interrupt::Interrupt;
+use crate::run::durability::LossWatch;
 use crate::run::prepare::Prepared;
 use crate::run::replicas::{LiveComparison, Written};
 use crate::watch::recent::Recent;
@@ -117,7 +120,7 @@ impl RecoveryMonitor {
         prepared: &Prepared,
         ctx: Context,
         directory: &RunDir,
-        (recent, written): (Recent, Written),
+        (recent, written, losses): (Recent, Written, Option<Arc<LossWatch>>),
         progress: crate::progress::Progress,
         violated: watch::Sender<bool>,
     ) -> Result<Self> {
@@ -142,8 +145,9 @@ impl RecoveryMonitor {
             .faults
             .iter()
             .any(|fault| fault.traits().takes_back);
-        let ledgers =
-            (spec.fail_fast && !may_roll_back && !prepared.plan.paces_itself()).then_some(written);
+        let reads_back =
+            (losses.is_some() || spec.fail_fast && !may_roll_back) && !prepared.plan.paces_itself();
+        let ledgers = reads_back.then_some(Ledgers { written, losses });
         let probes = prepared.probes;
         let settings = Settings {
             startup_timeout: startup_timeout.as_nanos() as u64,
@@ -153,6 +157,8 @@ impl RecoveryMonitor {
             } else {
                 TICK
             },
+            checks_integrity_under_load: integrity::is_available(ctx.system.as_ref())
+                && !prepared.plan.paces_itself(),
             max_verifications: prepared.explorer.as_ref().map_or(1, |_| MAX_VERIFICATIONS),
         };
         let (journal, shared) = (FaultJournal::create(directory.path())?, control.clone());
@@ -217,6 +223,7 @@ impl Reporter {
     pub fn record(&self, kind: EventKind) -> Result<()> {
         if let EventKind::Failed(finding)
         | EventKind::ReplicaDiverged(finding)
+        | EventKind::IntegrityFailed(finding)
         | EventKind::StatusViolated(finding) = &kind
         {
             self.announce(&format!("{} {}", finding.node, finding.description));

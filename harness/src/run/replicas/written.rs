@@ -2,11 +2,12 @@
 
 use checker::store::{self, ObjectType};
 use checker::{Event, Key, Mop, Op, Phase};
+use itertools::Itertools;
 use nemesis::Clock;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use workloads::keys::LEDGER;
+use workloads::keys::{BATCHES, LEDGER};
 use workloads::{Context, Generator, Next};
 
 /// Maximum number of lists whose acknowledged elements are remembered.
@@ -61,6 +62,17 @@ impl Written {
     /// Returns the acknowledged elements of the most recently written lists of the ledgers.
     pub fn acknowledged_appends(&self) -> Vec<AcknowledgedList> {
         self.acknowledged.lock().iter().rev().cloned().collect()
+    }
+
+    /// Returns the last two pairs of lists that the workload `batches` has written.
+    pub fn recent_batches(&self) -> Vec<[Key; 2]> {
+        let [first, end] = [BATCHES, BATCHES + store::BLOCK].map(|key| Object::List(key.into()));
+        let objects = self.lock();
+        let keys = objects
+            .range(first..end)
+            .rev()
+            .map(|(list, _)| list.key().clone());
+        keys.tuples().map(|(a, b)| [a, b]).take(2).collect()
     }
 
     fn record_acknowledged(&self, key: &Key, element: i64) {

@@ -181,3 +181,28 @@ fn described_stores() {
     );
     assert_clean();
 }
+
+#[test]
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_tuning_restarts_a_cluster_on_machines() {
+    if has(&["etcd"]) {
+        in_lab(3, "ssh::stores::tuning");
+    }
+}
+
+#[test]
+#[ignore = "runs inside a lab"]
+fn tuning() {
+    let flags = "tune --env ssh --system etcd --state 1MiB --write-rate 200/s --rto 30s --for 3m --json \
+                 --set snapshot.count=300 --vary snapshot.count --values 1000";
+    let output = shakedown(&Vec::from_iter(flags.split(' '))).output().unwrap();
+    let text = output_text(&output);
+    let results: serde_json::Value = serde_json::from_slice(&output.stdout).expect(&text);
+    assert_eq!(results["sizing"]["is_remote"], true);
+    let longest = &results["answer"]["controlled"]["tested"][1];
+    assert!(longest["log"].as_u64().expect(&text) > 800, "{text}");
+    assert!(!longest["recoveries"].as_array().unwrap().is_empty());
+    for machine in lab::machines(3) {
+        assert_eq!(machine.left(), "");
+    }
+}

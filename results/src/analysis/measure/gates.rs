@@ -44,6 +44,7 @@ pub(crate) fn deciding_check(
             name != "steps",
             name != "backups",
             name != "recovery",
+            name != "durability",
             name == "availability",
         )
     };

@@ -24,6 +24,10 @@ pub(super) fn check(name: &str) -> Option<&'static str> {
         "backups" => {
             "Every backup that reported success restores, holds every write acknowledged before it began, and is a consistent cut."
         }
+        "durability" => {
+            "Only the declared faults took writes, and no more than declared. What remained was a prefix, and no lost write returned."
+        }
+        "integrity" => "The store's own integrity check passed after each recovery.",
         "history" => "The history is complete.",
         _ => return checker::property_of(name),
     })

@@ -134,6 +134,10 @@ fn facts(results: &Results) -> Facts {
 /// Returns the four key metrics: RTO, RPO, availability and latency.
 fn key_metrics(results: &Results) -> Vec<KeyMetric> {
     let (rto, rpo) = (&results.rto, &results.rpo);
+    let permitted = results
+        .checks
+        .get("durability")
+        .filter(|verdict| verdict.valid == checker::Validity::Valid);
     let first = &rto.all.first_success;
     let service = &results.availability.service;
     let client_latency = results.latency.operations.get("all");
@@ -175,8 +179,10 @@ fn key_metrics(results: &Results) -> Vec<KeyMetric> {
                 (true, _) => format!("≥ {} lost", count(rpo.lost)),
             }
             .into(),
-            said: backups::rpo_sentence(results).unwrap_or_else(|| rpo.sentence()),
-            bad: rpo.lost > 0,
+            said: backups::rpo_sentence(results)
+                .or(permitted.map(|verdict| verdict.reason.clone()))
+                .unwrap_or_else(|| rpo.sentence()),
+            bad: rpo.lost > 0 && permitted.is_none(),
         },
         KeyMetric {
             name: "available",

@@ -2,10 +2,10 @@
 //! used.
 
 use super::{Addresses, Description, EmptyResolver, Extensions, ListScope, Request, Template};
-use crate::described::operations::{CLIENT_LOCAL_READS, KNOWN, LOCAL_READS};
+use crate::described::operations::{self, BATCH, CLIENT_LOCAL_READS, KNOWN, LOCAL_READS};
 use crate::described::response::Selector;
 use crate::described::template::{Check, Placeholder};
-use crate::described::{nodes, steps};
+use crate::described::{durability, nodes, steps};
 use std::path::Path;
 use text::similar;
 
@@ -141,12 +141,30 @@ impl Description {
 
     pub(super) fn check_extensions(&self, extensions: &Extensions) -> Checked {
         self.check_nodes(&extensions.nodes)?;
+        at_path(
+            "durability.may-lose",
+            extensions.durability.check(&self.settings),
+        )?;
+        if self.is_library() && extensions.library.is_none() {
+            return refuse("client.program", "the command must not be empty");
+        }
+        if extensions
+            .integrity
+            .0
+            .last()
+            .is_some_and(|step| !step.client.is_empty() && step.ok.is_empty())
+        {
+            return refuse(
+                "integrity",
+                "`ok` is needed to recognize the result for intact data, as in `ok: {json: ok}`",
+            );
+        }
         for (path, procedure) in extensions.procedures() {
             let own: &[&[&str]] = match path {
                 "backup.full" => &[&["backup", "backup.number"]],
                 "backup.incremental" => &[&["backup", "backup.number", "base"]],
                 "backup.restore" | "backup.load" => &[&["backup"]],
-                "snapshots.take" => &[],
+                "snapshots.take" | durability::SYNC | durability::INTEGRITY => &[],
                 "wipe.prepare" | "snapshots.stranded.repair" => &[&LEADER],
                 _ => &[&TARGET],
             };
@@ -269,8 +287,8 @@ impl Description {
             (checked, _) => checked,
         };
         check_templates("client.program", &client.program, &known)?;
-        if client.program.is_empty() || client.parallel == 0 {
-            let problem = "the command must not be empty, and `parallel` must be at least 1";
+        if client.parallel == 0 {
+            let problem = "`parallel` must be at least 1";
             return refuse("client.program", problem);
         }
         Ok(())
@@ -283,8 +301,12 @@ impl Description {
         }
         for (name, request) in &self.operations {
             let path = &format!("operations.{name}");
-            let Some((_, own)) = KNOWN.iter().find(|(known, _)| known == name) else {
-                let known = suggestion(name, &KNOWN.map(|(known, _)| known));
+            let Some((_, own)) = KNOWN
+                .iter()
+                .chain([&BATCH])
+                .find(|(known, _)| known == name)
+            else {
+                let known = suggestion(name, &operations::names());
                 return refuse(path, format!("no such operation{known}"));
             };
             if request.events.is_some() != (name == "watch") {

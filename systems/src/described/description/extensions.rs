@@ -4,8 +4,8 @@
 //! therefore read from the same text into [`Extensions`], and hidden from the deserializer of `Description`.
 
 use super::Description;
-use crate::described::request::Request;
-use crate::described::{backups, members, nodes, snapshots, tuning};
+use crate::described::request::{OneOrMany, Request};
+use crate::described::{backups, durability, library, members, nodes, snapshots, tuning};
 use crate::{Error, Result};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -16,7 +16,7 @@ use std::sync::OnceLock;
 use text::yaml::Document;
 
 /// Keys of the fields of [`Extensions`].
-const SECTIONS: [&str; 8] = [
+const SECTIONS: [&str; 11] = [
     "logs",
     "snapshots",
     "members",
@@ -25,6 +25,9 @@ const SECTIONS: [&str; 8] = [
     "nodes",
     "tuning",
     "cluster",
+    "durability",
+    "integrity",
+    "library",
 ];
 
 /// The sections of a description that were added after [`Description`] was released.
@@ -48,6 +51,12 @@ pub struct Extensions {
     pub(crate) tuning: Option<tuning::Section>,
     /// What the store needs to restart, and which servers accept requests.
     pub(crate) cluster: crate::cluster::Section,
+    /// Which acknowledged writes the store may lose. Without it, every loss is a violation.
+    pub(crate) durability: durability::Section,
+    /// The store's own check of its data, which must succeed on every server after each recovery.
+    pub(crate) integrity: OneOrMany<Request>,
+    /// A program that is itself the store, and speaks the client protocol. It replaces `port`, `server.start` and `client`.
+    pub(crate) library: Option<library::Section>,
 }
 
 /// A store's own rules for the check `log-patterns`. Patterns are plain, case-sensitive substrings of a line.
@@ -97,7 +106,16 @@ impl Extensions {
         let members = self.members.iter().flat_map(members::Section::procedures);
         let wipe = self.wipe.iter().flat_map(members::Wipe::procedures);
         let backup = self.backup.iter().flat_map(backups::Section::procedures);
-        snapshots.chain(members).chain(wipe).chain(backup).collect()
+        let storage = [
+            (durability::SYNC, &self.durability.sync.0[..]),
+            (durability::INTEGRITY, &self.integrity.0),
+        ];
+        snapshots
+            .chain(members)
+            .chain(wipe)
+            .chain(backup)
+            .chain(storage)
+            .collect()
     }
 }
 

@@ -5,7 +5,7 @@
 
 use super::renamed::RENAMED;
 use super::{Description, Extensions, OneOrMany, Request, StatusField, Template};
-use crate::described::operations::{KNOWN, LOCAL_READS};
+use crate::described::operations::{LOCAL_READS, names};
 use crate::described::response::{Conditions, Selector};
 use schemars::transform::{RecursiveTransform, RestrictFormats, Transform};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
@@ -23,7 +23,7 @@ impl Description {
         {
             fields.extend(sections);
         }
-        let alternatives = json!([{"required": ["port", "server"]}, {"required": ["maelstrom"]}]);
+        let alternatives = json!([{"required": ["port", "server"]}, {"required": ["maelstrom"]}, {"required": ["library"]}]);
         schema.insert("anyOf".into(), alternatives);
         RestrictFormats::default().transform(&mut schema);
         RecursiveTransform(remove_placeholder_default).transform(&mut schema);
@@ -81,7 +81,7 @@ fn requests(generator: &mut SchemaGenerator, operations: &[&str]) -> Schema {
 }
 
 pub(super) fn operations(generator: &mut SchemaGenerator) -> Schema {
-    requests(generator, &KNOWN.map(|(name, _)| name))
+    requests(generator, &names())
 }
 
 pub(super) fn local_reads(generator: &mut SchemaGenerator) -> Schema {

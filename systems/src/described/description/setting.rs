@@ -31,7 +31,7 @@ pub struct Setting {
     pub to_try: Vec<Template>,
     /// The effective default, with `{here}` expanded and `variable` applied.
     #[serde(skip)]
-    pub(super) default_text: String,
+    pub(in crate::described) default_text: String,
     #[serde(skip)]
     allowed_text: String,
 }

@@ -73,7 +73,11 @@ impl FilePattern {
         let entries = fs::read_dir(data.join(&self.directory));
         let matching = entries.into_iter().flatten().flatten().filter_map(|entry| {
             let metadata = entry.metadata().ok()?;
-            self.matched(entry.file_name().to_str()?, metadata.len(), metadata.modified().ok()?)
+            self.matched(
+                entry.file_name().to_str()?,
+                metadata.len(),
+                metadata.modified().ok()?,
+            )
         });
         matching.collect()
     }
@@ -85,12 +89,23 @@ impl FilePattern {
             return Ok(self.find(&data));
         }
         let directory = data.join(&self.directory).display().to_string();
-        let argv = ["sh", "-c", r#"cd "$0" && stat -c '%s %Y %n' -- *; true"#, &directory];
-        let listing = node.output_on_host(&argv.map(str::to_owned), "stat").await?;
+        let argv = [
+            "sh",
+            "-c",
+            r#"cd "$0" && stat -c '%s %Y %n' -- *; true"#,
+            &directory,
+        ];
+        let listing = node
+            .output_on_host(&argv.map(str::to_owned), "stat")
+            .await?;
         let matching = listing.lines().filter_map(|line| {
             let mut fields = line.splitn(3, ' ');
             let (bytes, seconds) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
-            self.matched(fields.next()?, bytes, SystemTime::UNIX_EPOCH + Duration::from_secs(seconds))
+            self.matched(
+                fields.next()?,
+                bytes,
+                SystemTime::UNIX_EPOCH + Duration::from_secs(seconds),
+            )
         });
         Ok(matching.collect())
     }
@@ -101,7 +116,11 @@ impl FilePattern {
             Some((part, radix)) => Some(u64::from_str_radix(parts[part], radix).ok()?),
             None => None,
         };
-        Some(MatchedFile { index, bytes, modified })
+        Some(MatchedFile {
+            index,
+            bytes,
+            modified,
+        })
     }
 }
 
@@ -116,4 +135,3 @@ fn captures<'a>(pattern: &str, name: &'a str) -> Option<Vec<&'a str>> {
         Some([vec![captured], captures(rest, after)?].concat())
     })
 }
-

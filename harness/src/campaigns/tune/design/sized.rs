@@ -123,7 +123,10 @@ pub fn target_log(design: &Design, unit: Unit, interval: Option<f64>, state_byte
 
 /// Returns the variant with the longest interval. Its state is written first, and shows how many writes the others need.
 pub fn longest_variant(design: &Design) -> Option<usize> {
-    let tuned = design.factors.first().filter(|factor| factor.unit.is_some())?;
+    let tuned = design
+        .factors
+        .first()
+        .filter(|factor| factor.unit.is_some())?;
     Some(tuned.levels.last()?.variant)
 }
 
@@ -368,7 +371,11 @@ impl Planner<'_> {
         if is_time(self.setting.unit) {
             let budget_writes = self.tuning.budget_s * plan.design.writes_per_s;
             // Two intervals are needed to extrapolate to the others.
-            let second = plan.design.factors.first().and_then(|tuned| tuned.levels.get(1)?.interval);
+            let second = plan
+                .design
+                .factors
+                .first()
+                .and_then(|tuned| tuned.levels.get(1)?.interval);
             let second = second.filter(|writes| *writes <= MAX_SECOND_CYCLE_SHARE * budget_writes);
             let max = (MAX_CYCLE_SHARE * budget_writes).max(second.unwrap_or(0.0));
             plan.design.writes = plan.design.writes.min(max as u64);
@@ -390,7 +397,6 @@ impl Planner<'_> {
             }
         }
     }
-
 }
 
 /// Adds variants with a half and a quarter of the state, for the first and the last level of the tuned factor.

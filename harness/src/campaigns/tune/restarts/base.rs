@@ -1,18 +1,15 @@
 //! Loads the base state that all variants of one size start from, and clones it.
 
-use super::{
-    RETRY_TIME, Restarts, SAMPLE_INTERVAL, overwrites, rename,
-    state_timeout,
-};
+use super::{RETRY_TIME, Restarts, SAMPLE_INTERVAL, overwrites, rename, state_timeout};
 use crate::campaigns::tune::cache::{Cache, Key};
-use crate::campaigns::tune::page_cache::PageCache;
 use crate::campaigns::tune::mirror;
+use crate::campaigns::tune::page_cache::PageCache;
 use crate::exit::{At as _, Failure, Result};
 use crate::progress::Progress;
+use crate::run::READY_TIMEOUT;
 use crate::run::maintenance::Maintenance;
 use crate::run::prefill::{VALUE, Writes};
 use crate::run::prepare::ValidatedSpec;
-use crate::run::READY_TIMEOUT;
 use crate::spec::Size;
 use futures::future::try_join_all;
 use results::amounts::size;

@@ -84,7 +84,11 @@ impl Restarts {
         loop {
             let start = Instant::now();
             if let Some((status, files)) = self.inspect_leader(system).await {
-                let checkpoint = (status.checkpoint_index, status.checkpoints_written, files.checkpoint_modified);
+                let checkpoint = (
+                    status.checkpoint_index,
+                    status.checkpoints_written,
+                    files.checkpoint_modified,
+                );
                 let length = files.log_entries.or(files.log_bytes);
                 if *first.get_or_insert(checkpoint) != checkpoint || length < longest {
                     return;

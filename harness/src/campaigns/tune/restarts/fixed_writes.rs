@@ -94,5 +94,4 @@ impl Restarts {
             ..Cost::default()
         })
     }
-
 }

@@ -169,9 +169,11 @@ impl Restarts {
             .sum()
     }
 
-
     /// Returns the CPU time of the first server, and the bytes that it has read from disk.
-    pub(super) async fn first_server_usage(&self, system: &dyn System) -> Option<(Duration, Option<u64>)> {
+    pub(super) async fn first_server_usage(
+        &self,
+        system: &dyn System,
+    ) -> Option<(Duration, Option<u64>)> {
         let node = self.environment().nodes().first()?;
         let server = servers::process(system, node.id())?;
         if self.is_remote {
@@ -191,14 +193,27 @@ impl Restarts {
     /// Returns the size of each data directory.
     pub(super) async fn data_bytes(&self) -> Vec<u64> {
         let size = async |node: &dyn Node| node.bytes(&systems::data_dir(node)).await.unwrap_or(0);
-        join_all(self.environment().nodes().iter().map(|node| size(node.as_ref()))).await
+        join_all(
+            self.environment()
+                .nodes()
+                .iter()
+                .map(|node| size(node.as_ref())),
+        )
+        .await
     }
 
     /// Returns the leader's status, and what the description reveals about its log.
-    pub(super) async fn inspect_leader(&self, system: &dyn System) -> Option<(ServerStatus, LogFiles)> {
+    pub(super) async fn inspect_leader(
+        &self,
+        system: &dyn System,
+    ) -> Option<(ServerStatus, LogFiles)> {
         let (id, status) = self.leader(system).await?;
         let files = match system.tunable() {
-            Some(tunable) => tunable.inspect_log(&id).await.inspect_err(|error| tracing::warn!(%error, "cannot measure the log")).ok()?,
+            Some(tunable) => tunable
+                .inspect_log(&id)
+                .await
+                .inspect_err(|error| tracing::warn!(%error, "cannot measure the log"))
+                .ok()?,
             None => LogFiles::default(),
         };
         Some((status, files))

@@ -63,7 +63,10 @@ impl Restarts {
         system.ready(READY_TIMEOUT).await?;
         if let Some(tunable) = system.tunable() {
             // Later failures are only logged, so a mistake in the description must show here.
-            tunable.inspect_log(&nodes[0]).await.map_err(Failure::usage)?;
+            tunable
+                .inspect_log(&nodes[0])
+                .await
+                .map_err(Failure::usage)?;
         }
         let largest = async || self.data_bytes().await.into_iter().max().unwrap_or(0);
         let (empty_bytes, start) = (largest().await, Instant::now());
@@ -113,18 +116,28 @@ impl Restarts {
     }
 
     fn nodes_per_machine(&self) -> usize {
-        if self.is_remote { 1 } else { self.nodes().len() }
+        if self.is_remote {
+            1
+        } else {
+            self.nodes().len()
+        }
     }
 
     /// Removes the pilot's files, and returns the free bytes of disk and of memory.
     async fn free_resources(&self) -> Result<(u64, u64)> {
         if let Some(machines) = self.machines() {
             machines.clear().await?;
-            return Ok((machines.min_free_disk_bytes().await?, machines.min_free_memory_bytes().await?));
+            return Ok((
+                machines.min_free_disk_bytes().await?,
+                machines.min_free_memory_bytes().await?,
+            ));
         }
         files::remove_dir(&self.directory.join("nodes"))?;
         let disk = nix::sys::statvfs::statvfs(&self.directory).harness_at(&self.directory)?;
-        Ok((disk.blocks_available() * disk.fragment_size(), machine::free_memory().unwrap_or(u64::MAX)))
+        Ok((
+            disk.blocks_available() * disk.fragment_size(),
+            machine::free_memory().unwrap_or(u64::MAX),
+        ))
     }
 
     async fn evict(&self) -> Result<()> {
@@ -137,7 +150,12 @@ impl Restarts {
 
     /// Returns the bytes per second at which a machine copies its servers' files, as before each restart.
     async fn measure_copy_speed(&self) -> Result<f64> {
-        let bytes: u64 = self.data_bytes().await.iter().take(self.nodes_per_machine()).sum();
+        let bytes: u64 = self
+            .data_bytes()
+            .await
+            .iter()
+            .take(self.nodes_per_machine())
+            .sum();
         let (copy, start) = (self.directory.join("pilot-copy"), Instant::now());
         match self.machines() {
             Some(machines) => machines.try_copy().await?,

@@ -24,25 +24,36 @@ impl Machines<'_> {
     }
 
     pub async fn keep(&self, slot: usize) -> Result<()> {
-        self.run(&format!("to=.tuning/{slot}; rm -rf $to; mkdir $to; mv ./* $to; sync -f .")).await
+        self.run(&format!(
+            "to=.tuning/{slot}; rm -rf $to; mkdir $to; mv ./* $to; sync -f ."
+        ))
+        .await
     }
 
     pub async fn restore(&self, slot: usize) -> Result<()> {
-        self.run(&format!("rm -rf ./*; cp -a .tuning/{slot}/* .; sync -f .")).await
+        self.run(&format!("rm -rf ./*; cp -a .tuning/{slot}/* .; sync -f ."))
+            .await
     }
 
     /// Moves the data directories to the base state of this size.
     pub async fn keep_base(&self, bytes: u64) -> Result<()> {
-        self.run(&format!("to=.tuning/base-{bytes}; rm -rf $to; mv data $to; sync -f .")).await
+        self.run(&format!(
+            "to=.tuning/base-{bytes}; rm -rf $to; mv data $to; sync -f ."
+        ))
+        .await
     }
 
     pub async fn clone_base(&self, bytes: u64) -> Result<()> {
-        self.run(&format!("rm -rf data; cp -a .tuning/base-{bytes} data; sync -f .")).await
+        self.run(&format!(
+            "rm -rf data; cp -a .tuning/base-{bytes} data; sync -f ."
+        ))
+        .await
     }
 
     /// Copies the data directories, so that the caller can time it, and removes the copies.
     pub async fn try_copy(&self) -> Result<()> {
-        self.run("cp -a data .tuning/copy; sync -f .; rm -rf .tuning/copy").await
+        self.run("cp -a data .tuning/copy; sync -f .; rm -rf .tuning/copy")
+            .await
     }
 
     /// Evicts or reads the data files, and leaves the rest of the machine's page cache alone.
@@ -61,12 +72,17 @@ impl Machines<'_> {
     }
 
     pub async fn min_free_memory_bytes(&self) -> Result<u64> {
-        self.min_bytes("awk '/^MemAvailable/ {print $2}' /proc/meminfo").await
+        self.min_bytes("awk '/^MemAvailable/ {print $2}' /proc/meminfo")
+            .await
     }
 
     /// Returns whether any node's directory is on a file system in memory.
     pub async fn is_in_memory(&self) -> Result<bool> {
-        Ok(self.outputs("stat -f -c %T .").await?.iter().any(|kind| kind == "tmpfs"))
+        Ok(self
+            .outputs("stat -f -c %T .")
+            .await?
+            .iter()
+            .any(|kind| kind == "tmpfs"))
     }
 
     /// Returns the smallest of the sizes that a script prints in KiB.
@@ -92,16 +108,25 @@ async fn output(node: &dyn Node, script: &str) -> Result<String> {
     node.write(&log, b"").await?;
     let program = Program {
         path: "/bin/sh".into(),
-        args: vec!["-ec".into(), format!("cd \"$0\" || exit; {script}; echo {SUCCESS}"), node.dir().display().to_string()],
+        args: vec![
+            "-ec".into(),
+            format!("cd \"$0\" || exit; {script}; echo {SUCCESS}"),
+            node.dir().display().to_string(),
+        ],
         env: Vec::new(),
         log: log.clone(),
     };
     let process = node.spawn(&program).await?;
-    node.await_state(&process, ProcessState::Gone, TIMEOUT).await?;
+    node.await_state(&process, ProcessState::Gone, TIMEOUT)
+        .await?;
     let printed = node.read(&log, None, MAX_OUTPUT_BYTES).await?;
     let printed = String::from_utf8_lossy(&printed);
     match printed.trim().strip_suffix(SUCCESS) {
         Some(output) => Ok(output.trim().to_owned()),
-        None => Err(Failure::harness(format!("{}: `{script}` failed: {}", node.id(), printed.trim()))),
+        None => Err(Failure::harness(format!(
+            "{}: `{script}` failed: {}",
+            node.id(),
+            printed.trim()
+        ))),
     }
 }

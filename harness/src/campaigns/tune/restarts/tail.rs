@@ -178,7 +178,9 @@ impl Writer<'_> {
         if sizing.clusters.is_some() && own < LOG_FILL * longest {
             // The size of a write in the log is only assumed, so what the longest log really took is the better guide.
             let took = longest_variant(design).and_then(|variant| sizing.writes(variant));
-            let scale = took.map_or(LOG_FILL, |writes| (writes as f64 / design.writes as f64).min(MAX_WRITES_RATIO));
+            let scale = took.map_or(LOG_FILL, |writes| {
+                (writes as f64 / design.writes as f64).min(MAX_WRITES_RATIO)
+            });
             // The loop below adds half an interval on average.
             let padding = (scale * (longest - own / 2.0)) as u64;
             self.write(
@@ -188,7 +190,11 @@ impl Writer<'_> {
             )
             .await?;
         }
-        let prefill = if self.tail.is_clonable { 0 } else { Writes::filling(state_bytes, Duration::ZERO).count };
+        let prefill = if self.tail.is_clonable {
+            0
+        } else {
+            Writes::filling(state_bytes, Duration::ZERO).count
+        };
         let (mut attempt, peak) = (0, Cell::new(0.0));
         loop {
             self.maintenance.once().await;
@@ -200,7 +206,9 @@ impl Writer<'_> {
             let (interval, written) =
                 (interval_for(checkpoint_bytes), prefill + self.written.get());
             let mut target = target_log(design, setting.unit, interval, state_bytes);
-            if attempt >= FULL_LENGTH_ATTEMPTS && log.is_some_and(|log| (log.writes as f64) < peak.get()) {
+            if attempt >= FULL_LENGTH_ATTEMPTS
+                && log.is_some_and(|log| (log.writes as f64) < peak.get())
+            {
                 let reached = peak.get().clamp(target / 2.0, target);
                 target = reached * LOG_FILL.powi((1 + attempt - FULL_LENGTH_ATTEMPTS) as i32);
             }
@@ -213,7 +221,13 @@ impl Writer<'_> {
             }
             attempt += 1;
             let phase = format!("fill the log, attempt {attempt}");
-            self.write_until(&phase, (target - length) as u64, None, self.await_log(target, &peak)).await?;
+            self.write_until(
+                &phase,
+                (target - length) as u64,
+                None,
+                self.await_log(target, &peak),
+            )
+            .await?;
         }
     }
 
@@ -267,11 +281,18 @@ impl Writer<'_> {
         total: u64,
         rate: Option<f64>,
     ) -> Result<(Vec<f64>, Vec<Mark>)> {
-        self.write_until(phase, total, rate, std::future::pending()).await
+        self.write_until(phase, total, rate, std::future::pending())
+            .await
     }
 
     /// Like [`Self::write`], but ends early, without latencies, when `end` completes.
-    async fn write_until(&self, phase: &str, total: u64, rate: Option<f64>, end: impl Future<Output = ()>) -> Result<(Vec<f64>, Vec<Mark>)> {
+    async fn write_until(
+        &self,
+        phase: &str,
+        total: u64,
+        rate: Option<f64>,
+        end: impl Future<Output = ()>,
+    ) -> Result<(Vec<f64>, Vec<Mark>)> {
         let Tail {
             tuning,
             design,

@@ -2,12 +2,12 @@
 
 use super::Trials;
 use crate::campaigns::sweep::executor::RunRequest;
-use crate::campaigns::tune::design::sized::MAX_CHECK_STATE_BYTES;
-use crate::campaigns::tune::plan;
-use crate::campaigns::tune::steps::CHECK_S;
 use crate::campaigns::sweep::grid::title;
 use crate::campaigns::sweep::schedule::{self, QUIET};
 use crate::campaigns::sweep::spec::SweepSpec;
+use crate::campaigns::tune::design::sized::MAX_CHECK_STATE_BYTES;
+use crate::campaigns::tune::plan;
+use crate::campaigns::tune::steps::CHECK_S;
 use crate::exit::{Failure, Result};
 use crate::run::prepare::{self, ValidatedSpec};
 use crate::spec::{Setting, Span};
@@ -32,10 +32,12 @@ impl Trials<'_> {
             trials::seed(self.tuning.seed, 0),
         );
         // A loss that the store has not declared would fail the check, although the report already gives it as the RPO.
-        let undeclared = self
-            .sizing
-            .as_ref()
-            .filter(|_| self.tuning.durability.is_none());
+        let system = self.checked(variant)?.system;
+        let is_declared = self.tuning.durability.is_some()
+            || system
+                .storage()
+                .is_some_and(|storage| !storage.permitted_losses().is_empty());
+        let undeclared = self.sizing.as_ref().filter(|_| !is_declared);
         let lost = undeclared.and_then(|sizing| sizing.power_loss(variant));
         if undeclared.is_some_and(Sizing::keeps_only_checkpoints) {
             self.note("the check has no fault, because this store keeps only its checkpoints");
@@ -157,5 +159,4 @@ impl Trials<'_> {
         }
         Ok(())
     }
-
 }

@@ -30,7 +30,10 @@ impl Trials<'_> {
     /// Returns whether all variants can start from one base state.
     pub(super) fn is_clonable(&self, checked: &ValidatedSpec) -> bool {
         let varied = self.design.only.as_deref().unwrap_or(&self.tuning.setting);
-        checked.system.tunable().is_some_and(|tunable| !tunable.is_part_of_state(varied))
+        checked
+            .system
+            .tunable()
+            .is_some_and(|tunable| !tunable.is_part_of_state(varied))
     }
 
     /// Returns the spec with which a base state is loaded, and the number of writes that trigger a checkpoint under it.

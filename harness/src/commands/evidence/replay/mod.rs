@@ -16,6 +16,10 @@ const CANNOT_START: &str = "the script can't start this store";
 /// Returns the names and contents of the script's files, or why it cannot repeat this run.
 pub(super) fn files(case: &Case) -> Result<Vec<(&'static str, String)>, String> {
     let description = description(case)?;
+    let durability = case.results.checks.get(crate::run::durability::CHECK);
+    if durability.is_some_and(crate::run::durability::has_permitted_losses) {
+        return Err("the script cannot tell the losses that the store declares from others".into());
+    }
     let mut files = vec![("replay.py", include_str!("replay.py").to_owned())];
     let mut plan = match schedule::spec(case)? {
         Some(spec) => {
@@ -38,7 +42,9 @@ pub(super) fn files(case: &Case) -> Result<Vec<(&'static str, String)>, String> 
 
 /// Returns the description of the store, if the script can start it.
 fn description(case: &Case) -> Result<Value, String> {
-    let store = case.description.filter(|store| store.maelstrom.is_none());
+    let store = case
+        .description
+        .filter(|store| store.maelstrom.is_none() && !store.is_library());
     let store =
         store.ok_or("the script needs a description of the store's servers and requests")?;
     let description = store
@@ -83,7 +89,7 @@ fn recorded(case: &Case) -> Result<Value, String> {
     }
     let mut workloads = spec.workloads.iter().flat_map(|names| names.split('+'));
     if let Some(other) =
-        workloads.find(|name| !matches!(name.split(':').next(), Some("register" | "ledger")))
+        workloads.find(|name| !matches!(name.split(':').next(), Some("register" | "ledger" | "batches")))
     {
         return Err(format!("the script cannot check the workload `{other}`"));
     }
@@ -100,7 +106,8 @@ fn recorded(case: &Case) -> Result<Value, String> {
         .history
         .events
         .iter()
-        .filter(|event| event.phase == Phase::Invoke);
+        // The script leaves out the batches, whose lists no other workload uses.
+.filter(|event| event.phase == Phase::Invoke && event.op.key().is_some());
     let requests = invoked.map(|event| {
         let request: Value =
             serde_json::from_str(&format!("{{{}}}", single::encode_request(&event.op)))

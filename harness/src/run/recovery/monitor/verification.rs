@@ -5,8 +5,9 @@
 
 use super::{COMPARISON_WAIT, Monitor, TICK};
 use crate::exit::Result;
-use crate::run::recovery::acknowledged::{self, ReadBack};
+use crate::run::recovery::acknowledged::ReadBack;
 use crate::run::recovery::events::EventKind;
+use crate::run::recovery::integrity;
 use crate::run::recovery::task::Verification;
 use crate::run::replicas::Comparison;
 use std::sync::atomic::Ordering;
@@ -51,21 +52,24 @@ impl Monitor<'_> {
         let (ctx, ledgers, leader) = (self.ctx, self.ledgers.clone(), self.observer.leader());
         let read_back = async {
             match &ledgers {
-                Some(written) => acknowledged::read_back(ctx, written, leader).await,
-                None => ReadBack::Intact,
+                Some(ledgers) => ledgers.read_back(ctx, leader).await,
+                None => Ok(ReadBack::Intact),
             }
         };
         let (is_compared, read_back) = tokio::join!(self.compare_replicas(period), read_back);
-        let unchecked = match (read_back, is_compared?) {
-            (ReadBack::Damaged, _) => {
-                self.ledgers = None;
-                self.reporter
-                    .announce("a ledger lacks an acknowledged write, or has one twice");
-                None
+        let is_checked = !self.settings.checks_integrity_under_load
+            || self.check_integrity(Some(period)).await?;
+        let unchecked = match (read_back?, is_compared?) {
+            (ReadBack::HalfBatch, _) if !self.is_undisturbed(Some(period)) => {
+                Some("a fault came between two reads")
             }
+            (ReadBack::HalfBatch, _) => self.stop_reading("a batch is in only one of its lists"),
+            (ReadBack::Damaged(how), _) => self.stop_reading(&how),
             (ReadBack::Failed, _) => Some("no server returned the acknowledged appends"),
             (ReadBack::Intact, false) => Some("the replicas could not be compared"),
-            (ReadBack::Intact, true) => None,
+            (ReadBack::Intact, true) => {
+                (!is_checked).then_some("the integrity check gave no result")
+            }
         };
         match self.attempts.record(period, unchecked) {
             // After a violation, the run is about to stop.
@@ -74,6 +78,49 @@ impl Monitor<'_> {
             None => (self.servers.iter_mut()).for_each(|server| server.progress.verify_again()),
         }
         Ok(())
+    }
+
+    /// Announces a violation that the reads have shown. Nothing remains unchecked.
+    fn stop_reading(&mut self, violation: &str) -> Option<&'static str> {
+        self.ledgers = None;
+        self.reporter.announce(violation);
+        None
+    }
+
+    fn is_undisturbed(&self, period: Option<u32>) -> bool {
+        self.control.fault_free_period() == period
+            && self
+                .servers
+                .iter()
+                .all(|server| self.ctx.process(&server.node) == server.process)
+    }
+
+    /// Runs the store's own check, if it has one. Returns false if that was inconclusive.
+    pub(super) async fn check_integrity(&mut self, period: Option<u32>) -> Result<bool> {
+        let Some(last_good) = self.intact_at else {
+            return Ok(true);
+        };
+        let (began, servers) = (
+            self.ctx.clock.now(),
+            self.servers.iter().filter(|server| !self.is_exempt(server)),
+        );
+        let checks =
+            Vec::from_iter(servers.map(|server| integrity::run(self.ctx, &server.node, last_good)));
+        let results = futures::future::join_all(checks).await;
+        if !self.is_undisturbed(period) {
+            return Ok(false);
+        }
+        let mut is_conclusive = true;
+        for result in results.into_iter().flatten() {
+            is_conclusive &= !matches!(result, EventKind::IntegrityUnknown { .. });
+            self.intact_at
+                .take_if(|_| matches!(result, EventKind::IntegrityFailed(_)));
+            self.reporter.record(result)?;
+        }
+        if is_conclusive {
+            self.intact_at = self.intact_at.and(Some(began));
+        }
+        Ok(is_conclusive)
     }
 
     /// Returns false if the comparison was inconclusive.
@@ -94,11 +141,7 @@ impl Monitor<'_> {
                 }
             } => Comparison::Inconclusive,
         };
-        let is_undisturbed = control.fault_free_period() == Some(period)
-            && self
-                .servers
-                .iter()
-                .all(|server| self.ctx.process(&server.node) == server.process);
+        let is_undisturbed = self.is_undisturbed(Some(period));
         let is_conclusive = match outcome {
             Comparison::Agreed { nodes, keys } => {
                 self.reporter

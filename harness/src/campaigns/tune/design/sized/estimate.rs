@@ -1,6 +1,8 @@
 //! Estimates what a plan costs, from the speeds that the pilot has measured.
 
-use super::{CYCLES_TO_ALIGN, MAX_CHECK_STATE_BYTES, MIN_ROUNDS, Plan, Planner, is_time, target_log};
+use super::{
+    CYCLES_TO_ALIGN, MAX_CHECK_STATE_BYTES, MIN_ROUNDS, Plan, Planner, is_time, target_log,
+};
 use crate::campaigns::tune::design::{ENTRY_BYTES, Speed};
 use crate::run::prefill::VALUE;
 use itertools::Itertools;
@@ -95,4 +97,3 @@ impl Planner<'_> {
         *min_s = losses_s + bases_s + states_s + MIN_ROUNDS * round_s;
     }
 }
-

@@ -1,0 +1,45 @@
+# SQLite, through the module that comes with Python.
+system: sqlite
+about: an embedded SQL database
+written-for: "3.40"
+package: python3
+
+defaults: {rate: 200, clients: 5, prefill: 64KiB, min_ops: 100}
+
+settings:
+  journal_mode: {default: wal, one-of: [wal, truncate, persist, delete, memory, "off"], help: "with memory and off, a crash may corrupt the database"}
+  synchronous: {default: full, one-of: [extra, full, normal, "off"], help: "normal: the WAL is synced only before a checkpoint; off: a power loss may corrupt the database"}
+  wal_autocheckpoint: {default: 1000, from: 1, to: 10000000, means: interval-entries, help: pages of WAL between two checkpoints}
+  on-error: {default: exit, one-of: [exit, continue], help: what the program does when the engine reports an error}
+
+library:
+  program:
+    - python3
+    - -S
+    - "{dir}/sqlite_store.py"
+    - "{data}/db"
+    - synchronous={set.synchronous}
+    - journal_mode={set.journal_mode}
+    - wal_autocheckpoint={set.wal_autocheckpoint}
+  operations: [read, write, cas, append, list, txn]
+
+server:
+  version: [python3, -S, -c, "import sqlite3; print('SQLite', sqlite3.sqlite_version)"]
+  environment: {ON_ERROR: "{set.on-error}"}
+  startup-timeout: 5s
+
+durability:
+  may-lose:
+    - when: {journal_mode: wal, synchronous: normal}
+      at: [power-loss]
+      source: https://sqlite.org/pragma.html#pragma_synchronous
+  sync: {client: [checkpoint]}
+
+integrity: {client: [check], ok: {json: ok}}
+
+maintenance:
+  vacuum: {requests: {client: [sql, VACUUM]}}
+
+backup:
+  full: {client: [sql, "VACUUM INTO ?", "{backup}/db"]}
+  restore: {command: [sh, -c, 'cp "$0/db" "$1" && sync "$1/db" "$1"', "{backup}", "{data}"]}
