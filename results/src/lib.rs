@@ -21,6 +21,7 @@ pub mod report;
 pub use analysis::measure::{Results, measure, overall};
 pub use analysis::{measure, metrics, statistics, trials};
 pub use checker::history::observed as observe;
+pub use records::losses::PermittedLosses;
 pub use records::recorded::{LedgerMetrics, Marks, Method, Program, Recorded, Run};
 pub use records::run_dir::{Error, RunDir};
 pub use records::run_interval::RunInterval;

@@ -12,7 +12,7 @@ from lines import Refused, serve
 from wire import Link
 
 READ_CONCERN, W = sys.argv[1:3]
-OP_MSG = 2013
+OP_MSG, PRIMARY = 2013, 1
 ALREADY_INITIALIZED, NOT_YET_INITIALIZED, NOT_WRITABLE_PRIMARY, DUPLICATE_KEY = 23, 94, 10107, 11000
 STRING, DOCUMENT, ARRAY, BINARY, BOOLEAN, NULL, INT64 = 2, 3, 4, 5, 8, 10, 18
 # The BSON types of fixed size. Dates and timestamps are read as numbers.
@@ -86,13 +86,14 @@ class Connection:
 
 
 def status(connection: Connection, _request: Document) -> Document:
+    hello = connection.run({"hello": 1}, "admin")
     response = connection.run({"replSetGetStatus": 1}, "admin", harmless=NOT_YET_INITIALIZED)
-    members = response.get("members", [])
-    return {
-        "state": next((member["stateStr"] for member in members if member.get("self")), "STARTUP"),
-        "has_primary": any(member["stateStr"] == "PRIMARY" for member in members),
-        "term": max(response.get("term", 0), 0),
-    }
+    # The role must belong to the term.
+    leads = hello["isWritablePrimary"] and response.get("myState") == PRIMARY
+    # A new primary calls itself a secondary until it accepts writes.
+    follows = hello.get("secondary") and hello.get("primary") not in (None, hello.get("me"))
+    role = "primary" if leads else "secondary" if follows else "none"
+    return {"role": role, "term": max(response.get("term", 0), 0)}
 
 
 def initiate(connection: Connection, request: Document) -> None:

@@ -1,7 +1,7 @@
 # A MongoDB replica set. Debian has no package of it: put `mongod` into PATH.
 system: mongodb
 about: a MongoDB replica set with journaled majority writes and linearizable reads
-written-for: "8.0"
+written-for: "8.3"
 port: 27017
 
 defaults: {nodes: 3, rate: 100, clients: 9, prefill: 64KiB, min_ops: 100, probe_every: 200ms, status_every: 200ms, fault_time_scale: 3}
@@ -29,8 +29,8 @@ server:
   lists:
     members: {each: "{peer:27017}"}
   bootstrap: {client: [initiate, "{members}"]}
-  ready: {client: [status], ok: {json.state: [PRIMARY, SECONDARY], json.has_primary: true}}
-  status: {client: [status], is-leader: {json.state: PRIMARY}, reports: {term: json.term}}
+  ready: {client: [status], ok: {json.role: [primary, secondary]}}
+  status: {client: [status], is-leader: {json.role: primary}, reports: {term: json.term}}
   transfer: {client: [step-up, "{target}"]}
   startup-timeout: 30s
   slow-response-threshold: 1s

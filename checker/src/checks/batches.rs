@@ -33,13 +33,27 @@ impl Checker for Batches {
         if let Some(verdict) = half_batch(history) {
             return verdict;
         }
-        let verdicts = by_list(history)
-            .into_values()
-            .map(|list| Ledger::new().check(&list, budget));
-        verdicts
-            .filter(|verdict| verdict.valid != Validity::Valid)
-            .max_by_key(|verdict| verdict.valid)
-            .unwrap_or_else(Verdict::valid)
+        let verdicts = Vec::from_iter(
+            by_list(history)
+                .into_values()
+                .map(|list| Ledger::new().check(&list, budget)),
+        );
+        let acknowledged = |verdict: &Verdict| {
+            verdict
+                .details
+                .get("acknowledged")
+                .and_then(|count| count.as_u64())
+        };
+        let total: u64 = verdicts.iter().filter_map(acknowledged).sum();
+        // A list without an acknowledged append is unknown by itself.
+        let decisive = verdicts.into_iter().filter(|verdict| {
+            verdict.valid == Validity::Invalid || acknowledged(verdict) != Some(0)
+        });
+        match decisive.rev().max_by_key(|verdict| verdict.valid) {
+            Some(worst) if worst.valid != Validity::Valid => worst,
+            Some(_) => Verdict::valid().with("acknowledged", total),
+            None => Verdict::unknown("no batch was acknowledged").with("acknowledged", 0),
+        }
     }
 }
 
@@ -161,15 +175,12 @@ mod tests {
 
     #[test]
     fn an_unacknowledged_batch_is_whole_or_absent_and_may_arrive_late() {
-        assert_eq!(check(false, &[(1, true), (2, true)]).valid, Validity::Valid);
-        assert_eq!(
-            check(false, &[(1, false), (2, false)]).valid,
-            Validity::Valid
-        );
-        assert_eq!(
-            check(false, &[(1, false), (2, true)]).valid,
-            Validity::Valid
-        );
+        for (first, second) in [(true, true), (false, false), (false, true)] {
+            assert_eq!(
+                check(false, &[(1, first), (2, second)]).reason,
+                "no batch was acknowledged"
+            );
+        }
         assert!(
             check(false, &[(1, true), (2, false)])
                 .reason

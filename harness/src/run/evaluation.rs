@@ -74,9 +74,7 @@ pub fn check_run(directory: RunDir, spec: &Spec, progress: &Progress) -> Result<
     explain::headline::add_all(&checked, &checkers, &mut verdicts, &node_of);
     drop(checked);
     if let Some(checked) = durability {
-        let stats = checker::stats::Stats;
-        verdicts.insert(stats.name().into(), stats.check(&history, budget));
-        verdicts.insert(durability::CHECK.into(), checked.verdict);
+        checked.add_to(&mut verdicts, &history);
     }
     verdicts.values_mut().for_each(Verdict::shorten);
     if history.truncated {

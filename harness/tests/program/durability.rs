@@ -15,9 +15,15 @@ fn run(system: &str, command: &str, code: i32) -> Option<Value> {
     }
     let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
     let losses = [1, 2, 3].map(|second| format!("{{kind: power-loss, target: all, start_ms: {second}000, duration_ms: 0, pause_ms: 700}}"));
-    let spec = "nodes: 1, time: 4s, quiet_period: 0s, rate: 200, clients: 5, prefill: 0B, min_ops: 10";
-    sandbox.write("losses.yaml", &format!("{{{spec}, schedule: [{}]}}", losses.join(", ")));
-    let args = command.split(' ').chain(["--json", "--seed", "1", "--system", system]);
+    let spec =
+        "nodes: 1, time: 4s, quiet_period: 0s, rate: 200, clients: 5, prefill: 0B, min_ops: 10";
+    sandbox.write(
+        "losses.yaml",
+        &format!("{{{spec}, schedule: [{}]}}", losses.join(", ")),
+    );
+    let args = command
+        .split(' ')
+        .chain(["--json", "--seed", "1", "--system", system]);
     let (found, stdout, stderr) = sandbox.run(&Vec::from_iter(args));
     assert_eq!(found, code, "{stdout}{stderr}");
     Some(serde_json::from_str(&stdout).unwrap())
@@ -33,20 +39,31 @@ fn sqlite_loses_only_what_it_declares() {
     for check in ["durability", "integrity", "batches", "ledger"] {
         assert_eq!(results["checks"][check]["valid"], "valid", "{check}");
     }
-    let strict = run("sqlite", &format!("{command} --set durability.check=strict"), INVALID).unwrap();
+    let strict = run(
+        "sqlite",
+        &format!("{command} --set durability.check=strict"),
+        INVALID,
+    )
+    .unwrap();
     assert_eq!(strict["checks"]["ledger"]["valid"], "invalid");
 }
 
 #[test]
 fn a_loss_that_no_list_shows_is_unknown() {
-    if let Some(results) = run("sqlite", "test losses.yaml --set synchronous=normal --workload register", UNKNOWN) {
+    if let Some(results) = run(
+        "sqlite",
+        "test losses.yaml --set synchronous=normal --workload register",
+        UNKNOWN,
+    ) {
         assert_eq!(results["checks"]["durability"]["valid"], "unknown");
     }
 }
 
 /// Explores the toy library until it fails. Its bound is generous unless the bug is about it, since the machine may be busy.
 fn assert_found(bug: &str, bound: &str, expected: &str) {
-    let command = format!("explore --for 4m --jobs 2 --fail-fast --no-reduce --set bug={bug} --set bound={bound}");
+    let command = format!(
+        "explore --for 4m --jobs 2 --fail-fast --no-reduce --set bug={bug} --set bound={bound}"
+    );
     if let Some(summary) = run(&store("lossy.yaml"), &command, INVALID) {
         let findings = summary["findings"].to_string().to_lowercase();
         assert!(findings.contains(expected), "{findings}");
@@ -77,7 +94,11 @@ fn slow_half_a_batch_and_a_late_sync_are_found() {
 
 #[test]
 fn a_library_without_a_bug_survives() {
-    if let Some(summary) = run(&store("lossy.yaml"), "explore --for 10s --jobs 2 --min-coverage 0 --set bound=1m", VALID) {
+    if let Some(summary) = run(
+        &store("lossy.yaml"),
+        "explore --for 10s --jobs 2 --min-coverage 0 --set bound=1m",
+        VALID,
+    ) {
         assert!(summary["injections"].as_u64().unwrap() > 0);
     }
 }

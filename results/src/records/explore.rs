@@ -185,6 +185,8 @@ pub struct Round {
     pub other_faults: BTreeMap<String, u32>,
     /// Snapshots that followers installed in their catch-ups; `None` if the store does not count them.
     pub snapshots_installed: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub losses: Option<crate::PermittedLosses>,
     /// Whether the store's writes bypassed the faulty disks. `reason` explains it.
     pub bypassed: bool,
     /// The likely cause of a round that was undecided or could not be executed.

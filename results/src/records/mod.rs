@@ -6,6 +6,7 @@ pub mod diagnosis;
 pub mod dir_lock;
 pub mod explore;
 pub mod lines;
+pub(crate) mod losses;
 pub mod reading;
 pub mod recorded;
 pub mod run_dir;

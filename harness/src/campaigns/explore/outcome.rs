@@ -107,13 +107,20 @@ pub(super) fn sites(log: &RoundLog, explorer: &Explorer) -> Entry {
 }
 
 /// Returns the record that lists the scenarios.
-pub(super) fn scenarios(log: &RoundLog) -> Entry {
+pub(super) fn scenarios(log: &RoundLog, nodes: usize) -> Entry {
+    // On one node, a scenario runs without its optional steps that lead to the situations of a cluster.
+    let impossible = log
+        .scenarios
+        .iter()
+        .filter(|(_, unavailable)| nodes == 1 && unavailable.is_some());
+    let impossible = Vec::from_iter(impossible.flat_map(|(scenario, _)| scenario.situations()));
     let scenarios = log.scenarios.iter().map(|(scenario, unavailable)| {
         let mut record = ScenarioRecord::default();
         (record.name, record.about) = (scenario.name().to_owned(), scenario.about().to_owned());
         record.situations = scenario
             .situations()
             .into_iter()
+            .filter(|name| unavailable.is_some() || !impossible.contains(name))
             .map(str::to_owned)
             .collect();
         record.unavailable.clone_from(unavailable);
@@ -183,6 +190,7 @@ pub(super) fn round(checked: &CheckedRun, log: &RoundLog, culprit: Option<usize>
         _ => (Validity::Valid, String::new()),
     };
     (round.seed, round.valid, round.reason) = (results.seed, Some(valid), reason);
+    round.losses = results::PermittedLosses::from_checks(&results.checks);
     (round.snapshots_installed, round.bypassed) = (log.snapshots_installed, log.bypass.is_some());
     for (position, episode) in log.episodes.iter().enumerate() {
         let outcome = episode_outcome(valid, &log.episodes, position, culprit);

@@ -134,6 +134,35 @@ mod tests {
     }
 
     #[test]
+    fn an_entry_that_d0c0bd62_has_cached_is_fetched() {
+        let sample =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/program/fixtures/fourth/tune-cache");
+        let root = tempfile::tempdir().unwrap();
+        let (directory, state) = (root.path().join("cache"), root.path().join("state"));
+        mirror::sync(&sample, &directory).unwrap();
+        let manifest = fs::read_to_string(
+            sample
+                .join("one-key-1MiB-fd268b2934dd8fbf")
+                .join(CACHED_STATE),
+        )
+        .unwrap();
+        let (text, _) = manifest.split_once("bytes on disk").unwrap();
+        let key = Key {
+            label: "one-key-1MiB".into(),
+            text: text.into(),
+        };
+        assert!(
+            Cache {
+                directory: &directory,
+                max_bytes: 1 << 20
+            }
+            .fetch(&key, &state)
+            .unwrap()
+        );
+        assert_eq!(size(&state.join("n1")).unwrap(), 1_203);
+    }
+
+    #[test]
     fn only_the_complete_state_of_the_same_key_is_reused() {
         let root = tempfile::tempdir().unwrap();
         let cache = Cache {

@@ -3,6 +3,8 @@
 //! Each operation is performed once and compared with the reference store. Then a write and a read are sent to a server
 //! that has lost its majority. Finally all servers are restarted, and the written data must still be there.
 
+mod storage;
+
 use super::{Try, scratch::Scratch};
 use crate::commands::print_escaped;
 use crate::exit::{Failure, INVALID, Result, VALID};
@@ -143,7 +145,13 @@ impl Trial {
             Some(id) => format!("{id} is the leader"),
             None => "no server reports being the leader".into(),
         };
-        let ready = format!("{count} servers, ready after {elapsed_s:.1} s; {leadership}");
+        let ready = match count {
+            1 if leader.is_none() => format!("1 server, ready after {elapsed_s:.1} s"),
+            _ => format!(
+                "{}, ready after {elapsed_s:.1} s; {leadership}",
+                results::amounts::pluralize(count, "server")
+            ),
+        };
         self.report.step("ready", &ready);
         if has_helpers {
             tokio::time::sleep(HELPER_FAILURE_WAIT).await;
@@ -162,6 +170,7 @@ impl Trial {
             self.report.operation(&op, &outcome, &lines, mismatch);
         }
         self.read_from_others(&node).await?;
+        self.try_storage(&node, client.as_mut()).await;
         if count > 1 {
             self.try_without_majority(&node, client.as_mut()).await?;
         }
@@ -328,7 +337,8 @@ impl Trial {
         for op in reads.iter().rev().unique() {
             let expected = self.store.apply(op);
             let (outcome, lines) = client.trace(op, self.deadline()).await;
-            let mismatch = compare(op, &outcome, &expected);
+            let is_excused = self.may_lose_at_kill() && matches!(outcome, Outcome::Ok(_));
+            let mismatch = compare(op, &outcome, &expected).filter(|_| !is_excused);
             let mismatch =
                 mismatch.map(|mismatch| format!("{mismatch}: the restart lost the data"));
             self.report.operation(op, &outcome, &lines, mismatch);

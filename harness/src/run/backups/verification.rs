@@ -49,16 +49,17 @@ pub async fn verify(
         .map_err(|error| Failure::harness(error.to_string()))?;
     let (writes, faults) = (Writes::new(&operations), directory.read_faults()?.items);
     // Writes that are missing from before a restore may have been lost by that backup, not by the cluster.
-    let restored_at = rollback::spans(&faults, &[])
-        .iter()
-        .map(|lost| lost.end)
-        .max();
+    let restores = rollback::spans(&faults, &[]);
+    let restored_at = restores.iter().map(|lost| lost.end).max();
+    let permitted =
+        crate::run::durability::check(directory, &history, &faults, &restores, u64::MAX)?;
     let lost_by_cluster = writes.lost_by_cluster(&operations, restored_at.unwrap_or(0));
     let verifier = Verifier {
         ctx: &ctx,
         policy: backups.policy(),
         writes: writes.after_losses(&lost_by_cluster),
         faults,
+        undone: permitted.map_or(restores, |checked| checked.undone),
     };
     let recorded = |backup: Backup| {
         Some((
@@ -115,6 +116,8 @@ struct Verifier<'a> {
     policy: BackupPolicy,
     writes: Writes,
     faults: Vec<FaultRecord>,
+    /// The periods whose writes a restore or a permitted loss may have taken.
+    undone: Vec<std::ops::Range<u64>>,
 }
 
 impl Verifier<'_> {
@@ -156,8 +159,8 @@ impl Verifier<'_> {
             keys: 0,
             loss: None,
         };
-        let mut earlier_losses = rollback::spans(&self.faults, &[]);
-        earlier_losses.retain(|lost| lost.end <= taken.began);
+        let mut earlier_losses = self.undone.clone();
+        earlier_losses.retain(|lost| lost.end <= taken.finished);
         let writes = self.writes.after_losses(&earlier_losses);
         let mut reads = writes.reads();
         reads.retain(|read| self.ctx.system.supports(read));

@@ -163,16 +163,11 @@ impl Timeline {
         self
     }
 
-    /// Returns the number of crashes before a period, or `None` if one overlaps it.
-    pub fn epoch(&self, period: &Range<u64>) -> Option<usize> {
-        let is_quiet = !self
+    pub fn is_free_of_crashes(&self, period: &Range<u64>) -> bool {
+        !self
             .crashes
             .iter()
-            .any(|crash| overlap(&crash.during, period));
-        is_quiet.then(|| {
-            self.crashes
-                .partition_point(|crash| crash.during.start < period.start)
-        })
+            .any(|crash| overlap(&crash.during, period))
     }
 
     /// Returns each promise that holds at a crash: losing a write that was acknowledged before the time is that anomaly.
@@ -193,10 +188,8 @@ impl Timeline {
             let mut runs = earlier
                 .windows(usize::try_from(max).ok()?.saturating_add(1))
                 .rev();
-            let run = runs.find(|run| {
-                self.epoch(&(run[0].start..run[run.len() - 1].end))
-                    .is_some()
-            })?;
+            let run =
+                runs.find(|run| self.is_free_of_crashes(&(run[0].start..run[run.len() - 1].end)))?;
             Some(
                 run[1..]
                     .iter()

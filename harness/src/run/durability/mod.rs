@@ -23,21 +23,22 @@ pub(super) use live::LossWatch;
 
 use super::recovery::events::{self, EventKind};
 use checker::history::faults::FaultRecord;
-use checker::{History, Verdict};
+use checker::stats::Stats;
+use checker::{Budget, Checker, History, Validity, Verdict};
 use crashes::Timeline;
 use fates::Observations;
 use itertools::Itertools;
-use results::RunDir;
-use results::amounts::{duration, pluralize};
 use results::lines::read_lines;
+use results::{PermittedLosses, RunDir};
 use rules::{Analysis, Anomaly};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use std::collections::BTreeMap;
 use std::ops::Range;
 use systems::durability::PermittedLoss;
 
 /// The name of the check.
-pub(crate) const CHECK: &str = "durability";
+pub(crate) const CHECK: &str = PermittedLosses::CHECK;
 const FILE: &str = "durability.jsonl";
 
 /// A line of `durability.jsonl`. Times are nanoseconds since the start of the run.
@@ -57,8 +58,23 @@ enum Record {
 
 /// The verdict, and the periods whose operations the permitted losses may have undone.
 pub(super) struct Checked {
-    pub verdict: Verdict,
+    verdict: Verdict,
     pub undone: Vec<Range<u64>>,
+}
+
+impl Checked {
+    /// Adds the verdict to those of the checks that saw the undone operations as indeterminate. `history` is the original.
+    pub fn add_to(self, verdicts: &mut BTreeMap<String, Verdict>, history: &History) {
+        verdicts.insert(Stats.name().into(), Stats.check(history, Budget::default()));
+        for verdict in verdicts.values_mut() {
+            if verdict.valid == Validity::Unknown
+                && verdict.details.get("acknowledged") == Some(&json!(0))
+            {
+                verdict.reason += ", apart from those that the store was permitted to lose";
+            }
+        }
+        verdicts.insert(CHECK.into(), self.verdict);
+    }
 }
 
 /// Returns `None` if nothing happened in the run at which the store may lose writes. `restores` are the periods that restores
@@ -123,7 +139,7 @@ fn restarts(directory: &RunDir) -> Result<Vec<u64>, results::Error> {
 
 fn verdict(analysis: &Analysis, declared: &[PermittedLoss], timeline: &Timeline) -> Verdict {
     let losses = &analysis.losses;
-    let mut verdict = match &analysis.violation {
+    let verdict = match &analysis.violation {
         Some(violation) => Verdict::invalid(violation.to_string())
             .with("anomaly", json!(violation.anomaly))
             .with("noticed_at", violation.noticed_at),
@@ -133,30 +149,17 @@ fn verdict(analysis: &Analysis, declared: &[PermittedLoss], timeline: &Timeline)
         ),
         None => Verdict::valid(),
     };
-    if verdict.reason.is_empty() {
-        verdict.reason = format!(
-            "writes were lost at {} of {}",
-            losses.len(),
-            pluralize(timeline.crashes.len(), "fault")
-        );
-        if let Some(writes) = losses.iter().map(|loss| loss.writes).max() {
-            let seconds = losses.iter().map(|loss| loss.seconds).fold(0.0, f64::max);
-            verdict.reason += &format!(
-                ", at most {} and {} at once",
-                pluralize(writes, "append"),
-                duration(seconds * 1e3)
-            );
-        }
-        verdict.reason += &format!(
-            "; the store may lose {}",
-            declared
-                .iter()
-                .map(ToString::to_string)
-                .unique()
-                .join(", or ")
-        );
-    }
+    let mut rpo = PermittedLosses::default();
+    (rpo.faults, rpo.faults_with_loss) = (timeline.crashes.len(), losses.len());
+    rpo.max_appends = losses.iter().map(|loss| loss.writes).max().unwrap_or(0);
+    rpo.max_seconds = losses.iter().map(|loss| loss.seconds).fold(0.0, f64::max);
+    rpo.bound = declared
+        .iter()
+        .map(ToString::to_string)
+        .unique()
+        .join(", or ");
     verdict
+        .with(PermittedLosses::DETAIL, json!(rpo))
         .with("declared", json!(declared))
         .with("losses", json!(losses))
         .with("syncs", timeline.syncs.len())
@@ -168,5 +171,8 @@ pub(crate) fn rests_on_time(verdict: &Verdict) -> bool {
 }
 
 pub(crate) fn has_permitted_losses(verdict: &Verdict) -> bool {
-    verdict.details.get("losses").is_some_and(|losses| *losses != json!([]))
+    verdict
+        .details
+        .get("losses")
+        .is_some_and(|losses| *losses != json!([]))
 }

@@ -1,13 +1,15 @@
 //! Decides whether the missing appends are a loss that the store has declared.
 //!
-//! An append may go missing only across a crash, and only if no promise covered it by then. It must stay missing. And no
-//! append that followed it, before the next crash, may remain. Reads that overlap a crash prove nothing.
+//! An append may go missing only across a crash, and only if no promise covered it by then and no later append has survived
+//! that crash. It must stay missing. Reads that overlap a crash prove nothing.
 
 use super::crashes::{Crash, Timeline};
-use super::fates::{Fate, Observations};
+use super::fates::{Append, Fate, Observations};
 use crate::run::recovery::seconds;
+use checker::Key;
 use itertools::Itertools;
 use serde::Serialize;
+use std::collections::HashMap;
 use std::fmt;
 use std::ops::Range;
 use systems::durability::Remainder;
@@ -52,23 +54,29 @@ pub(super) struct Analysis {
 
 struct Rules<'a> {
     timeline: &'a Timeline,
-    fates: Vec<Fate<'a>>,
+    /// For each crash, the last append from before it that was seen after it, by [`scope`].
+    survivors: Vec<HashMap<Option<&'a Key>, &'a Append>>,
     /// The promises at each crash.
     promises: Vec<Vec<(u64, Anomaly)>>,
 }
 
 pub(super) fn analyze(observations: &Observations, timeline: &Timeline) -> Analysis {
+    let fates = observations.fates(|read| timeline.is_free_of_crashes(read));
     let rules = Rules {
         timeline,
-        fates: observations.fates(|read| timeline.epoch(read).is_some()),
+        survivors: timeline
+            .crashes
+            .iter()
+            .map(|crash| survivors(crash, &fates))
+            .collect(),
         promises: timeline
             .crashes
             .iter()
             .map(|crash| timeline.promises(crash, &observations.writes))
             .collect(),
     };
-    let (mut violations, mut taken) = (rules.holes(), vec![Vec::new(); timeline.crashes.len()]);
-    for fate in &rules.fates {
+    let (mut violations, mut taken) = (Vec::new(), vec![Vec::new(); timeline.crashes.len()]);
+    for fate in &fates {
         match fate.first_missed.map(|missed| rules.explain(fate, missed)) {
             Some(Ok(crash)) => taken[crash].push(fate.append.during.end),
             Some(Err(violation)) => violations.push(violation),
@@ -97,13 +105,31 @@ pub(super) fn analyze(observations: &Observations, timeline: &Timeline) -> Analy
         undone: (0..timeline.crashes.len())
             .map(|crash| rules.undone(crash, is_late))
             .collect(),
-        has_evidence: rules
-            .fates
+        has_evidence: fates
             .iter()
             .any(|fate| fate.last_seen.or(fate.first_missed).is_some()),
         losses: losses.collect(),
         violation,
     }
+}
+
+/// Returns the key whose appends must survive a crash in order with this one, or `None` if all must.
+fn scope<'a>(crash: &Crash, append: &'a Append) -> Option<&'a Key> {
+    (crash.permits.keeps != Remainder::Prefix).then_some(&append.key)
+}
+
+fn survivors<'a>(crash: &Crash, fates: &[Fate<'a>]) -> HashMap<Option<&'a Key>, &'a Append> {
+    let earlier =
+        &fates[..fates.partition_point(|fate| fate.append.during.end < crash.during.start)];
+    let newest_first = earlier
+        .iter()
+        .rev()
+        .filter(|fate| fate.last_seen > Some(crash.during.end));
+    let scoped = newest_first.map(|fate| (scope(crash, fate.append), fate.append));
+    scoped
+        .take_while_inclusive(|(key, _)| key.is_some())
+        .unique_by(|(key, _)| *key)
+        .collect()
 }
 
 impl Rules<'_> {
@@ -113,6 +139,18 @@ impl Rules<'_> {
         crashes.filter(move |(_, crash)| {
             period.start <= crash.during.end && crash.during.start <= period.end
         })
+    }
+
+    /// Names the crashes in a period, between which nothing was read.
+    fn name_crashes(&self, period: Range<u64>) -> String {
+        let mut names = self
+            .crashes_in(period)
+            .map(|(_, crash)| &crash.name)
+            .dedup();
+        [names.next(), names.last()]
+            .into_iter()
+            .flatten()
+            .join(" to ")
     }
 
     /// Returns the position of the first crash that was permitted to take a missing append.
@@ -145,127 +183,72 @@ impl Rules<'_> {
                 ),
             ));
         }
-        let mut mildest = None;
-        for (at, crash) in
-            self.crashes_in(fate.last_seen.unwrap_or(0).max(append.during.start)..missed)
-        {
-            match self.promises[at]
-                .iter()
-                .find(|(before, _)| append.during.end < *before)
-            {
-                Some((before, anomaly)) => {
-                    mildest = mildest
-                        .filter(|(other, _, _)| other >= anomaly)
-                        .or(Some((*anomaly, *before, crash)))
-                }
+        let period = fate.last_seen.unwrap_or(0).max(append.during.start)..missed;
+        let mut objections = Vec::new();
+        for (at, _) in self.crashes_in(period.clone()) {
+            match self.objection(at, append) {
+                Some(objection) => objections.push(objection),
                 None => return Ok(at),
             }
         }
-        Err(match mildest {
-            None | Some((Anomaly::Unpermitted, ..)) => violation(
-                Anomaly::Unpermitted,
-                missed,
-                format!(
-                    "{append} was missing at {missed_at}, with no fault at which the store may lose it"
+        // Only the mildest explanation is proved.
+        Err(
+            match objections.into_iter().max_by_key(|(anomaly, _)| *anomaly) {
+                Some((anomaly, why)) => violation(
+                    anomaly,
+                    missed,
+                    format!(
+                        "{append} is missing after {}, {why}",
+                        self.name_crashes(period)
+                    ),
                 ),
-            ),
-            Some((Anomaly::Synced, sync, crash)) => violation(
-                Anomaly::Synced,
-                missed,
-                format!(
-                    "{} took {append}, although a sync at {:.3} s had succeeded",
-                    crash.name,
-                    sync as f64 / 1e9
+                None => violation(
+                    Anomaly::Unpermitted,
+                    missed,
+                    format!(
+                        "{append} was missing at {missed_at}, with no fault at which the store may lose it"
+                    ),
                 ),
-            ),
-            Some((anomaly, _, crash)) => violation(
-                anomaly,
-                missed,
-                format!(
-                    "{} took {append}, but may only take {}",
-                    crash.name, crash.permits
-                ),
-            ),
-        })
+            },
+        )
     }
 
-    /// Returns the missing appends that a later one has outlived.
-    fn holes(&self) -> Vec<Violation> {
-        let is_global = self
-            .timeline
-            .crashes
-            .iter()
-            .all(|crash| crash.permits.keeps == Remainder::Prefix);
-        let grouped = self.fates.iter().filter_map(|fate| {
-            Some((
-                (
-                    self.timeline.epoch(&fate.append.during)?,
-                    (!is_global).then_some(&fate.append.key),
-                ),
-                fate,
-            ))
-        });
-        let groups = grouped
-            .into_group_map()
-            .into_iter()
-            .sorted_by_key(|(group, _)| *group);
-        groups.filter_map(|(_, group)| self.hole(group)).collect()
-    }
-
-    /// Finds a hole among appends that must survive in order.
-    fn hole(&self, mut group: Vec<&Fate<'_>>) -> Option<Violation> {
-        group.sort_by_key(|fate| fate.append.during.start);
-        // For each position, the append from there on that was seen last.
-        let mut survivors = group.clone();
-        for at in (1..survivors.len()).rev() {
-            if survivors[at].last_seen > survivors[at - 1].last_seen {
-                survivors[at - 1] = survivors[at];
-            }
+    /// Returns why a crash was not permitted to take an append, as the end of a sentence.
+    fn objection(&self, at: usize, append: &Append) -> Option<(Anomaly, String)> {
+        let (crash, acknowledged) = (&self.timeline.crashes[at], append.during.end);
+        if let Some(later) = self.survivors[at]
+            .get(&scope(crash, append))
+            .filter(|later| acknowledged < later.during.start)
+        {
+            return Some((Anomaly::Hole, format!("but the later {later} remains")));
         }
-        group.iter().find_map(|lost| {
-            let (missed, present) = (
-                lost.first_missed?,
-                lost.last_seen.unwrap_or(0).max(lost.append.during.end),
-            );
-            let (_, crash) = self
-                .crashes_in(present..missed)
-                .max_by_key(|(_, crash)| crash.during.end)?;
-            let later =
-                survivors
-                    .get(group.partition_point(|fate| {
-                        fate.append.during.start <= lost.append.during.end
-                    }))?;
-            later
-                .last_seen
-                .filter(|seen| *seen > crash.during.end && present < missed)?;
-            Some(Violation {
-                anomaly: Anomaly::Hole,
-                noticed_at: missed,
-                evidence: format!(
-                    "after {}, {} is missing, but the later {} remains",
-                    crash.name, lost.append, later.append
-                ),
-            })
-        })
+        let (before, anomaly) = self.promises[at]
+            .iter()
+            .find(|(before, _)| acknowledged < *before)?;
+        let why = match anomaly {
+            Anomaly::Synced => format!(
+                "although a sync at {:.3} s had succeeded",
+                *before as f64 / 1e9
+            ),
+            Anomaly::Unpermitted => "although it precedes the backup".to_owned(),
+            _ => format!("but the store may only lose {}", crash.permits),
+        };
+        Some((*anomaly, why))
     }
 
-    /// Returns the period whose operations a crash may have undone. In a prefix, whatever precedes a survivor has survived.
+    /// Returns the period whose operations a crash may have undone.
     fn undone(&self, at: usize, ignores_time: bool) -> Range<u64> {
-        let crash = &self.timeline.crashes[at];
         let promises = self.promises[at]
             .iter()
             .filter(|(_, anomaly)| !(ignores_time && *anomaly == Anomaly::BeyondTime));
-        let survivor = self.fates.iter().rfind(|fate| {
-            fate.append.during.end < crash.during.start && fate.last_seen > Some(crash.during.end)
-        });
-        let survivor = survivor
-            .filter(|_| crash.permits.keeps == Remainder::Prefix)
-            .map(|fate| fate.append.during.start);
+        let survivor = self.survivors[at]
+            .get(&None)
+            .map(|append| append.during.start);
         promises
             .map(|(before, _)| *before)
             .chain(survivor)
             .max()
-            .unwrap_or(0)..crash.during.end
+            .unwrap_or(0)..self.timeline.crashes[at].during.end
     }
 }
 

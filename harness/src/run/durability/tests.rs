@@ -78,6 +78,7 @@ fn each_script_has_its_anomaly() {
         (ANY, "a1 b1 power-loss b=1 a=", Some(Hole)),
         (ANY, "a1 b1 power-loss b=1 power-loss a=", None),
         (PER_KEY, "a1 b1 power-loss b=1 a=", None),
+        (ANY, "a1 power-loss a=1 a2 power-loss a=2", Some(Hole)),
         (PER_KEY, "a1 a2 power-loss a=2", Some(Hole)),
         (ANY, "a1 sync a2 power-loss a=", Some(Synced)),
         (ANY, "a1 power-loss a=1 sync power-loss a=", Some(Synced)),

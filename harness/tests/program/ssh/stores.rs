@@ -195,7 +195,9 @@ fn slow_a_tuning_restarts_a_cluster_on_machines() {
 fn tuning() {
     let flags = "tune --env ssh --system etcd --state 1MiB --write-rate 200/s --rto 30s --for 3m --json \
                  --set snapshot.count=300 --vary snapshot.count --values 1000";
-    let output = shakedown(&Vec::from_iter(flags.split(' '))).output().unwrap();
+    let output = shakedown(&Vec::from_iter(flags.split(' ')))
+        .output()
+        .unwrap();
     let text = output_text(&output);
     let results: serde_json::Value = serde_json::from_slice(&output.stdout).expect(&text);
     assert_eq!(results["sizing"]["is_remote"], true);

@@ -227,6 +227,32 @@ fn a_coverage_round_kills_everywhere_and_then_tries_each_other_action_once() {
 }
 
 #[test]
+fn a_covered_steady_phase_still_leads_to_an_untried_recovery() {
+    let mut sites = observed();
+    for site in sites.in_order() {
+        sites.record_try(&site, Action::Kill);
+    }
+    let armed = |sites: &Sites| {
+        sites
+            .choose_untried(
+                Phase::Steady,
+                &[Role::Server],
+                &[Action::Kill],
+                &Reachable::default(),
+            )
+            .armed
+            .len()
+    };
+    assert_eq!(armed(&sites), 0);
+    sites.observe(
+        Phase::Recovery,
+        Role::Server,
+        &passes(&["after truncate log"]),
+    );
+    assert_eq!(armed(&sites), SEQUENCE.len());
+}
+
+#[test]
 fn a_site_that_does_not_recur_stops_holding_back_the_other_actions() {
     let (mut sites, possible) = (observed(), [Action::Kill, Action::PowerLoss]);
     for name in &SEQUENCE[..3] {

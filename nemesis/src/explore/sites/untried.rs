@@ -65,12 +65,26 @@ impl Sites {
             (open.iter()).any(|(_, known)| !known.is_killed() && known.is_within_reach());
         let armed = || (open.iter()).filter(|(_, known)| !only_unkilled || !known.is_killed());
         let awaited = armed().filter(|(_, known)| known.is_within_reach());
+        let leads_to_recovery = phase == Phase::Steady
+            && possible.contains(&Action::Kill)
+            && self.backlog(Phase::Recovery, possible) > 0;
+        if leads_to_recovery && awaited.clone().next().is_none() {
+            return self.kill_anywhere(phase);
+        }
         Choice {
             phase,
             injects: Injects::Untried(possible.to_vec()),
             armed: armed().map(|(site, _)| (*site).clone()).collect(),
             awaited: awaited.map(|(site, _)| (*site).clone()).collect(),
             skips: 0,
+        }
+    }
+
+    /// Kills a server at the next site that it reaches, for the sake of its recovery.
+    fn kill_anywhere(&self, phase: Phase) -> Choice {
+        Choice {
+            armed: self.in_phase(phase).map(|(site, _)| site.clone()).collect(),
+            ..Choice::only_rare(phase)
         }
     }
 

@@ -165,6 +165,14 @@ fn facts(summary: &Summary) -> Facts {
         )
         .with("injections", injections)
         .with("crash points", points)
+        .with_any(
+            "RPO",
+            summary
+                .rounds
+                .iter()
+                .filter_map(|round| round.losses.clone())
+                .reduce(crate::PermittedLosses::merge),
+        )
         .with_any("machine", time::machine_use(summary))
         .with_any("other faults", unless_empty(other_faults.join(", ")))
         .with_any("snapshots installed", summary.snapshots_installed)

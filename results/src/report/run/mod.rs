@@ -134,10 +134,7 @@ fn facts(results: &Results) -> Facts {
 /// Returns the four key metrics: RTO, RPO, availability and latency.
 fn key_metrics(results: &Results) -> Vec<KeyMetric> {
     let (rto, rpo) = (&results.rto, &results.rpo);
-    let permitted = results
-        .checks
-        .get("durability")
-        .filter(|verdict| verdict.valid == checker::Validity::Valid);
+    let permitted = crate::PermittedLosses::from_checks(&results.checks);
     let first = &rto.all.first_success;
     let service = &results.availability.service;
     let client_latency = results.latency.operations.get("all");
@@ -180,7 +177,7 @@ fn key_metrics(results: &Results) -> Vec<KeyMetric> {
             }
             .into(),
             said: backups::rpo_sentence(results)
-                .or(permitted.map(|verdict| verdict.reason.clone()))
+                .or(permitted.as_ref().map(ToString::to_string))
                 .unwrap_or_else(|| rpo.sentence()),
             bad: rpo.lost > 0 && permitted.is_none(),
         },

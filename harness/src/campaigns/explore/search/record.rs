@@ -76,7 +76,7 @@ impl Search<'_> {
         if last_sites != Some(&sites) {
             self.append(sites)?;
         }
-        let scenarios = outcome::scenarios(&log);
+        let scenarios = outcome::scenarios(&log, self.spec.nodes);
         if !log.scenarios.is_empty() && !self.entries.contains(&scenarios) {
             self.append(scenarios)?;
         }

@@ -13,6 +13,9 @@ use testbed::process::usage::{Usage, cpu_time_and_bytes_read};
 use testbed::{Node, NodeId};
 use tokio::time::{Instant, sleep, timeout};
 
+/// After this time, writes of up to this size in each `IDLE` period count as idle. A checkpoint may be spread over minutes.
+const TRICKLE: (Duration, u64) = (Duration::from_secs(15), 2 << 20);
+
 /// The peak usage of each server, in bytes.
 pub(super) struct Peaks {
     pub memory: Vec<u64>,
@@ -134,11 +137,16 @@ impl Restarts {
             let stored: u64 = self.data_bytes().await.iter().sum();
             (stored, self.written_bytes(system).unwrap_or(0))
         };
-        let (deadline, mut before) = (Instant::now() + limit / 4, activity().await);
-        while Instant::now() < deadline {
+        let (start, mut before) = (Instant::now(), activity().await);
+        while start.elapsed() < limit / 4 {
             sleep(IDLE.1).await;
             let after = activity().await;
-            if after.0.abs_diff(before.0) + after.1.abs_diff(before.1) < IDLE.0 {
+            let max_bytes = if start.elapsed() < TRICKLE.0 {
+                IDLE.0
+            } else {
+                TRICKLE.1
+            };
+            if after.0.abs_diff(before.0) + after.1.abs_diff(before.1) < max_bytes {
                 break;
             }
             before = after;

@@ -88,9 +88,12 @@ fn recorded(case: &Case) -> Result<Value, String> {
         ));
     }
     let mut workloads = spec.workloads.iter().flat_map(|names| names.split('+'));
-    if let Some(other) =
-        workloads.find(|name| !matches!(name.split(':').next(), Some("register" | "ledger" | "batches")))
-    {
+    if let Some(other) = workloads.find(|name| {
+        !matches!(
+            name.split(':').next(),
+            Some("register" | "ledger" | "batches")
+        )
+    }) {
         return Err(format!("the script cannot check the workload `{other}`"));
     }
     if !invalid_checks(&case.results)
@@ -107,7 +110,7 @@ fn recorded(case: &Case) -> Result<Value, String> {
         .events
         .iter()
         // The script leaves out the batches, whose lists no other workload uses.
-.filter(|event| event.phase == Phase::Invoke && event.op.key().is_some());
+        .filter(|event| event.phase == Phase::Invoke && event.op.key().is_some());
     let requests = invoked.map(|event| {
         let request: Value =
             serde_json::from_str(&format!("{{{}}}", single::encode_request(&event.op)))
