@@ -4,12 +4,16 @@ about: an embedded SQL database
 written-for: "3.40"
 package: python3
 
-defaults: {rate: 200, clients: 5, prefill: 64KiB, min_ops: 100}
+defaults: {rate: 120, clients: 4, prefill: 16KiB, status_every: 250ms, min_ops: 100}
 
 settings:
   journal_mode: {default: wal, one-of: [wal, truncate, persist, delete, memory, "off"], help: "with memory and off, a crash may corrupt the database"}
   synchronous: {default: full, one-of: [extra, full, normal, "off"], help: "normal: the WAL is synced only before a checkpoint; off: a power loss may corrupt the database"}
   wal_autocheckpoint: {default: 1000, from: 1, to: 10000000, means: interval-entries, help: pages of WAL between two checkpoints}
+  sync-at-start:
+    default: true
+    one-of: [true, false]
+    help: "whether the program syncs the WAL before it opens it; SQLite does not, so an unacknowledged commit can be read after a crash and still be lost"
   on-error: {default: exit, one-of: [exit, continue], help: what the program does when the engine reports an error}
 
 library:
@@ -25,7 +29,7 @@ library:
 
 server:
   version: [python3, -S, -c, "import sqlite3; print('SQLite', sqlite3.sqlite_version)"]
-  environment: {ON_ERROR: "{set.on-error}"}
+  environment: {ON_ERROR: "{set.on-error}", SYNC_AT_START: "{set.sync-at-start}"}
   startup-timeout: 5s
 
 durability:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sqlite3
 import sys
 from collections.abc import Callable
@@ -11,6 +12,9 @@ from engine import Engine, Refused, serve
 
 class Sqlite(Engine):
     def __init__(self) -> None:
+        if os.environ["SYNC_AT_START"] == "true" and os.path.exists(wal := f"{sys.argv[1]}-wal"):
+            with open(wal, "rb") as file:
+                os.fsync(file)
         self.db = sqlite3.connect(sys.argv[1])
         for pragma in sys.argv[2:]:
             self.db.execute(f"PRAGMA {pragma}").fetchall()
@@ -52,4 +56,4 @@ class Sqlite(Engine):
             return str(error)
 
 
-serve(Sqlite, (sqlite3.Error,))
+serve(Sqlite, (sqlite3.Error, OSError))

@@ -150,7 +150,14 @@ fn verdict(analysis: &Analysis, declared: &[PermittedLoss], timeline: &Timeline)
         None => Verdict::valid(),
     };
     let mut rpo = PermittedLosses::default();
-    (rpo.faults, rpo.faults_with_loss) = (timeline.crashes.len(), losses.len());
+    (rpo.faults, rpo.faults_with_loss) = (
+        timeline
+            .crashes
+            .iter()
+            .filter(|crash| crash.restores.is_none())
+            .count(),
+        losses.len(),
+    );
     rpo.max_appends = losses.iter().map(|loss| loss.writes).max().unwrap_or(0);
     rpo.max_seconds = losses.iter().map(|loss| loss.seconds).fold(0.0, f64::max);
     rpo.bound = declared

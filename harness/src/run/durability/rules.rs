@@ -90,6 +90,7 @@ pub(super) fn analyze(observations: &Observations, timeline: &Timeline) -> Analy
         .crashes
         .iter()
         .zip(&taken)
+        .filter(|(crash, _)| crash.restores.is_none())
         .filter_map(|(crash, times)| {
             Some(Loss {
                 at: crash.name.clone(),
