@@ -191,7 +191,7 @@ mod tests {
         assert_eq!(checkers_for("cas-register+ledger").unwrap().len(), 3);
         let error = checkers_for("queue").map(|_| ()).unwrap_err().to_string();
         assert!(
-            error.starts_with("unknown model \"queue\"; known: adya-g2, bank, bounded-staleness, "),
+            error.starts_with("unknown model \"queue\"; known: adya-g2, bank, batches, "),
             "{error}"
         );
         let error = checkers_for("semaphore=x").map(|_| ()).unwrap_err();
