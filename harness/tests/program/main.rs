@@ -23,6 +23,7 @@ mod parts;
 mod paths;
 mod plans;
 mod recovery;
+mod replays;
 mod replicas;
 mod runs;
 mod sandbox;

@@ -11,6 +11,7 @@ settings:
 
 server:
   paths: ["{here}/bin"]
+  version: [dragonboat, --version]
   addresses: shared
   start: [dragonboat, "{number}", "{addr}", "{data}", "{peers}", "{set.snapshot.entries}"]
   lists:

@@ -12,6 +12,7 @@ settings:
 
 server:
   paths: ["{here}/bin"]
+  version: [hashicorp-raft, --version]
   addresses: shared
   start: [hashicorp-raft, "{node}", "{addr}", "{data}", "{peers}", "{set.snapshot.entries}", "{set.in-flight}"]
   lists:

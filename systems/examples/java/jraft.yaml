@@ -11,6 +11,7 @@ settings:
   snapshot.seconds: {default: 2, from: 1, to: 86400, means: interval-seconds, help: time between two snapshots}
 
 server:
+  jar: ["{set.lib}/jraft-core-*.jar"]
   # RocksDB unpacks its native library at each start, and a killed process would leave it in /tmp.
   environment: {CLASSPATH: "{set.lib}:{set.lib}/*", ROCKSDB_SHAREDLIB_DIR: "{dir}"}
   addresses: shared

@@ -12,6 +12,7 @@ settings:
   chunk: {default: 16MB, one-of: [16MB, 16KB], help: maximum size of one request of a snapshot transfer}
 
 server:
+  jar: ["{set.lib}/ratis-common-*.jar"]
   environment: {CLASSPATH: "{set.lib}:{set.lib}/*"}
   start:
     - java

@@ -12,6 +12,7 @@ settings:
 
 server:
   environment: {PYTHONPATH: "{set.lib}"}
+  version: [python3, -S, -c, "import sys; sys.path[0] = sys.argv[1]; from pysyncobj.version import VERSION; print('PySyncObj', VERSION)", "{set.lib}"]
   addresses: shared
   start: [python3, -S, "{here}/server.py", "{addr}", "{data}", "{peers}", "{set.snapshot.entries}"]
   lists:

@@ -30,7 +30,7 @@ mod search;
 mod triage;
 mod variation;
 
-pub(crate) use reduce::{FINDING_SPEC, TIMED_SPEC};
+pub(crate) use reduce::{FINDING_SCENARIO, FINDING_SPEC, TIMED_SPEC};
 pub(crate) use variation::{base_spec, default_spec, make_faults_explicit};
 
 use crate::exit::{Failure, Result};

@@ -28,7 +28,7 @@ const MAX_RUNS: u32 = 2;
 /// The files of a finding, in the directory of the run that failed. The spec repeats the scenario. The timed spec has the
 /// same faults as a schedule, and exists only if a schedule can express them.
 pub(crate) const FINDING_SPEC: &str = "finding.yaml";
-const FINDING_SCENARIO: &str = "finding-scenario.yaml";
+pub(crate) const FINDING_SCENARIO: &str = "finding-scenario.yaml";
 pub(crate) const TIMED_SPEC: &str = "finding-timed.yaml";
 /// The scenario of the current attempt, in the directory of the exploration. Each run keeps a copy.
 const ATTEMPT_SCENARIO: &str = "attempt.yaml";

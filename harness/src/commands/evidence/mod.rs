@@ -1,8 +1,10 @@
 //! `shakedown evidence`: packs an invalid run or an exploration's findings into an archive that is usable without
 //! shakedown.
 
+mod paths;
 mod readme;
 mod replay;
+mod summary;
 
 use crate::campaigns::shrink::search::invalid_checks;
 use crate::exit::{At as _, Failure, Result, VALID};
@@ -40,6 +42,7 @@ struct Case {
     history: History,
     faults: Vec<FaultRecord>,
     description: Option<&'static Description>,
+    home: Option<paths::Home>,
     settings: BTreeMap<String, String>,
     finding: Option<MergedFinding>,
 }
@@ -75,6 +78,7 @@ impl Case {
         files.sort();
         Ok(Self {
             files,
+            home: paths::Home::find(&stored),
             finding: find_finding(directory.path()),
             settings: description
                 .map(|store| store.resolve_settings(&chosen))
@@ -150,6 +154,11 @@ fn add_case(archive: &mut Archive, name: &Path, case: &Case) -> Result<Option<St
             .append_path_with_name(case.directory.join(file), name.join("run").join(file))
             .usage_at(&case.directory)?;
     }
+    for (file, copy) in case.adjacent_files().unwrap_or_default() {
+        archive
+            .append_path_with_name(&file, name.join("run").join(copy))
+            .usage_at(&file)?;
+    }
     Ok(no_replay)
 }
 
@@ -177,7 +186,16 @@ fn pack_exploration(archive: &mut Archive, directory: &Path) -> Result<Packed> {
     let exploration = &summary.exploration;
     crate::spec::check_name(&exploration.name).usage_at(directory)?;
     let name = format!("evidence-{}-{}", exploration.name, exploration.seed);
-    let (top, index) = (Path::new(&name), readme::index(&summary));
+    let top = Path::new(&name);
+    let mut titles = Vec::new();
+    let mut no_replay = None;
+    for (number, merged) in (1..).zip(&summary.findings) {
+        let case = Case::read(&directory.join(&merged.finding.run))?;
+        let why = add_case(archive, &top.join(format!("finding-{number}")), &case)?;
+        no_replay = no_replay.or(why);
+        titles.push(summary::title(&case));
+    }
+    let index = readme::index(&exploration.system, &titles);
     add_text(
         archive,
         &top.join("README.md"),
@@ -185,12 +203,6 @@ fn pack_exploration(archive: &mut Archive, directory: &Path) -> Result<Packed> {
         &Store::spec(directory),
     )
     .usage_at(directory)?;
-    let mut no_replay = None;
-    for (number, merged) in (1..).zip(&summary.findings) {
-        let case = Case::read(&directory.join(&merged.finding.run))?;
-        let why = add_case(archive, &top.join(format!("finding-{number}")), &case)?;
-        no_replay = no_replay.or(why);
-    }
     Ok((name, no_replay))
 }
 
@@ -217,7 +229,7 @@ pub fn run(args: &Evidence) -> Result<u8> {
             super::print_escaped(format_args!("It has no replay.py: {why}."));
         }
         println!(
-            "It contains the servers' logs and configuration: check them for secrets before you send it."
+            "It contains the servers' logs, their configuration and the files that the description names: check them for secrets before you send it."
         );
     })?;
     Ok(VALID)

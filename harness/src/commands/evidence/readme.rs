@@ -1,6 +1,6 @@
-//! Writes the archive's README: the violation as a sequence of steps, and how to reproduce it.
+//! Writes the archive's README, a bug report: the violation, the steps that lead to it, and how to reproduce it.
 
-use super::Case;
+use super::{Case, paths, summary};
 use crate::campaigns::shrink::storage;
 use crate::exit::{At as _, Result};
 use checker::explain::{Explanation, wording};
@@ -9,17 +9,19 @@ use checker::history::faults::Step;
 use checker::{Phase, Validity};
 use itertools::Itertools;
 use results::RunDir;
-use results::explore::{Summary, finding_section};
+use results::explore::finding_section;
 use results::report::document::{Block, Document, Facts, Section, Text, code, link, strong};
 use results::suite::store::SuiteRunDir;
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 use systems::described::description::Settings;
 use systems::described::manual_commands::SentOperation;
+use systems::log_excerpt::{self, Severity};
 
 /// Number of requests to list before and after each request that proves the violation.
 const CONTEXT_REQUESTS: usize = 50;
 const CRASH_LINES: usize = 20;
+const ERROR_LINES: usize = 5;
 /// Maximum number of steps in one block, because long blocks are truncated when rendered.
 const MAX_STEPS_PER_BLOCK: usize = 8;
 
@@ -103,8 +105,8 @@ fn steps<'h>(
     steps.map(|(_, step)| step).collect()
 }
 
-/// Returns the first crash in each log.
-fn crashes(case: &Case) -> Vec<Block> {
+/// Returns the first crash in each log, or else its last errors.
+fn log_excerpts(case: &Case) -> Vec<Block> {
     let logs = case.files.iter().filter(|file| {
         file.starts_with("nodes")
             && file
@@ -115,10 +117,7 @@ fn crashes(case: &Case) -> Vec<Block> {
         let lines =
             BufReader::new(std::fs::File::open(case.directory.join(log)).ok()?).split(b'\n');
         let lines = lines.map_while(|line| Some(String::from_utf8_lossy(&line.ok()?).into_owned()));
-        let crash: Vec<String> = lines
-            .skip_while(|line| !systems::log_excerpt::begins_crash(line))
-            .take(CRASH_LINES)
-            .collect();
+        let crash = relevant_lines(lines);
         (!crash.is_empty()).then(|| {
             [
                 code(format!("run/{}", log.display())).into(),
@@ -127,6 +126,20 @@ fn crashes(case: &Case) -> Vec<Block> {
         })
     });
     crashes.flatten().collect()
+}
+
+fn relevant_lines(mut lines: impl Iterator<Item = String>) -> Vec<String> {
+    let mut errors = Vec::new();
+    while let Some(line) = lines.next() {
+        if log_excerpt::begins_crash(&line) {
+            return [line].into_iter().chain(lines).take(CRASH_LINES).collect();
+        }
+        if log_excerpt::severity(&line) >= Severity::Error {
+            errors.push(log_excerpt::readable(&line).into_owned());
+            errors.drain(..errors.len().saturating_sub(ERROR_LINES));
+        }
+    }
+    errors
 }
 
 /// If the run is part of a suite run, returns a sentence on how often its test failed the same check there.
@@ -172,11 +185,16 @@ fn reproduction_section(case: &Case, no_replay: Option<&str>) -> Section {
         frequency.push("This is one run; how often the test fails was not measured.".into());
     }
     let section = Section::new("again", "How to reproduce").push(&*frequency.join(" "));
+    let section = section.push_all(case.adjacent_files().err().as_deref());
+    let local = case.local_settings();
+    let local = local
+        .map(|(name, _)| format!(" --set {name}={}", paths::placeholder(name)))
+        .join("");
     let section = match no_replay {
         Some(why) => section.push(&*format!("There is no replay script for this run: {why}.")),
         None => section
-            .push("The script needs Linux, Python 3 and the store's programs in PATH. It starts the servers on loopback addresses, repeats the faults of this run under load, and reports how many tries showed a violation.")
-            .push(Block::Command("without shakedown", "python3 replay.py --tries 5".into())),
+            .push("The script needs Linux, Python 3 and the store's programs in PATH. It starts the servers on this machine, repeats the faults of this run under load, and reports how many tries showed a violation.")
+            .push(Block::Command("without shakedown", format!("python3 replay.py --tries 5{local}"))),
     };
     section
         .push(Block::Command(
@@ -209,15 +227,12 @@ fn finding_command(case: &Case) -> Option<String> {
 }
 
 /// Returns the `README.md` that lists the findings of an exploration.
-pub fn index(summary: &Summary) -> String {
-    let findings = (1..).zip(&summary.findings).map(|(number, merged)| {
-        let (name, finding) = (format!("finding-{number}"), &merged.finding);
-        link(&name, format!("{name}/README.md"))
-            + format!(", {}: {}", finding.symptom, finding.reason)
-    });
-    let exploration = &summary.exploration;
+pub fn index(system: &str, titles: &[String]) -> String {
+    let findings = (1..)
+        .zip(titles)
+        .map(|(number, title)| link(title, format!("finding-{number}/README.md")));
     Document {
-        heading: format!("Findings of an exploration of {}", exploration.system).into(),
+        heading: format!("Findings of an exploration of {system}").into(),
         said: vec!["shakedown injected faults before and after the store's file operations, and checked its recovery and its data. Each directory has one finding and the run that shows it.".into()],
         sections: vec![Section::new("findings", "Findings").push(Block::List(findings.collect()))],
         ..Document::default()
@@ -245,7 +260,11 @@ fn tested_section(case: &Case) -> Section {
         )
         .with("started", &run.started)
         .with("shakedown", &run.version)
-        .with_all(&run.machine);
+        .with_all(
+            run.machine
+                .iter()
+                .filter(|(name, _)| !summary::is_version(name)),
+        );
     let program = run
         .program
         .iter()
@@ -257,12 +276,13 @@ fn tested_section(case: &Case) -> Section {
         .map(|file| (&*file.path, &file.sha256));
     // `--binary` may have replaced an installed program of the same name.
     for (path, hash) in program.chain(files).unique_by(|(path, _)| path.file_name()) {
-        facts = facts.with(format!("sha256 of {}", path.display()), code(hash));
+        let name = path.file_name().unwrap_or_default();
+        facts = facts.with(format!("sha256 of {}", name.display()), code(hash));
     }
     let settings = case
         .settings
         .iter()
-        .map(|(name, value)| code(format!("{name}={value}")));
+        .map(|(name, value)| code(format!("{name}={}", case.portable(value))));
     Section::new("tested", "What was tested")
         .push(facts)
         .push("The configuration files and logs of each server are in run/nodes/. A described store was started as specified in run/system.yaml, with these settings:")
@@ -315,24 +335,24 @@ pub fn texts(case: &Case, no_replay: Option<&str>) -> Result<[(&'static str, Str
     let requests = if around.is_empty() {
         ""
     } else {
-        "The requests below contradict each other. around.txt lists the requests around them, "
+        "The requests above contradict each other. around.txt lists the requests around them, "
     };
-    let mut readme = Document {
-        heading: format!("A violation in a test of {}", case.stored.run.system).into(),
-        said: vec![Text::from(format!(
-            "A process is one client, with one request at a time, sent to the server named. All times come from one clock. {requests}run/history.jsonl has all requests and responses, and run/report.html has plots."
-        ))],
-        sections: vec![
-            violation,
-            Section::new("crashes", "Crashes").push_all(crashes(case)),
-            reproduction_section(case, no_replay),
-            tested_section(case),
-        ],
+    let violation = violation.push(Text::from(format!(
+        "A process is one client, with one request at a time, sent to the server named. All times come from one clock. {requests}run/history.jsonl has all requests and responses, and run/report.html has plots."
+    )));
+    let mut sections = vec![summary::section(case)];
+    sections.extend(case.finding.as_ref().map(finding_section));
+    sections.extend([
+        violation,
+        Section::new("logs", "Logs").push_all(log_excerpts(case)),
+        reproduction_section(case, no_replay),
+        tested_section(case),
+    ]);
+    let readme = Document {
+        heading: summary::title(case).into(),
+        sections,
         ..Document::default()
     };
-    readme
-        .sections
-        .splice(..0, case.finding.as_ref().map(finding_section));
     let around = steps(
         case,
         operations
@@ -340,7 +360,7 @@ pub fn texts(case: &Case, no_replay: Option<&str>) -> Result<[(&'static str, Str
             .filter(|entry| around.contains(&entry.invoked_at)),
     );
     Ok([
-        ("README.md", readme.markdown()),
+        ("README.md", case.without_local_paths(&readme.markdown())),
         ("around.txt", around.join("\n") + "\n"),
     ])
 }

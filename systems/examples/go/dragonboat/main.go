@@ -68,6 +68,7 @@ func (*counter) LogCompacted(raftio.EntryInfo)               {}
 func (*counter) LogDBCompacted(raftio.EntryInfo)             {}
 
 func main() {
+	keyvalue.PrintVersionIfAsked("github.com/lni/dragonboat/v3")
 	id, entries := keyvalue.Must(strconv.ParseUint(os.Args[1], 10, 64)), keyvalue.Must(strconv.ParseUint(os.Args[5], 10, 64))
 	members := map[uint64]string{}
 	for i, peer := range strings.Split(os.Args[4], ",") {

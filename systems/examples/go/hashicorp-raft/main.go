@@ -49,6 +49,7 @@ func (s snapshot) Persist(sink raft.SnapshotSink) error {
 func (snapshot) Release() {}
 
 func main() {
+	keyvalue.PrintVersionIfAsked("github.com/hashicorp/raft")
 	id, address, data := os.Args[1], os.Args[2], os.Args[3]
 	entries := keyvalue.Must(strconv.ParseUint(os.Args[5], 10, 64))
 	config := raft.DefaultConfig()

@@ -6,8 +6,11 @@ package keyvalue
 
 import (
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
+	"os"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -112,4 +115,16 @@ func Must[T any](value T, err error) T {
 		panic(err)
 	}
 	return value
+}
+
+// PrintVersionIfAsked prints the version of a module and exits, if the first argument is --version.
+func PrintVersionIfAsked(module string) {
+	if info, ok := debug.ReadBuildInfo(); ok && os.Args[1] == "--version" {
+		for _, dependency := range info.Deps {
+			if dependency.Path == module {
+				fmt.Println(module, dependency.Version)
+			}
+		}
+		os.Exit(0)
+	}
 }

@@ -33,7 +33,9 @@ from replay import (
     SERVER,
     STORE,
     Cluster,
+    at,
     fill,
+    is_done,
     listed,
     plain,
     send,
@@ -41,11 +43,13 @@ from replay import (
 from tracer import Call, Disk
 
 Fault = dict[str, Any]
+Client = Callable[[Any], Any]
 NODES: list[str] = PLAN["nodes"]
 CRASHES = ("kill", "power-loss")
 ERRORS = {"disk-error": errno.EIO, "disk-full": errno.ENOSPC}
 APPENDS_PER_LIST = 100
 MAX_RESTARTS = 4
+MAX_EVENTS_SHOWN = 20
 FILLER_TIMEOUT_S = 30
 # Time for a call that was let through to finish, and for acknowledgements that did not wait for the disk to arrive.
 GRACE_S = 0.03
@@ -70,11 +74,21 @@ class Trap:
     def intercept(self, disk: Disk, call: Call, operation: str) -> bool:
         when, kind = self.fault["when"], self.fault["kind"]
         side, _, name = when["file"].partition(" ")
-        if disk not in self.disks or not re.fullmatch(VARIABLE.join(map(re.escape, name.split("*"))), operation):
+        pattern = ".*".join(VARIABLE.join(map(re.escape, part.split("*"))) for part in name.split("**"))
+        if disk not in self.disks or not re.fullmatch(pattern, operation):
             return False
         self.passes[disk] += 1
         if self.passes[disk] <= when.get("skip", 0) or not self.is_sprung.acquire(blocking=False):
             return False
+        if self.fault.get("stall_ms") and kind in CRASHES and operation.startswith("rename"):
+            # The server goes on acknowledging writes while its rename waits.
+            threading.Timer(self.fault["stall_ms"] / 1000, self.spring, [disk, call, side, operation]).start()
+        else:
+            self.spring(disk, call, side, operation)
+        return True
+
+    def spring(self, disk: Disk, call: Call, side: str, operation: str) -> None:
+        when, kind = self.fault["when"], self.fault["kind"]
         if kind in ERRORS:
             call.respond(ERRORS[kind])
         elif kind == "disk-slow":
@@ -86,12 +100,11 @@ class Trap:
             if side == "after":
                 disk.perform(call)
         self.reached.put((disk, f"{side} {operation}"))
-        return True
 
 
 class TracedCluster(Cluster):
-    def __init__(self, directory: str) -> None:
-        super().__init__(directory)
+    def __init__(self, directory: str, address_prefix: str | None = None) -> None:
+        super().__init__(directory, address_prefix)
         self.trap: Trap | None = None
         self.disks = {node: Disk(self.names[node]["data"], self.intercept) for node in NODES}
         self.servers: dict[str, subprocess.Popen[bytes]] = {}
@@ -103,7 +116,12 @@ class TracedCluster(Cluster):
         self.events: list[str] = []
         # For each list, its acknowledged numbers with the times of their requests and responses.
         self.acknowledged: dict[int, dict[str, tuple[float, float]]] = defaultdict(dict)
+        self.numbers = itertools.count()
+        self.is_load_paused = False
         self.is_over = threading.Event()
+
+    def record(self, event: str) -> None:
+        self.events.append(f"{self.now():.1f} s: {event}")
 
     def intercept(self, disk: Disk, call: Call, operation: str) -> bool:
         trap = self.trap
@@ -119,7 +137,7 @@ class TracedCluster(Cluster):
                 self.servers[node] = self.spawn(node, [*tracer, theirs.fileno(), *command], pass_fds=[theirs.fileno()])
             threading.Thread(target=self.disks[node].watch, args=[ours], daemon=True).start()
 
-    def request(self, step: dict[str, Any], node: str, **names: object) -> Any:
+    def request(self, step: dict[str, Any], node: str, client: Client | None = None, /, **names: object) -> Any:
         """Performs a step of the description: a request, a command, or a call of the client program."""
         if "command" in step:
             if self.spawn(node, step["command"], "clients").wait() != 0:
@@ -127,11 +145,15 @@ class TracedCluster(Cluster):
             return None
         if "client" in step:
             name, *value = (fill(word, {**self.names[node], **names}) for word in step["client"])
-            return self.client_at(node)({"f": name, "key": 0, "value": value})
+            result = (client or self.client_at(node))({"f": name, "key": 0, "value": value})
+            response = {"json": result, "text": plain(result)}
+            if not is_done(step, response, {**self.names[node], **names}):
+                raise ValueError(result)
+            return at(step["value"], response) if "value" in step else result
         return send(step, {**self.names[node], **names})
 
-    def leader(self) -> str | None:
-        for node, step in itertools.product(NODES, listed(SERVER.get("status", []))):
+    def leader(self, among: list[str] = NODES) -> str | None:
+        for node, step in itertools.product(among, listed(SERVER.get("status", []))):
             with contextlib.suppress(*NO_ANSWER):
                 if "leads" in step:
                     self.request({**step, "ok": step["leads"]}, node)
@@ -196,7 +218,7 @@ class TracedCluster(Cluster):
             for node in nodes:
                 self.signal(node, signal.SIGKILL)
                 lost += [f"; {node} lost {text}" for text in self.disks[node].lose_power("variant" in fault)] if kind != "kill" else []
-        self.events.append(f"{self.now():.1f} s: {kind} of {', '.join(nodes)}{where}{''.join(lost)}")
+        self.record(f"{kind} of {', '.join(nodes)}{where}{''.join(lost)}")
         self.last_hit = nodes
         if "filler" in fault:
             self.write_filler([node for node in NODES if node not in nodes], **fault["filler"])
@@ -223,7 +245,7 @@ class TracedCluster(Cluster):
             with contextlib.suppress(*NO_ANSWER):
                 self.request(step, node)
 
-    def transfer(self, leaders: list[str], peers: str) -> list[str]:
+    def transfer(self, leaders: list[str], peers: str | list[str]) -> list[str]:
         for leader in leaders:
             for target in [node for node in self.candidates(peers) if node != leader][:1]:
                 with contextlib.suppress(*NO_ANSWER):
@@ -232,7 +254,7 @@ class TracedCluster(Cluster):
                         if "id" in step.get("tells", {}):
                             names["target.id"] = self.request({**step, "value": step["tells"]["id"]}, target)
                     self.request(SERVER["transfer"], leader, **names)
-                    self.events.append(f"{self.now():.1f} s: {leader} hands the leadership to {target}")
+                    self.record(f"{leader} hands the leadership to {target}")
         return []
 
     def heal(self, fault: Fault, nodes: list[str]) -> None:
@@ -310,7 +332,7 @@ class TracedCluster(Cluster):
                 return text + self.log_tail(node)
         return None
 
-    def repeat(self, node: str, pause_s: float, work: Callable[[Callable[[Any], Any]], None]) -> None:
+    def repeat(self, node: str, pause_s: float, work: Callable[[Client], None]) -> None:
         """Starts a client that does its work again and again."""
         perform = self.client(node)
 
@@ -319,43 +341,44 @@ class TracedCluster(Cluster):
             while not self.is_over.wait(max(0, due - time.monotonic())):
                 due = max(due + pause_s, time.monotonic() - pause_s)
                 with contextlib.suppress(*NO_ANSWER):
-                    work(perform)
+                    if not self.is_load_paused:
+                        work(perform)
 
         threading.Thread(target=run, daemon=True).start()
+
+    def append(self, perform: Client) -> None:
+        number, began = next(self.numbers), self.now()
+        key = 1000 + number // APPENDS_PER_LIST
+        perform({"f": "append", "key": key, "value": number})
+        self.acknowledged[key][str(number)] = began, self.now()
 
     def play(self) -> None:
         # As with an installation long ago, the files of the first start are on the disk.
         for disk in self.disks.values():
             disk.sync_all()
-        self.began, numbers = time.monotonic(), itertools.count()
+        self.began = time.monotonic()
 
-        def append(perform: Callable[[Any], Any]) -> None:
-            number, began = next(numbers), self.now()
-            key = 1000 + number // APPENDS_PER_LIST
-            perform({"f": "append", "key": key, "value": number})
-            self.acknowledged[key][str(number)] = began, self.now()
-
-        def write(perform: Callable[[Any], Any]) -> None:
+        def write(perform: Client) -> None:
             perform({"f": "write", "key": random.randrange(8), "value": os.urandom(PLAN["background"]["bytes"] // 2 + 1).hex()})
 
         clients = 2 * len(NODES)
         for node in 2 * NODES:
-            self.repeat(node, clients / PLAN["rate"], append)
+            self.repeat(node, clients / PLAN["rate"], self.append)
             if PLAN["background"]:
                 self.repeat(node, clients / PLAN["background"]["rate"], write)
         self.follow_schedule()
 
 
-def attempt() -> tuple[int, list[str]]:
+def attempt(cluster_type: Callable[[str], TracedCluster] = TracedCluster) -> tuple[int, list[str]]:
     """Returns the number of acknowledged appends, and the violation with the faults before it, if there is one."""
     sys.setswitchinterval(0.0005)  # A server waits whenever another thread has the interpreter.
     with tempfile.TemporaryDirectory() as directory:
-        cluster, found = TracedCluster(directory), []
+        cluster, found = cluster_type(directory), []
         try:
             cluster.deploy()
             cluster.play()
         except Violation as violation:
-            found = ["\n  ".join([*cluster.events[-6:], str(violation)])]
+            found = ["\n  ".join([*cluster.events[-MAX_EVENTS_SHOWN:], str(violation)])]
         finally:
             cluster.is_over.set()
             for group in list(cluster.running):

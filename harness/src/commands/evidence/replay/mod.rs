@@ -1,7 +1,9 @@
 //! Builds the files with which `replay.py` repeats a run without shakedown.
 //!
-//! The script either repeats the recorded requests and faults at their times, or follows a [`schedule`] under a load of its own.
+//! The script either repeats the recorded requests and faults at their times, or follows a [`schedule`] or a [`scenario`]
+//! under a load of its own.
 
+mod scenario;
 mod schedule;
 
 use super::Case;
@@ -25,15 +27,27 @@ pub(super) fn files(case: &Case) -> Result<Vec<(&'static str, String)>, String> 
         Some(spec) => {
             files.push(("crashes.py", include_str!("crashes.py").to_owned()));
             files.push(("tracer.py", include_str!("tracer.py").to_owned()));
-            schedule::plan(case, &spec, &description)?
+            if spec.scenario_entry().is_some() {
+                files.push(("scenario.py", include_str!("scenario.py").to_owned()));
+                files.push(("network.py", include_str!("network.py").to_owned()));
+                scenario::plan(case, &spec, &description)?
+            } else {
+                schedule::plan(case, &spec, &description)?
+            }
         }
         None => recorded(case)?,
     };
-    let mut copies = case.stored.files.iter();
-    let adjacent = copies.find_map(|file| file.copy.as_ref()?.parent()?.to_str());
+    let adjacent = case.home.as_ref().and_then(|home| home.copy.to_str());
+    let settings = case.settings.iter();
     plan["description"] = description;
     plan["beside"] = adjacent.unwrap_or("nodes").into();
-    plan["settings"] = json!(case.settings);
+    plan["settings"] = settings
+        .map(|(name, value)| (name, case.portable(value)))
+        .collect();
+    plan["local_settings"] = case
+        .local_settings()
+        .map(|(name, _)| name.as_str())
+        .collect();
     plan["nodes"] = json!(case.stored.run.nodes);
     plan["deadline"] = case.stored.spec.deadline.0.as_secs_f64().into();
     files.push(("replay.json", plan.to_string()));

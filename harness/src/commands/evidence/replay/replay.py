@@ -1,6 +1,7 @@
 """Starts the store on loopback addresses, and sends it the requests and faults of replay.json at their times.
 
-Looks for lost appends, stale reads, and two compare-and-sets from one value. For crash points and power losses, see crashes.py.
+Looks for lost appends, stale reads, and two compare-and-sets from one value. For crash points and power losses, see crashes.py,
+and for scenarios, scenario.py.
 Exit code 1: a violation was seen; 0: none was; 2: the store could not be tested.
 """
 import argparse
@@ -143,16 +144,16 @@ def send(ask, names):
 
 
 class Cluster:
-    def __init__(self, folder):
+    def __init__(self, folder, net=None):
         self.running, self.names, self.done, self.began = defaultdict(list), {}, [], 0.0
-        net, count = f"127.{random.randrange(128, 255)}.{random.randrange(255)}", len(PLAN["nodes"])
+        net, count = net or f"127.{random.randrange(128, 255)}.{random.randrange(255)}", len(PLAN["nodes"])
         peers = [{"peer": node, "peer.number": n, "peer.addr": f"{net}.{n}"} for n, node in enumerate(PLAN["nodes"], 1)]
         for number, node in enumerate(PLAN["nodes"], 1):
             names = self.names[node] = {
                 "node": node, "number": number, "addr": f"{net}.{number}", "first.addr": f"{net}.1", "port": STORE["port"],
                 "dir": f"{folder}/{node}", "data": f"{folder}/{node}/data", "run": "replay", "state": "new", "here": str(BESIDE),
                 "count": count, "others": count - 1, "majority": count // 2 + 1, "deadline_ms": int(PLAN["deadline"] * 1000),
-                **{f"set.{name}": value for name, value in PLAN["settings"].items()},
+                **{f"set.{name}": value.replace("{here}", str(BESIDE)) for name, value in PLAN["settings"].items()},
             }
             for name, text in SERVER.get("lists", {}).items():
                 chosen = [peer for peer in peers if text.get("of") != "others" or peer["peer"] != node]
@@ -203,7 +204,7 @@ class Cluster:
                 self.request(ask, node)
                 asks.pop(0)
             except NO_ANSWER as error:
-                if time.monotonic() > end:
+                if time.monotonic() > end or all(process.poll() for process in self.running[node][len(SERVER.get("prepare", [])):]):
                     raise OSError(f"{node} is not ready: {error}\n{Path(self.names[node]['dir'], 'log').read_text()[-2000:]}")
                 time.sleep(0.2)
 
@@ -305,7 +306,17 @@ def attempt():
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--tries", type=int, default=5)
-    tries, seen = parser.parse_args().tries, 0
+    parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="change a setting of the store")
+    arguments = parser.parse_args()
+    tries, seen = arguments.tries, 0
+    for name, _, value in (setting.partition("=") for setting in arguments.set):
+        if name not in PLAN["settings"]:
+            parser.error(f"unknown setting `{name}`; known: {', '.join(PLAN['settings'])}")
+        is_path = name in PLAN["local_settings"] or PLAN["settings"][name].startswith("{here}")
+        PLAN["settings"][name] = os.path.abspath(value) if is_path else value
+    for name in PLAN["local_settings"]:
+        if not os.path.exists(PLAN["settings"][name]):
+            parser.error(f"{PLAN['settings'][name]} does not exist here; pass --set {name}=PATH")
     if SERVER.get("user") == "ordinary" and os.geteuid() == 0:
         parser.error("this store does not run as root")
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
@@ -322,6 +333,9 @@ def main():
 
 
 if __name__ == "__main__":
-    if "schedule" in PLAN:
+    sys.modules["replay"] = sys.modules[__name__]
+    if "scenario" in PLAN:
+        from scenario import attempt
+    elif "schedule" in PLAN:
         from crashes import attempt
     sys.exit(main())

@@ -13,7 +13,7 @@ const CHECKS: [&str; 4] = ["ledger", "replicas", "recovery", "crashes"];
 /// Time for a server to catch up, in addition to the time that it may take to start.
 const CATCH_UP_TIME: Duration = Duration::from_secs(30);
 
-/// Returns the spec whose schedule the script should follow, unless the recorded requests and faults can be repeated by time.
+/// Returns the spec whose schedule or scenario the script should follow, unless the recorded requests and faults can be repeated by time.
 pub(super) fn spec(case: &Case) -> Result<Option<Spec>, String> {
     // The findings of earlier releases have their schedule in the second file.
     let stored = [TIMED_SPEC, FINDING_SPEC].into_iter().find_map(|name| {
@@ -24,7 +24,7 @@ pub(super) fn spec(case: &Case) -> Result<Option<Spec>, String> {
         .transpose()?
         .unwrap_or_else(|| case.stored.spec.clone());
     if spec.scenario_entry().is_some() {
-        return Err("the script cannot follow the steps of this scenario".into());
+        return Ok(Some(spec));
     }
     let needs_tracer =
         |fault: &PlannedFault| fault.kind == Kind::PowerLoss || fault.details.when_file().is_some();
@@ -35,6 +35,18 @@ pub(super) fn plan(case: &Case, spec: &Spec, description: &Value) -> Result<Valu
     if let Some(why) = spec.schedule.iter().find_map(why_unsupported) {
         return Err(why);
     }
+    let mut plan = load(case, spec, description, &[])?;
+    plan["schedule"] = json!(spec.schedule);
+    Ok(plan)
+}
+
+/// Returns the script's own load and timeout, if it can detect the violation with them. It also knows `more_checks`.
+pub(super) fn load(
+    case: &Case,
+    spec: &Spec,
+    description: &Value,
+    more_checks: &[&str],
+) -> Result<Value, String> {
     let is_reduced = (case.finding.as_ref()).is_some_and(|merged| merged.finding.is_reproduced);
     if let Some(level) = spec.filesystem().filter(|_| is_reduced) {
         return Err(format!(
@@ -51,7 +63,11 @@ pub(super) fn plan(case: &Case, spec: &Spec, description: &Value) -> Result<Valu
         return Err("the script needs the operations `append` and `list`".into());
     }
     let invalid = invalid_checks(&case.results);
-    if !invalid.iter().any(|check| CHECKS.contains(&check.as_str())) {
+    if !CHECKS
+        .iter()
+        .chain(more_checks)
+        .any(|check| invalid.contains(*check))
+    {
         return Err("the script does not look for this kind of violation".into());
     }
     let start_time = case
@@ -60,7 +76,6 @@ pub(super) fn plan(case: &Case, spec: &Spec, description: &Value) -> Result<Valu
     let background =
         (spec.background.as_ref()).filter(|background| background.rate > 0 && has("write"));
     Ok(json!({
-        "schedule": spec.schedule,
         "rate": spec.rate.max(1),
         "background": background.map(|writes| json!({"rate": writes.rate, "bytes": writes.value.0})),
         "recovery_timeout": (CATCH_UP_TIME + start_time.map_or(Duration::ZERO, |time| time.0)).as_secs(),
@@ -89,8 +104,6 @@ fn why_unsupported(fault: &PlannedFault) -> Option<String> {
         ))
     } else if fault.details.when.is_some() && !at_point || !fault.settings.is_empty() {
         Some("the script neither waits for a status nor changes settings".into())
-    } else if (fault.details.when_file()).is_some_and(|point| point.ends_with(" **")) {
-        Some("the script needs the path of a crash point, not `**`".into())
     } else {
         None
     }
