@@ -1,5 +1,5 @@
 # Measures the RTO, RPO and cost of strata for checkpoint intervals from 100 entries to never, with full and incremental
-# checkpoints. `shakedown sweep suites/snapshot-interval.yaml --plan` estimates the duration. `--recoveries 5` is enough for
+# checkpoints. `shakedown sweep suites/snapshot-interval.yaml --plan` estimates the duration. `--repeats 5` is enough for
 # a first look.
 name: snapshot-interval
 base:

@@ -166,3 +166,22 @@ fn nil_reads(text: &str) -> std::result::Result<NilReads, String> {
         _ => Err("expected seen or unknown".to_owned()),
     }
 }
+
+#[derive(Clone, Copy, Debug, Default, Args)]
+pub(crate) struct Resume {
+    /// Continue in the given directory, after an interruption or for more time
+    #[arg(long)]
+    pub resume: bool,
+}
+
+impl Resume {
+    /// Fails if the flag is given without a directory. A directory without the flag is the former spelling, and resumes too.
+    pub fn check(self, argument: Option<&std::path::Path>) -> Result<()> {
+        if self.resume && !argument.is_some_and(|path| path.is_dir()) {
+            return Err(crate::exit::Failure::usage(
+                "--resume needs the directory that the earlier command has printed",
+            ));
+        }
+        Ok(())
+    }
+}

@@ -17,6 +17,7 @@ mod cluster;
 mod compat;
 pub mod described;
 pub mod durability;
+mod exchanges;
 mod guarantees;
 pub mod image;
 #[doc(hidden)]
@@ -36,6 +37,7 @@ pub use self::strata::Strata;
 pub use backups::Backups;
 pub use checker::history::observed::ServerStatus;
 pub use cluster::{Clients, Restart};
+pub use exchanges::Exchange;
 pub use guarantees::{Durability, Guarantees, Interval, IntervalSetting, Unit};
 pub use null::Null;
 pub use processes::Processes;
@@ -195,6 +197,10 @@ pub trait System: Send + Sync {
     }
     /// Describes the operator's steps, such as a repair or a membership change, whose last execution has failed.
     fn failed_steps(&self) -> Vec<String> {
+        Vec::new()
+    }
+    /// Returns the administrative requests and commands since the last call. The first call starts the recording.
+    fn take_exchanges(&self) -> Vec<Exchange> {
         Vec::new()
     }
     /// Returns what [`System::ready`] was still waiting for at its last check.

@@ -8,6 +8,8 @@ use testbed::NodeId;
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct SnapshotRules {
+    /// Whether [`Snapshots::take`] does anything.
+    pub can_take: bool,
     /// A follower that logs a line with one of these has installed a snapshot.
     pub installed: Vec<String>,
     /// A follower that logs a line with one of these needs [`Snapshots::repair`].

@@ -62,8 +62,12 @@ pub fn new_dir(
         .join(command)
         .join(name)
         .join(format!("{stamp}-{seed}"));
-    let resume = command_line(command, &dir, binary);
+    let resume = resume_command(command, &dir, binary);
     (dir, resume)
+}
+
+pub(crate) fn resume_command(command: &str, dir: &Path, binary: Option<&Path>) -> String {
+    command_line(command, dir, binary) + " --resume"
 }
 
 /// Returns a shell command line that runs a `shakedown` subcommand on a file or directory.

@@ -25,7 +25,7 @@ pub(super) const OVERVIEW: &str = "Examples:
 pub(super) const TEST: &str = "Examples:
   shakedown test --system etcd --nodes 3 --nemesis kill,partition --time 2m
   shakedown test --set reads=local                # provoke stale reads in the built-in store
-  shakedown test my.yaml --count 10               # run a spec with ten seeds
+  shakedown test my.yaml --repeats 10             # run a spec with ten seeds
   shakedown test runs/latest/spec.yaml            # repeat the newest run";
 
 pub(super) const EXPLORE: &str = "Examples:
@@ -40,6 +40,8 @@ pub(super) const SUITE: &str = "Examples:
 pub(super) const SYSTEM: &str = "Examples:
   shakedown system new mystore.yaml                       # start from a template
   shakedown system new mystore.yaml --compose compose.yaml
+  shakedown system new mystore.yaml --client python       # with a client program
+  shakedown system show etcd > mystore.yaml               # start from a shipped store
   shakedown system try mystore.yaml                       # perform each operation once";
 
 pub(super) const SHRINK: &str = "Examples:
@@ -71,7 +73,7 @@ pub(super) const GC: &str = "Examples:
   shakedown gc --keep-days 14 --max-bytes 20GiB --delete";
 
 pub(super) const SIM: &str = "Examples:
-  shakedown sim --seeds 10000 --stop                      # stop at the first violation
+  shakedown sim --repeats 10000 --fail-fast               # stop at the first violation
   shakedown sim --seed 42                                 # repeat one seed in detail";
 
 /// Returns the end of a long help text: the exit codes, followed by the examples.

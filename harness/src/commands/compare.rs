@@ -33,9 +33,11 @@ pub struct Compare {
     /// Runs of each variant; default: 8, and more while recovery is undecided
     #[arg(long, requires = "ab", value_parser = clap::value_parser!(u32).range(1..=1_000), help_heading = "A/B runs")]
     pub repeats: Option<u32>,
-    /// Time budget for the runs; when resuming, the additional time
+    /// Time budget for the runs
     #[arg(long = "for", value_name = "TIME", help_heading = "A/B runs")]
     pub time: Option<Span>,
+    #[command(flatten)]
+    pub(crate) resume: crate::flags::Resume,
     /// Seed of the first round
     #[arg(long, requires = "ab", help_heading = "A/B runs")]
     pub seed: Option<u64>,
@@ -54,6 +56,7 @@ pub struct Compare {
 }
 
 pub fn run(args: &Compare) -> Result<u8> {
+    args.resume.check(args.runs.first().map(PathBuf::as_path))?;
     match (&args.ab, args.paths.as_slice()) {
         (Some(flags), _) => begin(args, &flags[0], &flags[1]),
         (None, [dir]) if args.with.is_empty() && Store::exists_at(dir) => resume(args, dir),
@@ -110,7 +113,7 @@ fn variant(flags: &str, letter: &str) -> Result<(Variant, bool)> {
     let test = test.map_err(|error| variant_error(&error.render()))?;
     let refused = [
         (test.seed.is_some(), "--seed"),
-        (test.count != 1, "--count"),
+        (test.count != 1, "--repeats"),
         (test.plan, "--plan"),
         (test.name.is_some(), "--name"),
     ];
@@ -173,7 +176,7 @@ async fn run_alternately(
 ) -> Result<u8> {
     let _lock = campaigns::lock(store.path())?;
     store.write_header(rounds)?;
-    let resume = campaigns::command_line("compare", store.path(), None);
+    let resume = campaigns::resume_command("compare", store.path(), None);
     let progress = session.progress();
     for what in &rounds.left_out {
         progress.note(&format!("left out {what}"));
@@ -237,7 +240,7 @@ mod tests {
     #[test]
     fn flags_of_the_comparison_are_rejected_in_a_variant() {
         assert!(rejection("--seed 1", "").starts_with("--ab, a: --seed"));
-        assert!(rejection("", "--count 2").starts_with("--ab, b: --count"));
+        assert!(rejection("", "--repeats 2").starts_with("--ab, b: --repeats"));
     }
 
     #[test]

@@ -24,8 +24,10 @@ const DEFAULT_MIN_COVERAGE: u32 = 25;
 #[derive(Debug, Args)]
 #[non_exhaustive]
 pub struct Explore {
-    /// YAML file with settings, which flags override; or the directory of an exploration, to resume it
+    /// YAML file with settings, which flags override; with --resume, the directory of an exploration
     pub spec: Option<PathBuf>,
+    #[command(flatten)]
+    resume: crate::flags::Resume,
     /// How long to search, after which the last findings may still be reduced [default: 10m]
     #[arg(long = "for", value_name = "TIME")]
     pub time: Option<Span>,
@@ -82,10 +84,10 @@ pub struct Explore {
     #[arg(long)]
     pub fail_fast: bool,
     /// Report findings as they are, without the runs that confirm them and find their mildest conditions
-    #[arg(long)]
+    #[arg(long = "no-shrink", alias = "no-reduce")]
     pub no_reduce: bool,
     /// Start from the coverage of this earlier exploration, so that untried crash points come first
-    #[arg(long = "continue", value_name = "DIR")]
+    #[arg(long = "coverage-from", alias = "continue", value_name = "DIR")]
     pub earlier: Option<PathBuf>,
     /// Try one part of the crash points first, such as 2/8; `shakedown merge` combines the parts
     #[arg(long, value_name = "I/N")]
@@ -141,6 +143,7 @@ pub fn run(args: &Explore) -> Result<u8> {
     {
         return Err(Failure::usage("--for: at least 1s is needed"));
     }
+    args.resume.check(args.spec.as_deref())?;
     let resumed = args.spec.as_deref().filter(|path| path.is_dir());
     let spec = match resumed {
         Some(directory) => args.stored_spec(directory)?,
@@ -163,11 +166,17 @@ pub fn run(args: &Explore) -> Result<u8> {
                 store.path(),
                 &header.program,
                 &checked.program()?,
-                "start a new one with --continue",
+                "start a new one with --coverage-from",
             )?;
+            // A directory without --resume is the former spelling, in which --for is the total.
+            let spent_s = if args.resume.resume {
+                store.summary()?.seconds
+            } else {
+                0.0
+            };
             header.time_s = args
                 .time_limit()
-                .map_or(header.time_s, |time| time.as_secs_f64());
+                .map_or(header.time_s, |time| spent_s + time.as_secs_f64());
             header.until_covered =
                 args.until_covered || header.until_covered && args.time.is_none();
             header.fail_fast = args.fail_fast;
@@ -248,7 +257,7 @@ impl Explore {
             .contains(&true)
             || [self.earlier.is_some(), self.part.is_some(), self.no_reduce].contains(&true);
         if changes_spec {
-            let advice = "a resumed exploration takes only --for, --until-covered, --jobs and --fail-fast. To change more, start a new one with --continue";
+            let advice = "a resumed exploration takes only --for, --until-covered, --jobs and --fail-fast. To change more, start a new one with --coverage-from";
             return Err(advice).usage_at(directory);
         }
         Spec::read(&Store::spec(directory))

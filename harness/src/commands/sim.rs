@@ -14,10 +14,13 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub struct Sim {
-    /// Number of seeds
-    #[arg(long, default_value_t = 1_000)]
+    /// Number of seeds [default: 1000]; for planted bugs, the number of trials, each with its own seeds [default: 3]
+    #[arg(long, value_name = "N", conflicts_with_all = ["seed", "seeds", "trials"])]
+    pub repeats: Option<u64>,
+    /// Former name of --repeats
+    #[arg(long, default_value_t = 1_000, hide = true)]
     pub seeds: u64,
     /// First seed
     #[arg(long, default_value_t = 0)]
@@ -29,10 +32,10 @@ pub struct Sim {
     #[arg(long, conflicts_with_all = ["seeds", "from"])]
     pub seed: Option<u64>,
     /// Stop after this time, for example 5m
-    #[arg(long)]
+    #[arg(long = "for", alias = "time")]
     pub time: Option<Span>,
     /// Stop at the first violation
-    #[arg(long)]
+    #[arg(long = "fail-fast", alias = "stop")]
     pub stop: bool,
     /// Number of threads; default: one per CPU
     #[arg(long)]
@@ -48,8 +51,8 @@ pub struct Sim {
     /// Plant every known bug in turn and print a table of the results
     #[arg(long, conflicts_with_all = ["seed", "bug"], help_heading = "Planted bugs")]
     pub bugs: bool,
-    /// Number of trials per bug, each with a different range of seeds
-    #[arg(long, default_value_t = 3, help_heading = "Planted bugs")]
+    /// Former name of --repeats for planted bugs
+    #[arg(long, default_value_t = 3, hide = true)]
     pub trials: u64,
     /// Maximum number of seeds per trial
     #[arg(long, default_value_t = 10_000, help_heading = "Planted bugs")]
@@ -65,6 +68,11 @@ pub struct Sim {
 const HEARTBEAT: Duration = Duration::from_secs(10);
 
 pub fn run(args: &Sim) -> Result<u8> {
+    let args = &Sim {
+        seeds: args.repeats.unwrap_or(args.seeds),
+        trials: args.repeats.unwrap_or(args.trials),
+        ..args.clone()
+    };
     if args.list_bugs {
         return list(args);
     }
@@ -145,7 +153,7 @@ fn run_one(args: &Sim, seed: u64) -> Result<u8> {
 
 fn run_many(args: &Sim) -> Result<u8> {
     if args.seeds == 0 {
-        return Err(Failure::usage("--seeds must be at least 1"));
+        return Err(Failure::usage("--repeats must be at least 1"));
     }
     let timed_out = AtomicBool::new(false);
     let last_shown = Mutex::new(Instant::now());

@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 #[derive(Debug, Args)]
 pub struct SweepArgs {
-    /// YAML file that defines the sweep, or the directory of a sweep to resume
+    /// YAML file that defines the sweep; with --resume, the directory of a sweep
     #[arg(value_name = "SPEC|DIR")]
     pub sweep: PathBuf,
     /// Print the grid and the estimated duration, and exit
@@ -30,7 +30,7 @@ pub struct SweepArgs {
     #[arg(long, value_name = "NUMBER")]
     pub cell: Option<u32>,
     /// Number of recoveries in each cell; overrides the spec
-    #[arg(long, value_name = "N")]
+    #[arg(long = "repeats", alias = "recoveries", value_name = "N")]
     pub recoveries: Option<u32>,
     /// Stop a cell early once its mean has this relative precision, such as 0.1; the least precise cells run first
     #[arg(long, value_name = "SHARE")]
@@ -47,6 +47,8 @@ pub struct SweepArgs {
     /// Start no run that would not finish within this time; the sweep can be resumed later
     #[arg(long = "for", value_name = "TIME")]
     pub time: Option<Span>,
+    #[command(flatten)]
+    pub(crate) resume: crate::flags::Resume,
     /// Run only this part of the settings, such as 2/8; give all machines the same --seed and combine the results with
     /// `shakedown merge`
     #[arg(long, value_name = "PART/PARTS")]
@@ -66,6 +68,7 @@ pub struct SweepArgs {
 }
 
 pub fn run(args: &SweepArgs) -> Result<u8> {
+    args.resume.check(Some(&args.sweep))?;
     crate::run::prepare::set_planning(args.plan);
     let resumed = args.sweep.is_dir();
     run_spec(args, &read(args, resumed)?, resumed)
@@ -148,7 +151,7 @@ fn read(args: &SweepArgs, resumed: bool) -> Result<SweepSpec> {
         });
     }
     let fixed_flags = [
-        (args.recoveries.is_some(), "--recoveries"),
+        (args.recoveries.is_some(), "--repeats"),
         (args.controls.is_some(), "--controls"),
         (args.seed.is_some(), "--seed"),
         (args.part.is_some(), "--part"),

@@ -51,7 +51,12 @@ pub struct Test {
     #[arg(long)]
     pub seed: Option<u64>,
     /// Number of runs, with consecutive seeds
-    #[arg(long, default_value_t = 1)]
+    #[arg(
+        long = "repeats",
+        alias = "count",
+        value_name = "N",
+        default_value_t = 1
+    )]
     pub count: u32,
     /// Stop the load as soon as a violation is detected during the run
     #[arg(long, help_heading = heading::CHECKING)]
@@ -114,7 +119,7 @@ impl Test {
         spec.upgrade_to = self.upgrade_to.clone().or(spec.upgrade_to);
         spec.upgrade_once |= self.upgrade_once;
         if self.count == 0 {
-            return Err(Failure::usage("--count 0: at least one run is needed"));
+            return Err(Failure::usage("--repeats 0: at least one run is needed"));
         }
         spec.validate()
             .map_err(|failure| self.with_location(failure, Spec::validate))?;

@@ -22,7 +22,7 @@ use systems::IntervalSetting;
 
 #[derive(Debug, Args)]
 pub struct TuneArgs {
-    /// YAML file of a test that provides the system, settings and load, or the directory of a tuning to resume
+    /// YAML file of a test that provides the system, settings and load; with --resume, the directory of a tuning
     #[arg(value_name = "SPEC|DIR")]
     pub from: Option<PathBuf>,
     /// Recovery time objective: 95 % of recoveries must finish within this time
@@ -45,9 +45,11 @@ pub struct TuneArgs {
     /// to tune backups
     #[arg(long, value_name = "FAULT", default_value = "kill-all", value_parser = after)]
     pub after: Scenario,
-    /// Time limit, or the additional time when resuming; default: 10m
+    /// Time budget; default: 10m
     #[arg(long = "for", value_name = "TIME")]
     pub time: Option<Span>,
+    #[command(flatten)]
+    pub(crate) resume: crate::flags::Resume,
     /// The only setting to vary; default: the checkpoint interval, and other settings that may change a recovery
     #[arg(long, value_name = "KEY")]
     pub vary: Option<String>,
@@ -80,6 +82,7 @@ const DEFAULT_TIME: Duration = Duration::from_secs(600);
 const MIN_TIME: Duration = Duration::from_secs(120);
 
 pub fn run(args: &TuneArgs) -> Result<u8> {
+    args.resume.check(args.spec.as_deref())?;
     let existing = match &args.from {
         Some(path) if path.is_dir() => Some((path, resumed(args, path)?)),
         _ => None,

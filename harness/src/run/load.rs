@@ -50,6 +50,7 @@ pub async fn run(
 ) -> Result<Vec<String>> {
     let maintenance = Maintenance::new(prepared.system.as_ref(), &prepared.spec, progress);
     let mut prefill_shortfall = None;
+    let mut overload = None;
     let before = async {
         if prepared.spec.prefill.0 > 0 {
             progress.phase("prefill", &prepared.spec.prefill.to_string());
@@ -61,6 +62,9 @@ pub async fn run(
             }
         }
         super::warm_up::run(prepared).await;
+        overload = super::capacity::advice(prepared)
+            .await
+            .inspect(|advice| progress.note(advice));
         maintenance.once().await;
         Ok::<_, Failure>(())
     };
@@ -81,7 +85,7 @@ pub async fn run(
         super::backups::run_during(prepared, directory, clock, progress, load).await???;
     run.quiet(&summary).await?;
     run.final_reads().await?;
-    let remarks = run.end().await?;
+    let remarks = Vec::from_iter(overload.into_iter().chain(run.end().await?));
     let failed_steps = prepared
         .system
         .failed_steps()

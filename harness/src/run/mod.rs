@@ -5,6 +5,7 @@
 
 pub(crate) mod background;
 mod backups;
+mod capacity;
 mod client_errors;
 mod consequences;
 mod crash_points;

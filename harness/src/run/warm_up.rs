@@ -43,7 +43,7 @@ pub async fn run(prepared: &Prepared) {
 }
 
 /// Returns candidate operations that are harmless at any time, on a key that nothing else uses.
-fn operations() -> [Op; 5] {
+pub(super) fn operations() -> [Op; 5] {
     let key = Key::Int(WARM_UP);
     let read = Mop::Read { key: key.clone() };
     [

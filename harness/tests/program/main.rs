@@ -36,6 +36,7 @@ mod steps;
 mod suites;
 mod sweeps;
 mod systems;
+mod templates;
 #[path = "../tools/mod.rs"]
 mod tools;
 mod tunes;

@@ -25,6 +25,29 @@ impl Described {
         context: &dyn Resolver,
         limit: Duration,
     ) -> std::result::Result<ServerResponse, String> {
+        let result = self.exchange(request, node, context, limit).await;
+        let server = &self.description.server;
+        let mut polls = server.status.0.iter().chain(&server.ready.0);
+        self.exchanges.record(|| crate::Exchange {
+            node: node.node().id().clone(),
+            request: request.describe(context).unwrap_or_default(),
+            response: match &result {
+                Ok(_) if !request.command.is_empty() => super::steps::SUCCESS.into(),
+                Ok(response) => response.in_short(),
+                Err(why) => why.clone(),
+            },
+            is_status: polls.any(|poll| std::ptr::eq(poll, request)),
+        });
+        result
+    }
+
+    async fn exchange(
+        &self,
+        request: &Request,
+        node: &NodeContext,
+        context: &dyn Resolver,
+        limit: Duration,
+    ) -> std::result::Result<ServerResponse, String> {
         let configured = self.description.server.late_after;
         let limit = configured.map_or(limit, |threshold| limit.max(2 * threshold.0));
         if !request.command.is_empty() {

@@ -102,6 +102,7 @@ pub struct Described {
     awaited: parking_lot::Mutex<Option<String>>,
     formed: AtomicBool,
     failed_steps: failed_steps::FailedSteps,
+    exchanges: crate::exchanges::Exchanges,
 }
 
 impl Described {
@@ -210,6 +211,7 @@ impl Described {
             program: PathBuf::new(),
             awaited: Default::default(),
             formed: AtomicBool::new(false),
+            exchanges: Default::default(),
             failed_steps: Default::default(),
         })
     }
@@ -488,6 +490,10 @@ impl System for Described {
 
     fn failed_steps(&self) -> Vec<String> {
         self.failed_steps.errors()
+    }
+
+    fn take_exchanges(&self) -> Vec<crate::Exchange> {
+        self.exchanges.take()
     }
 
     fn awaited(&self) -> Option<String> {

@@ -157,6 +157,7 @@ impl Snapshots for Described {
             .as_ref()
             .and_then(|size| parse_size(&size.fill(&Settings(&settings)).ok()?));
         SnapshotRules {
+            can_take: !section.take.0.is_empty(),
             repairs_by_wipe: section.repairs_by_wipe(),
             installed: section.installed,
             stranded: section

@@ -15,6 +15,9 @@ pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// Maximum length of a command in a message.
 const MAX_SHOWN_CHARS: usize = 160;
 
+/// What is shown as the response of a command that has succeeded.
+pub(super) const SUCCESS: &str = "exit code 0";
+
 pub(super) type Steps = OneOrMany<Request>;
 
 /// Why a step did not succeed.
@@ -138,6 +141,12 @@ impl Described {
                 let in_context = node.in_context(argv, None)?;
                 node.run_logged(&in_context, &shown, &output, timeout)
                     .await?;
+                self.exchanges.record(|| crate::Exchange {
+                    node: id.clone(),
+                    request: shown,
+                    response: SUCCESS.into(),
+                    is_status: false,
+                });
                 continue;
             }
             let message = |why: String| format!("{id}: {why}");

@@ -9,7 +9,7 @@
 use super::runner::expect_violation;
 use super::spec::Test;
 use crate::campaigns::shrink::search::invalid_checks;
-use crate::campaigns::{command_line, explore, lock, stamp};
+use crate::campaigns::{explore, lock, resume_command, stamp};
 use crate::exit::{At as _, Result};
 use crate::run::prepare;
 use crate::run::session::Session;
@@ -51,7 +51,7 @@ pub async fn explore(
             header.program = checked.program()?;
             let name = format!("{}-{}", stamp(jiff::Timestamp::now()), run.seed);
             let directory = suite_run.path().join(test.name()).join(name);
-            header.resume = command_line("explore", &directory, binary.as_deref());
+            header.resume = resume_command("explore", &directory, binary.as_deref());
             Store::create(&directory, &serde_yaml::to_string(&spec)?, &header)?
         }
     };

@@ -99,10 +99,10 @@ pub(super) fn is_version(fact: &str) -> bool {
 
 pub(super) fn title(case: &Case) -> String {
     let run = &case.stored.run;
-    let version = run.machine.get(&format!("version of {}", run.system));
+    let version = run.machine.iter().find(|(name, _)| is_version(name));
     let name = [run.system.as_str()]
         .into_iter()
-        .chain(version.and_then(|line| version_number(line)))
+        .chain(version.and_then(|(_, line)| version_number(line)))
         .join(" ");
     let faults = case
         .faults

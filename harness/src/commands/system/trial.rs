@@ -1,27 +1,29 @@
 //! `shakedown system try`: validates a description against the real store before any test is run.
 //!
 //! Each operation is performed once and compared with the reference store. Then a write and a read are sent to a server
-//! that has lost its majority. Finally all servers are restarted, and the written data must still be there.
+//! that has lost its majority. All servers are restarted, and the written data must still be there. The operator's
+//! `procedures` come last.
 
+mod procedures;
+mod report;
+mod script;
 mod storage;
 
 use super::{Try, scratch::Scratch};
-use crate::commands::print_escaped;
 use crate::exit::{Failure, INVALID, Result, VALID};
 use crate::run::{servers, session};
 use crate::spec::Spec;
-use checker::history::jsonl::single;
-use checker::store::{self, Store};
-use checker::{Key, Op, Outcome, Ret};
+use checker::store::Store;
+use checker::{Op, Outcome};
 use itertools::Itertools;
-use serde_json::json;
+use report::Report;
+use script::{compare, on_unused_key, script, supported};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use systems::registry::Options;
 use systems::{Client, System};
 use testbed::{Environment, NodeId};
 use tokio::signal::unix::{SignalKind, signal};
-use workloads::keys;
 
 const DEFAULT_NODES: usize = 3;
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -75,15 +77,25 @@ pub fn run(args: &Try) -> Result<u8> {
         let mut hangup = signal(SignalKind::hangup())?;
         let directory = Scratch::new()?;
         let ops = supported(script(), |op| system.supports(op));
+        let processes = Arc::new(nemesis::ProcessJournal::create(directory.path(), None)?);
+        let environment = testbed::open(&environment, nodes, directory.path()).await?;
         let mut trial = Trial {
+            context: nemesis::Context {
+                env: environment.clone(),
+                system: system.clone(),
+                clock: nemesis::Clock::start(),
+                processes,
+                impairments: Arc::default(),
+            },
             system,
-            environment: testbed::open(&environment, nodes, directory.path()).await?,
+            environment,
             ops,
             store: Store::default(),
             report: Report {
                 json: args.output.json,
                 lines: Vec::new(),
                 passed: true,
+                untried: Vec::new(),
             },
         };
         let trial_result = tokio::select! {
@@ -107,12 +119,20 @@ pub fn run(args: &Try) -> Result<u8> {
         trial_result?;
         teardown_result?;
         let mut report = trial.report;
+        if !report.untried.is_empty() {
+            report.step(
+                "untried",
+                &format!("not tried: {}", report.untried.join(", ")),
+            );
+        }
         report.step(
             "end",
             "all servers are stopped, and nothing is left running",
         );
         args.output.print(&report.lines, || {
-            if report.passed {
+            if !report.passed {
+                println!("\nThe trial has failed: see the lines with WRONG.");
+            } else if report.untried.is_empty() {
                 println!("\nAll checks passed.");
             }
         })?;
@@ -124,6 +144,7 @@ pub fn run(args: &Try) -> Result<u8> {
 struct Trial {
     system: Arc<dyn System>,
     environment: Arc<dyn Environment>,
+    context: nemesis::Context,
     ops: Vec<Op>,
     /// The reference store. It receives the same operations and gives the expected results.
     store: Store,
@@ -141,17 +162,12 @@ impl Trial {
         let elapsed_s = started_at.elapsed().as_secs_f64();
         let leader = self.leader().await;
         let count = self.environment.nodes().len();
-        let leadership = match &leader {
-            Some(id) => format!("{id} is the leader"),
-            None => "no server reports being the leader".into(),
-        };
-        let ready = match count {
-            1 if leader.is_none() => format!("1 server, ready after {elapsed_s:.1} s"),
-            _ => format!(
-                "{}, ready after {elapsed_s:.1} s; {leadership}",
-                results::amounts::pluralize(count, "server")
-            ),
-        };
+        let leadership = leader
+            .iter()
+            .map(|id| format!("; {id} is the leader"))
+            .join("");
+        let servers = results::amounts::pluralize(count, "server");
+        let ready = format!("{servers}, ready after {elapsed_s:.1} s{leadership}");
         self.report.step("ready", &ready);
         if has_helpers {
             tokio::time::sleep(HELPER_FAILURE_WAIT).await;
@@ -161,7 +177,8 @@ impl Trial {
             self.report.step("helpers", &format!("WRONG: {failure}"));
         }
 
-        let node = self.choose_server(leader).await?;
+        self.try_status().await;
+        let node = self.choose_server(self.leader().await).await?;
         let mut client = self.system.connect(&node).await?;
         for op in self.ops.clone() {
             let expected = self.store.apply(&op);
@@ -174,7 +191,8 @@ impl Trial {
         if count > 1 {
             self.try_without_majority(&node, client.as_mut()).await?;
         }
-        self.restart_and_read().await
+        self.restart_and_read().await?;
+        self.try_procedures().await
     }
 
     /// Reads the last write from the other servers. They may refuse the read, but must not return a wrong value.
@@ -314,6 +332,11 @@ impl Trial {
         let started =
             format!("all servers were killed and started again, ready after {elapsed_s:.1} s");
         self.report.step("again", &started);
+        self.read_again("restart").await
+    }
+
+    /// Checks that the reads return the last values after this event.
+    async fn read_again(&mut self, event: &str) -> Result<()> {
         let node = self.choose_server(self.leader().await).await?;
         let mut client = self.system.connect(&node).await?;
         let mut reads = self.ops.clone();
@@ -340,236 +363,9 @@ impl Trial {
             let is_excused = self.may_lose_at_kill() && matches!(outcome, Outcome::Ok(_));
             let mismatch = compare(op, &outcome, &expected).filter(|_| !is_excused);
             let mismatch =
-                mismatch.map(|mismatch| format!("{mismatch}: the restart lost the data"));
+                mismatch.map(|mismatch| format!("{mismatch}: the {event} lost the data"));
             self.report.operation(op, &outcome, &lines, mismatch);
         }
         Ok(())
-    }
-}
-
-/// Returns the same operation on a key that nothing else uses.
-fn on_unused_key(op: &Op) -> Op {
-    let mut op = op.clone();
-    match &mut op {
-        Op::Write { key, .. }
-        | Op::Append { key, .. }
-        | Op::Add { key, .. }
-        | Op::Read { key }
-        | Op::List { key } => {
-            if let Key::Int(number) = key {
-                *number += 1;
-            }
-        }
-        _ => {}
-    }
-    op
-}
-
-/// Returns the supported operations, except for reads of objects that none of them changes.
-fn supported(mut ops: Vec<Op>, is_supported: impl Fn(&Op) -> bool) -> Vec<Op> {
-    ops.retain(is_supported);
-    let writes = ops.iter().filter(|op| !op.is_read_only());
-    let changed = Vec::from_iter(writes.map(|op| op.key().cloned()));
-    ops.retain(|op| changed.is_empty() || changed.contains(&op.key().cloned()));
-    ops
-}
-
-/// Returns one of each operation, in an order that lets its result show whether it works.
-fn script() -> Vec<Op> {
-    let key = |first: i64| Key::Int(first + KEY_OFFSET);
-    let (register, counter, ids) = (
-        || key(keys::REGISTER),
-        || key(keys::COUNTER),
-        || key(keys::UNIQUE_IDS),
-    );
-    let (list, set, lock) = (|| key(keys::LEDGER), || key(keys::SET), || key(keys::MUTEX));
-    let (queue, stack) = (|| key(keys::FIFO_QUEUE), || key(keys::STACK));
-    let read = |key| Op::Read { key };
-    let all = |key| Op::List { key };
-    let add = |key, value| Op::Add { key, value };
-    let append = |key, value| Op::Append { key, value };
-    let write = |value: i64| Op::Write {
-        key: register(),
-        value: value.into(),
-    };
-    let cas = |from: i64, to: i64| Op::Cas {
-        key: register(),
-        from: from.into(),
-        to: to.into(),
-    };
-    let enqueue = |value: i64| Op::Enqueue {
-        key: queue(),
-        value: value.into(),
-    };
-    let push = |value: i64| Op::Push {
-        key: stack(),
-        value: value.into(),
-    };
-    vec![
-        read(register()),
-        write(1),
-        read(register()),
-        cas(1, 2),
-        cas(1, 3),
-        read(register()),
-        Op::Delete { key: register() },
-        read(register()),
-        write(4),
-        read(register()),
-        append(list(), 5),
-        append(list(), 6),
-        all(list()),
-        add(counter(), 7),
-        add(counter(), -2),
-        read(counter()),
-        add(set(), 3),
-        add(set(), 9),
-        Op::Remove {
-            key: set(),
-            value: 3,
-        },
-        all(set()),
-        enqueue(1),
-        enqueue(2),
-        Op::Dequeue { key: queue() },
-        push(1),
-        push(2),
-        Op::Pop { key: stack() },
-        Op::Acquire {
-            key: lock(),
-            owner: 1.into(),
-        },
-        Op::Release {
-            key: lock(),
-            owner: 1.into(),
-        },
-        Op::Generate { key: ids() },
-        Op::Publish {
-            key: store::STREAMS.start.into(),
-            value: 8,
-        },
-        Op::Watch {
-            key: store::STREAMS.start.into(),
-            after: 0,
-        },
-    ]
-}
-
-/// Returns a description of the mismatch if an outcome is not the expected one.
-fn compare(
-    op: &Op,
-    outcome: &Outcome,
-    expected: &std::result::Result<Ret, checker::Reason>,
-) -> Option<String> {
-    match (outcome, expected) {
-        (Outcome::Info(_), _) => {
-            Some("the outcome is unknown although no fault was injected".into())
-        }
-        (Outcome::Fail(_), Err(_)) => None,
-        (Outcome::Fail(_), Ok(_)) => Some("it failed, but should have succeeded".into()),
-        (Outcome::Ok(_), Err(why)) => Some(format!("it succeeded, but should have failed: {why}")),
-        // Any id and any fencing token are acceptable.
-        (Outcome::Ok(_), Ok(_)) if matches!(op, Op::Generate { .. } | Op::Acquire { .. }) => None,
-        (Outcome::Ok(actual), Ok(expected)) => {
-            let is_set = op
-                .key()
-                .is_some_and(|key| store::object_type(key) == store::ObjectType::Set);
-            let same = match (actual, expected) {
-                (Ret::List(actual), Ret::List(expected)) if is_set => {
-                    let mut actual = actual.clone();
-                    actual.sort_unstable();
-                    actual == *expected
-                }
-                // Each store numbers the events in its own way, so only values are compared.
-                (Ret::Map(actual), Ret::Map(expected)) if matches!(op, Op::Watch { .. }) => actual
-                    .iter()
-                    .map(|event| &event.1)
-                    .eq(expected.iter().map(|event| &event.1)),
-                _ => actual == expected,
-            };
-            (!same).then(|| {
-                format!(
-                    "it returned {}, expected {}",
-                    format_result(actual),
-                    format_result(expected)
-                )
-            })
-        }
-    }
-}
-
-fn format_result(ret: &Ret) -> String {
-    match ret {
-        Ret::Done => "nothing".into(),
-        Ret::Value(value) => value.to_string(),
-        Ret::List(items) => format!("{items:?}"),
-        other => format!("{other:?}"),
-    }
-}
-
-/// The output so far, and whether every step has passed.
-struct Report {
-    json: bool,
-    lines: Vec<serde_json::Value>,
-    passed: bool,
-}
-
-impl Report {
-    fn step(&mut self, step: &str, text: &str) {
-        if self.json {
-            self.lines.push(json!({"step": step, "text": text}))
-        } else {
-            text.lines()
-                .for_each(|line| print_escaped(format_args!("{line}")))
-        }
-    }
-
-    fn operation(
-        &mut self,
-        op: &Op,
-        outcome: &Outcome,
-        lines: &[String],
-        mismatch: Option<String>,
-    ) {
-        self.passed &= mismatch.is_none();
-        let verdict = match outcome {
-            Outcome::Ok(Ret::Done) => "ok".to_owned(),
-            Outcome::Ok(actual) => format!("ok: {}", format_result(actual)),
-            Outcome::Fail(reason) if op.is_read_only() => format!("fail: {reason}"),
-            Outcome::Fail(reason) => format!("fail, so it never happens: {reason}"),
-            Outcome::Info(reason) => format!("info, so it may have happened: {reason}"),
-        };
-        let requested = format!("{{{}}}", single::encode_request(op));
-        if self.json {
-            self.lines.push(json!({
-                "step": "operation", "operation": requested, "network": lines, "taken for": verdict, "wrong": mismatch,
-            }));
-            return;
-        }
-        print_escaped(format_args!("  {requested}"));
-        for line in lines {
-            print_escaped(format_args!("      {line}"));
-        }
-        print_escaped(format_args!("      {verdict}"));
-        if let Some(mismatch) = mismatch {
-            print_escaped(format_args!("      WRONG: {mismatch}"));
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_store_without_counters_and_sets_is_not_asked_to_read_one() {
-        let ops = supported(script(), |op| {
-            ["read", "write", "append", "list"].contains(&op.name())
-        });
-        let keys = Vec::from_iter(ops.iter().filter_map(Op::key).unique().cloned());
-        assert_eq!(
-            keys,
-            [keys::REGISTER, keys::LEDGER].map(|first| Key::Int(first + KEY_OFFSET))
-        );
     }
 }

@@ -98,6 +98,7 @@ pub(super) fn run(args: &TuneArgs, mut base: Spec) -> Result<u8> {
         ..SweepSpec::parse(&spec.to_string(), "tune")?
     };
     let sweep_args = SweepArgs {
+        resume: Default::default(),
         sweep: Default::default(),
         plan: false,
         report: false,

@@ -60,7 +60,7 @@ pub fn junit(summary: &Summary, directory: &Path) -> String {
         cases.push(case("verdict", Some(Severity::Error), &summary.reason));
     }
     if !exploration.finished {
-        let advice = format!("resume it with: {}", commands.line("explore", ""));
+        let advice = format!("resume it with: {}", commands.resume());
         cases.push(case(
             "the exploration finished",
             Some(Severity::Error),

@@ -94,7 +94,11 @@ struct Commands<'a> {
 impl<'a> Commands<'a> {
     fn new(summary: &Summary, directory: &'a Path) -> Self {
         let args = shell::split(&summary.exploration.resume).unwrap_or_default();
-        let flags = args.into_iter().skip(3).collect();
+        let flags = args
+            .into_iter()
+            .skip(3)
+            .filter(|flag| flag != "--resume")
+            .collect();
         Self { directory, flags }
     }
 
@@ -106,6 +110,10 @@ impl<'a> Commands<'a> {
         shell::command(args.chain(flags.map(String::as_str)))
     }
 
+    fn resume(&self) -> String {
+        self.line("explore", "") + " --resume"
+    }
+
     fn for_finding(&self, finding: &Finding) -> [(&'static str, String); 2] {
         [
             ("repeat with", self.line("test", &finding.spec)),
@@ -115,7 +123,7 @@ impl<'a> Commands<'a> {
 
     /// Returns the command that resumes the exploration, or that doubles its time if something is left to try.
     fn to_continue(&self, summary: &Summary) -> Option<(&'static str, String)> {
-        let (exploration, resume) = (&summary.exploration, self.line("explore", ""));
+        let (exploration, resume) = (&summary.exploration, self.resume());
         let stopped_early = exploration.fail_fast
             && !summary.findings.is_empty()
             && summary.seconds < exploration.time_s;
@@ -124,7 +132,7 @@ impl<'a> Commands<'a> {
         }
         let mut tallies = summary.sites.iter().flat_map(|site| site.actions.values());
         let has_untried = summary.injections > 0 && tallies.any(|tally| tally.tried == 0);
-        let minutes = (2.0 * exploration.time_s.max(summary.seconds) / 60.0).round();
+        let minutes = (exploration.time_s.max(summary.seconds) / 60.0).round();
         let command = format!("{resume} --for {}m", minutes.max(1.0));
         has_untried.then_some(("search longer with", command))
     }

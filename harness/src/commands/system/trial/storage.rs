@@ -59,7 +59,7 @@ impl Trial {
         })
     }
 
-    fn conclude(&mut self, step: &str, problem: Option<String>) {
+    pub(super) fn conclude(&mut self, step: &str, problem: Option<String>) {
         self.report.passed &= problem.is_none();
         let result = problem.map_or("ok".to_owned(), |problem| format!("WRONG: {problem}"));
         self.report.step(step, &format!("{step}: {result}"));

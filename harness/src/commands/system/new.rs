@@ -1,0 +1,175 @@
+//! `shakedown system new` and `system show`: the files that a new description starts from.
+
+use super::compose;
+use crate::commands::print_escaped;
+use crate::exit::{At as _, Failure, Result, VALID};
+use clap::{Args, ValueEnum};
+use itertools::Itertools;
+use serde_json::json;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use systems::described::shipped;
+use text::shell;
+
+/// The part of the template that does not depend on the protocol.
+const SERVER: &str = include_str!("templates/server.yaml");
+const HTTP: &str = include_str!("templates/http.yaml");
+const CLIENT: &str = include_str!("templates/client.yaml");
+
+#[derive(Debug, Args)]
+pub struct New {
+    /// Output file, which must not exist yet
+    #[arg(default_value = "mystore.yaml")]
+    file: PathBuf,
+    /// Also write a client program, for a store that speaks neither HTTP nor the Redis protocol
+    #[arg(long, value_name = "LANGUAGE", conflicts_with = "compose")]
+    client: Option<Language>,
+    /// Describe the cluster of this Compose file
+    #[arg(long, value_name = "FILE")]
+    compose: Option<PathBuf>,
+    /// The Compose services that are the servers [default: those with the most frequent image]
+    #[arg(
+        long,
+        value_name = "NAMES",
+        value_delimiter = ',',
+        requires = "compose"
+    )]
+    service: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Language {
+    Python,
+    Go,
+}
+
+#[derive(Debug, Args)]
+pub struct Show {
+    /// Name of a shipped store (see `shakedown list`)
+    name: String,
+    /// Write the description and its client program to this directory
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+}
+
+pub(super) fn new(args: &New) -> Result<u8> {
+    let file = args.file.as_path();
+    match (&args.compose, args.client) {
+        (Some(compose), _) => from_compose(compose, &args.service, file),
+        (None, Some(language)) => with_client(file, language),
+        (None, None) => create(
+            &[(file.into(), &[SERVER, HTTP].concat())],
+            &try_command(file),
+        ),
+    }
+}
+
+fn with_client(file: &Path, language: Language) -> Result<u8> {
+    let name = format!("{}-client", file.file_stem().unwrap_or_default().display());
+    let (source, text) = match language {
+        Language::Python => (format!("{name}.py"), include_str!("templates/client.py")),
+        Language::Go => (format!("{name}.go"), include_str!("templates/client.go")),
+    };
+    let path = file.with_file_name(&source);
+    let (program, next) = match language {
+        Language::Python => (json!(["python3", source]), try_command(file)),
+        Language::Go => {
+            let built = file.with_file_name(&name);
+            let build = shell::command([
+                "go",
+                "build",
+                "-o",
+                &built.to_string_lossy(),
+                &path.to_string_lossy(),
+            ]);
+            (
+                json!([format!("./{name}")]),
+                format!("{build} && {}", try_command(file)),
+            )
+        }
+    };
+    let program = program.to_string().replace('{', "{{").replace('}', "}}");
+    let description = SERVER.to_owned() + &CLIENT.replace("PROGRAM", &program);
+    create(
+        &[(file.into(), &description), (path, text)],
+        &format!("fill in both, and run {next}"),
+    )
+}
+
+fn from_compose(compose: &Path, services: &[String], file: &Path) -> Result<u8> {
+    let draft = compose::describe(compose, services, file).map_err(Failure::usage)?;
+    let mut names = (1..)
+        .zip(&draft.servers)
+        .map(|(number, name)| format!("{name} is n{number}"));
+    print_escaped(format_args!("{}", names.join(", ")));
+    for note in &draft.notes {
+        print_escaped(format_args!("to check: {note}"));
+    }
+    let next = match draft.nodes {
+        Some(nodes) => format!("{} --nodes {nodes}", try_command(file)),
+        None => "delete it, and translate fewer servers with --service".into(),
+    };
+    create(&[(file.into(), &draft.text)], &next)
+}
+
+pub(super) fn show(args: &Show) -> Result<u8> {
+    let (name, all) = (&args.name, shipped::all());
+    let Some(description) = all.iter().find(|description| description.system == *name) else {
+        let names = || all.iter().map(|description| description.system.as_str());
+        let hint = text::similar::hint(name, names());
+        return Err(Failure::usage(format!(
+            "no description of `{name}` is shipped{hint}; known: {}",
+            names().join(", ")
+        )));
+    };
+    let Some(directory) = &args.out else {
+        print!("{}", description.text);
+        if !description.files.is_empty() {
+            let files = description.files.iter().map(|(name, _)| name).join(", ");
+            eprintln!("It also needs {files}. To get all files, add --out DIR.");
+        }
+        return Ok(VALID);
+    };
+    std::fs::create_dir_all(directory).usage_at(directory)?;
+    let file = directory.join(format!("{name}.yaml"));
+    let mut files = vec![(file.clone(), description.text.as_str())];
+    files.extend(
+        description
+            .files
+            .iter()
+            .map(|(name, text)| (directory.join(name), *text)),
+    );
+    create(&files, &try_command(&file))
+}
+
+fn try_command(file: &Path) -> String {
+    shell::command(["shakedown", "system", "try", &file.to_string_lossy()])
+}
+
+/// Writes the files, or none if one of them exists, and prints the next step.
+fn create(files: &[(PathBuf, &str)], next: &str) -> Result<u8> {
+    if let Some((path, _)) = files.iter().find(|(path, _)| path.exists()) {
+        return Err("the file exists; remove it, or choose another name").usage_at(path);
+    }
+    for (path, text) in files {
+        let mut file = std::fs::File::create_new(path).usage_at(path)?;
+        file.write_all(text.as_bytes()).usage_at(path)?;
+    }
+    let names = files.iter().map(|(path, _)| path.display()).join(", ");
+    print_escaped(format_args!("wrote {names}; next: {next}"));
+    Ok(VALID)
+}
+
+#[cfg(test)]
+mod tests {
+    use systems::described::Description;
+
+    #[test]
+    fn the_template_parses() {
+        let text = &[super::SERVER, super::HTTP].concat();
+        assert_eq!(
+            Description::parse(text, "start.yaml").unwrap().system,
+            "mystore"
+        );
+    }
+}

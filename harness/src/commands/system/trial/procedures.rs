@@ -1,0 +1,189 @@
+//! Tries the status and the operator's procedures of a description, with the code that faults use, and shows their responses.
+
+use super::{RETRY_PAUSE, Trial};
+use crate::exit::Result;
+use itertools::Itertools;
+use nemesis::stream::Stream;
+use nemesis::{Context, Kind, PlannedFault, Target, View};
+use serde_json::json;
+use std::time::{Duration, Instant};
+use systems::{Backups, ServerStatus, Snapshots};
+use testbed::NodeId;
+
+/// Time for a ready cluster to agree on a leader.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl Trial {
+    /// Shows the status of each server and what was read from it. If the description can name a leader, there must be one.
+    pub(super) async fn try_status(&mut self) {
+        let view = self.settled_view().await;
+        for node in view.nodes() {
+            self.system.take_exchanges();
+            let status = self.context.status(&node, self.deadline()).await;
+            let exchanges = self.system.take_exchanges();
+            self.report.passed &= status.is_ok();
+            let summary = status.map_or_else(
+                |error| format!("WRONG: {error}"),
+                |status| describe(&status),
+            );
+            self.report
+                .step("status", &format!("status of {node}: {summary}"));
+            self.report.exchanges("status", &exchanges);
+        }
+        if !view.reports_roles() {
+            if view.nodes().len() > 1 {
+                self.report.step("leader", "the description has no `is-leader` in `server.status`, so faults cannot target a leader");
+            }
+        } else if view.leader().is_none() {
+            let problem =
+                "no server reports being the leader. Compare `is-leader` with the responses above";
+            self.conclude("leader", Some(problem.into()));
+        }
+    }
+
+    async fn settled_view(&self) -> View {
+        let deadline = Instant::now() + LEADER_TIMEOUT.max(4 * self.deadline());
+        loop {
+            let view = View::take(&self.context).await;
+            if view.why_unhealthy().is_none() || Instant::now() >= deadline {
+                return view;
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// Tries each procedure that the description has. One that fails may have damaged the cluster, so it is the last.
+    pub(super) async fn try_procedures(&mut self) -> Result<()> {
+        let (system, context) = (self.system.clone(), self.context.clone());
+        for task in system.maintenance() {
+            let perform = async |_| Ok(system.perform_upkeep(task).await?);
+            self.try_procedure(&format!("maintenance task `{task}`"), perform)
+                .await;
+        }
+        for kind in [Kind::Transfer, Kind::Wipe] {
+            if nemesis::check(&[kind], self.environment.as_ref(), system.as_ref()).is_ok() {
+                self.try_procedure(kind.name(), async |view| {
+                    inject_and_heal(&context, kind, &view).await
+                })
+                .await;
+            }
+        }
+        if let Some(snapshots) = system.snapshots() {
+            let take = async |view: View| {
+                Ok(snapshots
+                    .take(view.leader().unwrap_or(&view.nodes()[0]))
+                    .await?)
+            };
+            let rules = snapshots.rules();
+            if rules.can_take {
+                self.try_procedure("snapshots.take", take).await;
+            }
+            if !rules.stranded.is_empty()
+                && !rules.repairs_by_wipe
+                && self.environment.nodes().len() > 1
+            {
+                let timeout = self.ready_timeout();
+                self.try_procedure("repair", async |view| {
+                    repair(&context, snapshots, &view, timeout).await
+                })
+                .await;
+            }
+        }
+        match system.backups() {
+            Some(backups) => self.try_backups(backups).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn try_backups(&mut self, backups: &dyn Backups) -> Result<()> {
+        if let Err(missing) = backups.check_installed() {
+            self.report.untried.push(format!("backups ({missing})"));
+            return Ok(());
+        }
+        // The second backup is incremental if the store has such backups.
+        for step in ["backup", "second backup"] {
+            self.try_procedure(step, async |_| Ok(backups.take().await.map(drop)?))
+                .await;
+        }
+        let context = self.context.clone();
+        let restore = async |_| {
+            let backup = backups
+                .newest()
+                .ok_or(anyhow::anyhow!("no backup was taken"))?;
+            Ok(nemesis::restore(&context, &backup).await.map(drop)?)
+        };
+        self.try_procedure("restore", restore).await;
+        if self.report.passed {
+            self.read_again("restore").await?;
+        }
+        Ok(())
+    }
+
+    async fn try_procedure(
+        &mut self,
+        step: &str,
+        procedure: impl AsyncFnOnce(View) -> anyhow::Result<()>,
+    ) {
+        if !self.report.passed {
+            return self.report.untried.push(step.to_owned());
+        }
+        let view = self.settled_view().await;
+        self.system.take_exchanges();
+        let result = procedure(view).await;
+        let mut exchanges = self.system.take_exchanges();
+        exchanges.retain(|exchange| !exchange.is_status);
+        self.conclude(step, result.err().map(|error| error.to_string()));
+        self.report.exchanges(step, &exchanges);
+    }
+}
+
+fn follower(view: &View) -> NodeId {
+    let mut nodes = view.nodes().into_iter();
+    nodes
+        .rfind(|node| Some(node) != view.leader())
+        .expect("the cluster has several servers")
+}
+
+async fn inject_and_heal(context: &Context, kind: Kind, view: &View) -> anyhow::Result<()> {
+    let mut fault: PlannedFault = serde_json::from_value(
+        json!({"kind": kind, "target": [follower(view)], "start_ms": 0, "duration_ms": 0}),
+    )?;
+    if kind == Kind::Transfer {
+        fault.details.peers = Some(std::mem::replace(&mut fault.target, Target::Leader));
+    }
+    let mut nemesis = nemesis::create(&fault);
+    let target = nemesis.aim(&fault, view, &mut Stream::derive(0, kind.name()))?;
+    nemesis.inject(context, &target).await?;
+    nemesis.heal(context).await?;
+    Ok(())
+}
+
+async fn repair(
+    context: &Context,
+    snapshots: &dyn Snapshots,
+    view: &View,
+    timeout: Duration,
+) -> anyhow::Result<()> {
+    snapshots.repair(&follower(view)).await?;
+    Ok(context.system.ready(timeout).await?)
+}
+
+fn describe(status: &ServerStatus) -> String {
+    let numbers = [
+        ("term", (status.term > 0).then_some(status.term)),
+        ("commit", status.commit),
+        ("applied", status.applied),
+        ("first-index", status.first_index),
+        ("last-index", status.last_index),
+        ("snapshots-installed", status.snapshots_installed),
+    ];
+    let numbers = numbers
+        .into_iter()
+        .filter_map(|(name, number)| Some(format!("{name} {}", number?)));
+    let role = if status.role.is_empty() {
+        "responds"
+    } else {
+        &status.role
+    };
+    [role.to_owned()].into_iter().chain(numbers).join(", ")
+}
