@@ -70,7 +70,7 @@ pub enum Command {
     /// Run a test over a grid of settings and faults to compare cost and recovery
     #[command(after_help = help::SWEEP, after_long_help = help::after(exit::HELP, help::SWEEP))]
     Sweep(sweep::SweepArgs),
-    /// Find the cheapest checkpoint setting that meets a recovery time objective
+    /// Find the snapshot interval that meets a recovery time objective
     #[command(after_help = help::TUNE, after_long_help = help::after(exit::HELP, help::TUNE))]
     Tune(tune::TuneArgs),
     /// Run many tests with thresholds, JUnit output and trends over time

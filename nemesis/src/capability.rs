@@ -27,7 +27,7 @@ pub struct Capabilities {
     pub reboots: bool,
     /// Why the nodes' clocks cannot be skewed, or `None` if they can.
     pub no_clocks: Option<String>,
-    /// Why the nodes cannot have fault-injecting disks, or `None` if they can.
+    /// Why the nodes cannot have simulated disks, or `None` if they can.
     pub no_disks: Option<String>,
 }
 
@@ -48,7 +48,7 @@ impl Capabilities {
     }
 }
 
-/// Returns whether these faults need fault-injecting disks, which must be mounted before any data is written.
+/// Returns whether these faults need simulated disks, which must be mounted before any data is written.
 pub fn need_disks(kinds: &[Kind], system: &dyn System) -> bool {
     let mut needs = kinds.iter().flat_map(|kind| kind.definition().needs);
     needs.any(|need| match need {
@@ -64,7 +64,7 @@ pub fn need_archive(kinds: &[Kind]) -> bool {
     needs.any(|need| [Need::Archive, Need::ArchiveDisk].contains(need))
 }
 
-/// Returns whether these faults need the archive on a fault-injecting disk, which must be mounted before the archive is
+/// Returns whether these faults need the archive on a simulated disk, which must be mounted before the archive is
 /// created.
 pub fn need_archive_disk(kinds: &[Kind]) -> bool {
     let mut needs = kinds.iter().flat_map(|kind| kind.definition().needs);
@@ -172,7 +172,7 @@ fn missing(need: Need, capabilities: &Capabilities, system: &dyn System) -> Opti
             !system.maintenance().is_empty(),
             format!(
                 "system {name} defines no maintenance tasks; add one under `maintenance` in its description \
-                 (docs/your-store.md)"
+                 (docs/description.md)"
             ),
         ),
         Need::OwnClocks => {
@@ -218,7 +218,7 @@ fn missing(need: Need, capabilities: &Capabilities, system: &dyn System) -> Opti
             system.admin().is_some_and(Admin::transfers_leadership),
             format!(
                 "system {name} has no request that transfers leadership; add `server.transfer` to its description \
-                 (docs/your-store.md)"
+                 (docs/description.md)"
             ),
         ),
         Need::Members => (
@@ -385,7 +385,7 @@ mod tests {
         assert_eq!(
             refusal(&[Kind::Transfer], &cluster),
             "cannot inject `transfer`: system fake has no request that transfers leadership; add \
-             `server.transfer` to its description (docs/your-store.md)"
+             `server.transfer` to its description (docs/description.md)"
         );
         assert!(refusal(&[Kind::Upgrade], &cluster).contains("cannot be replaced during a run"));
     }

@@ -55,11 +55,11 @@ pub enum Need {
     Members,
     /// Servers can be made to lose unsynced data.
     UnsyncedLoss,
-    /// Nodes have fault-injecting disks.
+    /// Nodes have simulated disks.
     Disks,
     /// The system keeps an archive outside of its servers, or can be backed up.
     Archive,
-    /// The archive is on a fault-injecting disk.
+    /// The archive is on a simulated disk.
     ArchiveDisk,
     /// A second release of the server program is available.
     Release,

@@ -125,7 +125,7 @@ fn describe_probe(fault: DiskFault, probe: &io::Result<Duration>) -> Option<Stri
     }
 }
 
-/// Returns the fault-injecting disk of a node, or an error if it has none.
+/// Returns the simulated disk of a node, or an error if it has none.
 pub(crate) fn for_node(ctx: &Context, node: &NodeId) -> Result<Arc<dyn Disk>> {
     let disk = ctx.node(node)?.disk();
     disk.ok_or_else(|| Error::Failed(format!("{node}: its disk does not support fault injection")))

@@ -1,4 +1,4 @@
-//! Fault-injecting disks: [`faultfs`] mounted over a node's data directory.
+//! Simulated disks: [`faultfs`] mounted over a node's data directory.
 
 use crate::{Environment, Error, Result};
 use std::collections::BTreeMap;
@@ -14,11 +14,10 @@ pub use faultfs::{
 #[doc(hidden)]
 pub use crate::compat::disk::*;
 
-/// The error message for an environment without fault-injecting disks.
-pub const NO_DISKS: &str =
-    "the nodes have no fault-injecting disks; use --env netns, ssh or vagrant";
+/// The error message for an environment without simulated disks.
+pub const NO_DISKS: &str = "the nodes have no simulated disks; use --env netns, ssh or vagrant";
 
-/// The fault-injecting disk of one node. Its methods block on file I/O, so call them on a thread that may block.
+/// The simulated disk of one node. Its methods block on file I/O, so call them on a thread that may block.
 pub trait Disk: Send + Sync {
     /// Sets the disk fault, which lasts until the next call.
     fn set_trouble(&self, fault: DiskFault);
@@ -103,12 +102,12 @@ pub trait Disk: Send + Sync {
     }
 }
 
-/// Returns why this machine cannot have fault-injecting disks, or `None` if it can.
+/// Returns why this machine cannot have simulated disks, or `None` if it can.
 pub fn unavailable() -> Option<String> {
     faultfs::unavailable()
 }
 
-/// Calls [`Disk::finish_setup`] on every fault-injecting disk of an environment. Call it once the cluster is ready.
+/// Calls [`Disk::finish_setup`] on every simulated disk of an environment. Call it once the cluster is ready.
 pub async fn finish_setup(environment: &dyn Environment) -> Result<()> {
     let disks = disks(environment);
     tokio::task::spawn_blocking(move || disks.iter().try_for_each(|disk| disk.finish_setup()))
@@ -116,7 +115,7 @@ pub async fn finish_setup(environment: &dyn Environment) -> Result<()> {
         .map_err(|error| Error::Failed(format!("write back the disks: {error}")))?
 }
 
-/// Calls [`Disk::set_filesystem`] on every fault-injecting disk of an environment, each with its own seed.
+/// Calls [`Disk::set_filesystem`] on every simulated disk of an environment, each with its own seed.
 pub async fn set_filesystem(
     environment: &dyn Environment,
     filesystem: Filesystem,
@@ -130,7 +129,7 @@ pub async fn set_filesystem(
         .map_err(|error| Error::Failed(format!("set the file system of the disks: {error}")))?
 }
 
-/// Calls [`Disk::add_syncs`] on every fault-injecting disk of an environment.
+/// Calls [`Disk::add_syncs`] on every simulated disk of an environment.
 pub async fn add_syncs(environment: &dyn Environment, points: Vec<Point>) -> Result<()> {
     let disks = disks(environment);
     tokio::task::spawn_blocking(move || disks.iter().try_for_each(|disk| disk.add_syncs(&points)))

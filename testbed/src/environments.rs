@@ -45,7 +45,7 @@ pub struct Description {
     pub needs: &'static [Ability],
     /// Whether links can be delayed and made lossy, in addition to being blocked.
     pub shapes: bool,
-    /// Whether nodes can have fault-injecting disks.
+    /// Whether nodes can have simulated disks.
     pub disks: bool,
 }
 

@@ -10,7 +10,7 @@
 //! | [`netns`] | nodes in network namespaces, with a user-space packet switch; needs root or user namespaces |
 //! | [`environments`] | the table of all kinds of environment |
 //! | [`process`] | starting, signalling and reaping programs |
-//! | [`disk`] | fault-injecting disks |
+//! | [`disk`] | simulated disks |
 //! | [`files`] | file operations for nodes on this machine |
 //! | [`content`] | content hashes of programs |
 //! | [`tree`], [`container`] | packing and unpacking directory trees; running programs with one as their root |
@@ -231,11 +231,11 @@ pub trait Node: Send + Sync {
     fn check_clock_of(&self, _process: &Process) -> Result<()> {
         Ok(())
     }
-    /// Mounts a fault-injecting disk over this directory of the node, until the environment is torn down.
+    /// Mounts a simulated disk over this directory of the node, until the environment is torn down.
     async fn mount_disk(&self, _dir: &Path) -> Result<()> {
         Err(Error::Unsupported(disk::NO_DISKS.into()))
     }
-    /// Returns the node's fault-injecting disk, if one is mounted.
+    /// Returns the node's simulated disk, if one is mounted.
     fn disk(&self) -> Option<Arc<dyn disk::Disk>> {
         None
     }
@@ -415,15 +415,15 @@ pub trait Environment: Send + Sync {
     fn no_clocks(&self) -> Option<String> {
         Some(environments::NO_CLOCKS.into())
     }
-    /// Returns why the nodes cannot have fault-injecting disks, or `None` if they can.
+    /// Returns why the nodes cannot have simulated disks, or `None` if they can.
     fn no_disks(&self) -> Option<String> {
         Some(disk::NO_DISKS.into())
     }
-    /// Mounts a fault-injecting disk over a directory that all nodes share, until the environment is torn down.
+    /// Mounts a simulated disk over a directory that all nodes share, until the environment is torn down.
     async fn mount_shared_disk(&self, _dir: &Path) -> Result<()> {
         Err(Error::Unsupported(disk::NO_DISKS.into()))
     }
-    /// Returns the shared fault-injecting disk, if one is mounted.
+    /// Returns the shared simulated disk, if one is mounted.
     fn shared_disk(&self) -> Option<Arc<dyn disk::Disk>> {
         None
     }

@@ -56,7 +56,8 @@ pub struct Compare {
 }
 
 pub fn run(args: &Compare) -> Result<u8> {
-    args.resume.check(args.runs.first().map(PathBuf::as_path))?;
+    args.resume
+        .check(args.paths.first().map(PathBuf::as_path))?;
     match (&args.ab, args.paths.as_slice()) {
         (Some(flags), _) => begin(args, &flags[0], &flags[1]),
         (None, [dir]) if args.with.is_empty() && Store::exists_at(dir) => resume(args, dir),

@@ -19,17 +19,17 @@ struct Line {
     counts: BTreeMap<NodeId, u64>,
 }
 
-/// Returns whether a fault waits for a crash point, which needs fault-injecting disks.
+/// Returns whether a fault waits for a crash point, which needs simulated disks.
 pub fn are_scheduled(spec: &Spec) -> bool {
     let mut faults = spec.schedule.iter();
     faults.any(|fault| fault.details.when_file().is_some())
 }
 
-/// Rejects crash points in an environment without fault-injecting disks.
+/// Rejects crash points in an environment without simulated disks.
 pub fn check(spec: &Spec, capabilities: &Capabilities) -> Result<()> {
     match &capabilities.no_disks {
         Some(why) if are_scheduled(spec) => Err(Failure::usage(format!(
-            "schedule: `when.file` needs faulty disks: {why}"
+            "schedule: `when.file` needs simulated disks: {why}"
         ))),
         _ => Ok(()),
     }

@@ -1,4 +1,4 @@
-//! Validates the spec's `filesystem` field and applies it to the faulty disks.
+//! Validates the spec's `filesystem` field and applies it to the simulated disks.
 
 use super::prepare::Prepared;
 use crate::exit::{Failure, Result};
@@ -10,7 +10,7 @@ use systems::System;
 pub fn check(spec: &Spec, system: &dyn System) -> Result<()> {
     if spec.filesystem().is_some() && system.guarantees().kill_loses_unsynced {
         return Err(Failure::usage(format!(
-            "filesystem: {} is set to simulate power losses itself, so the faulty disk cannot undo its directory operations. Remove that \
+            "filesystem: {} is set to simulate power losses itself, so the simulated disk cannot undo its directory operations. Remove that \
              setting or `filesystem`",
             system.name()
         )));

@@ -114,7 +114,7 @@ impl ValidatedSpec {
             Some(_) => super::plan::other_faults(&spec, &kinds, seed, system.as_ref())?,
             None => plan_for(&spec, &kinds, seed, system.as_ref())?,
         };
-        // Crash points need faulty disks, whatever the faults are.
+        // Crash points need simulated disks, whatever the faults are.
         if scenario.map_or(explorer.is_some(), |scenario| scenario.uses_crash_points()) {
             kinds.push(Kind::DiskError);
         }

@@ -85,7 +85,7 @@ pub(crate) fn check_explorable(spec: Spec, binary: Option<PathBuf>) -> Result<Va
     }
     match capabilities.no_disks {
         Some(why) => Err(Failure::usage(format!(
-            "an exploration needs faulty disks, but {why}. `shakedown doctor` explains how to enable them"
+            "an exploration needs simulated disks, but {why}. `shakedown doctor` explains how to enable them"
         ))),
         None => Ok(checked),
     }

@@ -26,7 +26,7 @@ pub struct Run {
 }
 
 impl Run {
-    /// Runs a spec and checks the exit code. Returns `None` if faulty disks are unavailable.
+    /// Runs a spec and checks the exit code. Returns `None` if simulated disks are unavailable.
     fn new(spec: &str, args: &[&str], verdict: i32) -> Option<Self> {
         if !has(&["python3"]) || !can_inject("power-loss") {
             return None;

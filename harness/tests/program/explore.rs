@@ -24,7 +24,7 @@ struct Explored {
 }
 
 impl Explored {
-    /// Explores a toy store, or else strata, and checks the exit code. Returns `None` if faulty disks are unavailable.
+    /// Explores a toy store, or else strata, and checks the exit code. Returns `None` if simulated disks are unavailable.
     fn new(toy: Option<&str>, flags: &str, verdict: i32) -> Option<Self> {
         if toy.is_some() && !has(&["python3"]) || !can_inject("power-loss") {
             return None;
@@ -250,7 +250,7 @@ fn unsupported_explorations_are_rejected_with_the_reason() {
     for (args, reason) in [
         ("explore spec.yaml", "chooses its own faults"),
         ("explore --system null", "no servers"),
-        ("explore --env loopback", "needs faulty disks"),
+        ("explore --env loopback", "needs simulated disks"),
         ("explore .", "no explore.json"),
         ("explore --without kill", "cannot exclude `kill`"),
         (

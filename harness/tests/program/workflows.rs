@@ -9,7 +9,7 @@ use std::path::Path;
 use std::process::Command;
 
 /// A suite that always misses its threshold.
-const SUITE: &str = "{name: nightly, tests: [{name: a, expect: {throughput.ok: '> 9000/s, no regression'}}],
+const SUITE: &str = "{name: mine, tests: [{name: a, expect: {throughput.ok: '> 9000/s, no regression'}}],
     defaults: {system: 'null', nemesis: [], time: 1s, quiet: 0s, rate: 200, min_ops: 10, prefill: 0B}}";
 
 /// A stub for `sudo` and `gh`. It records its calls, and serves the directory `artifact` as the artifact of run 1.
@@ -17,7 +17,7 @@ const STUB: &str = r#"#!/bin/sh
 echo "${0##*/} $*" >> calls
 case "$*" in
 "run list "*) echo 2 1 ;;
-"run download 1 --name nightly-state --dir "*) test -d artifact && mkdir -p "$7" && cp artifact/* "$7" ;;
+"run download 1 --name nightly-state --dir "*) test -d artifact && mkdir -p "$7" && cp -R artifact/* "$7" ;;
 "run download "*) exit 1 ;;
 esac"#;
 
@@ -56,6 +56,7 @@ fn job_run(sandbox: &Path, script: &[&str], always: &[&str]) {
             .env_clear()
             .envs([
                 ("PATH", &*path),
+                ("SUITE", "suites/nightly.yaml"),
                 ("NIGHT", "10s"),
                 ("PREVIOUS", "nightly-1"),
             ])
@@ -80,14 +81,14 @@ fn two_jobs(script: &[&str], always: &[&str], cache: &str, published: &[&str]) -
             "{junit}"
         );
     }
-    let page = fs::read_to_string(second.join("public/index.html")).unwrap();
+    let page = fs::read_to_string(second.join("public/mine/index.html")).unwrap();
     assert!(page.contains(", 2 suite runs."), "{page}");
     let links = page
         .split("href=\"")
         .skip(1)
         .filter_map(|rest| rest.split(['"', '#']).next());
     for link in links {
-        assert!(second.join("public").join(link).exists(), "{link}");
+        assert!(second.join("public/mine").join(link).exists(), "{link}");
     }
     let [_, second] = sandboxes;
     second
@@ -131,14 +132,17 @@ fn the_github_workflow_allows_namespaces_publishes_failures_and_survives_an_evic
     let third = Sandbox::new();
     let artifact = third.dir.path().join("artifact");
     let upload = Command::new("sh")
-        .args(["-c", &format!("mkdir \"$0\" && cp {state} \"$0\"")])
+        .args([
+            "-c",
+            &format!("mkdir -p \"$0/mine\" && cp {state} \"$0/mine\""),
+        ])
         .arg(artifact)
         .current_dir(second.dir.path())
         .status();
     assert!(upload.unwrap().success());
     job_run(third.dir.path(), &commands(false), &commands(true));
     let history = |sandbox: &Sandbox| {
-        fs::read_to_string(sandbox.dir.path().join("runs/suites/nightly/history.jsonl")).unwrap()
+        fs::read_to_string(sandbox.dir.path().join("runs/suites/mine/history.jsonl")).unwrap()
     };
     let (before, after) = (history(&second), history(&third));
     assert!(
@@ -160,4 +164,60 @@ fn the_gitlab_workflow_caches_and_publishes_failures() {
         texts(&cache["paths"])[0],
         &published,
     );
+}
+
+#[test]
+fn the_action_installs_a_release_runs_the_suite_and_refuses_a_damaged_archive() {
+    if !crate::tools::has(&["curl"]) {
+        return;
+    }
+    let sandbox = Sandbox::new();
+    let root = sandbox.dir.path();
+    let shell = |script: &str| {
+        Command::new("bash")
+            .args(["-eo", "pipefail", "-c", script])
+            .current_dir(root)
+            .env_clear()
+            .env(
+                "PATH",
+                format!("{}/shakedown/bin:/usr/bin:/bin", root.display()),
+            )
+            .env("SHAKEDOWN_REPOSITORY", format!("file://{}", root.display()))
+            .env(
+                "GITHUB_ACTION_PATH",
+                concat!(env!("CARGO_MANIFEST_DIR"), "/.."),
+            )
+            .env("RUNNER_TEMP", root)
+            .envs([("GITHUB_PATH", "path"), ("SUITE", "my suite.yaml")])
+            .envs([
+                ("PROGRAM", env!("CARGO_BIN_EXE_shakedown")),
+                ("V", env!("CARGO_PKG_VERSION")),
+            ])
+            .output()
+            .unwrap()
+    };
+    let publish = r#"mkdir -p releases/download/v$V/top/bin && cd releases/download/v$V && ln -s "$PROGRAM" top/bin/
+        file=shakedown-$V-$(uname -m)-linux.tar.gz && tar czf $file top && sha256sum $file > $file.sha256"#;
+    assert!(shell(publish).status.success());
+    sandbox.write("my suite.yaml", SUITE);
+    let action: Value = serde_yaml::from_str(include_str!("../../../action.yml")).unwrap();
+    let steps = action["runs"]["steps"].as_sequence().unwrap().iter();
+    let steps = Vec::from_iter(
+        steps
+            .filter_map(|step| step["run"].as_str())
+            .filter(|run| !run.contains("sudo")),
+    );
+    let output = shell(&steps.join("\n"));
+    assert_eq!(output.status.code(), Some(3), "{output:?}");
+    assert!(root.join("junit.xml").exists());
+
+    let damaged = shell(&format!(
+        "rm -r shakedown; echo >> releases/*/*/*.gz; {}",
+        steps[0]
+    ));
+    assert!(
+        String::from_utf8_lossy(&damaged.stdout).contains("FAILED"),
+        "{damaged:?}"
+    );
+    assert!(!root.join("shakedown").exists());
 }

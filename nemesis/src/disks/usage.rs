@@ -1,4 +1,4 @@
-//! Checks that a store keeps its data on the fault-injecting disks. A power loss proves nothing about data stored
+//! Checks that a store keeps its data on the simulated disks. A power loss proves nothing about data stored
 //! elsewhere.
 //!
 //! The counts cover the whole run, so a server that was idle or down since the previous power loss still passes. So does a
@@ -70,7 +70,7 @@ fn explanation(targets: &[NodeId], activities: &[Activity]) -> String {
         format!(" (pid files, lock files and unsynced text logs do not count: {files})")
     };
     format!(
-        "{nodes} wrote no data through the faulty disk since the cluster became ready{ignored}, so the power loss \
+        "{nodes} wrote no data through the simulated disk since the cluster became ready{ignored}, so the power loss \
          proves nothing. Keep the store's data in {{data}} or in a declared volume (docs/faults.md)"
     )
 }

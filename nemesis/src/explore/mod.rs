@@ -141,7 +141,7 @@ pub struct RoundLog {
     pub episodes: Vec<Episode>,
     /// Snapshots that followers installed in their catch-ups; `None` if the store does not count them.
     pub snapshots_installed: Option<u64>,
-    /// Present if the store's writes bypass the faulty disks, with an explanation.
+    /// Present if the store's writes bypass the simulated disks, with an explanation.
     pub bypass: Option<String>,
     /// The scenarios of the search, each with the reason if the cluster does not allow it in any round.
     pub scenarios: Vec<(Scenario, Option<String>)>,

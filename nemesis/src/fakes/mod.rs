@@ -77,7 +77,7 @@ pub(crate) enum Fault {
     NoClocks,
     /// A time service corrects every clock immediately.
     TimeService,
-    /// Nodes have no fault-injecting disks.
+    /// Nodes have no simulated disks.
     NoDisks,
     /// Disk faults have no effect.
     GoodDisks,

@@ -1,7 +1,7 @@
 //! The `power-loss` fault: kills servers, discards their unsynced data, and restarts them when healed.
 //!
 //! A kill alone loses no data that has reached the kernel. So either the system is configured to lose unsynced data, or
-//! its nodes have fault-injecting disks that do. The checkers, not this module, decide whether acknowledged data was
+//! its nodes have simulated disks that do. The checkers, not this module, decide whether acknowledged data was
 //! lost.
 //!
 //! Proof: each process has exited, with the bytes and name operations that its disk lost. `disks::usage` checks that

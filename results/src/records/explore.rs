@@ -187,7 +187,7 @@ pub struct Round {
     pub snapshots_installed: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub losses: Option<crate::PermittedLosses>,
-    /// Whether the store's writes bypassed the faulty disks. `reason` explains it.
+    /// Whether the store's writes bypassed the simulated disks. `reason` explains it.
     pub bypassed: bool,
     /// The likely cause of a round that was undecided or could not be executed.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -61,7 +61,7 @@ pub struct Netns {
     shared: Slot,
 }
 
-/// Holds a fault-injecting disk once it is mounted.
+/// Holds a simulated disk once it is mounted.
 type Slot = Arc<Mutex<Option<Arc<dyn Disk>>>>;
 
 struct Fabric {

@@ -1,4 +1,4 @@
-//! A fault-injecting disk on a remote machine: its requests, the agent's side and the controller's side.
+//! A simulated disk on a remote machine: its requests, the agent's side and the controller's side.
 
 use super::channel::{Channel, request_as};
 use super::protocol::{AgentCommand, AgentResponse};
@@ -75,7 +75,7 @@ enum Method {
 
 /// The agent's side of a remote disk.
 pub struct AgentDisk {
-    /// Why this machine cannot have a fault-injecting disk, if it cannot.
+    /// Why this machine cannot have a simulated disk, if it cannot.
     pub obstacle: Option<String>,
     mounted: Mutex<Option<(PathBuf, Arc<dyn Disk>)>>,
     /// Responses by request key, so that a retry is not executed twice. Flipping a bit twice would restore it.

@@ -141,7 +141,7 @@ pub enum AgentCommand {
         key: u64,
         order: super::disk::DiskCommand,
     },
-    /// Fails with the reason if this machine cannot have a fault-injecting disk.
+    /// Fails with the reason if this machine cannot have a simulated disk.
     HasDisks,
     /// Creates the firewall table, with no link cut, and the probe socket.
     Join(Links),

@@ -7,6 +7,7 @@ use clap::{Args, ValueEnum};
 use itertools::Itertools;
 use serde_json::json;
 use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use systems::described::shipped;
 use text::shell;
@@ -15,6 +16,22 @@ use text::shell;
 const SERVER: &str = include_str!("templates/server.yaml");
 const HTTP: &str = include_str!("templates/http.yaml");
 const CLIENT: &str = include_str!("templates/client.yaml");
+
+/// The store of the tutorial: its name, its description and its other files.
+const TUTORIAL_STORE: (&str, &str, &[(&str, &str)]) = (
+    "toykv",
+    include_str!("../../../../systems/examples/toykv/toykv.yaml"),
+    &[
+        (
+            "toykv.py",
+            include_str!("../../../../systems/examples/toykv/toykv.py"),
+        ),
+        (
+            "fix.patch",
+            include_str!("../../../../systems/examples/toykv/fix.patch"),
+        ),
+    ],
+);
 
 #[derive(Debug, Args)]
 pub struct New {
@@ -45,7 +62,7 @@ enum Language {
 
 #[derive(Debug, Args)]
 pub struct Show {
-    /// Name of a shipped store (see `shakedown list`)
+    /// Name of a shipped store (see `shakedown list`), or `toykv` for that of the tutorial
     name: String,
     /// Write the description and its client program to this directory
     #[arg(long, value_name = "DIR")]
@@ -113,9 +130,13 @@ fn from_compose(compose: &Path, services: &[String], file: &Path) -> Result<u8> 
 }
 
 pub(super) fn show(args: &Show) -> Result<u8> {
-    let (name, all) = (&args.name, shipped::all());
-    let Some(description) = all.iter().find(|description| description.system == *name) else {
-        let names = || all.iter().map(|description| description.system.as_str());
+    let name = &args.name;
+    let all = shipped::all()
+        .iter()
+        .map(|store| (&*store.system, &*store.text, store.files))
+        .chain([TUTORIAL_STORE]);
+    let Some((_, description, sources)) = all.clone().find(|(known, ..)| known == name) else {
+        let names = || all.clone().map(|(name, ..)| name);
         let hint = text::similar::hint(name, names());
         return Err(Failure::usage(format!(
             "no description of `{name}` is shipped{hint}; known: {}",
@@ -123,19 +144,18 @@ pub(super) fn show(args: &Show) -> Result<u8> {
         )));
     };
     let Some(directory) = &args.out else {
-        print!("{}", description.text);
-        if !description.files.is_empty() {
-            let files = description.files.iter().map(|(name, _)| name).join(", ");
+        print!("{description}");
+        if !sources.is_empty() {
+            let files = sources.iter().map(|(name, _)| name).join(", ");
             eprintln!("It also needs {files}. To get all files, add --out DIR.");
         }
         return Ok(VALID);
     };
     std::fs::create_dir_all(directory).usage_at(directory)?;
     let file = directory.join(format!("{name}.yaml"));
-    let mut files = vec![(file.clone(), description.text.as_str())];
+    let mut files = vec![(file.clone(), description)];
     files.extend(
-        description
-            .files
+        sources
             .iter()
             .map(|(name, text)| (directory.join(name), *text)),
     );
@@ -152,7 +172,13 @@ fn create(files: &[(PathBuf, &str)], next: &str) -> Result<u8> {
         return Err("the file exists; remove it, or choose another name").usage_at(path);
     }
     for (path, text) in files {
-        let mut file = std::fs::File::create_new(path).usage_at(path)?;
+        let mode = if text.starts_with("#!") { 0o777 } else { 0o666 };
+        let mut file = std::fs::File::options()
+            .write(true)
+            .create_new(true)
+            .mode(mode)
+            .open(path)
+            .usage_at(path)?;
         file.write_all(text.as_bytes()).usage_at(path)?;
     }
     let names = files.iter().map(|(path, _)| path.display()).join(", ");

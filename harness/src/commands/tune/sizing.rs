@@ -197,7 +197,7 @@ fn check_source(
     let existing = runs.ancestors().find_map(|path| path.canonicalize().ok());
     let Some(tunable) = system.tunable() else {
         return refuse(
-            "it needs the section `tuning` in this store's description (docs/your-store.md)",
+            "it needs the section `tuning` in this store's description (docs/description.md)",
         );
     };
     if args

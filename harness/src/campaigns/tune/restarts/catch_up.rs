@@ -106,7 +106,7 @@ impl Restarts {
         leader.and_then(|(node, status)| Some((node, status.applied?))).ok_or_else(|| {
             Failure::usage(format!(
                 "--after lag cannot tell when a follower of {} has caught up: its status has no `applied`. Add it under \
-                 `server.status.reports` (docs/your-store.md)",
+                 `server.status.reports` (docs/description.md)",
                 system.name()
             ))
         })

@@ -93,7 +93,7 @@ pub fn describe(compose: &Path, server_names: &[String], to: &Path) -> Result<Dr
     }
     put(&mut head, "server", layout.server);
     put(&mut head, "nodes", layout.nodes);
-    let mut text = "# Translated from a Compose file. The fields are described in docs/your-store.md and docs/images.md.\n".to_owned();
+    let mut text = "# Translated from a Compose file. The fields are described in docs/description.md and docs/images.md.\n".to_owned();
     text.extend(
         notes
             .iter()
