@@ -49,6 +49,7 @@ type Reference = fn(Workload, &[Call]) -> bool;
 const CASES: &[(&str, Workload, Reference)] = &[
     ("adya-g2", Workload::Inserts, replays),
     ("bank=30", Workload::Bank, keeps_total),
+    ("batches", Workload::Log, replays),
     ("bounded-staleness=1ns", Workload::Register, replays),
     ("broadcast", Workload::Broadcast, delivers),
     ("cas-register", Workload::Register, replays),

@@ -1,6 +1,8 @@
-"""Reproduces a defect of PySyncObj, with the example server. ../findings.md explains it."""
+"""Reproduces a defect of PySyncObj, with the example server. ../defects/ explains it."""
 
 import sys
+import time
+from typing import Any
 
 from sandbox import EXAMPLES, Defect, ExampleServer, Run, find_leader, main, wait_for
 
@@ -54,5 +56,44 @@ def cleared_journal(run: Run) -> None:
         raise Defect(f"with all three servers up, the list has {len(values)} of {len(acknowledged)} acknowledged values")
 
 
+class SlowToDump:
+    """Stands for a state that takes two seconds to serialize."""
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        time.sleep(2)
+        return int, ()
+
+
+def clean_stop(run: Run) -> None:
+    """A single node is stopped cleanly while its dump is being written. The control waits for the dump first."""
+    sys.path.insert(0, str(run.release))
+    from pysyncobj import SyncObj, SyncObjConf
+    from pysyncobj.batteries import ReplList
+
+    def start() -> tuple[Any, Any]:
+        values = ReplList()
+        values.ballast = SlowToDump()
+        conf = SyncObjConf(journalFile=str(run.directory / "journal"), fullDumpFile=str(run.directory / "dump"))
+        node = SyncObj("127.0.0.1:9000", [], conf, consumers=[values])
+        wait_for("a leader", node.isReady)
+        return node, values
+
+    node, values = start()
+    for value in range(10):
+        if value == 5:
+            node.forceLogCompaction()
+            time.sleep(0.2)
+        values.append(value, sync=True)
+    time.sleep(4 if run.control else 0)
+    node.destroy_synchronous()
+    wait_for("the dump", (run.directory / "dump").exists)
+    time.sleep(0.5)
+    node, values = start()
+    values.append(10, sync=True)
+    node.destroy_synchronous()
+    if values.rawData() != list(range(11)):
+        raise Defect(f"the appends of 0 to 10 were acknowledged, and the list is {values.rawData()}")
+
+
 if __name__ == "__main__":
-    main({"cleared-journal": cleared_journal}, "the directory that PySyncObj is installed in")
+    main({"cleared-journal": cleared_journal, "clean-stop": clean_stop}, "the directory that PySyncObj is installed in")

@@ -1,4 +1,4 @@
-"""Reproduces four defects of Apache Ratis, with the example server RatisStore.java. ../findings.md explains them."""
+"""Reproduces five defects of Apache Ratis, with the example server RatisStore.java. ../defects/ explains them."""
 
 import subprocess
 import time
@@ -30,21 +30,25 @@ PROPERTIES = [
     "raft.server.snapshot.auto.trigger.threshold=40",
     "raft.server.log.purge.gap=1",
     "raft.server.log.segment.size.max=8KB",
+    # The leader discards entries that a follower still needs, and sends a snapshot instead.
+    "raft.server.log.purge.upto.snapshot.index=true",
 ]
+NO_QUEUE = "raft.server.log.append-entries.compose.enabled=false"
+NO_METADATA = "raft.server.log.log-metadata.enabled=false"
 
 
 def class_path(run: Run) -> str:
     return f"{run.directory}/classes:{run.release}/*"
 
 
-def create_servers(run: Run, data: Path, purge: bool = True) -> list[ExampleServer]:
-    """Compiles the example. With `purge`, a leader discards entries that a follower still needs, and sends a snapshot instead."""
+def create_servers(run: Run, data: Path, *more_properties: str) -> list[ExampleServer]:
+    """Compiles the example. Only n3 keeps its files below `data`."""
     sources = [EXAMPLES / "java/KeyValue.java", EXAMPLES / "java/RatisStore.java", Path(__file__).with_name("RequestVote.java")]
     javac = ["javac", "-J-XX:TieredStopAtLevel=1", "-cp", class_path(run), "-d", f"{run.directory}/classes"]
     subprocess.run([*javac, *map(str, sources)], check=True)
     java = [*JAVA, "-cp", class_path(run), "-Dsun.net.httpserver.nodelay=true", "-Dorg.slf4j.simpleLogger.showDateTime=true"]
     peers = ",".join(f"{name}={address}:9000" for name, address in ADDRESSES.items())
-    properties = [*PROPERTIES, f"raft.server.log.purge.upto.snapshot.index={str(purge).lower()}"]
+    properties = [*PROPERTIES, *more_properties]
     servers = []
     for name, address in ADDRESSES.items():
         directory = (data if name == "n3" else run.directory) / name
@@ -137,9 +141,9 @@ def forgotten_vote(run: Run) -> None:
         raise Defect("n3 voted for two candidates in one term")
 
 
-def stall_log_worker(run: Run, call: str) -> None:
-    """Delays one system call of a follower's log until a snapshot arrives. In the control, the leader keeps its log instead."""
-    servers = create_servers(run, run.directory, purge=not run.control)
+def stall_log_worker(run: Run, call: str, *properties: str) -> None:
+    """Delays one system call of a follower's log until a snapshot arrives."""
+    servers = create_servers(run, run.directory, *properties)
     leader, follower = start_cluster(servers), servers[2]
     if not follows(follower, leader):
         raise RuntimeError("n3 does not follow the log")
@@ -149,11 +153,8 @@ def stall_log_worker(run: Run, call: str) -> None:
     began = time.monotonic()
     print(f"n3 waits in {follower.stalled_call()}")
     write_until(leader, lambda: leader.status("written") > 0)
-    if run.control:
-        time.sleep(5)
-    else:
-        write_until(leader, lambda: eventually(lambda: leader.logged("send snapshot"), 0.01))
-        wait_for("n3 to install the snapshot", lambda: follower.status("received") > 0)
+    write_until(leader, lambda: eventually(lambda: leader.logged("send snapshot"), 0.01))
+    wait_for("n3 to install the snapshot", lambda: follower.status("received") > 0)
     follower.resume()
     print(f"the call continues after {time.monotonic() - began:.1f} s; snapshots received: {follower.status('received')}")
     if follows(follower, leader):
@@ -172,9 +173,10 @@ if __name__ == "__main__":
         {
             "unsynced-snapshot": unsynced_snapshot,
             "forgotten-vote": forgotten_vote,
-            "stale-append": lambda run: stall_log_worker(run, "fdatasync"),
+            "stale-append": lambda run: stall_log_worker(run, "fdatasync", *[NO_QUEUE] * run.control),
+            "failed-queue": lambda run: stall_log_worker(run, "fdatasync", NO_METADATA, *[NO_QUEUE] * run.control),
             # The log worker truncates a segment when it closes it, just before it creates the next one.
-            "dropped-tasks": lambda run: stall_log_worker(run, "ftruncate"),
+            "dropped-tasks": lambda run: stall_log_worker(run, "fdatasync" if run.control else "ftruncate", NO_QUEUE),
         },
         "the directory with the jars of Ratis and its dependencies",
     )

@@ -79,6 +79,10 @@ class Server:
     def has_exited(self) -> bool:
         return self.process is None or self.process.poll() is not None
 
+    def send(self, number: signal.Signals) -> None:
+        assert self.process
+        self.process.send_signal(number)
+
     def kill(self) -> None:
         """Sends SIGKILL to the server and its children. A stalled call does not continue."""
         if self.process and not self.has_exited():
@@ -110,7 +114,7 @@ class Server:
     def logged(self, text: str) -> list[str]:
         """Returns the lines that contain `text` and were logged since the last start."""
         lines = self.log.read_bytes()[self.log_start :].decode(errors="replace").splitlines()
-        return [line.strip()[:240] for line in lines if text in line]
+        return [line.strip()[:320] for line in lines if text in line]
 
 
 class ExampleServer(Server):

@@ -1,4 +1,4 @@
-"""Reproduces two consequences of one defect of ZooKeeper, on a standalone server. ../findings.md explains them.
+"""Reproduces two consequences of one defect of ZooKeeper, on a standalone server. ../defects/ explains them.
 
 The server is killed between a write to its transaction log and the sync. It restarts, acknowledges another write, and loses
 power. The control syncs the log of the killed process before the restart.
@@ -10,7 +10,7 @@ from pathlib import Path
 
 from sandbox import JAVA, Defect, Disk, Run, Server, fsync, list_files, main, wait_for
 
-ADDRESS = ("127.0.0.1", 2181)
+HOST, PORT = "127.0.0.1", 2181
 CREATE, EXISTS = 1, 3
 NO_NODE = -101
 
@@ -22,8 +22,8 @@ def sized(data: bytes) -> bytes:
 class Session:
     """The part of ZooKeeper's client protocol that the scenarios need. Requests are sent without waiting for their responses."""
 
-    def __init__(self) -> None:
-        self.socket = socket.create_connection(ADDRESS, timeout=30)
+    def __init__(self, host: str = HOST) -> None:
+        self.socket = socket.create_connection((host, PORT), timeout=30)
         self.responses = self.socket.makefile("rb")
         self.socket.sendall(sized(struct.pack(">iqiq", 0, 0, 40_000, 0) + sized(bytes(16))))
 
@@ -54,19 +54,19 @@ class Session:
         return error == 0
 
 
-def connect() -> Session:
-    session = Session()
+def connect(host: str = HOST) -> Session:
+    session = Session(host)
     session.receive()
     return session
 
 
-def is_serving() -> bool:
+def status(host: str = HOST) -> str:
     try:
-        with socket.create_connection(ADDRESS, timeout=2) as connection:
+        with socket.create_connection((host, PORT), timeout=2) as connection:
             connection.sendall(b"srvr")
-            return b"Mode: standalone" in connection.makefile("rb").read()
+            return connection.makefile().read()
     except OSError:
-        return False
+        return ""
 
 
 class ZooKeeper(Server):
@@ -75,14 +75,14 @@ class ZooKeeper(Server):
         self.disk = Disk(run.directory)
         self.data: Path = self.disk.path / "version-2"
         config = run.directory / "zoo.cfg"
-        config.write_text(f"dataDir={self.disk.path}\nclientPortAddress={ADDRESS[0]}\nclientPort={ADDRESS[1]}\nadmin.enableServer=false\n")
+        config.write_text(f"dataDir={self.disk.path}\nclientPortAddress={HOST}\nclientPort={PORT}\nadmin.enableServer=false\n")
         command = [*JAVA, "-cp", f"{run.release}/*", "org.apache.zookeeper.server.ZooKeeperServerMain", config]
         super().__init__("zookeeper", command, run.directory)
         run.servers.append(self)
 
     def serve(self) -> None:
         self.start()
-        wait_for("ZooKeeper to start or exit", lambda: self.has_exited() or is_serving())
+        wait_for("ZooKeeper to start or exit", lambda: self.has_exited() or "Mode: standalone" in status())
         if self.has_exited():
             raise RuntimeError(f"ZooKeeper cannot start: {''.join(self.logged('Exception')[-1:])}")
 
