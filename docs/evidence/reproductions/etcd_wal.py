@@ -17,7 +17,8 @@ class Member(ExampleServer):
         flags = [f"--name={name}", f"--data-dir={run.directory / name}", f"--initial-cluster={cluster}"]
         flags += [f"--{flag}-client-urls=http://{address}:8080" for flag in ("listen", "advertise")]
         flags += [f"--{flag}-peer-urls=http://{address}:2380" for flag in ("listen", "initial-advertise")]
-        flags += [f"--snapshot-count={SNAPSHOT_COUNT}", "--snapshot-catchup-entries=10"]
+        count = 100_000 if run.control and name == "n3" else SNAPSHOT_COUNT
+        flags += [f"--snapshot-count={count}", "--snapshot-catchup-entries=10"]
         super().__init__(name, address, [run.release / "etcd", *flags], run.directory)
         run.servers.append(self)
 
@@ -29,7 +30,7 @@ class Member(ExampleServer):
 
 
 def snapshot_order(run: Run) -> None:
-    """A follower's own snapshot is slow, and the leader's arrives meanwhile. In the control, its own completes first."""
+    """A follower's own snapshot is slow, and the leader's arrives meanwhile. In the control, it takes none of its own."""
     n1, n2, follower = (Member(run, name) for name in ADDRESSES)
     n1.start()
     n2.start()
@@ -38,14 +39,13 @@ def snapshot_order(run: Run) -> None:
     wait_for("n3 to join", follower.accepts_writes)
     term = int(n1.post("/v3/maintenance/status", "{}")["raftTerm"])
     follower.stall("fsync", path=run.directory / f"n3/member/snap/{term:016x}-{SNAPSHOT_COUNT + 1:016x}.snap")
-    wait_for("the snapshot of n3", lambda: follower.stalled_call() or not follower.accepts_writes())
-    print(f"n3 waits in {follower.stalled_call()}")
+    if not run.control:
+        wait_for("the snapshot of n3", lambda: follower.stalled_call() or not follower.accepts_writes())
+        print(f"n3 waits in {follower.stalled_call()}")
 
     follower.send(signal.SIGSTOP)
     if not all(n1.accepts_writes() for _ in range(MISSED_WRITES)):
         raise RuntimeError("a write has failed")
-    if run.control:
-        follower.resume()
     follower.send(signal.SIGCONT)
     wait_for("n3 to store the leader's snapshot", lambda: follower.logged("applied incoming Raft snapshot"))
     follower.resume()

@@ -82,7 +82,7 @@ const DEFAULT_TIME: Duration = Duration::from_secs(600);
 const MIN_TIME: Duration = Duration::from_secs(120);
 
 pub fn run(args: &TuneArgs) -> Result<u8> {
-    args.resume.check(args.spec.as_deref())?;
+    args.resume.check(args.from.as_deref())?;
     let existing = match &args.from {
         Some(path) if path.is_dir() => Some((path, resumed(args, path)?)),
         _ => None,

@@ -91,6 +91,10 @@ impl Header for Exploration {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "entry", rename_all = "kebab-case")]
 #[non_exhaustive]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "the variants are released, and most entries are rounds"
+)]
 pub enum Entry {
     /// All sites that are known so far, in the order of the store's operations, each with the actions that apply there.
     Sites {

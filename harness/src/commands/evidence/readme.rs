@@ -260,11 +260,12 @@ fn tested_section(case: &Case) -> Section {
         )
         .with("started", &run.started)
         .with("shakedown", &run.version)
-        .with_all(
+        .with_all(&Vec::from_iter(
             run.machine
                 .iter()
-                .filter(|(name, _)| !summary::is_version(name)),
-        );
+                .filter(|(name, _)| !summary::is_version(name))
+                .cloned(),
+        ));
     let program = run
         .program
         .iter()

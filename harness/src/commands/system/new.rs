@@ -14,7 +14,7 @@ use text::shell;
 
 /// The part of the template that does not depend on the protocol.
 const SERVER: &str = include_str!("templates/server.yaml");
-const HTTP: &str = include_str!("templates/http.yaml");
+pub(super) const HTTP: &str = include_str!("templates/http.yaml");
 const CLIENT: &str = include_str!("templates/client.yaml");
 
 /// The store of the tutorial: its name, its description and its other files.

@@ -137,7 +137,7 @@ class TracedCluster(Cluster):
                 self.servers[node] = self.spawn(node, [*tracer, theirs.fileno(), *command], pass_fds=[theirs.fileno()])
             threading.Thread(target=self.disks[node].watch, args=[ours], daemon=True).start()
 
-    def request(self, step: dict[str, Any], node: str, client: Client | None = None, /, **names: object) -> Any:
+    def request(self, step: dict[str, Any], node: str, client: Client | None = None, **names: Any) -> Any:
         """Performs a step of the description: a request, a command, or a call of the client program."""
         if "command" in step:
             if self.spawn(node, step["command"], "clients").wait() != 0:

@@ -42,7 +42,7 @@ pub fn describe(
     let port = port(servers, files, known.map(|known| known.port), notes);
     let Some(known) = known else {
         notes.push("`port` and `operations` are guesses: describe how clients talk to this store, and add `server.ready`".into());
-        let start = super::super::START;
+        let start = super::super::new::HTTP;
         let requests = start[start.find("# One request for each").unwrap_or_default()..].to_owned();
         return Ok(Client { port, requests });
     };

@@ -167,6 +167,7 @@ pub(super) fn format_result(ret: &Ret) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use itertools::Itertools;
 
     #[test]
     fn a_store_without_counters_and_sets_is_not_asked_to_read_one() {
