@@ -5,9 +5,10 @@
 
 use super::{Change, Entry, NameOperation};
 use crate::tree::{Content, Tree};
-use nix::fcntl::{AT_FDCWD, AtFlags, RenameFlags, renameat2};
+use nix::fcntl::{AT_FDCWD, AtFlags};
 use nix::sys::stat::{Mode, SFlag, mknod};
 use nix::unistd::linkat;
+use rustix::fs::{RenameFlags, renameat_with};
 use std::collections::HashMap;
 use std::fs::{self, File, Metadata, OpenOptions};
 use std::io::{self, Seek};
@@ -118,8 +119,8 @@ impl Undoer<'_> {
             }
             Change::Exchange(one, other) => {
                 let (one, other) = (self.locate(one)?, self.locate(other)?);
-                let flags = RenameFlags::RENAME_EXCHANGE;
-                renameat2(AT_FDCWD, &one.path, AT_FDCWD, &other.path, flags)?;
+                let flags = RenameFlags::EXCHANGE;
+                renameat_with(AT_FDCWD, &one.path, AT_FDCWD, &other.path, flags)?;
                 self.tree.exchanged(one.key(), other.key());
             }
             Change::Resize(..) => {}

@@ -7,7 +7,7 @@ use crate::names::{Change, Entry, Filesystem, Journal, MAX_TAIL_BYTES, NameOpera
 use crate::points::OperationKind;
 use crate::tree::FileState;
 use fuser::{FileAttr, FileType, INodeNo, RenameFlags};
-use nix::fcntl::{AT_FDCWD, RenameFlags as Flags, renameat2};
+use rustix::fs::{CWD, RenameFlags as Flags, renameat_with};
 use std::ffi::OsStr;
 use std::sync::atomic::Ordering;
 use std::{fs, io};
@@ -151,7 +151,7 @@ impl DiskState {
             fs::rename(&old, &new)?;
         } else {
             let flags = Flags::from_bits_truncate(flags.bits());
-            renameat2(AT_FDCWD, &old, AT_FDCWD, &new, flags)?;
+            renameat_with(CWD, &old, CWD, &new, flags)?;
         }
         if is_exchange {
             tree.exchanged(source, target);
