@@ -34,6 +34,7 @@ PROPERTIES = [
     "raft.server.log.purge.upto.snapshot.index=true",
 ]
 NO_QUEUE = "raft.server.log.append-entries.compose.enabled=false"
+LARGE_SEGMENTS = "raft.server.log.segment.size.max=32MB"
 NO_METADATA = "raft.server.log.log-metadata.enabled=false"
 
 
@@ -141,13 +142,15 @@ def forgotten_vote(run: Run) -> None:
         raise Defect("n3 voted for two candidates in one term")
 
 
-def stall_log_worker(run: Run, call: str, *properties: str) -> None:
-    """Delays one system call of a follower's log until a snapshot arrives."""
+def stall_log_worker(run: Run, *properties: str, rolls: bool = False) -> None:
+    """Delays one sync of a follower's log until a snapshot arrives. With `rolls`, its segments are as small as the leader's."""
     servers = create_servers(run, run.directory, *properties)
+    if not rolls:
+        servers[2].command.append(LARGE_SEGMENTS)
     leader, follower = start_cluster(servers), servers[2]
     if not follows(follower, leader):
         raise RuntimeError("n3 does not follow the log")
-    follower.stall(call)
+    follower.stall("fdatasync")
     # One write at a time, so that the stalled call belongs to a request with a single entry.
     write_until(leader, lambda: eventually(follower.stalled_call, 0.5))
     began = time.monotonic()
@@ -173,10 +176,9 @@ if __name__ == "__main__":
         {
             "unsynced-snapshot": unsynced_snapshot,
             "forgotten-vote": forgotten_vote,
-            "stale-append": lambda run: stall_log_worker(run, "fdatasync", *[NO_QUEUE] * run.control),
-            "failed-queue": lambda run: stall_log_worker(run, "fdatasync", NO_METADATA, *[NO_QUEUE] * run.control),
-            # The log worker truncates a segment when it closes it, just before it creates the next one.
-            "dropped-tasks": lambda run: stall_log_worker(run, "fdatasync" if run.control else "ftruncate", NO_QUEUE),
+            "stale-append": lambda run: stall_log_worker(run, *[NO_QUEUE] * run.control),
+            "failed-queue": lambda run: stall_log_worker(run, NO_METADATA, *[NO_QUEUE] * run.control),
+            "dropped-tasks": lambda run: stall_log_worker(run, NO_METADATA, NO_QUEUE, rolls=not run.control),
         },
         "the directory with the jars of Ratis and its dependencies",
     )
