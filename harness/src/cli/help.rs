@@ -41,7 +41,7 @@ pub(super) const SYSTEM: &str = "Examples:
   shakedown system new mystore.yaml                       # start from a template
   shakedown system new mystore.yaml --compose compose.yaml
   shakedown system new mystore.yaml --client python       # with a client program
-  shakedown system show etcd > mystore.yaml               # start from a shipped store
+  shakedown system show etcd --out mystore                # start from a shipped store
   shakedown system try mystore.yaml                       # perform each operation once";
 
 pub(super) const SHRINK: &str = "Examples:

@@ -113,3 +113,12 @@ fn a_copy_of_a_shipped_description_has_its_procedures_tried() {
         assert!(output.contains(expected), "{expected}: {output}");
     }
 }
+
+#[test]
+fn a_copy_of_a_shipped_library_runs_its_own_program() {
+    if has(&["python3"]) {
+        let sandbox = Sandbox::new();
+        run(&sandbox, "system show sqlite --out mine", 0);
+        assert!(run(&sandbox, "system try mine/sqlite.yaml", 0).contains("restore: ok"));
+    }
+}

@@ -126,7 +126,10 @@ fn list(run: &Path, relative: &Path, files: &mut Vec<PathBuf>) -> io::Result<()>
 fn find_finding(run: &Path) -> Option<MergedFinding> {
     let exploration = run.ancestors().find(|path| Store::exists_at(path))?;
     let mut findings = Store::at(exploration).summary().ok()?.findings.into_iter();
-    findings.find(|merged| exploration.join(&merged.finding.run) == run)
+    let mut merged = findings.find(|merged| exploration.join(&merged.finding.run) == run)?;
+    // Markdown cannot show its plot.
+    merged.finding.story = None;
+    Some(merged)
 }
 
 type Archive = tar::Builder<GzEncoder<Vec<u8>>>;

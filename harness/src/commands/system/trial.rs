@@ -177,7 +177,6 @@ impl Trial {
             self.report.step("helpers", &format!("WRONG: {failure}"));
         }
 
-        self.try_status().await;
         let node = self.choose_server(self.leader().await).await?;
         let mut client = self.system.connect(&node).await?;
         for op in self.ops.clone() {
@@ -187,6 +186,8 @@ impl Trial {
             self.report.operation(&op, &outcome, &lines, mismatch);
         }
         self.read_from_others(&node).await?;
+        // Some stores have no leader before their first request.
+        self.try_status().await;
         self.try_storage(&node, client.as_mut()).await;
         if count > 1 {
             self.try_without_majority(&node, client.as_mut()).await?;

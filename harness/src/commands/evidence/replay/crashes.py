@@ -98,7 +98,10 @@ class Trap:
         else:
             disk.is_frozen = True
             if side == "after":
+                group = os.getpgid(call.thread)
                 disk.perform(call)
+                if kind in CRASHES:  # Otherwise the server could still change its mapped files.
+                    os.killpg(group, signal.SIGSTOP)
         self.reached.put((disk, f"{side} {operation}"))
 
 

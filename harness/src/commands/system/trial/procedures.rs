@@ -60,14 +60,9 @@ impl Trial {
             self.try_procedure(&format!("maintenance task `{task}`"), perform)
                 .await;
         }
-        for kind in [Kind::Transfer, Kind::Wipe] {
-            if nemesis::check(&[kind], self.environment.as_ref(), system.as_ref()).is_ok() {
-                self.try_procedure(kind.name(), async |view| {
-                    inject_and_heal(&context, kind, &view).await
-                })
-                .await;
-            }
-        }
+        // A compaction may have removed the events.
+        self.ops.retain(|op| !matches!(op, checker::Op::Watch { .. }));
+        self.try_fault(Kind::Wipe).await;
         if let Some(snapshots) = system.snapshots() {
             let take = async |view: View| {
                 Ok(snapshots
@@ -89,9 +84,18 @@ impl Trial {
                 .await;
             }
         }
-        match system.backups() {
-            Some(backups) => self.try_backups(backups).await,
-            None => Ok(()),
+        if let Some(backups) = system.backups() {
+            self.try_backups(backups).await?;
+        }
+        // This comes last, because some stores take long to settle after it.
+        self.try_fault(Kind::Transfer).await;
+        Ok(())
+    }
+
+    async fn try_fault(&mut self, kind: Kind) {
+        let context = self.context.clone();
+        if nemesis::check(&[kind], self.environment.as_ref(), self.system.as_ref()).is_ok() {
+            self.try_procedure(kind.name(), async |view| inject_and_heal(&context, kind, &view).await).await;
         }
     }
 

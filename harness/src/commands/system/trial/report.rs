@@ -36,7 +36,8 @@ impl Report {
             ..
         } in exchanges
         {
-            let request = text::shown::abbreviate(request.trim(), MAX_REQUEST_CHARS);
+            let request = request.trim().replace('\n', " ");
+            let request = text::shown::abbreviate(&request, MAX_REQUEST_CHARS);
             self.step(step, &format!("      {node}: {request}\n      {response}"));
         }
     }
