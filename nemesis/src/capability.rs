@@ -139,6 +139,9 @@ fn why_not(kind: Kind, capabilities: &Capabilities, system: &dyn System) -> Opti
         return Some(format!("system {name} runs no servers"));
     }
     let min_nodes = kind.definition().least_nodes;
+    if nodes < min_nodes && system.storage().is_some_and(|storage| storage.is_library()) {
+        return Some("a library runs on one node".into());
+    }
     if nodes < min_nodes {
         return Some(format!(
             "it needs {min_nodes} nodes, but the cluster has {nodes}; use --nodes {min_nodes}"

@@ -61,6 +61,8 @@ pub enum Integrity {
 /// A store that declares its durability, or that can check its own files.
 #[async_trait]
 pub trait Storage: Send + Sync {
+    /// Returns whether the store is an embedded engine, which has one node.
+    fn is_library(&self) -> bool;
     /// Returns the losses that the current settings permit. For each cause, the first one applies.
     fn permitted_losses(&self) -> Vec<PermittedLoss>;
     fn can_sync(&self) -> bool;

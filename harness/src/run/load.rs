@@ -207,7 +207,11 @@ impl<'a> RunState<'a> {
         let planned = self.prepared.plan.faults.len();
         let what = match self.prepared.scenario() {
             Some(scenario) => format!("{} clients, scenario {}", spec.clients, scenario.name()),
-            None => format!("{} clients, {planned} faults planned", spec.clients),
+            None => format!(
+                "{} clients, {} planned",
+                spec.clients,
+                results::amounts::pluralize(planned, "fault")
+            ),
         };
         self.progress.phase("load", &what);
         let active = ActiveFaults::default();

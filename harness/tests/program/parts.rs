@@ -98,7 +98,8 @@ fn sweep_parts_from_two_machines_are_merged_into_a_resumable_sweep() {
     // The merged sweep is complete, so resuming it runs nothing.
     let resume = sweep["resume"].as_str().unwrap();
     let directory = resume.strip_prefix("shakedown sweep ").unwrap();
-    let (code, _, stderr) = sandbox.run(&["sweep", directory, "-q"]);
+    let directory = directory.strip_suffix(" --resume").unwrap();
+    let (code, _, stderr) = sandbox.run(&["sweep", directory, "--resume", "-q"]);
     assert_eq!(code, 0, "{stderr}");
     let lines = std::fs::read_to_string(sandbox.dir.path().join(directory).join("repeats.jsonl"));
     assert_eq!(lines.unwrap().lines().count(), 3);

@@ -190,7 +190,7 @@ pub struct Round {
     /// Snapshots that followers installed in their catch-ups; `None` if the store does not count them.
     pub snapshots_installed: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub losses: Option<crate::PermittedLosses>,
+    pub losses: Option<super::losses::PermittedLosses>,
     /// Whether the store's writes bypassed the simulated disks. `reason` explains it.
     pub bypassed: bool,
     /// The likely cause of a round that was undecided or could not be executed.

@@ -139,6 +139,10 @@ impl Section {
 
 #[async_trait]
 impl Storage for Described {
+    fn is_library(&self) -> bool {
+        self.description.is_library()
+    }
+
     fn permitted_losses(&self) -> Vec<PermittedLoss> {
         // Settings for which this fails were refused at the start.
         self.extensions

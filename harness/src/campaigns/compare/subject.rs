@@ -198,7 +198,12 @@ fn circumstances(stored: &StoredSpec) -> Result<BTreeMap<String, String>> {
     if let Some(boots) = stored.host.get(stored::BOOTS) {
         facts.insert(BOOTS.into(), boots.clone());
     }
-    facts.insert("version of shakedown".into(), run.version.clone());
+    // Runs of one series, such as 0.1, are comparable, so that an upgrade keeps a baseline usable.
+    let series = run
+        .version
+        .rsplit_once('.')
+        .map_or(&*run.version, |(series, _)| series);
+    facts.insert("version of shakedown".into(), series.into());
     let spec = serde_json::to_value(&stored.spec)?;
     for (name, value) in spec.as_object().into_iter().flatten() {
         if !IGNORED_FIELDS.contains(&name.as_str()) {

@@ -144,9 +144,11 @@ pub(super) fn show(args: &Show) -> Result<u8> {
         )));
     };
     // The programs of a shipped library are written to each node. Those of a copy lie beside it.
-    let description = &*sources.iter().fold(description.to_owned(), |text, (name, _)| {
-        text.replace(&format!("{{dir}}/{name}"), &format!("{{here}}/{name}"))
-    });
+    let description = &*sources
+        .iter()
+        .fold(description.to_owned(), |text, (name, _)| {
+            text.replace(&format!("{{dir}}/{name}"), &format!("{{here}}/{name}"))
+        });
     let Some(directory) = &args.out else {
         print!("{description}");
         if !sources.is_empty() {

@@ -320,6 +320,9 @@ impl Trial {
             let op = on_unused_key(op);
             let (outcome, lines) = client.trace(&op, self.deadline()).await;
             self.report.operation(&op, &outcome, &lines, None);
+            if matches!(outcome, Outcome::Ok(_)) && !op.is_read_only() {
+                self.report.step("alone", &format!("{node} has acknowledged a write alone, which suits only asynchronous replication"));
+            }
         }
         Ok(())
     }

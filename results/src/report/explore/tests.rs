@@ -48,7 +48,7 @@ fn a_clean_exploration_shows_its_coverage_and_what_never_happened() {
             "1 killed, 1 tried, 2 known",
             "steady 2 1 1 of 4 1 0 0",
             "The phase recovery never happened",
-            "search longer: shakedown explore 'my runs/x' --binary /bin/store --for 2m",
+            "search longer: shakedown explore 'my runs/x' --binary /bin/store --resume --for 1m",
         ],
     );
 }

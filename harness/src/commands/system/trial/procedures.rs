@@ -61,7 +61,8 @@ impl Trial {
                 .await;
         }
         // A compaction may have removed the events.
-        self.ops.retain(|op| !matches!(op, checker::Op::Watch { .. }));
+        self.ops
+            .retain(|op| !matches!(op, checker::Op::Watch { .. }));
         self.try_fault(Kind::Wipe).await;
         if let Some(snapshots) = system.snapshots() {
             let take = async |view: View| {
@@ -95,7 +96,10 @@ impl Trial {
     async fn try_fault(&mut self, kind: Kind) {
         let context = self.context.clone();
         if nemesis::check(&[kind], self.environment.as_ref(), self.system.as_ref()).is_ok() {
-            self.try_procedure(kind.name(), async |view| inject_and_heal(&context, kind, &view).await).await;
+            self.try_procedure(kind.name(), async |view| {
+                inject_and_heal(&context, kind, &view).await
+            })
+            .await;
         }
     }
 

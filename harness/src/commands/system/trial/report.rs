@@ -51,7 +51,7 @@ impl Report {
     ) {
         self.passed &= mismatch.is_none();
         let verdict = match outcome {
-            Outcome::Ok(Ret::Done) => "ok".to_owned(),
+            Outcome::Ok(Ret::Done | Ret::Txn(_)) => "ok".to_owned(),
             Outcome::Ok(actual) => format!("ok: {}", format_result(actual)),
             Outcome::Fail(reason) if op.is_read_only() => format!("fail: {reason}"),
             Outcome::Fail(reason) => format!("fail, so it never happens: {reason}"),

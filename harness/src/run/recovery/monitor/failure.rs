@@ -117,7 +117,7 @@ impl Monitor<'_> {
             && let Some(line) = nemesis::lag::stranded_line(self.ctx, &server.node).await
         {
             return Some(format!(
-                "it waits for the repair under `snapshots.stranded`, which only the fault `lag` performs: {line}"
+                "it waits for the repair under `snapshots.stranded`, which only the fault `lag` performs: {line}. For other faults and for `explore`, let the servers retain more of their log"
             ));
         }
         if let Some(helper) = self.ctx.system.failed_helpers().into_values().next() {
