@@ -9,6 +9,7 @@ settings:
   snap.count: {default: 1000, from: 2, to: 10000000, help: "snapCount: a snapshot is written after half to all of this many log entries, at random", means: interval-entries}
   commit.log: {default: 500, from: 1, to: 10000000, help: entries that a leader keeps in memory for followers; ZooKeeper raises anything below 500 to 500}
   heap.mib: {default: 256, from: 64, to: 1000000, help: heap size of each server}
+  jit.tier: {default: 1, one-of: [1, 4], help: "highest tier of Java's compiler: 1 takes the least CPU time for each restart, and 4, Java's default, suits measurements"}
   home: {default: /usr/share/java, help: "where Debian's package puts zookeeper.jar, or the directory of a release on this machine, with its lib/"}
 
 server:
@@ -115,6 +116,8 @@ server:
     - java
     - -Xmx{set.heap.mib}m
     - -XX:+UseSerialGC
+    - -XX:TieredStopAtLevel={set.jit.tier}
+    - -XX:-UsePerfData
     - -Dzookeeper.snapCount={set.snap.count}
     - -Dzookeeper.commitLogCount={set.commit.log}
     # Only the superuser may change the members. This is the digest of super:shakedown.

@@ -117,7 +117,7 @@ impl fmt::Display for Append {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "{} of list {} (acknowledged at {:.3} s)",
+            "the append of {} to list {} (acknowledged at {:.3} s)",
             self.value,
             self.key,
             self.during.end as f64 / 1e9

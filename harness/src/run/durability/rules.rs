@@ -221,7 +221,8 @@ impl Rules<'_> {
             .get(&scope(crash, append))
             .filter(|later| acknowledged < later.during.start)
         {
-            return Some((Anomaly::Hole, format!("but the later {later} remains")));
+            let why = format!("but {later} came later and remains");
+            return Some((Anomaly::Hole, why));
         }
         let (before, anomaly) = self.promises[at]
             .iter()
