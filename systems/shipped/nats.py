@@ -330,8 +330,12 @@ def perform(connection, request):
     if f in ("write", "publish"):
         connection.put(key if f == "write" else f"{key}.{value}", value)
         return None
+    was_refused = False
     while True:
         held, number = connection.get(key)
+        # A deposed leader gets the write too, and its refusal can overtake the acknowledgement of its successor.
+        if was_refused and str(value) in (held or "").split():
+            return None
         if f == "cas" and held != str(value[0]):
             raise Refused(f"cas-mismatch: it holds {held}")
         new = value[1] if f == "cas" else f"{held or ''} {value}".strip()
@@ -339,6 +343,7 @@ def perform(connection, request):
             return None
         if f == "cas":
             raise Refused("cas-mismatch: another client was first")
+        was_refused = True
 
 
 serve(Connection, perform)

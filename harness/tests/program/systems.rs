@@ -117,3 +117,37 @@ fn the_time_that_a_client_program_takes_to_start_is_not_held_against_the_store()
         "{stdout}"
     );
 }
+
+#[test]
+fn the_nats_client_does_not_repeat_an_append_that_was_stored_despite_a_refusal() {
+    if !is_installed("python3") {
+        return skip("python3 is not installed");
+    }
+    let script = r#"
+from nats import perform
+
+class TwoLeaders:
+    has_stream, held, sequence = True, "7", 1
+
+    def get(self, key):
+        return self.held, self.sequence
+
+    def put(self, key, value, after):
+        if after == 1 and value == "7 9":
+            value = "7 5"  # Another client was first.
+        self.held, self.sequence = value, after + 1
+        return after > 1
+
+for value in (8, 9):
+    connection = TwoLeaders()
+    perform(connection, {"f": "append", "key": 1, "value": value})
+    print(connection.held)
+"#;
+    let output = std::process::Command::new("python3")
+        .args(["-B", "-S", "-c", script])
+        .current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../systems/shipped"))
+        .output()
+        .unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert_eq!(text, "7 8\n7 5 9\n");
+}
