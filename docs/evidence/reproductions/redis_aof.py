@@ -1,4 +1,4 @@
-"""Reproduces a defect of Redis with `appendfsync everysec`. ../defects/ explains it."""
+"""Reproduces a defect of Redis with `appendfsync everysec`. ../durability.md explains it."""
 
 import subprocess
 import time
