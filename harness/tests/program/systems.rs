@@ -144,7 +144,7 @@ for value in (8, 9):
     print(connection.held)
 "#;
     let output = std::process::Command::new("python3")
-        .args(["-B", "-S", "-c", script])
+        .args(["-B", "-S", "-c", script, "leader"])
         .current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../systems/shipped"))
         .output()
         .unwrap();
