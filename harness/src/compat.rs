@@ -5,6 +5,7 @@
 
 mod environment;
 pub mod matrix;
+pub(crate) mod tuning;
 
 pub(crate) mod root {
     pub use crate::campaigns::{compare, merge, part, shrink, suite, sweep, tune};
@@ -115,11 +116,8 @@ pub(crate) mod campaigns_sweep_spec {
 }
 
 pub(crate) mod campaigns_tune {
+    pub use super::tuning::plan;
     pub use crate::campaigns::tune::TuneEngine as Engine;
-}
-
-pub(crate) mod campaigns_tune_plan {
-    pub use crate::campaigns::tune::plan::PlannedTrial as Attempt;
 }
 
 pub(crate) mod cli {

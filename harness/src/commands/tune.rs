@@ -6,6 +6,7 @@ mod sizing;
 use super::sweep::target;
 use crate::campaigns;
 use crate::campaigns::tune::TuneEngine;
+use crate::campaigns::tune::setup::{self, MIN_TIME};
 use crate::exit::{self, At as _, Failure, Result};
 use crate::flags::{Deployment, Output, ReportFiles, RunsDir};
 use crate::run::prepare::{self, ValidatedSpec};
@@ -13,9 +14,7 @@ use crate::run::{machine, prefill, session};
 use crate::spec::{Background, Setting, Size, Span, Spec};
 use clap::Args;
 use results::sweep::{Durability, Scenario};
-use results::tune::{
-    self, Design, Limits, Method, Outcome, Sizing, Store, Tradeoff, Tuning, TuningResult,
-};
+use results::tune::{Design, Limits, Method, Outcome, Sizing, Store, Tradeoff, Tuning};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use systems::IntervalSetting;
@@ -56,8 +55,7 @@ pub struct TuneArgs {
     /// Comma-separated values of that setting to compare with the current one
     #[arg(long, requires = "vary", value_delimiter = ',')]
     pub values: Vec<String>,
-    /// Give every variant this many writes, including the prefill, and restart it from the page cache; this bounds the
-    /// intervals
+    /// Give every variant this many writes, including those of a given --prefill; this bounds the intervals
     #[arg(long, hide = true, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(500..=1_000_000_000))]
     pub writes: Option<u64>,
     #[command(flatten)]
@@ -79,7 +77,6 @@ pub struct TuneArgs {
 }
 
 const DEFAULT_TIME: Duration = Duration::from_secs(600);
-const MIN_TIME: Duration = Duration::from_secs(120);
 
 pub fn run(args: &TuneArgs) -> Result<u8> {
     args.resume.check(args.from.as_deref())?;
@@ -102,18 +99,21 @@ pub fn run(args: &TuneArgs) -> Result<u8> {
     }
     let sizing = match existing {
         Some(_) => None,
-        None => sizing::new(args, &checked, setting)?,
+        None => Some(sizing::new(args, &checked, setting)?),
     };
     session::within(&checked, args.output.quiet, async |session| {
-        let store = match &existing {
-            Some((path, _)) => Store::at(path),
-            None => {
-                sizing::check_environment(sizing.as_ref(), session.environment())?;
-                if let Some(need) = sizing::unmet_requirement(args, &checked) {
-                    session.progress().note(&format!("all servers recover together, from the page cache: cold restarts need {need}"));
+        let store = match (&existing, &sizing) {
+            (Some((path, _)), _) => Store::at(path),
+            (None, Some(sizing)) => {
+                sizing::check_environment(sizing, session.environment())?;
+                if let Some(need) = setup::restart_requirement(args.after, &checked) {
+                    session.progress().note(&format!(
+                        "each trial is a whole run of all servers: cold restarts need {need}"
+                    ));
                 }
-                begin(args, &base, &checked, setting, sizing.as_ref())?
+                begin(args, &base, &checked, setting, sizing)?
             }
+            (None, None) => unreachable!("a new tuning has a sizing"),
         };
         let _lock = campaigns::lock(store.path())?;
         if let Some((_, tuning)) = &existing {
@@ -297,45 +297,9 @@ fn fixes_prefill(args: &TuneArgs) -> bool {
         || args.deployment.prefill.or(args.sizing.state).is_some()
 }
 
-/// Returns what is missing to measure recoveries by restarting servers from copies of their files.
-fn restart_requirement(args: &TuneArgs, checked: &ValidatedSpec) -> Option<&'static str> {
-    let system = checked.system.as_ref();
-    if !matches!(args.after, Scenario::KillAll | Scenario::Lag) {
-        Some("--after kill-all or lag")
-    } else if !prefill::takes_texts(system) {
-        Some("a store that accepts text values")
-    } else if system.archive().is_some_and(|archive| !archive.is_in_run()) {
-        Some("a store without an external archive")
-    } else {
-        None
-    }
-}
-
 /// Returns the part of the design that is known before the pilot.
-fn design(
-    args: &TuneArgs,
-    checked: &ValidatedSpec,
-    directory: &Path,
-    has_sizing: bool,
-) -> Result<Design> {
-    let (system, spec) = (checked.system.as_ref(), &checked.spec);
-    let can_restart = has_sizing
-        || restart_requirement(args, checked).is_none()
-            && !prepare::requested_environment(spec)?.is_remote();
-    let mut conditions = system.versions();
-    conditions.push(("nodes".into(), spec.nodes.to_string()));
-    let maintenance = Vec::from_iter(
-        system
-            .upkeep()
-            .iter()
-            .map(|(task, every)| format!("{task} every {}", Span(*every))),
-    );
-    if spec.upkeep == Some(true) && !maintenance.is_empty() {
-        conditions.push((
-            "maintenance".into(),
-            format!("after the prefill, then {}", maintenance.join(", ")),
-        ));
-    }
+fn design(args: &TuneArgs, checked: &ValidatedSpec, directory: &Path) -> Design {
+    let (design, spec) = (setup::design(args.after, checked), &checked.spec);
     let flags = [
         ("--rto", args.rto.map(|time| time.to_string())),
         ("--memory", args.memory.map(|size| size.to_string())),
@@ -356,30 +320,23 @@ fn design(
         .iter()
         .filter_map(|(flag, value)| Some([*flag, value.as_deref()?]));
     let file = Store::spec(directory).display().to_string();
-    Ok(Design {
-        method: if can_restart {
-            Method::Restarts
-        } else {
-            Method::Runs
-        },
+    Design {
         only: args.vary.clone(),
         values: args.values.clone(),
         fixed_writes: args.writes.or(spec
             .overwrites
             .map(|more| more.max(500) + spec.prefill.0 / prefill::VALUE)
-            .filter(|_| can_restart)),
+            .filter(|_| design.method == Method::Restarts)),
         fixed_prefill: fixes_prefill(args),
-        prefill_bytes: spec.prefill.0,
-        settings: checked.settings(),
-        conditions,
+
         control: text::shell::command(
             ["shakedown", "tune", &file]
                 .into_iter()
                 .chain(flags.flatten())
                 .chain(args.sizing.shared_machine.then_some("--shared-machine")),
         ),
-        ..Design::default()
-    })
+        ..design
+    }
 }
 
 fn begin(
@@ -387,7 +344,7 @@ fn begin(
     base: &Spec,
     checked: &ValidatedSpec,
     setting: IntervalSetting,
-    sizing: Option<&Sizing>,
+    sizing: &Sizing,
 ) -> Result<Store> {
     let time = args.time.map_or(DEFAULT_TIME, |time| time.0);
     if time < MIN_TIME {
@@ -401,13 +358,11 @@ fn begin(
     let (runs, binary) = (&args.store.runs, args.binary.as_deref());
     let (path, resume) = campaigns::new_dir(runs, "tune", system, seed, binary);
     let background = base.background.clone().unwrap_or_default();
-    let mut design = design(args, checked, &path, sizing.is_some())?;
-    if let Some(sizing) = sizing {
-        design.prefill_bytes = sizing.state_bytes;
-        // Write the sizing first, because a directory with a `tune.json` counts as complete.
-        std::fs::create_dir_all(&path).usage_at(&path)?;
-        sizing.write(&path).map_err(Failure::usage)?;
-    }
+    let mut design = design(args, checked, &path);
+    design.prefill_bytes = sizing.state_bytes;
+    // Write the sizing first, because a directory with a `tune.json` counts as complete.
+    std::fs::create_dir_all(&path).usage_at(&path)?;
+    sizing.write(&path).map_err(Failure::usage)?;
     let tuning = Tuning {
         name: system.to_owned(),
         seed,
@@ -452,30 +407,17 @@ fn after(name: &str) -> std::result::Result<Scenario, String> {
 fn report(args: &TuneArgs, store: &Store) -> Result<u8> {
     let tuning = Store::read(store.path()).map_err(Failure::usage)?;
     let sizing = Sizing::read(store.path()).map_err(Failure::usage)?;
-    let tradeoff = sizing.as_ref().map(|sizing| Tradeoff::new(&tuning, sizing));
-    let (result, sentence, document) = match sizing.as_ref().zip(tradeoff.as_ref()) {
-        Some((sizing, found)) => (
-            found.answer.clone(),
-            found.sentence(&tuning, sizing),
-            found.document(&tuning, sizing),
-        ),
-        None => {
-            let result = TuningResult::explained(&tuning);
-            let (sentence, document) = (
-                tune::sentence(&tuning, &result),
-                tune::document(&tuning, &result),
-            );
-            (result, sentence, document)
-        }
-    };
+    let sizing = sizing.unwrap_or_else(|| Sizing::converted(&tuning));
+    let tradeoff = Tradeoff::new(&tuning, &sizing);
+    let (result, document) = (&tradeoff.answer, tradeoff.document(&tuning, &sizing));
     let json = serde_json::json!({
         "tuning": tuning,
         "trials": tuning.trials,
         "answer": result,
         "outcome": result.outcome,
-        "sentence": sentence,
+        "sentence": tradeoff.sentence(&tuning, &sizing),
         "effects": result.controlled.as_ref().map_or(&[][..], |found| &found.effects),
-        "sizing": sizing,
+        "sizing": (!sizing.is_converted).then_some(&sizing),
         "tradeoff": tradeoff,
     });
     store.write("results.json", &serde_json::to_string_pretty(&json)?)?;

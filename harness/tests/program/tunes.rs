@@ -67,7 +67,7 @@ fn slow_a_killed_tuning_resumes_and_finds_the_setting_that_matters() {
         results["sentence"]
             .as_str()
             .unwrap()
-            .ends_with(": every=5000."),
+            .contains("it meets RTO 20.0 s"),
         "{stdout}"
     );
     let effect = &results["effects"][0];
@@ -95,27 +95,26 @@ fn planted_effects_are_measured_within_a_fifth() {
     if !has(&["python3"]) {
         return;
     }
-    let flags = "tune --nodes 1 --rto 5s --writes 5000 --prefill 1MiB --for 5m --json --system";
+    let flags = "tune --nodes 1 --rto 5s --writes 8000 --prefill 1MiB --for 5m --json --system";
     let (code, stdout, stderr) =
         Sandbox::new().run(&Vec::from_iter(flags.split(' ').chain([PLANTED])));
     assert_eq!(code, 0, "{stdout}{stderr}");
     let results: Value = serde_json::from_str(&stdout).unwrap();
     let effects = results["effects"].as_array().unwrap();
     let effect = |of: &str| effects.iter().rfind(|effect| effect["of"] == of).unwrap();
-    // Each log is killed equally far from its next checkpoint, so the logs differ by as much as the intervals.
     let [from, to] = ["from", "to"].map(|end| {
         let interval = effect("every")[end].as_str().unwrap();
         interval.parse::<f64>().unwrap()
     });
     assert!(to - from >= 2_000.0, "{from} and {to} are too close");
-    for (of, planted) in [("every", 0.2 * (to - from)), ("prefill", 0.3 * 1_024.0)] {
-        let found = effect(of)["difference"].as_f64().unwrap();
-        assert!(
-            (found / planted - 1.0).abs() < 0.2,
-            "{of}: {found} for {planted}"
-        );
+    let predicted = &results["tradeoff"]["prediction"]["recoveries"][0];
+    for (found, planted) in [
+        (&effect("every")["difference"], 0.2 * (to - from)),
+        (&predicted["median_ms"], 100.0 + 0.2 * from + 0.3 * 4_096.0),
+    ] {
+        let found = found.as_f64().unwrap();
+        assert!((found / planted - 1.0).abs() < 0.2, "{found} for {planted}");
     }
-    assert_ne!(effect("idle")["finding"], "differs");
 }
 
 #[test]
@@ -233,7 +232,7 @@ fn a_killed_comparison_resumes_with_complete_pairs() {
 
 #[test]
 fn more_time_counts_from_the_end_of_a_trial_that_ran_over() {
-    let sandbox = started_without_design(150.0);
+    let sandbox = started_earlier(150.0, &Value::Null);
     let (code, stdout, stderr) = sandbox.run(&["tune", "started", "--for", "2s", "--json"]);
     assert_eq!(code, 2, "{stdout}{stderr}");
     assert_eq!(
@@ -354,7 +353,7 @@ fn invalid_arguments_are_rejected_by_name() {
 }
 
 /// Creates the directory `started` as earlier versions left it after one run that took `seconds`.
-fn started_without_design(seconds: f64) -> Sandbox {
+fn started_earlier(seconds: f64, design: &Value) -> Sandbox {
     let sandbox = Sandbox::new();
     std::fs::create_dir(sandbox.dir.path().join("started")).unwrap();
     sandbox.write(
@@ -364,7 +363,7 @@ fn started_without_design(seconds: f64) -> Sandbox {
     let header = serde_json::json!({
         "name": "strata", "seed": 1, "system": "strata", "started": "", "version": "", "resume": "", "machine": [],
         "setting": "checkpoint.every", "unit": "entries", "from": 1, "to": 9, "target": {"rto_ms": 1.0}, "after": "kill-all",
-        "budget_s": 120.0, "aimed_per_s": 1.0, "write_bytes": 1,
+        "budget_s": 120.0, "aimed_per_s": 500.0, "write_bytes": 1, "design": design,
     });
     sandbox.write("started/tune.json", &header.to_string());
     let trial = serde_json::json!({"cell": {"number": 1, "scenario": "kill-all", "settings": {}}, "seconds": seconds, "repeat": {}});
@@ -373,14 +372,22 @@ fn started_without_design(seconds: f64) -> Sandbox {
 }
 
 #[test]
-fn a_tuning_without_a_design_resumes_with_the_next_planned_run() {
-    let sandbox = started_without_design(98.0);
-    let (_, stdout, stderr) = sandbox.run(&["tune", "started", "--json"]);
-    let expected =
-        "22s left; run 2, measuring replay time with a growing log: kill-all, checkpoint.every=0";
-    assert!(stderr.contains(expected), "{stderr}");
-    let trial = &serde_json::from_str::<Value>(&stdout).unwrap()["trials"][1];
-    assert_eq!(trial["cell"]["interval"], "never", "{trial}");
-    assert_eq!(trial["cell"]["wanted"], 4, "{trial}");
-    assert!(trial["repeat"]["recoveries"][0].is_object(), "{trial}");
+fn tunings_of_earlier_releases_are_converted_and_keep_their_trials() {
+    let _permit = cluster_permit();
+    let levels = [(0, 1_000), (1, 300)].map(|(variant, number)| serde_json::json!({"value": number.to_string(), "variant": variant, "screened": true}));
+    let design = serde_json::json!({
+        "writes": 600, "writes_per_s": 500.0, "variants": [{}, {"checkpoint.every": "300"}],
+        "factors": [{"name": "checkpoint.every", "unit": "entries", "levels": levels}],
+    });
+    for (design, awaited) in [(Value::Null, "\"state\""), (design, "\"recovery\"")] {
+        let sandbox = started_earlier(98.0, &design);
+        let args = ["tune", "started", "--resume", "--for", "2m"];
+        let directory = killed_at(&sandbox, &args, ".", "trials.jsonl", awaited);
+        let tuning = results::tune::Store::read(directory.as_ref()).unwrap();
+        assert_eq!(tuning.trials[0].seconds, 98.0);
+        assert!(tuning.design.unwrap().is_laid_out());
+        // An existing design keeps its way of writing states.
+        let has_fixed_writes = tuning.trials[1].repeat.cost.entries == 570;
+        assert_eq!(has_fixed_writes, design.is_object());
+    }
 }

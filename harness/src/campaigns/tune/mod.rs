@@ -1,20 +1,16 @@
 //! Tuning: controlled trials until the answer is settled or the time runs out.
 //!
 //! [`design`] decides what is varied, [`steps`] chooses the next step, and `trials` carries it out. `restarts` builds the state of
-//! each variant and recovers from it, with the help of `mirror`, `cache` and `page_cache`. For tunings that an earlier version
-//! started, [`plan`] replaces the first two.
+//! each variant and recovers from it, with the help of `mirror`, `cache` and `page_cache`. `setup` creates the records of a
+//! tuning, and converts those of earlier releases.
 
 mod cache;
 pub mod design;
 mod first_write;
 mod mirror;
 mod page_cache;
-pub mod plan;
-#[cfg(test)]
-mod planted;
 mod restarts;
-#[cfg(test)]
-mod simulated;
+pub(crate) mod setup;
 pub mod steps;
 mod trials;
 

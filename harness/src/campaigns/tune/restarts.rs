@@ -21,7 +21,6 @@ mod base;
 mod catch_up;
 mod cycle;
 mod empty;
-mod fixed_writes;
 mod observe;
 mod pilot;
 mod power_loss;
@@ -95,10 +94,10 @@ impl Restarts {
         environment: &str,
         checked: &ValidatedSpec,
         directory: &Path,
-        sizing: Option<&Sizing>,
+        sizing: &Sizing,
         progress: &Progress,
     ) -> Result<Self> {
-        let is_remote = sizing.is_some_and(|sizing| sizing.is_remote);
+        let is_remote = sizing.is_remote;
         let environment = if is_remote {
             // The machines keep nothing from before an interruption.
             files::remove_dir(directory)?;
@@ -108,7 +107,7 @@ impl Restarts {
         } else {
             open_nodes(environment, checked.spec.nodes, directory).await?
         };
-        let throttle = sizing.filter(|sizing| sizing.is_throttled()).map(|sizing| {
+        let throttle = sizing.is_throttled().then(|| {
             let latency_s = sizing.disk_latency_ms.unwrap_or(0.0) / 1e3;
             (sizing.disk_bytes_per_s, Duration::from_secs_f64(latency_s))
         });

@@ -4,34 +4,32 @@ mod empty;
 mod runs;
 mod states;
 
-use super::design::sized;
-use super::design::{self, Candidates, Speed};
+use super::design::{Candidates, Capacity, Planner, Speed, is_time};
 use super::restarts::Restarts;
 use super::steps::{self, TuningStep};
-use super::{TuneEngine, why_no_disks};
+use super::{TuneEngine, setup, why_no_disks};
 use crate::campaigns::sweep::executor::RunExecutor;
 use crate::exit::{Failure, Result};
 use crate::run::prepare::{self, ValidatedSpec};
 use crate::run::session::Session;
 use crate::spec::{Setting, Size, Span};
-use itertools::Itertools;
-use results::amounts::{assigned, count, duration, or_else};
+use results::amounts::{assigned, duration, or_else};
 use results::sweep::{Cell, Repeat};
 use results::trials;
 use results::tune::{
-    BASELINE, Design, Method, Outcome, Purpose, STATE_SIZE, Sample, Sizing, Store, Trial, Tuning,
+    BASELINE, Design, Method, Outcome, Purpose, STATE_SIZE, Sample, Sizing, Trial, Tuning,
 };
 use std::time::{Duration, Instant};
 use systems::IntervalSetting;
 
-/// Assumed deployment time, in seconds, for a tuning by whole runs, which has no pilot.
-const DEPLOY_S: f64 = 3.0;
 /// Share of the time budget for which the pilot loads a sample of the state.
 const PILOT_LOAD_SHARE: f64 = 0.01;
 
 /// Runs until there is an answer, the time runs out, or it is interrupted.
 pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session) -> Result<()> {
-    let tuning = Store::read(engine.store.path())?;
+    let Some((tuning, sizing)) = setup::open(engine, session.progress())? else {
+        return Ok(());
+    };
     let (binary, program) = (engine.binary.clone(), tuning.program.clone());
     let executor = RunExecutor::new(engine.store.path(), engine.store.runs(), binary, program);
     let design = tuning.design.clone().unwrap_or_default();
@@ -41,13 +39,10 @@ pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session) -> Result<()
         executor,
         tuning,
         design,
-        sizing: Sizing::read(engine.store.path())?,
+        sizing,
         has_bases: false,
         since: Instant::now(),
     };
-    if trials.tuning.design.is_none() {
-        return trials.without_design().await;
-    }
     let states = engine.store.path().join("states");
     let check = match trials.design.method {
         Method::Runs => trials.measure(None).await?,
@@ -56,7 +51,7 @@ pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session) -> Result<()
                 session.environment(),
                 &trials.timed(BASELINE)?,
                 &states,
-                trials.sizing.as_ref(),
+                &trials.sizing,
                 session.progress(),
             )
             .await?;
@@ -66,10 +61,7 @@ pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session) -> Result<()
                 () = session.interrupt().wait() => None,
             };
             restarts.close().await?;
-            let has_source = trials
-                .sizing
-                .as_ref()
-                .is_some_and(|sizing| sizing.source.is_some());
+            let has_source = trials.sizing.source.is_some();
             match measured {
                 Some(Err(refusal))
                     if has_source
@@ -89,13 +81,9 @@ pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session) -> Result<()
         trials.check(variant).await?;
     }
     // The states are large, so they are kept only if the tuning is likely to be resumed.
-    let found = steps::findings(&trials.tuning, &trials.design, trials.sizing.as_ref());
+    let found = steps::findings(&trials.tuning, &trials.design, &trials.sizing);
     let is_open = found.outcome == Outcome::Unsure && found.tuned.is_some();
-    let is_remote = trials
-        .sizing
-        .as_ref()
-        .is_some_and(|sizing| sizing.is_remote);
-    if (session.interrupt().happened() || is_open) && states.exists() && !is_remote {
+    if (session.interrupt().happened() || is_open) && states.exists() && !trials.sizing.is_remote {
         trials.note(&format!(
             "keeping the servers' data in {} for a resume",
             states.display()
@@ -112,7 +100,7 @@ struct Trials<'a> {
     executor: RunExecutor,
     tuning: Tuning,
     design: Design,
-    sizing: Option<Sizing>,
+    sizing: Sizing,
     /// Whether the base states have been provided since the tuning was started or resumed.
     has_bases: bool,
     /// The end of the last trial.
@@ -135,10 +123,7 @@ impl Trials<'_> {
             if let Some(restarts) = &mut restarts {
                 self.try_one_server(restarts).await?;
             }
-            match (restarts.as_deref(), self.sizing.clone()) {
-                (Some(restarts), Some(sizing)) => self.plan(restarts, sizing).await?,
-                (restarts, _) => self.lay_out(restarts).await?,
-            }
+            self.plan(restarts.as_deref()).await?;
         }
         if let Some(restarts) = &mut restarts
             && self.next_step(|_| true).is_some()
@@ -171,65 +156,42 @@ impl Trials<'_> {
         Ok(None)
     }
 
-    async fn lay_out(&mut self, restarts: Option<&Restarts>) -> Result<()> {
-        let current = self.checked(BASELINE)?;
-        let speed = match restarts {
-            Some(restarts) => {
-                self.note("measuring how fast the store accepts writes");
-                let speed = restarts.pilot(&current).await?;
-                let mut repeat = Repeat::default();
-                repeat.cost.entries_per_s = speed.most_per_s;
-                self.record(Purpose::Pilot, BASELINE, repeat)?;
-                speed
-            }
-            None => Speed {
-                deploy_s: DEPLOY_S,
-                most_per_s: 2.0 * self.tuning.aimed_per_s,
-            },
-        };
-        self.design = design::lay_out(
-            &self.tuning,
-            &self.design,
-            &Candidates::for_system(current.system.as_ref()),
-            speed,
-        );
-        self.tuning.design = Some(self.design.clone());
-        self.engine.store.write_header(&self.tuning)?;
-        let mut names = self.design.factors.iter().map(|factor| &factor.name);
-        self.note(&format!(
-            "screening {}, with {} writes at {} per second",
-            names.join(", "),
-            count(self.design.writes),
-            count(self.design.writes_per_s as u64)
-        ));
-        Ok(())
-    }
-
     fn next_step(&self, has_state: impl Fn(usize) -> bool) -> Option<TuningStep> {
-        steps::next_step(&self.tuning, &self.design, self.sizing.as_ref(), has_state)
+        steps::next_step(&self.tuning, &self.design, &self.sizing, has_state)
     }
 
-    /// Lays out a tuning with a sizing, and announces what it will measure.
-    async fn plan(&mut self, restarts: &Restarts, mut sizing: Sizing) -> Result<()> {
-        let (current, directory) = (self.timed(BASELINE)?, self.engine.store.path());
+    /// Measures the speed of the store and the resources of the machine.
+    async fn pilot(&mut self, restarts: &Restarts, setting: IntervalSetting) -> Result<Capacity> {
         self.note("measuring how fast the store accepts writes");
         let load_time = Duration::from_secs_f64(PILOT_LOAD_SHARE * self.tuning.budget_s);
-        let setting = self.interval_setting(&current)?;
-        let (loading, _) = self.loading(setting, current.spec.prefill.0)?;
-        let piloted = if sized::is_time(setting.unit) {
-            &loading
+        let piloted = if is_time(setting.unit) {
+            self.loading(setting, self.design.prefill_bytes)?.0
         } else {
-            &current
+            self.timed(BASELINE)?
         };
-        let mut capacity = restarts.measure_capacity(piloted, load_time).await?;
-        capacity.is_clonable = self.is_clonable(&current);
+        let mut capacity = restarts.measure_capacity(&piloted, load_time).await?;
+        capacity.is_clonable = self.is_clonable(&piloted);
         self.record(Purpose::Pilot, BASELINE, Repeat::default())?;
-        sizing.is_in_memory = restarts.is_in_memory().await?;
-        sizing.why_no_power_loss = why_no_disks(self.session.environment());
-        let planner = sized::Planner {
+        self.sizing.is_in_memory = restarts.is_in_memory().await?;
+        self.sizing.why_no_power_loss = why_no_disks(self.session.environment());
+        Ok(capacity)
+    }
+
+    /// Lays out the tuning, and announces what it will measure.
+    async fn plan(&mut self, restarts: Option<&Restarts>) -> Result<()> {
+        let (current, directory) = (self.timed(BASELINE)?, self.engine.store.path());
+        let setting = self.interval_setting(&current)?;
+        let capacity = match restarts {
+            Some(restarts) => self.pilot(restarts, setting).await?,
+            None => Capacity {
+                nodes: current.spec.nodes as u64,
+                ..Capacity::from_speed(Speed::assumed(&self.tuning))
+            },
+        };
+        let planner = Planner {
             tuning: &self.tuning,
             design: &self.design,
-            sizing: &sizing,
+            sizing: &self.sizing,
             setting,
             candidates: &Candidates::for_system(current.system.as_ref()),
             capacity,
@@ -240,7 +202,8 @@ impl Trials<'_> {
             .note(&plan.lines(&self.tuning).join("\n"));
         plan.sizing.write(directory)?;
         self.tuning.design = Some(plan.design.clone());
-        (self.design, self.sizing) = (plan.design, Some(plan.sizing));
+        self.design = plan.design;
+        self.sizing = plan.sizing;
         Ok(self.engine.store.write_header(&self.tuning)?)
     }
 
@@ -256,10 +219,7 @@ impl Trials<'_> {
     }
 
     fn add_sample(&mut self, sample: Sample) -> Result<()> {
-        match &mut self.sizing {
-            Some(sizing) => Ok(sizing.append(self.engine.store.path(), sample)?),
-            None => Ok(()),
-        }
+        Ok(self.sizing.append(self.engine.store.path(), sample)?)
     }
 
     async fn round(
@@ -319,11 +279,7 @@ impl Trials<'_> {
 
     /// Returns the number of servers in the clusters whose restarts are timed.
     fn timed_nodes(&self) -> usize {
-        if self
-            .sizing
-            .as_ref()
-            .is_some_and(|sizing| sizing.is_isolated)
-        {
+        if self.sizing.is_isolated {
             1
         } else {
             self.engine.base.nodes
@@ -375,8 +331,7 @@ impl Trials<'_> {
             valid: checker::Validity::Unknown,
             ..repeat
         };
-        let cell = self.cell(variant);
-        self.append(Some(purpose), self.number(variant), cell, repeat)
+        self.append(purpose, variant, self.cell(variant), repeat)
     }
 
     /// Returns the value that a variant has for the tuned setting.
@@ -388,19 +343,19 @@ impl Trials<'_> {
 
     fn append(
         &mut self,
-        purpose: Option<Purpose>,
-        number: Option<u64>,
+        purpose: Purpose,
+        variant: usize,
         cell: Cell,
         repeat: Repeat,
     ) -> Result<()> {
         let trial = Trial {
             cell,
-            number,
+            number: self.number(variant),
             seconds: std::mem::replace(&mut self.since, Instant::now())
                 .elapsed()
                 .as_secs_f64(),
             repeat,
-            purpose,
+            purpose: Some(purpose),
         };
         self.engine.store.append(&trial)?;
         self.tuning.trials.push(trial);

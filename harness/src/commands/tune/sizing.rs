@@ -1,9 +1,9 @@
-//! The flags of `shakedown tune` that describe the user's system, and the choice of the method that uses them.
+//! The flags of `shakedown tune` that describe the user's system.
 
-use super::{TuneArgs, fixes_prefill, restart_requirement};
-use crate::campaigns::tune::why_no_disks;
+use super::{TuneArgs, fixes_prefill};
+use crate::campaigns::tune::{setup, why_no_disks};
 use crate::exit::{At as _, Failure, Result};
-use crate::run::prepare::{self, ValidatedSpec};
+use crate::run::prepare::ValidatedSpec;
 use crate::spec::{Background, Size, Span, Spec};
 use clap::Args;
 use results::sweep::Scenario;
@@ -18,8 +18,6 @@ const MIN_STATE_BYTES: u64 = 1 << 20;
 const MAX_STATE_BYTES: u64 = 1 << 50;
 const DEFAULT_ABSENCE: Duration = Duration::from_secs(10);
 const DEFAULT_CACHE_BYTES: u64 = 10 << 30;
-/// Number of clusters that are built for each variant. An effect must show in each.
-const CLUSTERS: u32 = 2;
 /// The keys that the load adds to the user's data have at most this fraction of their size, as a divisor.
 const MAX_GROWTH_DIVISOR: u64 = 100;
 /// The cache of base states, below the directory of all runs.
@@ -107,13 +105,9 @@ impl SizingArgs {
     }
 }
 
-/// Returns the sizing of a new tuning, or `None` if it has an [`unmet_requirement`].
-pub fn new(
-    args: &TuneArgs,
-    checked: &ValidatedSpec,
-    setting: IntervalSetting,
-) -> Result<Option<Sizing>> {
-    let (flags, spec, tunable) = (&args.sizing, &checked.spec, checked.system.tunable());
+/// Returns the sizing of a new tuning.
+pub fn new(args: &TuneArgs, checked: &ValidatedSpec, setting: IntervalSetting) -> Result<Sizing> {
+    let (flags, spec) = (&args.sizing, &checked.spec);
     let is_lag = args.after == Scenario::Lag;
     if flags.away.is_some() && !is_lag {
         return Err(Failure::usage("--downtime needs --after lag"));
@@ -123,28 +117,19 @@ pub fn new(
             "--after lag needs at least 3 nodes, so that a majority remains",
         ));
     }
-    let is_remote = prepare::requested_environment(spec)?.is_remote();
+    let mut sizing = setup::sizing(args.after, checked, setting.key)?;
     let required_by = is_lag.then_some("--after lag").or(flags.restart_flag());
-    let unmet = unmet_requirement(args, checked);
+    let unmet = setup::restart_requirement(args.after, checked);
     if let Some((flag, need)) =
-        required_by.zip(unmet.or(is_remote.then_some("servers on this machine")))
+        required_by.zip(unmet.or(sizing.is_remote.then_some("servers on this machine")))
     {
         return Err(Failure::usage(format!("{flag} needs {need}")));
     }
-    if unmet.is_some() {
-        return Ok(None);
-    }
     let cache = args.store.runs.join(CACHE);
-    let mut sizing = Sizing::default();
-    sizing.state_bytes = if fixes_prefill(args) {
-        spec.prefill.0
-    } else {
-        DEFAULT_STATE_BYTES
-    };
-    // A returning follower has the machine to itself anyway.
-    sizing.is_isolated = !is_lag && !is_remote && (!flags.shared_machine || spec.nodes == 1);
-    sizing.is_remote = is_remote;
-    sizing.clusters = Some(CLUSTERS);
+    if unmet.is_none() && !fixes_prefill(args) {
+        sizing.state_bytes = DEFAULT_STATE_BYTES;
+    }
+    sizing.is_isolated &= !flags.shared_machine || spec.nodes == 1;
     if let Some(source) = &flags.source {
         sizing.source = Some(check_source(source, &sizing, args, checked)?);
     }
@@ -158,25 +143,7 @@ pub fn new(
     sizing.disk_latency_ms = flags.disk_latency.map(|time| time.0.as_secs_f64() * 1e3);
     sizing.cache = std::path::absolute(&cache).usage_at(&cache)?;
     sizing.max_cache_bytes = flags.cache_size.map_or(DEFAULT_CACHE_BYTES, |size| size.0);
-    sizing.store_default = tunable.and_then(|tunable| tunable.store_default(setting.key));
-    Ok(Some(sizing))
-}
-
-/// Returns what cold restarts need and this tuning lacks.
-pub fn unmet_requirement(args: &TuneArgs, checked: &ValidatedSpec) -> Option<&'static str> {
-    let spec = &checked.spec;
-    if let Some(need) = restart_requirement(args, checked) {
-        Some(need)
-    } else if args.writes.or(spec.overwrites).is_some() {
-        Some("a tuning without --writes or `overwrites`")
-    } else if spec.prefill.0 < MIN_STATE_BYTES
-        && args.sizing.source.is_none()
-        && fixes_prefill(args)
-    {
-        Some("a --state of at least 1MiB")
-    } else {
-        None
-    }
+    Ok(sizing)
 }
 
 /// Rejects data that cannot be used, and returns their absolute path.
@@ -225,14 +192,14 @@ fn check_source(
 }
 
 /// Rejects what the environment cannot do safely: limit the disks, or start a server on the user's data directory.
-pub fn check_environment(sizing: Option<&Sizing>, environment: &str) -> Result<()> {
-    let source = sizing.and_then(|sizing| sizing.source.as_deref());
+pub fn check_environment(sizing: &Sizing, environment: &str) -> Result<()> {
+    let source = sizing.source.as_deref();
     if source.is_some_and(Path::is_dir) && environment != "netns" {
         return Err(Failure::usage(
             "--from with a data directory needs --env netns, where the server cannot reach the peers that its data name",
         ));
     }
-    if !sizing.is_some_and(Sizing::is_throttled) {
+    if !sizing.is_throttled() {
         return Ok(());
     }
     let why_unavailable = why_no_disks(environment);

@@ -1,8 +1,8 @@
 //! Finds the checkpoint interval that meets a target.
 //!
 //! [`VariantResult`] summarizes one variant, [`ControlledExperiment`] compares the variants, and [`TuningResult`] is
-//! the result. [`Tradeoff`] adds the costs and a tested [`Prediction`] for tunings that start from the user's state
-//! size. [`Model`] is a linear fit of recovery time to log length, for tunings without a controlled experiment.
+//! the result. [`Tradeoff`] adds the costs and a tested [`Prediction`]. [`Model`] is a linear fit of recovery time to log
+//! length, on which the answers of the first two releases rest.
 
 mod breakdown;
 mod controlled;

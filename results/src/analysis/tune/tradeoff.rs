@@ -1,4 +1,4 @@
-//! The findings of a tuning with a [`Sizing`]: recovery against cost for each setting, and the answer for the user's state size.
+//! The findings of a tuning: recovery against cost for each setting, and the answer for the user's state size.
 
 use super::breakdown::Breakdown;
 use super::controlled::{ControlledExperiment, NEARLY_FULL};
@@ -9,7 +9,7 @@ use super::tuning_result::{Outcome, TuningResult};
 use crate::analysis::statistics::{mean, median};
 use crate::analysis::sweep::Spread;
 use crate::records::sweep::{Durability, WaitTime};
-use crate::records::tune::{BASELINE, Design, Level, LoadCosts, Sample, Sizing, Tuning};
+use crate::records::tune::{BASELINE, Design, Level, LoadCosts, Method, Sample, Sizing, Tuning};
 use serde::Serialize;
 
 /// A recovery time counts as extrapolated if at least this share of it is.
@@ -62,21 +62,14 @@ pub struct TradeoffPoint {
 
 impl Tradeoff {
     pub fn new(tuning: &Tuning, sizing: &Sizing) -> Self {
-        let Some(design) = &tuning.design else {
-            return Self {
-                answer: TuningResult::explained(tuning),
-                ..Self::default()
-            };
+        let Some(design) = tuning.design.as_ref().filter(|_| !sizing.is_converted) else {
+            return Self::from_answer(tuning, sizing, TuningResult::explained(tuning));
         };
         let clusters = sizing.cluster_count();
         let measured = ControlledExperiment::adjusted(tuning, design, clusters, |_| {});
-        let log = |level: &Level, result: &VariantResult| {
-            let planned = level.log.filter(|_| !sizing.keeps_only_checkpoints());
-            result.log.map(|log| log as f64).or(planned)
-        };
         let levels = Vec::from_iter(
             (measured.tuned_levels(design).into_iter())
-                .map(|(level, result)| (log(level, result), result)),
+                .map(|(level, result)| (log_length(design, sizing, level, result), result)),
         );
         let prediction = Prediction::new(sizing, design.prefill_bytes, &levels, &measured.tested);
 
@@ -85,12 +78,14 @@ impl Tradeoff {
             let predicted = prediction.recovery(result.variant, sizing.state_bytes)?;
             Some(predicted.median_ms - result.median_ms)
         };
-        let has_short_log = |variant: usize| {
+        let has_short_log = |result: &VariantResult| {
             let level = measured
                 .factor(design)
-                .and_then(|factor| factor.level_of(variant));
+                .and_then(|factor| factor.level_of(result.variant));
             let planned = level.and_then(|level| level.log.zip(level.interval));
-            planned.is_some_and(|(log, interval)| log < NEARLY_FULL * interval)
+            planned.is_some_and(|(log, interval)| {
+                log.max(result.log.unwrap_or(0) as f64) < NEARLY_FULL * interval
+            })
         };
         let mut experiment = ControlledExperiment::adjusted(tuning, design, clusters, |result| {
             let loss = sizing.power_loss(result.variant).zip(tuning.target.rpo_s);
@@ -100,7 +95,7 @@ impl Tradeoff {
                 result.misses.push(Miss::Rpo);
             }
             // Without an effect there is no slope to extrapolate with. `may_hide_a_miss` covers the current setting.
-            if !measured.matters && result.variant != BASELINE && has_short_log(result.variant) {
+            if !measured.matters && result.variant != BASELINE && has_short_log(result) {
                 result.misses.push(Miss::Unbounded);
             }
             if result.is_extrapolated() && !prediction.passed(Dimension::LogLength) {
@@ -131,26 +126,61 @@ impl Tradeoff {
             (experiment.outcome, experiment.chosen) = (Outcome::Unsure, None);
         }
 
-        let points = experiment.tuned_levels(design).into_iter();
-        let points = points
-            .map(|(level, result)| {
-                let log = log(level, result);
-                let replay_ms = experiment.ms_per_entry.zip(log).map(|(ms, log)| ms * log);
-                TradeoffPoint::new(tuning, design, sizing, level.interval, replay_ms, result)
-            })
-            .collect();
+        let answer = TuningResult {
+            // Omit the extrapolations, which are untested.
+            beyond: None,
+            ..TuningResult::from_controlled(tuning, design, experiment)
+        };
         Self {
-            answer: TuningResult {
-                // Omit the extrapolations, which are untested.
-                beyond: None,
-                ..TuningResult::from_controlled(tuning, design, experiment)
-            },
-            points,
             prediction,
             is_unpredictable,
             gains,
+            ..Self::from_answer(tuning, sizing, answer)
         }
     }
+
+    /// Adds the measurements of each setting to an answer.
+    pub(crate) fn from_answer(tuning: &Tuning, sizing: &Sizing, answer: TuningResult) -> Self {
+        let mut points = Vec::new();
+        if let Some((design, experiment)) = tuning.design.as_ref().zip(answer.controlled.as_ref()) {
+            points.extend(
+                experiment
+                    .tuned_levels(design)
+                    .into_iter()
+                    .map(|(level, result)| {
+                        let log = log_length(design, sizing, level, result);
+                        let replay_ms = experiment.ms_per_entry.zip(log).map(|(ms, log)| ms * log);
+                        TradeoffPoint::new(
+                            tuning,
+                            design,
+                            sizing,
+                            level.interval,
+                            replay_ms,
+                            result,
+                        )
+                    }),
+            );
+        }
+        Self {
+            answer,
+            points,
+            ..Self::default()
+        }
+    }
+}
+
+/// Returns the measured log of a level at the crash, or else the planned one. The faults of a run hit logs of any length.
+fn log_length(
+    design: &Design,
+    sizing: &Sizing,
+    level: &Level,
+    result: &VariantResult,
+) -> Option<f64> {
+    let is_filled = design.method == Method::Restarts && !sizing.keeps_only_checkpoints();
+    result
+        .log
+        .map(|log| log as f64)
+        .or(level.log.filter(|_| is_filled))
 }
 
 /// Keeps a current interval that meets the targets, unless a longer one has a measured gain. Returns that gain.
@@ -215,7 +245,10 @@ impl TradeoffPoint {
         }
         let seconds_per_write = Vec::from_iter(load.writes_per_s.iter().map(|rate| rate.recip()));
         let transfers = snapshots.iter().filter(|snapshot| **snapshot).count();
-        let load_writes = sizing.unpaced_writes.min(sizing.paced_writes) as f64;
+        let load_writes = match sizing.unpaced_writes.min(sizing.paced_writes) {
+            0 => design.writes as f64,
+            writes => writes as f64,
+        };
         let breakdown = Breakdown::new(tuning, sizing, tested.variant, median(&warm), replay_ms);
         let election_ms = breakdown.as_ref().map_or(0.0, |parts| parts.election_ms);
         Self {

@@ -1,7 +1,6 @@
-//! The additional records of a `tune` run that is based on the size of the user's system.
+//! The user's system, the plan for measuring it, and the samples that supplement the trials.
 //!
-//! They are stored beside the [`Tuning`](super::Tuning), in `sizing.json` and `samples.jsonl`. Without them, `tune`
-//! gives every variant the same number of writes and restarts it from the page cache.
+//! They are stored beside the [`Tuning`](super::Tuning), in `sizing.json` and `samples.jsonl`.
 
 use crate::records::campaign::{Campaign, Header};
 use crate::records::run_dir::Result;
@@ -18,6 +17,9 @@ pub struct Sizing {
     pub state_bytes: u64,
     /// The backup file or data directory from which the state comes, if it is not generated.
     pub source: Option<PathBuf>,
+    /// Whether this was [derived](Self::converted) from a tuning of an earlier release, whose restarts are warm.
+    #[serde(skip)]
+    pub is_converted: bool,
     /// Whether one server is timed with the machine to itself, and the recovery of the cluster is composed from that.
     pub is_isolated: bool,
     /// Whether the servers run on other machines, where they restart together.
@@ -130,6 +132,18 @@ impl Sizing {
             samples: store.lines()?,
             ..store.header()?
         }))
+    }
+
+    /// Returns the equivalent sizing of a tuning that an earlier release stored without one.
+    pub fn converted(tuning: &super::Tuning) -> Self {
+        Self {
+            state_bytes: tuning
+                .design
+                .as_ref()
+                .map_or(0, |design| design.prefill_bytes),
+            is_converted: true,
+            ..Self::default()
+        }
     }
 
     /// Writes everything but the samples.

@@ -1,27 +1,19 @@
-//! The report of a tuning with a design: the recommendation, the measurements of each variant, and their shared conditions.
+//! Words the recommendation of a tuning, the effects behind it, and the conditions that all variants share.
 
-use super::tradeoff::TradeoffReport;
-use super::wording::{SizedFindings, fault_name};
+use super::Report;
+use super::wording::{fault_name, out_of_time};
 use crate::amounts::{count, duration, optional, size};
-use crate::report::document::{Facts, Rows, Section, Text, Tone, bad, badged, code};
+use crate::report::document::{Facts, Section, Text, Tone, bad, badged};
 use crate::report::effects::{self, value};
 use crate::report::recommendation::{self, Wording};
-use crate::report::sweep::wording;
+use crate::report::sweep::wording::{self, bytes};
 use crate::trials::Finding;
 use crate::tune::{
-    BASELINE, ControlledExperiment, Design, Factor, Method, Miss, Outcome, Purpose, STATE_SIZE,
-    Tuning, TuningResult, VariantResult,
+    BASELINE, Factor, Method, Miss, Outcome, Purpose, STATE_SIZE, Tuning, VariantResult,
 };
 use checker::Validity;
 use itertools::Itertools;
 use text::shell;
-
-pub(super) struct DesignReport<'a> {
-    pub tuning: &'a Tuning,
-    pub design: &'a Design,
-    pub found: &'a ControlledExperiment,
-    sized: Option<SizedFindings<'a>>,
-}
 
 /// Formats all targets, as in `RTO 2.00 s and memory 2.0 GiB`.
 pub(super) fn targets(tuning: &Tuning) -> String {
@@ -42,19 +34,17 @@ pub(super) fn targets(tuning: &Tuning) -> String {
     all.into_iter().flatten().join(" and ")
 }
 
-impl Wording<VariantResult> for DesignReport<'_> {
-    fn name(&self, variant_result: &VariantResult) -> String {
-        variant_result.name.clone()
+impl Wording<VariantResult> for Report<'_> {
+    fn name(&self, result: &VariantResult) -> String {
+        result.name.clone()
     }
 
-    fn misses(&self, variant_result: &VariantResult) -> String {
-        let mut misses = variant_result.misses.iter().map(|miss| match miss {
-            Miss::Rto => format!("recovery takes {}", self.estimate(variant_result)),
+    fn misses(&self, result: &VariantResult) -> String {
+        let mut misses = result.misses.iter().map(|miss| match miss {
+            Miss::Rto => format!("recovery takes {}", self.estimate(result)),
             Miss::Unbounded => "its log grows beyond what was measured".to_owned(),
             Miss::Rpo => {
-                let lost = self
-                    .sized
-                    .and_then(|(sizing, _)| sizing.power_loss(variant_result.variant));
+                let lost = self.sizing.power_loss(result.variant);
                 let rpo_ms = self.tuning.target.rpo_s.unwrap_or_default() * 1e3;
                 match lost.filter(|lost| !lost.reading().is_within(rpo_ms)) {
                     Some(lost) => {
@@ -63,65 +53,41 @@ impl Wording<VariantResult> for DesignReport<'_> {
                     None => "the writes between two checkpoints exceed the RPO".to_owned(),
                 }
             }
-            Miss::Memory => format!("memory is {}", bytes(variant_result.memory_bytes)),
-            Miss::P99 => format!("p99 is {}", optional(variant_result.p99_ms)),
-            Miss::Disk => format!("disk usage is {}", bytes(variant_result.disk_bytes)),
+            Miss::Memory => format!("memory is {}", bytes(result.memory_bytes)),
+            Miss::P99 => format!("p99 is {}", optional(result.p99_ms)),
+            Miss::Disk => format!("disk usage is {}", bytes(result.disk_bytes)),
         });
         misses.join("; ")
     }
 
-    fn evidence(&self, variant_result: &VariantResult) -> Vec<String> {
+    fn evidence(&self, result: &VariantResult) -> Vec<String> {
         let fault = fault_name(self.tuning.after);
         vec![format!(
             "95 of 100 recoveries from {fault} end within {}.",
-            self.estimate(variant_result)
+            self.estimate(result)
         )]
     }
 }
 
-impl<'a> DesignReport<'a> {
-    pub fn new(
-        tuning: &'a Tuning,
-        result: &'a TuningResult,
-        sized: Option<SizedFindings<'a>>,
-    ) -> Option<Self> {
-        Some(Self {
-            tuning,
-            design: tuning.design.as_ref()?,
-            found: result.controlled.as_ref()?,
-            sized,
-        })
-    }
-
-    fn tradeoff(&self) -> Option<TradeoffReport<'_>> {
-        self.sized.map(|(sizing, tradeoff)| TradeoffReport {
-            base: self,
-            sizing,
-            tradeoff,
-        })
-    }
-
+impl Report<'_> {
     /// Formats the 95th percentile. A measured one has its uncertainty and the sample size, which would overstate the
     /// precision of a predicted one.
-    fn estimate(&self, variant_result: &VariantResult) -> String {
-        let time = p95(variant_result);
-        match self.tradeoff().and_then(|report| report.predicted_state()) {
+    fn estimate(&self, result: &VariantResult) -> String {
+        let time = p95(result);
+        match self.predicted_state() {
             Some(bytes) => format!("a predicted {time} at {}", size(bytes)),
             None => format!(
                 "{time} (± {}, from {} recoveries)",
-                duration(2.0 * variant_result.p95_error_ms),
-                variant_result.recoveries.len()
+                duration(2.0 * result.p95_error_ms),
+                result.recoveries.len()
             ),
         }
     }
 
     pub fn sentences(&self) -> Vec<String> {
-        let mut lines = self.advice().unwrap_or_else(|| {
-            vec![format!(
-                "The time ran out before there was an answer. To continue: {} --for 10m",
-                self.tuning.resume
-            )]
-        });
+        let mut lines = self
+            .advice()
+            .unwrap_or_else(|| vec![out_of_time(self.tuning)]);
         if self.design.is_laid_out() && self.found.tuned.is_none() {
             lines = vec!["No checkpoint interval could be tested.".into()];
         }
@@ -137,16 +103,31 @@ impl<'a> DesignReport<'a> {
                 count(self.design.writes)
             )
         }));
-        lines.extend(self.tradeoff().iter().flat_map(TradeoffReport::sentences));
+        lines.extend(self.unmeasured());
+        lines.extend(self.measurement_sentences());
         lines.extend(self.consistency_warning());
         lines
     }
 
+    /// Names the planned values that an answer does not cover.
+    fn unmeasured(&self) -> Option<String> {
+        let missing = self
+            .design
+            .factors
+            .iter()
+            .flat_map(|factor| {
+                let levels = factor
+                    .screened()
+                    .filter(|level| self.found.variant(level.variant).is_none());
+                levels.map(|level| format!("{}={}", factor.name, value(&level.value)))
+            })
+            .join(", ");
+        (!missing.is_empty() && self.found.outcome != Outcome::Unsure)
+            .then(|| format!("There was no time to measure {missing}."))
+    }
+
     fn advice(&self) -> Option<Vec<String>> {
-        if let Some(line) = self
-            .tradeoff()
-            .and_then(|report| report.no_recommendation())
-        {
+        if let Some(line) = self.no_recommendation() {
             return Some(vec![line]);
         }
         let (found, factor) = (self.found, self.found.factor(self.design)?);
@@ -177,27 +158,16 @@ impl<'a> DesignReport<'a> {
                     self.misses(current)
                 ),
             ],
-            Outcome::Found | Outcome::Impossible => match self.tradeoff().zip(chosen) {
-                Some((report, chosen)) => report.recommendation(chosen),
-                None => recommendation::sentences(&ranking, &targets, self),
+            Outcome::Found | Outcome::Impossible => match chosen {
+                // Earlier releases recommended the longest interval, without a measured gain.
+                Some(chosen) if !self.sizing.is_converted => self.recommendation(chosen),
+                _ => recommendation::sentences(&ranking, &targets, self),
             },
         };
-        let next = ranking
-            .next_cheaper()
-            .filter(|_| found.outcome == Outcome::Found && self.sized.is_none());
         let fastest = ranking.fastest().filter(|_| found.matters);
-        let mentioned = [chosen.or(fastest).or(Some(current)), next];
-        lines.extend(
-            mentioned
-                .iter()
-                .flatten()
-                .filter_map(|variant_result| self.borderline_warning(variant_result)),
-        );
-        if !mentioned
-            .iter()
-            .flatten()
-            .any(|variant_result| variant_result.variant == BASELINE)
-        {
+        let mentioned = chosen.or(fastest).unwrap_or(current);
+        lines.extend(self.borderline_warning(mentioned));
+        if mentioned.variant != BASELINE {
             lines.push(if current.misses.is_empty() {
                 format!(
                     "The current {} also meets the target, at {}.",
@@ -215,13 +185,13 @@ impl<'a> DesignReport<'a> {
         Some(lines)
     }
 
-    fn borderline_warning(&self, variant_result: &VariantResult) -> Option<String> {
-        let is_close = (variant_result.p95_ms - self.tuning.target.rto_ms?).abs()
-            < 2.0 * variant_result.p95_error_ms;
+    fn borderline_warning(&self, result: &VariantResult) -> Option<String> {
+        let is_close =
+            (result.p95_ms - self.tuning.target.rto_ms?).abs() < 2.0 * result.p95_error_ms;
         is_close.then(|| {
             format!(
                 "{} is so close to the RTO that another tuning may decide differently.",
-                variant_result.name
+                result.name
             )
         })
     }
@@ -285,80 +255,8 @@ impl<'a> DesignReport<'a> {
         }
     }
 
-    pub fn results(&self) -> Vec<Section> {
-        if self.found.tested.is_empty() {
-            return Vec::new();
-        }
-        let mut sections = self
-            .tradeoff()
-            .map_or_else(|| vec![self.variants()], |report| report.sections());
-        sections.push(
-            Section::new("effects", "Effects on recovery time")
-                .push_detail(effects::columns(Rows::new(&self.found.effects), |effect| {
-                    *effect
-                }))
-                .explain(effects::HOW_TO_READ),
-        );
-        sections
-    }
-
-    fn variants(&self) -> Section {
-        let tested = &self.found.tested;
-        let rows = Rows::new(tested)
-            .stacked()
-            .text("setting", |variant_result| {
-                code(&variant_result.name)
-                    + if variant_result.variant == BASELINE {
-                        " (current)"
-                    } else {
-                        ""
-                    }
-            })
-            .text("target", |variant_result| self.verdict(variant_result))
-            .group("recovery")
-            .number("p95", |variant_result| p95(variant_result))
-            .number("median", |variant_result| {
-                duration(variant_result.median_ms)
-            })
-            .number("n", |variant_result| variant_result.recoveries.len())
-            .group("")
-            .number("memory", |variant_result| {
-                bytes(variant_result.memory_bytes)
-            })
-            .number("p99", |variant_result| optional(variant_result.p99_ms))
-            .number("writes/s", |variant_result| {
-                variant_result
-                    .writes_per_s
-                    .map(|rate| count(rate.round() as u64))
-            })
-            .number("disk", |variant_result| bytes(variant_result.disk_bytes))
-            .number("written", |variant_result| {
-                bytes(variant_result.written_bytes)
-            })
-            .wide(true)
-            .number("log entries", |variant_result| {
-                variant_result.log.map(count)
-            });
-        let source = match self.design.method {
-            Method::Restarts => {
-                "These costs were measured once, while the state was written: small differences may be chance."
-            }
-            Method::Runs => "These costs are medians over the runs, faults included.",
-        };
-        let extrapolated = tested
-            .iter()
-            .filter(|variant_result| variant_result.is_extrapolated());
-        Section::new("tried", "Settings that were tried")
-            .push(rows)
-            .push_all(extrapolated.map(extrapolation_note))
-            .explain(format!(
-                "Memory and disk are those of the largest server, p99 is the request latency, and written is what all servers \
-                 wrote to disk. {source}"
-            ))
-    }
-
-    pub fn verdict(&self, variant_result: &VariantResult) -> Text {
-        let names = variant_result.misses.iter().filter_map(|miss| match miss {
+    pub fn verdict(&self, result: &VariantResult) -> Text {
+        let names = result.misses.iter().filter_map(|miss| match miss {
             Miss::Rto => Some("RTO"),
             Miss::Unbounded => None,
             Miss::Rpo => Some("RPO"),
@@ -366,15 +264,10 @@ impl<'a> DesignReport<'a> {
             Miss::P99 => Some("p99"),
             Miss::Disk => Some("disk"),
         });
-        let is_unpredictable_state = self
-            .sized
-            .is_some_and(|(_, tradeoff)| tradeoff.is_unpredictable);
         match Vec::from_iter(names) {
-            _ if self.found.chosen == Some(variant_result.variant) => {
-                badged(Tone::Good, "recommended")
-            }
-            _ if variant_result.misses == [Miss::Unbounded] => "unknown".into(),
-            names if names.is_empty() && is_unpredictable_state => "unknown".into(),
+            _ if self.found.chosen == Some(result.variant) => badged(Tone::Good, "recommended"),
+            _ if result.misses == [Miss::Unbounded] => "unknown".into(),
+            names if names.is_empty() && self.tradeoff.is_unpredictable => "unknown".into(),
             names if names.is_empty() => "met".into(),
             names => bad(format!("misses {}", names.join(", "))),
         }
@@ -383,16 +276,12 @@ impl<'a> DesignReport<'a> {
     pub fn conditions(&self) -> Section {
         let design = self.design;
         let load = design.is_laid_out().then(|| {
-            let load = format!(
+            format!(
                 "a state of {}, then values of {} at {} per second",
                 size(design.prefill_bytes),
                 size(self.tuning.write_bytes),
                 count(design.writes_per_s as u64)
-            );
-            match self.sized {
-                Some(_) => load,
-                None => format!("{} writes: {load}", count(design.writes)),
-            }
+            )
         });
         let mut settings = design
             .settings
@@ -401,61 +290,35 @@ impl<'a> DesignReport<'a> {
         let facts = Facts::default()
             .with_all(&design.conditions)
             .with_any("load", load)
-            .with_any("disk", self.tradeoff().and_then(|report| report.disk()));
+            .with_any("disk", self.disk());
         Section::new("conditions", "Conditions").push(facts.with("settings", settings.join(", ")))
-    }
-
-    pub fn method(&self) -> String {
-        let text = match (self.tradeoff(), self.design.method) {
-            (Some(report), _) => return report.method(),
-            (None, Method::Restarts) => {
-                "For each setting, a new cluster took the same writes and was killed when its log was about as long as it gets. In \
-                 each round, every cluster was restarted from a copy of its files, in random order, and timed until the first write \
-                 succeeded. The files were in the page cache, as after a process crash, and there was no load but probes. A final \
-                 run with clients checked the store for consistency."
-            }
-            (None, Method::Runs) => {
-                "In each round, every setting had one run, in random order. The runs of a round have the same seed, load, length \
-                 and fault times."
-            }
-        };
-        text.to_owned()
     }
 
     /// Returns the command that compares the two values of the main effect again.
     pub fn control(&self) -> Option<String> {
         let effect = self.found.effect(self.found.factor(self.design)?)?;
         let state = format!("{}KiB", self.design.prefill_bytes.div_ceil(1_024));
-        let (values, writes) = (
-            format!("--values={},{}", effect.from, effect.to),
-            self.design.writes.to_string(),
-        );
-        let size = match self.sized {
-            Some((sizing, _)) if sizing.source.is_some() => Vec::new(),
-            Some(_) => vec!["--state", &state],
-            None => vec!["--writes", &writes, "--prefill", &state],
+        let values = format!("--values={},{}", effect.from, effect.to);
+        let size = match self.sizing.source {
+            Some(_) => Vec::new(),
+            None => vec!["--prefill", &state],
         };
         let flags = shell::command(["--vary", &effect.of, &values].into_iter().chain(size));
         Some(format!("{} {flags}", self.design.control))
     }
 }
 
-fn bytes(bytes: Option<f64>) -> String {
-    bytes.map_or("-".to_owned(), |bytes| size(bytes as u64))
-}
-
-pub(super) fn p95(variant_result: &VariantResult) -> String {
-    let is_lower_bound =
-        variant_result.is_censored() || variant_result.misses.contains(&Miss::Unbounded);
+pub(super) fn p95(result: &VariantResult) -> String {
+    let is_lower_bound = result.is_censored() || result.misses.contains(&Miss::Unbounded);
     let bound = if is_lower_bound { "≥ " } else { "" };
-    format!("{bound}{}", duration(variant_result.p95_ms))
+    format!("{bound}{}", duration(result.p95_ms))
 }
 
-pub(super) fn extrapolation_note(variant_result: &VariantResult) -> Text {
+pub(super) fn extrapolation_note(result: &VariantResult) -> Text {
     Text::from(format!(
         "{}: {} of its {} are extrapolated, because its log can grow longer than it was.",
-        variant_result.name,
-        duration(variant_result.computed_ms),
-        p95(variant_result)
+        result.name,
+        duration(result.computed_ms),
+        p95(result)
     ))
 }

@@ -1,9 +1,10 @@
 //! The trade-off plot: recovery time, recovery point and each cost, in panels that share the interval axis.
 
+use super::Report;
 use crate::amounts::{count, duration, size};
 use crate::report::draw::{Axis, Canvas, Color, Font, Frame, Line, Plot, Side};
-use crate::sweep::{Scenario, Spread, WaitTime};
-use crate::tune::{ControlledExperiment, Factor, Tradeoff, TradeoffPoint, Tuning, VariantResult};
+use crate::sweep::{Spread, WaitTime};
+use crate::tune::{TradeoffPoint, Tuning, VariantResult};
 
 const WIDTH: i32 = 480;
 const LEFT: i32 = 72;
@@ -40,13 +41,9 @@ enum Unit {
 }
 
 /// Returns `None` unless at least two intervals were measured. A state whose recovery is only predicted gets its own panel.
-pub(super) fn plot(
-    tuning: &Tuning,
-    tradeoff: &Tradeoff,
-    experiment: &ControlledExperiment,
-    factor: &Factor,
-    (measured_bytes, predicted_bytes): (u64, Option<u64>),
-) -> Option<Plot> {
+pub(super) fn plot(report: &Report<'_>) -> Option<Plot> {
+    let (tuning, tradeoff, experiment) = (report.tuning, report.tradeoff, report.found);
+    let (factor, predicted_bytes) = (experiment.factor(report.design)?, report.predicted_state());
     let measured = Vec::from_iter(tradeoff.points.iter().filter_map(|point| {
         let number = factor.level_of(point.variant)?.number?;
         Some((number, point, experiment.variant(point.variant)?))
@@ -92,7 +89,7 @@ pub(super) fn plot(
             columns: &columns,
             recommended: experiment.chosen,
         };
-        panels.recovery_time(tuning, measured_bytes, predicted_bytes.is_none());
+        panels.recovery_time(report, predicted_bytes.is_none());
         if let Some(bytes) = predicted_bytes {
             panels.predicted_time(tuning, bytes);
         }
@@ -214,7 +211,7 @@ impl Panels<'_> {
     }
 
     /// Draws the recoveries of the measured state. The target applies to them only if that is the user's size.
-    fn recovery_time(&mut self, tuning: &Tuning, state_bytes: u64, has_target: bool) {
+    fn recovery_time(&mut self, report: &Report<'_>, has_target: bool) {
         let p95 = |column: &Column| {
             column.tested.p95_ms
                 - if has_target {
@@ -224,7 +221,7 @@ impl Panels<'_> {
                 }
         };
         let columns = self.columns;
-        let is_lag = tuning.after == Scenario::Lag;
+
         let mut key = vec![("p95", Color::Blue), ("each recovery", Color::Muted)];
         if columns.iter().any(|column| column.point.warm_ms.is_some()) {
             key.push(("warm median", Color::Amber));
@@ -240,16 +237,18 @@ impl Panels<'_> {
                 .map(|recovery| recovery.reading().known());
             recoveries.chain([p95(column)]).chain(column.point.warm_ms)
         });
-        let title = if is_lag {
-            "Catch-up time (RTO)"
-        } else {
-            "Cold recovery time (RTO)"
+        let title = match report.design.prefill_bytes {
+            0 => format!("{} (RTO)", report.measured_time()),
+            bytes => format!(
+                "{} (RTO), measured at {}",
+                report.measured_time(),
+                size(bytes)
+            ),
         };
-        let title = format!("{title}, measured at {}", size(state_bytes));
         let y = self.begin(
             (&title, RECOVERY_PANEL_HEIGHT, Unit::Milliseconds),
             times,
-            tuning.target.rto_ms.filter(|_| has_target),
+            report.tuning.target.rto_ms.filter(|_| has_target),
         );
         for column in columns {
             for reading in column

@@ -1,7 +1,7 @@
 //! Explains the answer of a tuning: why a setting is recommended, where the recovery time goes, and what a power loss takes.
 
+use super::Report;
 use super::controlled::targets;
-use super::tradeoff::TradeoffReport;
 use crate::amounts::{count, duration, optional, size};
 use crate::report::document::{Rows, Section, code};
 use crate::report::recommendation::Wording;
@@ -18,7 +18,7 @@ pub(super) fn lost(time: WaitTime) -> String {
     }
 }
 
-impl TradeoffReport<'_> {
+impl Report<'_> {
     pub fn point(&self, variant: usize) -> Option<&TradeoffPoint> {
         self.tradeoff
             .points
@@ -28,7 +28,7 @@ impl TradeoffReport<'_> {
 
     /// Returns the recommendation with its reason, and its evidence.
     pub fn recommendation(&self, chosen: &VariantResult) -> Vec<String> {
-        let (name, targets) = (&chosen.name, targets(self.base.tuning));
+        let (name, targets) = (&chosen.name, targets(self.tuning));
         let advice = if chosen.variant == BASELINE {
             format!(
                 "Keep {name}: it meets {targets}, and no other value that does was measured to be better."
@@ -38,7 +38,7 @@ impl TradeoffReport<'_> {
         } else {
             format!("Use {name}: it meets {targets}, and the current setting does not.")
         };
-        [vec![advice], self.base.evidence(chosen)].concat()
+        [vec![advice], self.evidence(chosen)].concat()
     }
 
     fn gains(&self, chosen: usize) -> Option<String> {
@@ -72,7 +72,7 @@ impl TradeoffReport<'_> {
 
     /// Returns sentences about the parts of a recovery, with the recommended or else the current setting.
     pub fn time_sentences(&self) -> Vec<String> {
-        let point = self.point(self.base.found.chosen.unwrap_or(BASELINE));
+        let point = self.point(self.found.chosen.unwrap_or(BASELINE));
         let Some((point, parts)) = point.and_then(|point| Some((point, point.breakdown.as_ref()?)))
         else {
             return Vec::new();
@@ -96,6 +96,16 @@ impl TradeoffReport<'_> {
                 duration(replay_ms)
             )
         }));
+        if parts.replay_ms.is_none()
+            && let [shortest, _, ..] = &self.tradeoff.points[..]
+            && shortest.interval_writes.is_some()
+            && let Some(parts) = &shortest.breakdown
+        {
+            lines.push(format!(
+                "Starting and loading the state takes {} even with the shortest log.",
+                duration(parts.one_server_ms)
+            ));
+        }
         if parts.read_bytes == Some(0.0) && !self.sizing.is_in_memory && !self.sizing.is_throttled()
         {
             lines.push(
@@ -107,7 +117,7 @@ impl TradeoffReport<'_> {
     }
 
     pub fn loss_sentence(&self) -> Option<String> {
-        let point = self.point(self.base.found.chosen.unwrap_or(BASELINE))?;
+        let point = self.point(self.found.chosen.unwrap_or(BASELINE))?;
         let Some(time) = point.power_loss else {
             let why = self.sizing.why_no_power_loss.as_ref()?;
             return Some(format!("The RPO was not measured: {why}."));

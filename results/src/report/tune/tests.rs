@@ -173,12 +173,12 @@ fn the_rpo_bounds_the_interval_if_only_checkpoints_are_durable() {
 }
 
 #[test]
-fn the_page_has_one_script_and_escapes_text() {
+fn the_page_plots_the_runs_and_escapes_text() {
     let tuning = tuning();
     let page = page(&tuning, &TuningResult::explained(&tuning));
-    assert_eq!(page.matches("<script").count(), 1);
-    assert!(page.contains("script-src 'sha256-") && !page.contains("<b>"));
-    assert!(page.contains("type=\"range\""));
+    assert!(!page.contains("<script") && !page.contains("<b>"));
+    assert!(page.contains("Recovery time (RTO)") && page.contains("recommended"));
+    assert!(!page.contains("Effects on"));
 }
 
 #[test]

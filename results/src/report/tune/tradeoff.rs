@@ -1,41 +1,40 @@
-//! The report sections of a tuning with a [`Sizing`]: recovery times, costs, the plot and the prediction.
+//! The measurements in the report of a tuning: recovery times, costs, the plot and the prediction.
 
-use super::controlled::{DesignReport, p95};
-use super::curve;
+use super::controlled::p95;
+use super::{Report, curve};
 use crate::amounts::{count, duration, optional, pluralize, size};
 use crate::analysis::tune::prediction::TOLERANCE;
-use crate::report::document::{Block, Document, Rows, Section, Text, bad, code, good};
+use crate::report::document::{Block, Rows, Section, Text, bad, code, good};
+use crate::report::effects;
 use crate::report::sweep::wording::percent;
 use crate::sweep::{Scenario, Spread};
-use crate::tune::{Dimension, FitCheck, Sizing, Tradeoff, Tuning, VariantResult};
+use crate::tune::{Dimension, FitCheck, Method, VariantResult};
 use itertools::Itertools;
 use maud::PreEscaped;
 
-impl Tradeoff {
-    /// Returns the report of the tuning.
-    pub fn document(&self, tuning: &Tuning, sizing: &Sizing) -> Document {
-        super::document::build(tuning, &self.answer, Some((sizing, self)))
-    }
-
-    /// Returns the first sentence of the report.
-    pub fn sentence(&self, tuning: &Tuning, sizing: &Sizing) -> String {
-        super::wording::sentences(tuning, &self.answer, Some((sizing, self))).swap_remove(0)
-    }
-}
-
-pub(super) struct TradeoffReport<'a> {
-    pub base: &'a DesignReport<'a>,
-    pub sizing: &'a Sizing,
-    pub tradeoff: &'a Tradeoff,
-}
-
-impl TradeoffReport<'_> {
+impl Report<'_> {
     fn is_lag(&self) -> bool {
-        self.base.tuning.after == Scenario::Lag
+        self.tuning.after == Scenario::Lag
+    }
+
+    /// Returns whether each recovery was a restart that read its files from disk.
+    fn is_cold_restart(&self) -> bool {
+        self.design.method == Method::Restarts && !self.is_lag() && !self.sizing.is_converted
+    }
+
+    /// Returns the name of the time that is checked against the RTO.
+    pub fn measured_time(&self) -> &'static str {
+        if self.is_lag() {
+            "Catch-up time"
+        } else if self.is_cold_restart() {
+            "Cold recovery time"
+        } else {
+            "Recovery time"
+        }
     }
 
     fn is_reduced(&self) -> bool {
-        self.base.design.prefill_bytes < self.sizing.state_bytes
+        self.design.prefill_bytes < self.sizing.state_bytes
     }
 
     /// Returns the size of the requested state if the 95th percentiles are predictions for it.
@@ -55,14 +54,14 @@ impl TradeoffReport<'_> {
             format!(
                 "No recommendation for a state of {}: only {} could be measured, and {reason}. Start a new tuning with a longer --for.",
                 size(self.sizing.state_bytes),
-                size(self.base.design.prefill_bytes),
+                size(self.design.prefill_bytes),
             )
         })
     }
 
     /// Returns sentences about the conditions of the measurement, and the prediction.
-    pub fn sentences(&self) -> Vec<String> {
-        let (design, prediction) = (self.base.design, &self.tradeoff.prediction);
+    pub fn measurement_sentences(&self) -> Vec<String> {
+        let (design, prediction) = (self.design, &self.tradeoff.prediction);
         if self.tradeoff.points.is_empty() {
             return Vec::new();
         }
@@ -71,6 +70,10 @@ impl TradeoffReport<'_> {
                 "a follower that was down for {}",
                 duration(self.sizing.away_s * 1e3)
             )
+        } else if design.method == Method::Runs {
+            "faults in whole runs of all servers".to_owned()
+        } else if self.sizing.is_converted {
+            "warm restarts of all servers on one machine".to_owned()
         } else if self.sizing.is_in_memory {
             "restarts from a file system in memory, which cannot be cold".to_owned()
         } else if self.sizing.is_remote {
@@ -97,7 +100,7 @@ impl TradeoffReport<'_> {
             .iter()
             .filter(|check| check.of == Dimension::StateSize);
         let worst = checks.max_by(|a, b| a.error.abs().total_cmp(&b.error.abs()));
-        let variant = self.base.found.chosen.unwrap_or(crate::tune::BASELINE);
+        let variant = self.found.chosen.unwrap_or(crate::tune::BASELINE);
         let predicted = prediction
             .recoveries
             .iter()
@@ -109,7 +112,7 @@ impl TradeoffReport<'_> {
         match worst {
             Some(worst) if !predicted.is_empty() => lines.push(format!(
                 "Predicted median recovery with {}: {}. On measurements that it had not seen, the fit was off by at most {}.",
-                self.base.found.variant(variant).map_or("", |row| &row.name),
+                self.found.variant(variant).map_or("", |row| &row.name),
                 predicted.join(", "),
                 percent(worst.error.abs())
             )),
@@ -135,12 +138,21 @@ impl TradeoffReport<'_> {
     }
 
     pub fn sections(&self) -> Vec<Section> {
+        if self.found.tested.is_empty() {
+            return Vec::new();
+        }
+        let mut effects = Section::new("effects", "Effects on recovery time");
+        if !self.found.effects.is_empty() {
+            let rows = effects::columns(Rows::new(&self.found.effects), |effect| *effect);
+            effects = effects.push_detail(rows).explain(effects::HOW_TO_READ);
+        }
         vec![
             self.recoveries(),
             self.time_section(),
             self.plot(),
             self.costs(),
             self.prediction(),
+            effects,
         ]
     }
 
@@ -150,13 +162,19 @@ impl TradeoffReport<'_> {
             .tradeoff
             .points
             .iter()
-            .filter_map(|point| self.base.found.variant(point.variant));
+            .filter_map(|point| self.found.variant(point.variant));
         let tested = Vec::from_iter(on_curve);
         let rows = Rows::new(tested.iter().copied())
             .stacked()
             .text("setting", |row| self.label(row))
-            .text("target", |row| self.base.verdict(row));
-        let measured = if self.is_lag() { "catch-up" } else { "cold" };
+            .text("target", |row| self.verdict(row));
+        let measured = if self.is_lag() {
+            "catch-up"
+        } else if self.is_cold_restart() {
+            "cold"
+        } else {
+            ""
+        };
         let rows = match self.predicted_state() {
             Some(_) => rows.number("predicted p95", |row| p95(row)).group(measured),
             None => rows.group(measured).number("p95", |row| p95(row)),
@@ -170,6 +188,8 @@ impl TradeoffReport<'_> {
                 let (transfers, known) = point(row)?.snapshot_transfers?;
                 Some(format!("{transfers} of {known}"))
             })
+        } else if self.design.method == Method::Runs {
+            rows
         } else {
             rows.number("warm", |row| {
                 optional(point(row).and_then(|point| point.warm_ms))
@@ -190,6 +210,8 @@ impl TradeoffReport<'_> {
             .push_all(extrapolated.map(|row| super::controlled::extrapolation_note(row)))
             .explain(if self.is_lag() {
                 "The time runs from the start of the follower until it has applied every write that it missed."
+            } else if !self.is_cold_restart() {
+                "The 95th percentile is checked against the target."
             } else {
                 "The time runs from the start of all servers until the first write succeeds. A cold restart reads its files from \
                  disk, as after a reboot, and is checked against the target. The warm time is the median with the files in the page \
@@ -198,7 +220,7 @@ impl TradeoffReport<'_> {
     }
 
     fn label(&self, row: &VariantResult) -> Text {
-        let factor = self.base.found.factor(self.base.design);
+        let factor = self.found.factor(self.design);
         let level = factor
             .filter(|factor| factor.unit.is_some())
             .and_then(|factor| factor.level_of(row.variant));
@@ -222,16 +244,8 @@ impl TradeoffReport<'_> {
 
     fn plot(&self) -> Section {
         let section = Section::new("curve", "The trade-off");
-        let DesignReport {
-            tuning,
-            found,
-            design,
-            ..
-        } = self.base;
-        let factor = found.factor(design);
-        let sizes = (design.prefill_bytes, self.predicted_state());
-        match factor.and_then(|factor| curve::plot(tuning, self.tradeoff, found, factor, sizes)) {
-            Some(plot) => section
+        match curve::plot(self) {
+Some(plot) => section
                 .push_detail(Block::Drawn(PreEscaped(plot.within(480, 1.4)), Vec::new()))
                 .explain(
                     "Checkpoints become rarer to the right. Vertical bars are the ranges of the cost table. A triangle is a lower \
@@ -263,7 +277,11 @@ impl TradeoffReport<'_> {
         let note = outlasts.then_some(
             "* The interval is longer than the measured load, so these costs may not include a checkpoint.",
         );
-        Section::new("costs", "Costs").push(rows).push_all(note).explain(format!(
+        let section = Section::new("costs", "Costs").push(rows).push_all(note);
+        if self.sizing.unpaced_writes == 0 {
+            return section.explain("These are medians over the loads of each setting. Small differences may be chance.");
+        }
+        section.explain(format!(
             "Every setting got {} writes at full speed, which gave the throughput, and then {} at the write rate, which gave the \
              latency and the bytes that all servers wrote. These have their range over consecutive windows of the load. Memory and \
              disk are the peak of the largest server, with the range over all that were measured. Settings are loaded one after the other, so \
@@ -280,7 +298,7 @@ impl TradeoffReport<'_> {
             return section;
         }
         let held_out = |check: &FitCheck| match check.of {
-            Dimension::StateSize => size(self.base.design.prefill_bytes) + " from smaller states",
+            Dimension::StateSize => size(self.design.prefill_bytes) + " from smaller states",
             Dimension::LogLength => "its log from shorter logs".to_owned(),
         };
         let checks = Rows::new(&prediction.checks)
@@ -316,6 +334,9 @@ impl TradeoffReport<'_> {
     }
 
     pub fn method(&self) -> String {
+        if self.design.method == Method::Runs {
+            return "In each round, every setting had one run, in random order, with the same seed, load, length and fault times.".into();
+        }
         let trial = if self.is_lag() {
             "a follower was killed, the others took the writes of its absence, and it was started again with a cold page cache. \
              The first absence includes a checkpoint, and later ones move through the checkpoint cycle"

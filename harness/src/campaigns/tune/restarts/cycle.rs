@@ -1,7 +1,7 @@
 //! Finds the end of a checkpoint cycle by watching the checkpoints. A store's timer rarely keeps to its setting exactly.
 
 use super::{Restarts, overwrites, state_timeout};
-use crate::campaigns::tune::design::sized::LOG_FILL;
+use crate::campaigns::tune::design::LOG_FILL;
 use crate::exit::Result;
 use crate::run::prefill::Writes;
 use crate::run::prepare::ValidatedSpec;

@@ -1,7 +1,7 @@
 //! Observes the running cluster: its leader, its log, its use of memory and disk, and whether it is idle.
 
 use super::{IDLE, Restarts, SAMPLE_INTERVAL, applied, state_timeout, status};
-use crate::campaigns::tune::design::sized::writes_in;
+use crate::campaigns::tune::design::writes_in;
 use crate::exit::Result;
 use crate::run::prepare::ValidatedSpec;
 use crate::run::servers;

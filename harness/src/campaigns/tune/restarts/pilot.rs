@@ -1,21 +1,23 @@
 //! Measures what a plan needs to know: the speed of the store, and the free resources of the machines.
 
 use super::{IDLE, Restarts, state_timeout};
-use crate::campaigns::tune::design::Speed;
-use crate::campaigns::tune::design::sized::Capacity;
+use crate::campaigns::tune::design::{Capacity, Speed};
 use crate::campaigns::tune::page_cache::{self, PageCache};
 use crate::campaigns::tune::{first_write, mirror};
 use crate::exit::{At as _, Failure, Result};
 use crate::run::prefill::{VALUE, Writes};
 use crate::run::prepare::ValidatedSpec;
 use crate::run::{READY_TIMEOUT, machine};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use testbed::files;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 /// Duration of the pilot load, and its number of keys.
 const PILOT_TIME: Duration = Duration::from_secs(3);
 const PILOT_KEYS: u64 = 1_000;
+/// The load first runs for this long, in which client programs start and connect.
+const WARM_UP: Duration = Duration::from_secs(1);
 /// Maximum size of the state that the pilot loads.
 const MAX_PILOT_BYTES: u64 = 128 << 20;
 const MIN_RESTART_SAMPLE_BYTES: f64 = (32 << 20) as f64;
@@ -24,7 +26,7 @@ const AMPLIFICATION: (f64, f64) = (1.1, 2.0);
 
 impl Restarts {
     /// Starts a cluster, and measures how long that takes and how fast it accepts writes.
-    pub(super) async fn measure_speed(&self, checked: &ValidatedSpec) -> Result<Speed> {
+    async fn measure_speed(&self, checked: &ValidatedSpec) -> Result<Speed> {
         let (system, start) = (checked.system.as_ref(), Instant::now());
         self.deploy(system).await?;
         system.ready(READY_TIMEOUT).await?;
@@ -33,12 +35,19 @@ impl Restarts {
             count: u64::MAX,
             ..Writes::filling(PILOT_KEYS * VALUE, checked.spec.deadline.0)
         };
-        if let Ok(failed) = timeout(PILOT_TIME, self.send(system, &writes, PILOT_TIME)).await {
-            failed?;
-        }
+        let counting = async {
+            sleep(WARM_UP).await;
+            let before = writes.begun.load(Ordering::Relaxed);
+            sleep(PILOT_TIME).await;
+            writes.begun.load(Ordering::Relaxed) - before
+        };
+        let count = tokio::select! {
+            count = counting => count,
+            Err(failure) = self.send(system, &writes, PILOT_TIME) => return Err(failure),
+        };
         Ok(Speed {
             deploy_s,
-            most_per_s: writes.begun.into_inner() as f64 / PILOT_TIME.as_secs_f64(),
+            most_per_s: count.max(writes.clients as u64) as f64 / PILOT_TIME.as_secs_f64(),
         })
     }
 
@@ -70,7 +79,10 @@ impl Restarts {
         }
         let largest = async || self.data_bytes().await.into_iter().max().unwrap_or(0);
         let (empty_bytes, start) = (largest().await, Instant::now());
-        let writes = Writes::filling(spec.prefill.0.min(MAX_PILOT_BYTES), spec.deadline.0);
+        let writes = Writes::filling(
+            spec.prefill.0.clamp(VALUE, MAX_PILOT_BYTES),
+            spec.deadline.0,
+        );
         if let Ok(done) = timeout(load_time.max(PILOT_TIME), self.load(checked, &writes)).await {
             done?;
         }

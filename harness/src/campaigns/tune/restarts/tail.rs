@@ -6,9 +6,8 @@
 
 use super::observe::Log;
 use super::{POLL_INTERVAL, Restarts, nominal_time, overwrites};
-use crate::campaigns::tune::design::number_of;
-use crate::campaigns::tune::design::sized::{
-    CYCLES_TO_ALIGN, LOG_FILL, is_time, longest_variant, target_log, writes_per_unit,
+use crate::campaigns::tune::design::{
+    CYCLES_TO_ALIGN, LOG_FILL, is_time, longest_variant, number_of, target_log, writes_per_unit,
 };
 use crate::exit::Result;
 use crate::progress::Progress;
@@ -23,7 +22,7 @@ use results::tune::{Design, LoadCosts, Sizing, Tuning};
 use std::cell::Cell;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use systems::IntervalSetting;
+use systems::{IntervalSetting, Unit};
 use testbed::files;
 use tokio::time::{Instant, sleep};
 use workloads::seed::derive;
@@ -32,6 +31,10 @@ use workloads::seed::derive;
 const WINDOWS: u64 = 6;
 /// A log is long enough at this share of its target.
 const MIN_FILL: f64 = 0.9;
+/// A log beyond this multiple of its interval grew while a checkpoint raced with the load at full speed.
+const MAX_FILL: f64 = 1.25;
+/// Such a log gets this share of the interval at a time, so that the next checkpoint completes without load.
+const DRAIN_STEP: f64 = 0.3;
 /// A checkpoint that comes early empties the log, which is then filled again, up to this many times.
 const MAX_FILL_ATTEMPTS: u32 = 8;
 /// Further attempts aim below the longest log so far, because the store evidently does not keep to its interval.
@@ -132,6 +135,7 @@ impl Writer<'_> {
         let mut costs = LoadCosts::default();
         costs.writes_per_s = unpaced
             .windows(2)
+            .filter(|pair| pair[1].writes > pair[0].writes)
             .map(|pair| speed(&pair[0], &pair[1]))
             .collect();
         let windows = latencies.chunks(latencies.len().div_ceil(WINDOWS as usize).max(1));
@@ -161,6 +165,11 @@ impl Writer<'_> {
             setting,
             ..
         } = self.tail;
+        if sizing.is_converted {
+            // Its intervals were chosen so that the load ends just before a checkpoint.
+            self.restarts.settle(self.checked).await;
+            return Ok(self.restarts.log(self.checked).await);
+        }
         let state_bytes = self.checked.spec.prefill.0;
         let settings = self.checked.settings();
         let number = settings
@@ -195,7 +204,7 @@ impl Writer<'_> {
         } else {
             Writes::filling(state_bytes, Duration::ZERO).count
         };
-        let (mut attempt, peak) = (0, Cell::new(0.0));
+        let (mut attempt, mut drain_steps, peak) = (0, 0, Cell::new(0.0));
         loop {
             self.maintenance.once().await;
             self.restarts.settle(self.checked).await;
@@ -216,6 +225,35 @@ impl Writer<'_> {
             let length = log.map_or(written as f64 % interval.unwrap_or(f64::INFINITY), |log| {
                 log.writes as f64
             });
+            if let Some(interval) = interval
+                && log.is_some_and(|log| log.bytes.is_some())
+            {
+                if length > MAX_FILL * interval && drain_steps < MAX_FILL_ATTEMPTS {
+                    drain_steps += 1;
+                    self.write(
+                        "await a checkpoint",
+                        (DRAIN_STEP * interval).ceil() as u64,
+                        None,
+                    )
+                    .await?;
+                    continue;
+                }
+                // A write may add far more than its size, such as a whole page. The planned writes then fill more than the planned log.
+                let (full, left) = (
+                    MIN_FILL * interval,
+                    (longest as u64).saturating_sub(self.written.get()),
+                );
+                if setting.unit == Unit::Bytes
+                    && attempt == 0
+                    && target.max(length) < full
+                    && left > 0
+                {
+                    attempt += 1;
+                    self.write_until("fill the log", left, None, self.await_log(full, &peak))
+                        .await?;
+                    continue;
+                }
+            }
             if length >= MIN_FILL * target || attempt == MAX_FILL_ATTEMPTS {
                 return Ok(log);
             }

@@ -1,11 +1,11 @@
 //! The trials that need no state: whether one server runs alone, the cost of an election, and the writes that a power loss takes.
 
 use super::Trials;
-use crate::campaigns::tune::design::sized::{MAX_CYCLE_SHARE, is_time};
+use crate::campaigns::tune::design::{MAX_CYCLE_SHARE, is_time};
 use crate::campaigns::tune::restarts::{Moment, Restarts};
 use crate::exit::Result;
 use results::sweep::{Repeat, WaitTime};
-use results::tune::{BASELINE, Level, Purpose, Sample, Sizing};
+use results::tune::{BASELINE, Level, Purpose, Sample};
 use std::time::Duration;
 
 /// Share of the time budget for the empty restarts of one cluster.
@@ -28,9 +28,7 @@ impl Trials<'_> {
             self.note(&format!(
                 "timing all servers together, because one does not work alone: {failure}"
             ));
-            if let Some(sizing) = &mut self.sizing {
-                sizing.is_isolated = false;
-            }
+            self.sizing.is_isolated = false;
             restarts.reset(self.timed_nodes()).await?;
         }
         Ok(())
@@ -52,7 +50,7 @@ impl Trials<'_> {
             .map(|level| level.variant);
         let budget = Duration::from_secs_f64(RESTARTS_SHARE * self.tuning.budget_s);
         for variant in Vec::from_iter([BASELINE].into_iter().chain(others)) {
-            let mut samples = self.sizing.iter().flat_map(|sizing| &sizing.samples);
+            let mut samples = self.sizing.samples.iter();
             if samples.any(|sample| matches!(sample, Sample::EmptyRestarts { variant: of, .. } if *of == variant)) {
                 continue;
             }
@@ -79,12 +77,10 @@ impl Trials<'_> {
         let tuned = self.design.factors.first();
         for level in tuned.map_or(Vec::new(), |factor| factor.levels.clone()) {
             // A tuning without `clusters` was planned before power losses were, and has no time for them.
-            let is_due = |sizing: &Sizing| {
-                sizing.clusters.is_some()
-                    && sizing.why_no_power_loss.is_none()
-                    && sizing.power_loss(level.variant).is_none()
-            };
-            if !self.sizing.as_ref().is_some_and(is_due) {
+            if self.sizing.clusters.is_none()
+                || self.sizing.why_no_power_loss.is_some()
+                || self.sizing.power_loss(level.variant).is_some()
+            {
                 continue;
             }
             self.note(&format!(
@@ -96,10 +92,8 @@ impl Trials<'_> {
                 Err(failure) => {
                     let why = format!("with {}, {failure}", self.name(level.variant));
                     self.note(&format!("cannot measure the RPO: {why}"));
-                    if let Some(sizing) = &mut self.sizing {
-                        sizing.why_no_power_loss = Some(why);
-                        sizing.write(self.engine.store.path())?;
-                    }
+                    self.sizing.why_no_power_loss = Some(why);
+                    self.sizing.write(self.engine.store.path())?;
                     restarts.reset(self.timed_nodes()).await?;
                 }
             }

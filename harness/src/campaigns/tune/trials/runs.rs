@@ -2,18 +2,18 @@
 
 use super::Trials;
 use crate::campaigns::sweep::executor::RunRequest;
-use crate::campaigns::sweep::grid::title;
+
 use crate::campaigns::sweep::schedule::{self, QUIET};
 use crate::campaigns::sweep::spec::SweepSpec;
-use crate::campaigns::tune::design::sized::MAX_CHECK_STATE_BYTES;
-use crate::campaigns::tune::plan;
+use crate::campaigns::tune::design::MAX_CHECK_STATE_BYTES;
+
 use crate::campaigns::tune::steps::CHECK_S;
 use crate::exit::{Failure, Result};
-use crate::run::prepare::{self, ValidatedSpec};
-use crate::spec::{Setting, Span};
-use results::sweep::{Cell, Durability, Interval, Repeat, Scenario, WaitTime};
+
+use crate::spec::Span;
+use results::sweep::{Cell, Durability, Scenario, WaitTime};
 use results::trials;
-use results::tune::{BASELINE, Purpose, Sizing};
+use results::tune::{Method, Purpose, Sizing};
 use std::time::Duration;
 
 /// Minimum seconds between two faults of a run.
@@ -37,7 +37,7 @@ impl Trials<'_> {
             || system
                 .storage()
                 .is_some_and(|storage| !storage.permitted_losses().is_empty());
-        let undeclared = self.sizing.as_ref().filter(|_| !is_declared);
+        let undeclared = (!is_declared).then_some(&self.sizing);
         let lost = undeclared.and_then(|sizing| sizing.power_loss(variant));
         if undeclared.is_some_and(Sizing::keeps_only_checkpoints) {
             self.note("the check has no fault, because this store keeps only its checkpoints");
@@ -80,36 +80,21 @@ impl Trials<'_> {
         };
         let spacing = Duration::from_secs_f64((load_s / f64::from(faults)).max(FAULT_S));
         let mut checked = self.checked(variant)?;
-        if self.sizing.is_some() {
+        if self.design.method == Method::Restarts {
             checked.spec.prefill.0 = checked.spec.prefill.0.min(MAX_CHECK_STATE_BYTES);
         }
         if let Some(background) = &mut checked.spec.background {
             background.rate = self.design.writes_per_s as u64;
         }
-        let mut cell = Cell {
+        let (mut spec, guarantees) = (checked.spec, checked.system.guarantees());
+        let cell = Cell {
             scenario,
             wanted: faults,
+            interval: guarantees.interval,
+            durability: guarantees.durability,
             ..self.cell(variant)
         };
-        let pauses = (spacing / 2, spacing / 3);
-        match self.make(checked, &mut cell, pauses, seed).await? {
-            Some(repeat) => self.append(Some(purpose), self.number(variant), cell, repeat),
-            None => Ok(()),
-        }
-    }
-
-    /// Executes the run of a cell, and fills in the cell's interval and durability. Faults are between `gap` and `gap +
-    /// spread` apart. Returns `None` if the run was interrupted.
-    async fn make(
-        &mut self,
-        checked: ValidatedSpec,
-        cell: &mut Cell,
-        (gap, spread): (Duration, Duration),
-        seed: u64,
-    ) -> Result<Option<Repeat>> {
-        let (mut spec, guarantees) = (checked.spec, checked.system.guarantees());
-        cell.interval = cell.interval.or(guarantees.interval);
-        cell.durability = guarantees.durability;
+        let (gap, spread) = (spacing / 2, spacing / 3);
         let pace = SweepSpec {
             warmup: Span(Duration::from_secs(1)),
             gap: Span(gap),
@@ -120,43 +105,13 @@ impl Trials<'_> {
         spec.quiet.0 = spec.quiet.0.min(QUIET);
         (spec.schedule, spec.time) = (planned.faults, planned.time);
         let wanted = RunRequest {
-            cell,
+            cell: &cell,
             number: 1,
             faults: cell.wanted,
             seed,
             expected: planned.expected,
         };
-        self.executor.make(self.session, spec, wanted).await
-    }
-
-    /// Resumes a tuning that an earlier version started without a design.
-    pub(super) async fn without_design(&mut self) -> Result<()> {
-        while let Some(trial) = plan::next(&self.tuning, self.executor.total(Duration::ZERO)) {
-            let tuning = &self.tuning;
-            let value = match (trial.number, &self.engine.never) {
-                (None, Some(never)) => never.clone(),
-                (number, _) => tuning.unit.text(number.unwrap_or(tuning.to)),
-            };
-            let mut cell = Cell {
-                scenario: trial.scenario,
-                settings: [(tuning.setting.clone(), value.clone())].into(),
-                interval: trial.number.is_none().then_some(Interval::Never),
-                wanted: trial.faults,
-                ..self.cell(BASELINE)
-            };
-            let mut spec = self.engine.base.clone();
-            spec.settings.insert(tuning.setting.clone(), Setting(value));
-            let checked = prepare::check(spec, self.engine.binary.clone())?;
-            let run = format!("run {}", cell.number);
-            let title = title(cell.scenario, &cell.settings);
-            self.note(&format!("{run}, {}: {title}", trial.why));
-            let seed = workloads::seed::derive(tuning.seed, &run) % 1_000_000_000;
-            let pauses = (trial.gap, trial.spread);
-            match self.make(checked, &mut cell, pauses, seed).await? {
-                Some(repeat) => self.append(None, trial.number, cell, repeat)?,
-                None => break,
-            }
-        }
-        Ok(())
+        let repeat = self.executor.make(self.session, spec, wanted).await?;
+        repeat.map_or(Ok(()), |repeat| self.append(purpose, variant, cell, repeat))
     }
 }

@@ -2,7 +2,7 @@
 
 use super::Trials;
 use crate::campaigns::tune::cache::Cache;
-use crate::campaigns::tune::design::sized::is_time;
+use crate::campaigns::tune::design::is_time;
 use crate::campaigns::tune::page_cache::PageCache;
 use crate::campaigns::tune::restarts::{Absence, Restart, Restarts, Tail, state_timeout};
 use crate::exit::Result;
@@ -11,7 +11,7 @@ use crate::spec::{Setting, Size, Span};
 use itertools::Itertools;
 use results::sweep::{Recovered, Repeat, Scenario, WaitTime};
 use results::trials;
-use results::tune::{BASELINE, Purpose, Sample, Sizing};
+use results::tune::{BASELINE, Purpose, Sample};
 use std::time::Duration;
 use systems::{IntervalSetting, Unit};
 
@@ -23,17 +23,18 @@ const LOADING_INTERVAL: u64 = 1_000;
 impl Trials<'_> {
     /// Returns the slot of each cluster of a variant.
     pub(super) fn slots(&self, variant: usize) -> Vec<usize> {
-        let clusters = self.sizing.as_ref().map_or(1, Sizing::cluster_count) as usize;
+        let clusters = self.sizing.cluster_count() as usize;
         Vec::from_iter((0..clusters).map(|cluster| variant + cluster * self.design.variants.len()))
     }
 
     /// Returns whether all variants can start from one base state.
     pub(super) fn is_clonable(&self, checked: &ValidatedSpec) -> bool {
         let varied = self.design.only.as_deref().unwrap_or(&self.tuning.setting);
-        checked
-            .system
-            .tunable()
-            .is_some_and(|tunable| !tunable.is_part_of_state(varied))
+        !self.sizing.is_converted
+            && checked
+                .system
+                .tunable()
+                .is_some_and(|tunable| !tunable.is_part_of_state(varied))
     }
 
     /// Returns the spec with which a base state is loaded, and the number of writes that trigger a checkpoint under it.
@@ -62,12 +63,8 @@ impl Trials<'_> {
     }
 
     /// Provides the base state of every size in the plan. Each is loaded on top of the next smaller one.
-    async fn provide_bases(
-        &self,
-        restarts: &Restarts,
-        sizing: &Sizing,
-        setting: IntervalSetting,
-    ) -> Result<()> {
+    async fn provide_bases(&self, restarts: &Restarts, setting: IntervalSetting) -> Result<()> {
+        let sizing = &self.sizing;
         let cache = Cache {
             directory: &sizing.cache,
             max_bytes: sizing.max_cache_bytes,
@@ -94,9 +91,8 @@ impl Trials<'_> {
     pub(super) async fn state(&mut self, restarts: &mut Restarts, variant: usize) -> Result<()> {
         let checked = self.timed(variant)?;
         let setting = self.interval_setting(&checked)?;
-        let needs_bases = self.is_clonable(&checked) && !self.has_bases;
-        if let Some(sizing) = self.sizing.as_ref().filter(|_| needs_bases) {
-            self.provide_bases(restarts, sizing, setting).await?;
+        if self.is_clonable(&checked) && !self.has_bases {
+            self.provide_bases(restarts, setting).await?;
             self.has_bases = true;
             // Record this time separately, so that it does not inflate the estimate for the next state.
             self.record(Purpose::Pilot, BASELINE, Repeat::default())?;
@@ -122,23 +118,17 @@ impl Trials<'_> {
         setting: IntervalSetting,
     ) -> Result<()> {
         let (checked, progress) = (self.timed(variant)?, self.session.progress());
-        let (cost, log) = if let Some(sizing) = &self.sizing {
-            let tail = Tail {
-                tuning: &self.tuning,
-                design: &self.design,
-                sizing,
-                setting,
-                is_clonable: self.is_clonable(&checked),
-                progress,
-            };
-            let (cost, costs, log) = restarts.write_tail(slot, &checked, &tail).await?;
-            self.add_sample(Sample::Load { variant, costs })?;
-            (cost, log)
-        } else {
-            restarts
-                .write_state(slot, &checked, &self.design, self.tuning.seed, progress)
-                .await?
+
+        let tail = Tail {
+            tuning: &self.tuning,
+            design: &self.design,
+            sizing: &self.sizing,
+            setting,
+            is_clonable: self.is_clonable(&checked),
+            progress,
         };
+        let (cost, costs, log) = restarts.write_tail(slot, &checked, &tail).await?;
+        self.add_sample(Sample::Load { variant, costs })?;
         let repeat = Repeat {
             cost,
             ..Repeat::default()
@@ -157,10 +147,11 @@ impl Trials<'_> {
         let slot = slots[round as usize % slots.len()];
         let rto = Duration::from_secs_f64(self.tuning.target.rto_ms.unwrap_or_default() / 1e3);
         let limit = state_timeout(&checked).max(2 * rto);
-        let Some(sizing) = &self.sizing else {
+        let sizing = &self.sizing;
+        if sizing.is_converted {
             let restart = restarts.recover(slot, &checked, PageCache::Warm, limit);
             return Ok(restart.await?.recovered);
-        };
+        }
         if self.tuning.after == Scenario::Lag {
             let absence = Absence {
                 design: &self.design,

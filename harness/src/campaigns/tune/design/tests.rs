@@ -1,10 +1,15 @@
 //! Plans and simulates tunings of a store whose recovery time is given by a formula.
 
+use super::planner::{PLANNED_SHARE, Plan};
 use super::*;
 use crate::campaigns::tune::steps::{self, TuningStep};
+use itertools::Itertools;
+use results::amounts::size;
 use results::statistics::random::Random;
-use results::sweep::{Cell, Recovered, Repeat, WaitTime};
-use results::tune::{Dimension, LoadCosts, Outcome, Purpose, Sample, Tradeoff, Trial};
+use results::sweep::{Cell, Recovered, Repeat, Scenario, WaitTime};
+use results::tune::{
+    Dimension, LoadCosts, Method, Outcome, Purpose, Sample, Sizing, Tradeoff, Trial, TuningResult,
+};
 use std::collections::BTreeSet;
 
 const MIB: u64 = 1 << 20;
@@ -34,6 +39,9 @@ struct Case {
     p99_ms: fn(f64) -> f64,
     lost_ms: fn(f64) -> f64,
     rpo_s: Option<f64>,
+    /// The current interval, and any further change to the request.
+    current: u64,
+    change: fn(&mut Tuning),
 }
 
 const CASE: Case = Case {
@@ -51,17 +59,20 @@ const CASE: Case = Case {
     p99_ms: |log| 1e6 / log,
     lost_ms: |_| 0.0,
     rpo_s: None,
+    current: 1_000,
+    change: |_| {},
 };
 
 impl Case {
     fn plan(&self) -> Result<(Tuning, Plan), String> {
-        let tuning: Tuning = serde_json::from_value(serde_json::json!({
+        let mut tuning: Tuning = serde_json::from_value(serde_json::json!({
             "name": "planted", "seed": self.seed, "system": "planted", "started": "", "version": "", "resume": "", "machine": [],
             "setting": "every", "unit": self.setting.unit, "from": 1, "to": 1_000_000, "target": {"rto_ms": self.rto_ms, "rpo_s": self.rpo_s},
             "after": "kill-all", "budget_s": 600.0, "aimed_per_s": 2_000.0, "write_bytes": 1_024,
-            "design": {"settings": {"every": self.store_default.min(1_000).to_string()}, "fixed_prefill": true},
+            "design": {"settings": {"every": self.current.to_string()}, "fixed_prefill": true},
         }))
         .unwrap();
+        (self.change)(&mut tuning);
         let mut sizing = Sizing::default();
         sizing.state_bytes = self.state_bytes;
         sizing.store_default = Some(self.store_default.to_string());
@@ -115,8 +126,11 @@ impl Case {
             ((bytes / MIB) as f64, level.unwrap().log.unwrap())
         };
         for level in &design.factors[0].levels {
-            let (variant, log, mut costs) =
-                (level.variant, level.interval.unwrap(), LoadCosts::default());
+            let (variant, log, mut costs) = (
+                level.variant,
+                level.interval.unwrap_or(f64::INFINITY),
+                LoadCosts::default(),
+            );
             costs.p99_ms = vec![(self.p99_ms)(log); 2];
             let lost_ms = (self.lost_ms)(log);
             sizing.samples.extend([
@@ -129,7 +143,7 @@ impl Case {
             ]);
         }
         let (mut random, mut states) = (Random::new(self.seed), BTreeSet::new());
-        while let Some(step) = steps::next_step(&tuning, &design, Some(&sizing), |variant| {
+        while let Some(step) = steps::next_step(&tuning, &design, &sizing, |variant| {
             states.contains(&variant)
         }) {
             let purposes = match step {
@@ -147,6 +161,7 @@ impl Case {
                 let (mut repeat, mut seconds) = (Repeat::default(), design.setup_s + design.load_s);
                 if let Purpose::State { log: Some(log), .. } = purpose {
                     repeat.cost.p99_ms = Some((self.p99_ms)(log as f64));
+                    repeat.cost.resident_bytes = Some(50 * MIB + (log << 10));
                 }
                 if let Purpose::Recovery { variant, .. } = purpose {
                     let (mib, log) = state(variant);
@@ -155,34 +170,48 @@ impl Case {
                         service: Some(WaitTime::Ms(ms)),
                         ..Recovered::default()
                     });
-                    seconds = self.trial_s.map_or(sizing.trial_s, |trial_s| trial_s(mib));
+                    if design.method == Method::Restarts {
+                        seconds = self.trial_s.map_or(sizing.trial_s, |trial_s| trial_s(mib));
+                    }
                 }
                 tuning.trials.push(Trial {
-                    cell: Cell {
-                        number: 0,
-                        scenario: Scenario::KillAll,
-                        settings: Default::default(),
-                        interval: None,
-                        durability: None,
-                        wanted: 1,
-                    },
-                    number: None,
-                    seconds,
-                    repeat,
                     purpose: Some(purpose),
+                    ..trial(seconds, repeat)
                 });
             }
         }
         let tradeoff = Tradeoff::new(&tuning, &sizing);
         let document = tradeoff.document(&tuning, &sizing);
         let (page, measured) = (document.html(), size(design.prefill_bytes));
-        assert!(page.contains(&format!("Cold recovery time (RTO), measured at {measured}")));
+        assert!(page.contains(&format!("time (RTO), measured at {measured}")));
+        assert_eq!(
+            page.contains("Cold recovery"),
+            design.method == Method::Restarts
+        );
         let is_predicted = tradeoff.prediction.recovery(0, self.state_bytes).is_some();
         assert_eq!(page.contains("p95, predicted for"), is_predicted);
         (
             tradeoff,
             document.terminal(false).split_whitespace().join(" "),
         )
+    }
+}
+
+fn trial(seconds: f64, repeat: Repeat) -> Trial {
+    let cell = Cell {
+        number: 0,
+        scenario: Scenario::KillAll,
+        settings: Default::default(),
+        interval: None,
+        durability: None,
+        wanted: 1,
+    };
+    Trial {
+        cell,
+        number: None,
+        seconds,
+        repeat,
+        purpose: None,
     }
 }
 
@@ -228,6 +257,7 @@ fn the_default_of_the_store_is_always_among_the_intervals() {
             ..SETTING
         },
         store_default: 100,
+        current: 100,
         state_bytes: 256 * MIB,
         max_per_s: 30_000.0,
         ..CASE
@@ -287,6 +317,14 @@ fn seeds_agree_and_predict_four_times_the_state() {
         let (tradeoff, report) = Case { seed, ..CASE }.simulate();
         assert_eq!(recommended(&tradeoff), Some(30_000), "{report}");
         assert_eq!(tradeoff.prediction.recoveries.len(), 5, "{report}");
+        let ms_per_entry = tradeoff
+            .answer
+            .controlled
+            .as_ref()
+            .unwrap()
+            .ms_per_entry
+            .unwrap();
+        assert!((ms_per_entry / 0.02 - 1.0).abs() < 0.2, "{report}");
         for (predicted, point) in tradeoff.prediction.recoveries.iter().zip(&tradeoff.points) {
             let truth = (CASE.recovery_ms)(256.0, LOG_FILL * point.interval_writes.unwrap());
             assert_eq!(predicted.state_bytes, 256 * MIB);
@@ -417,4 +455,117 @@ fn a_longer_interval_that_loses_more_writes_needs_an_rpo_that_allows_it() {
         .simulate();
         assert_eq!(recommended(&tradeoff), expected, "{report}");
     }
+}
+
+#[test]
+fn a_setting_without_an_effect_is_indifferent_by_restarts_and_by_runs() {
+    let by_runs: fn(&mut Tuning) = |tuning| tuning.design.as_mut().unwrap().method = Method::Runs;
+    for change in [CASE.change, by_runs] {
+        let indifferent = (0..20).filter(|&seed| {
+            let case = Case {
+                seed,
+                change,
+                state_bytes: MIB,
+                recovery_ms: |_, _| 500.0,
+                p99_ms: |_| 5.0,
+                ..CASE
+            };
+            case.simulate().0.answer.outcome == Outcome::Indifferent
+        });
+        assert!(indifferent.count() >= 18);
+    }
+}
+
+#[test]
+fn a_limit_bounds_the_interval_and_is_missed_if_it_was_not_measured() {
+    let with = |change| Case { change, ..CASE }.simulate().0;
+    assert_eq!(
+        recommended(&with(|tuning| tuning.limits.memory_bytes = Some(56 * MIB))),
+        Some(3_000)
+    );
+    assert_eq!(
+        with(|tuning| tuning.limits.disk_bytes = Some(u64::MAX))
+            .answer
+            .outcome,
+        Outcome::Impossible
+    );
+}
+
+#[test]
+fn a_current_interval_beyond_the_measured_log_is_not_called_harmless() {
+    for current in [400_000, 0] {
+        let (tradeoff, report) = Case { current, ..CASE }.simulate();
+        assert_eq!(recommended(&tradeoff), Some(30_000), "{report}");
+    }
+    let change = |tuning: &mut Tuning| tuning.design.as_mut().unwrap().fixed_writes = Some(500);
+    assert_eq!(
+        intervals(Case { change, ..CASE }),
+        [1, 3, 10, 30, 100, 1_000]
+    );
+    let (tradeoff, report) = Case {
+        current: 900_000,
+        change,
+        ..CASE
+    }
+    .simulate();
+    assert_ne!(recommended(&tradeoff), Some(900_000), "{report}");
+}
+
+#[test]
+fn the_sentence_and_the_table_show_the_same_estimate() {
+    let (tradeoff, report) = Case {
+        rto_ms: 500.0,
+        ..CASE
+    }
+    .simulate();
+    assert_eq!(tradeoff.answer.outcome, Outcome::Impossible);
+    let p95 = results::amounts::duration(tradeoff.answer.tried[0].likely_ms.unwrap());
+    for text in ["recovery takes", "every=1000 (current) misses RTO"] {
+        assert!(report.contains(&format!("{text} {p95}")), "{report}");
+    }
+}
+
+#[test]
+fn the_released_loop_over_planned_runs_ends_in_time_with_a_setting_that_meets_the_target() {
+    for (rto_ms, expected) in [(200.0, None), (400.0, Some(1_000)), (2_000.0, Some(10_000))] {
+        let (mut tuning, _) = Case { rto_ms, ..CASE }.plan().unwrap();
+        tuning.design = None;
+        while let Some(run) = crate::campaigns::tune::plan::next(&tuning, Default::default()) {
+            let mut repeat = Repeat::default();
+            for fault in 1..=run.faults {
+                let log = run.number.unwrap() * u64::from(fault) / u64::from(run.faults);
+                let service = Some(WaitTime::Ms((CASE.recovery_ms)(0.0, log as f64)));
+                repeat.recoveries.push(Recovered {
+                    service,
+                    replayed_entries: Some(log),
+                    ..Recovered::default()
+                });
+            }
+            let seconds = (run.faults * (run.gap + run.spread)).as_secs_f64();
+            tuning.trials.push(Trial {
+                number: run.number,
+                ..trial(seconds, repeat)
+            });
+            assert!(tuning.left_s() >= 0.0);
+        }
+        assert_eq!(
+            TuningResult::new(&tuning).chosen().map(|runs| runs.number),
+            expected
+        );
+    }
+}
+
+#[test]
+fn a_planned_value_for_which_the_time_ran_out_is_named() {
+    let (tradeoff, report) = Case {
+        trial_s: Some(|_| 25.0),
+        ..CASE
+    }
+    .simulate();
+    assert!(tradeoff.points.len() < 5);
+    assert!(
+        report.contains("There was no time to measure every="),
+        "{report}"
+    );
+    assert!(!CASE.simulate().1.contains("no time"));
 }

@@ -1,26 +1,25 @@
-//! Plans a tuning that starts from the user's state size and write rate.
+//! Lays out the variants of a tuning.
 //!
 //! The intervals depend only on the arguments, so that tunings with different seeds compare the same values. The speed of the
 //! store decides how much is measured. If the time is short, the plan leaves out the other settings, the smaller states and
 //! every other interval, in this order. Only then does it halve the state. What is not measured is extrapolated.
 
-mod estimate;
-
-use super::{Candidates, Changes, ENTRY_BYTES, HEADROOM, Layout, Speed, number_of};
+use super::{
+    Candidates, Capacity, HEADROOM, MAX_CYCLE_SHARE, is_time, number_of, target_log,
+    writes_per_unit,
+};
 use crate::run::prefill::VALUE;
-use crate::spec::{Size, Span};
+use crate::spec::Size;
 use itertools::Itertools;
-use results::amounts::{count, size};
+use results::amounts::size;
 use results::sweep::Scenario;
-use results::tune::{Design, Factor, Level, STATE_SIZE, Sizing, SmallerState, Tuning, two_digits};
+use results::tune::{
+    BASELINE, Design, Factor, Level, Method, STATE_SIZE, Sizing, SmallerState, Tuning, two_digits,
+};
 use std::cmp::Reverse;
-use std::time::Duration;
-use systems::{IntervalSetting, Unit};
 
-/// Share of its interval to which a log is filled before the crash.
-pub const LOG_FILL: f64 = 0.97;
-/// Maximum state of the final consistency check, which is an ordinary run and loads its own.
-pub const MAX_CHECK_STATE_BYTES: u64 = 4 << 20;
+use systems::IntervalSetting;
+
 /// A state is not reduced below this size.
 const MIN_STATE_BYTES: u64 = 4 << 20;
 /// Number of intervals besides the current one and the store's default. Five steps of 1, 3, 10 span two orders of magnitude.
@@ -28,49 +27,29 @@ const INTERVALS: usize = 5;
 /// Shares of the time budget: one cycle of the longest interval at the write rate, and filling all logs at full speed.
 const LONGEST_CYCLE_SHARE: f64 = 0.1;
 const FILLING_SHARE: f64 = 0.45;
-/// Share of the time budget for a checkpoint cycle that is awaited, because it cannot be hurried by writing faster.
-pub const MAX_CYCLE_SHARE: f64 = 0.02;
-/// The same for the second shortest interval.
+/// Like [`MAX_CYCLE_SHARE`], for the second shortest interval.
 const MAX_SECOND_CYCLE_SHARE: f64 = 0.06;
-/// Average number of cycles until the end of one is found by watching.
-pub const CYCLES_TO_ALIGN: f64 = 2.5;
 /// Shares of the time budget for each variant's load at full speed and at the write rate.
 const UNPACED_SHARE: f64 = 0.005;
 const PACED_SHARE: f64 = 0.01;
 /// A plan fits if this many rounds of recoveries end within this share of the time. One of the rounds accounts for the
 /// warm restarts. The rest of the time is a reserve, because the estimates come from a small sample of the state.
-const MIN_ROUNDS: f64 = 5.0;
-const PLANNED_SHARE: f64 = 0.8;
+pub(super) const MIN_ROUNDS: f64 = 5.0;
+pub(super) const PLANNED_SHARE: f64 = 0.8;
+/// The load of a trial that is a whole run takes this share of the time budget, within these bounds.
+const RUN_SHARE: f64 = 1.0 / 30.0;
+const MIN_RUN_S: f64 = 8.0;
+const MAX_RUN_S: f64 = 120.0;
+/// A smaller state than this predicts nothing about larger ones.
+const MIN_PREDICTING_BYTES: u64 = 1 << 20;
 /// Assumed memory of a server for each byte of its state.
 const MEMORY_PER_BYTE: u64 = 2;
-
-/// The measured speed of the store and the free resources of the machine.
-#[derive(Clone, Copy)]
-pub struct Capacity {
-    pub speed: Speed,
-    /// Speed of loading the base state.
-    pub load_bytes_per_s: f64,
-    /// Time that each byte of state adds to a cold restart.
-    pub restart_s_per_byte: f64,
-    /// Time that each byte adds afterwards, until the followers have caught up and the servers are idle.
-    pub settling_s_per_byte: f64,
-    /// Speed of restoring the files of a cluster from their copy.
-    pub copy_bytes_per_s: f64,
-    /// Size of a new data directory, and its growth for each byte of state.
-    pub empty_bytes: u64,
-    pub amplification: f64,
-    /// Number of servers that share a machine.
-    pub nodes: u64,
-    pub is_clonable: bool,
-    pub free_disk_bytes: u64,
-    pub free_memory_bytes: u64,
-}
 
 pub struct Plan {
     pub design: Design,
     pub sizing: Sizing,
     /// Estimated time until there is a first answer.
-    min_s: f64,
+    pub min_s: f64,
 }
 
 /// The optional parts of a plan, from the most complete to the least.
@@ -92,47 +71,13 @@ pub struct Planner<'a> {
     pub capacity: Capacity,
 }
 
-/// Returns the number of writes in one unit of an interval. A percentage refers to `checkpoint_bytes`.
-pub fn writes_per_unit(unit: Unit, tuning: &Tuning, design: &Design, checkpoint_bytes: u64) -> f64 {
-    let write_bytes = tuning.write_bytes;
-    match unit {
-        Unit::Bytes => writes_in(1, write_bytes),
-        Unit::Percent => writes_in(checkpoint_bytes, write_bytes) / 100.0,
-        Unit::Entries => 1.0,
-        _ => design.writes_per_s,
-    }
-}
-
-pub fn is_time(unit: Unit) -> bool {
-    !matches!(unit, Unit::Entries | Unit::Bytes | Unit::Percent)
-}
-
-/// Returns the approximate number of writes in a log of `log_bytes`.
-pub fn writes_in(log_bytes: u64, write_bytes: u64) -> f64 {
-    log_bytes as f64 / (write_bytes + ENTRY_BYTES) as f64
-}
-
-/// Returns the log length, in writes, at which a variant with this interval and state is killed.
-pub fn target_log(design: &Design, unit: Unit, interval: Option<f64>, state_bytes: u64) -> f64 {
-    let mut max = design.writes as f64;
-    if unit == Unit::Percent {
-        max *= state_bytes as f64 / design.prefill_bytes as f64;
-    }
-    interval.map_or(max, |writes| max.min(LOG_FILL * writes))
-}
-
-/// Returns the variant with the longest interval. Its state is written first, and shows how many writes the others need.
-pub fn longest_variant(design: &Design) -> Option<usize> {
-    let tuned = design
-        .factors
-        .first()
-        .filter(|factor| factor.unit.is_some())?;
-    Some(tuned.levels.last()?.variant)
-}
-
 impl Planner<'_> {
     /// Returns the most complete plan that fits into the time, or why there is not enough disk space for it.
     pub fn plan(&self) -> Result<Plan, String> {
+        if self.design.method == Method::Runs {
+            // Runs are too slow for more variants, and keep no copies of a state.
+            return Ok(self.with(self.sizing.state_bytes, Scope::FewIntervals));
+        }
         let (capacity, is_fixed) = (self.capacity, self.design.fixed_prefill);
         let halved = |bytes: &u64| {
             Some(bytes / 2 / VALUE * VALUE)
@@ -194,37 +139,39 @@ impl Planner<'_> {
         if !self.design.fixed_prefill {
             sizing.state_bytes = state_bytes;
         }
-        let budget_s = tuning.budget_s / f64::from(sizing.cluster_count());
-        sizing.unpaced_writes = two_digits(UNPACED_SHARE * budget_s * max_per_s).max(100);
-        sizing.paced_writes = two_digits(PACED_SHARE * budget_s * rate).max(100);
-        let design = Design {
+        if self.design.method == Method::Restarts {
+            let budget_s = tuning.budget_s / f64::from(sizing.cluster_count());
+            let max = self.fixed_writes().map_or(u64::MAX, |writes| writes / 4);
+            let writes =
+                |share: f64, rate: f64| two_digits(share * budget_s * rate).min(max).max(100);
+            sizing.unpaced_writes = writes(UNPACED_SHARE, max_per_s);
+            sizing.paced_writes = writes(PACED_SHARE, rate);
+        }
+        let mut design = Design {
             prefill_bytes: state_bytes,
             writes_per_s: rate,
-            variants: vec![Changes::new()],
+            variants: vec![Default::default()],
             ..self.design.clone()
         };
-        let mut layout = Layout { tuning, design };
-        self.add_tuned_factor(&mut layout, scope);
+
+        self.add_tuned_factor(&mut design, scope);
         let is_predicted = self.design.values.is_empty()
             && tuning.after != Scenario::Lag
-            && sizing.source.is_none();
+            && sizing.source.is_none()
+            && state_bytes >= MIN_PREDICTING_BYTES;
         if state_bytes < sizing.state_bytes || is_predicted && scope < Scope::NoPrediction {
-            sizing.smaller = add_smaller_states(&mut layout);
+            sizing.smaller = add_smaller_states(&mut design);
         }
         if scope == Scope::Everything && self.design.only.is_none() {
             for (key, values) in &self.candidates.others {
-                if !self
-                    .candidates
-                    .intervals
-                    .iter()
-                    .any(|interval_setting| interval_setting.key == *key)
-                {
-                    layout.choice(key, values, &Changes::new());
+                let mut intervals = self.candidates.intervals.iter();
+                if intervals.all(|interval| interval.key != *key) {
+                    add_choice(&mut design, key, values);
                 }
             }
         }
         let mut plan = Plan {
-            design: layout.design,
+            design,
             sizing,
             min_s: 0.0,
         };
@@ -233,7 +180,22 @@ impl Planner<'_> {
         plan
     }
 
-    fn add_tuned_factor(&self, layout: &mut Layout<'_>, scope: Scope) {
+    /// Returns the writes that every variant gets on top of its state, if `--writes` or the length of a run fixes them.
+    fn fixed_writes(&self) -> Option<u64> {
+        let (design, tuning) = (self.design, self.tuning);
+        if let Some(writes) = design.fixed_writes {
+            let keys = if design.fixed_prefill {
+                design.prefill_bytes / VALUE
+            } else {
+                0
+            };
+            return Some(writes.saturating_sub(keys).max(1));
+        }
+        let run_s = (RUN_SHARE * tuning.budget_s).clamp(MIN_RUN_S, MAX_RUN_S);
+        (design.method == Method::Runs).then_some((run_s * tuning.aimed_per_s) as u64)
+    }
+
+    fn add_tuned_factor(&self, design: &mut Design, scope: Scope) {
         let (setting, user_values) = (&self.setting, &self.design.values);
         if let Some(key) = self
             .design
@@ -249,33 +211,30 @@ impl Planner<'_> {
             let values = suggested
                 .filter(|_| user_values.is_empty())
                 .map_or(user_values, |(_, values)| values);
-            return layout.choice(key, values, &Changes::new());
+            return add_choice(design, key, values);
         }
-        let per_unit = writes_per_unit(
-            setting.unit,
-            self.tuning,
-            &layout.design,
-            layout.design.prefill_bytes,
-        );
+        let per_unit = writes_per_unit(setting.unit, self.tuning, design, design.prefill_bytes);
         let mut values = user_values.clone();
         if values.is_empty() {
             let step = if scope == Scope::FewIntervals { 2 } else { 1 };
             let ladder = self.ladder(per_unit).into_iter().rev().step_by(step);
             values.extend(ladder.map(|number| setting.unit.text(number)));
-            values.extend(self.sizing.store_default.clone());
+            if self.fixed_writes().is_none() {
+                values.extend(self.sizing.store_default.clone());
+            }
         }
         // The current value comes first, so that it survives if another value has the same number.
-        values.splice(0..0, layout.current_value(setting.key));
+        values.splice(0..0, design.settings.get(setting.key).cloned());
         values.sort_by_key(|value| number_of(setting, value).unwrap_or(u64::MAX));
         values.dedup_by_key(|value| number_of(setting, value));
         // States are written in the order of their variants, and the two extremes matter most.
         for value in values.first().into_iter().chain(values.last()) {
-            layout.variant(&Changes::new(), setting.key, Some(value));
+            add_variant(design, BASELINE, setting.key, value);
         }
         let levels = Vec::from_iter(values.into_iter().map(|value| {
             let number = number_of(setting, &value);
             Level {
-                variant: layout.variant(&Changes::new(), setting.key, Some(&value)),
+                variant: add_variant(design, BASELINE, setting.key, &value),
                 screened: true,
                 interval: number.map(|number| number as f64 * per_unit),
                 log: None,
@@ -283,7 +242,7 @@ impl Planner<'_> {
                 value,
             }
         }));
-        layout.design.factors.push(Factor {
+        design.factors.push(Factor {
             name: setting.key.to_owned(),
             unit: Some(setting.unit),
             levels,
@@ -312,6 +271,10 @@ impl Planner<'_> {
                 &[1, 3],
             )
         };
+        // With fixed writes, a checkpoint must still precede the longest log.
+        let longest = self
+            .fixed_writes()
+            .map_or(longest, |writes| writes as f64 / 2.0 / writes_per_unit);
         let series =
             (0..18).flat_map(|power| digits.iter().map(move |digit| digit * 10u64.pow(power)));
         let series =
@@ -349,7 +312,7 @@ impl Planner<'_> {
     }
 
     /// Returns the state size and the planned log length of each variant.
-    fn logs(&self, plan: &Plan) -> Vec<(u64, f64)> {
+    pub(super) fn logs(&self, plan: &Plan) -> Vec<(u64, f64)> {
         let log = |(bytes, interval)| {
             (
                 bytes,
@@ -385,6 +348,7 @@ impl Planner<'_> {
         while plan.design.writes / 2 >= min && (clusters * plan.design.writes) as f64 > affordable {
             plan.design.writes /= 2;
         }
+        plan.design.writes = self.fixed_writes().unwrap_or(plan.design.writes);
         let logs = self.logs(plan);
         for factor in plan
             .design
@@ -400,9 +364,8 @@ impl Planner<'_> {
 }
 
 /// Adds variants with a half and a quarter of the state, for the first and the last level of the tuned factor.
-fn add_smaller_states(layout: &mut Layout<'_>) -> Vec<SmallerState> {
-    let levels = layout
-        .design
+fn add_smaller_states(design: &mut Design) -> Vec<SmallerState> {
+    let levels = design
         .factors
         .first()
         .map_or(&[][..], |factor| &factor.levels);
@@ -412,84 +375,52 @@ fn add_smaller_states(layout: &mut Layout<'_>) -> Vec<SmallerState> {
         .into_iter()
         .cartesian_product(ends)
         .map(|(divisor, full)| {
-            let bytes = layout.design.prefill_bytes / divisor / VALUE * VALUE;
-            let settings = layout.design.variants[full].clone();
-            let variant = layout.variant(&settings, STATE_SIZE, Some(&Size(bytes).to_string()));
+            let bytes = design.prefill_bytes / divisor / VALUE * VALUE;
+            let variant = add_variant(design, full, STATE_SIZE, &Size(bytes).to_string());
             SmallerState::new(variant, full, bytes)
         });
     states.collect()
 }
 
-impl Plan {
-    /// Describes what will be measured and what will be extrapolated.
-    pub fn lines(&self, tuning: &Tuning) -> Vec<String> {
-        let Self { design, sizing, .. } = self;
-        let measured = size(design.prefill_bytes);
-        let mut lines = vec![format!(
-            "plan: a state of {measured} at {} writes per second",
-            count(design.writes_per_s as u64)
-        )];
-        if sizing.is_isolated {
-            lines.push(
-                "  one server is timed alone; if yours share a machine, pass --shared-machine"
-                    .into(),
-            );
-        }
-        if design.writes_per_s < tuning.aimed_per_s {
-            let requested = count(tuning.aimed_per_s as u64);
-            lines.push(format!(
-                "  the store cannot sustain {requested} writes per second on this machine"
-            ));
-        }
-        for factor in &design.factors {
-            let mut values = factor.levels.iter().map(|level| &level.value);
-            lines.push(format!(
-                "  measured: {} = {}",
-                factor.name,
-                values.join(", ")
-            ));
-        }
-        if !sizing.smaller.is_empty() {
-            let mut sizes = sizing.smaller.iter().map(|state| size(state.bytes)).dedup();
-            lines.push(format!(
-                "  measured: states of {}, to predict larger ones",
-                sizes.join(" and ")
-            ));
-        }
-        for factor in &design.factors {
-            let is_extrapolated = |level: &&Level| {
-                let full = level
-                    .interval
-                    .map_or(f64::INFINITY, |writes| LOG_FILL * writes);
-                level.log.is_some_and(|log| log < full)
-            };
-            let extrapolated = factor
-                .levels
-                .iter()
-                .filter(is_extrapolated)
-                .map(|level| &level.value)
-                .join(", ");
-            if !extrapolated.is_empty() {
-                let (name, writes) = (&factor.name, count(design.writes));
-                lines.push(format!(
-                    "  extrapolated: {name} = {extrapolated}, from a log of {writes} writes"
-                ));
-            }
-        }
-        if design.prefill_bytes < sizing.state_bytes {
-            lines.push(format!(
-                "  extrapolated: your state of {}, which does not fit into the time (--for) or the memory",
-                size(sizing.state_bytes)
-            ));
-        }
-        lines.push(format!(
-            "  needs about {} of disk space, and about {} for a first answer",
-            size(sizing.disk_bytes),
-            Span(Duration::from_secs((self.min_s / 60.0).ceil() as u64 * 60))
-        ));
-        lines
+/// Returns the variant that differs from `base` in one setting, and adds it if it is new.
+fn add_variant(design: &mut Design, base: usize, key: &str, value: &str) -> usize {
+    let mut changes = design.variants[base].clone();
+    if design
+        .settings
+        .get(key)
+        .is_none_or(|current| current != value)
+    {
+        changes.insert(key.to_owned(), value.to_owned());
     }
+    let known = design.variants.iter().position(|known| *known == changes);
+    known.unwrap_or_else(|| {
+        design.variants.push(changes);
+        design.variants.len() - 1
+    })
 }
 
-#[cfg(test)]
-mod tests;
+/// Adds a factor that compares each value with the current one.
+fn add_choice(design: &mut Design, key: &str, values: &[String]) {
+    let level = |value: &str, variant| Level {
+        value: value.to_owned(),
+        variant,
+        screened: true,
+        ..Level::default()
+    };
+    let mut levels = vec![level(
+        design.settings.get(key).map_or("default", String::as_str),
+        BASELINE,
+    )];
+    for value in values {
+        if *value != levels[0].value {
+            levels.push(level(value, add_variant(design, BASELINE, key, value)));
+        }
+    }
+    if levels.len() > 1 {
+        design.factors.push(Factor {
+            name: key.to_owned(),
+            unit: None,
+            levels,
+        });
+    }
+}
