@@ -67,7 +67,6 @@ details{margin:8px 0}
 summary{cursor:pointer;padding:3px 0}
 #faults>details{border:1px solid var(--grid);border-radius:8px;padding:4px 14px}
 #faults>details:target{border-color:var(--blue)}
-input[type=range]{display:block;width:100%;margin:10px 0;accent-color:var(--blue)}
 .value.small{font-size:17px}
 .card{border:1px solid var(--grid);border-radius:8px;padding:10px 16px;margin:10px 0}
 .flat{border:0;padding:3px 0;margin:0;display:grid;grid-template-columns:310px 1fr;gap:0 12px}.flat p{margin:2px 0}

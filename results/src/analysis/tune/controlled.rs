@@ -252,13 +252,15 @@ impl ControlledExperiment {
             return;
         };
         // Recoveries that timed out yield no pairs, but they are a difference too.
-        let differs = self.matters || levels.iter().any(|(_, result)| result.is_censored());
-        if !differs && self.effect(factor).is_none() {
+        let can_rank = self.matters || levels.iter().any(|(_, result)| result.is_censored());
+        // A single value needs no comparison to meet or miss the targets.
+        let can_rank = can_rank || factor.levels.len() == 1;
+        if !can_rank && self.effect(factor).is_none() {
             return;
         }
-        let chosen = if !differs && current.misses.is_empty() {
+        let chosen = if !can_rank && current.misses.is_empty() {
             Some(current)
-        } else if !differs && current.misses.contains(&Miss::Rto) {
+        } else if !can_rank && current.misses.contains(&Miss::Rto) {
             // If the setting has no effect, another value meets the RTO only by chance.
             None
         } else {
@@ -266,7 +268,7 @@ impl ControlledExperiment {
         };
         let chosen = chosen.map(|result| result.variant);
         self.outcome = match chosen {
-            Some(BASELINE) if !differs => Outcome::Indifferent,
+            Some(BASELINE) if !can_rank => Outcome::Indifferent,
             Some(_) => Outcome::Found,
             None => Outcome::Impossible,
         };

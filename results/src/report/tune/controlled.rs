@@ -214,7 +214,16 @@ impl Report<'_> {
         let is_replay = self.found.factor(self.design) == Some(factor)
             && self.tuning.after != crate::sweep::Scenario::Lag;
         let slope = self.found.ms_per_entry.filter(|_| is_replay);
+        let log_bytes = |value: &str| {
+            let level = factor.levels.iter().find(|level| level.value == value)?;
+            self.point(level.variant)?.log_bytes
+        };
         let rate = match (slope, log(&effect.from), log(&effect.to)) {
+            (Some(_), ..)
+                if let Some((short, long)) = log_bytes(&effect.from).zip(log_bytes(&effect.to)) =>
+            {
+                format!(", for {} more log", size(long.saturating_sub(short)))
+            }
             (Some(ms), Some((true, _)), Some((true, _))) => {
                 format!(": {} per thousand log entries", duration(ms * 1e3))
             }

@@ -183,10 +183,14 @@ impl Case {
         let tradeoff = Tradeoff::new(&tuning, &sizing);
         let document = tradeoff.document(&tuning, &sizing);
         let (page, measured) = (document.html(), size(design.prefill_bytes));
-        assert!(page.contains(&format!("time (RTO), measured at {measured}")));
+        let has_plot = tradeoff.points.len() > 1;
+        assert_eq!(
+            has_plot,
+            page.contains(&format!("time (RTO), measured at {measured}"))
+        );
         assert_eq!(
             page.contains("Cold recovery"),
-            design.method == Method::Restarts
+            has_plot && design.method == Method::Restarts
         );
         let is_predicted = tradeoff.prediction.recovery(0, self.state_bytes).is_some();
         assert_eq!(page.contains("p95, predicted for"), is_predicted);
@@ -568,4 +572,23 @@ fn a_planned_value_for_which_the_time_ran_out_is_named() {
         "{report}"
     );
     assert!(!CASE.simulate().1.contains("no time"));
+}
+
+#[test]
+fn the_current_value_alone_meets_or_misses_the_target() {
+    let change = |tuning: &mut Tuning| tuning.design.as_mut().unwrap().values = vec!["1000".into()];
+    for (rto_ms, expected) in [(2_000.0, Outcome::Found), (500.0, Outcome::Impossible)] {
+        assert_eq!(
+            Case {
+                rto_ms,
+                change,
+                ..CASE
+            }
+            .simulate()
+            .0
+            .answer
+            .outcome,
+            expected
+        );
+    }
 }
