@@ -147,7 +147,7 @@ fn without_runs_nothing_is_claimed() {
     assert_eq!(result.outcome, Outcome::Unsure);
     let output = text(&tuning, &result);
     assert!(
-        output.contains("resume with: shakedown tune DIR"),
+        output.contains("To continue: shakedown tune DIR"),
         "{output}"
     );
 }

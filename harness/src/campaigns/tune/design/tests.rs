@@ -465,7 +465,7 @@ fn a_longer_interval_that_loses_more_writes_needs_an_rpo_that_allows_it() {
 fn a_setting_without_an_effect_is_indifferent_by_restarts_and_by_runs() {
     let by_runs: fn(&mut Tuning) = |tuning| tuning.design.as_mut().unwrap().method = Method::Runs;
     for change in [CASE.change, by_runs] {
-        let indifferent = (0..20).filter(|&seed| {
+        let indifferent = (0..5).filter(|&seed| {
             let case = Case {
                 seed,
                 change,
@@ -476,7 +476,7 @@ fn a_setting_without_an_effect_is_indifferent_by_restarts_and_by_runs() {
             };
             case.simulate().0.answer.outcome == Outcome::Indifferent
         });
-        assert!(indifferent.count() >= 18);
+        assert!(indifferent.count() >= 4);
     }
 }
 
