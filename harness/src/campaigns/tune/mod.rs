@@ -27,7 +27,7 @@ pub use crate::compat::campaigns_tune::*;
 pub struct TuneEngine<'a> {
     /// The spec that all runs derive from.
     pub base: &'a Spec,
-    /// The value of the interval that disables checkpoints.
+    /// Has no effect: the system reports which value of the interval disables checkpoints.
     pub never: Option<String>,
     pub store: &'a Store,
     pub binary: Option<PathBuf>,
