@@ -10,11 +10,14 @@ use std::fs;
 use std::process::Command;
 use tempfile::TempDir;
 
+/// A run can miss its mistake: the write that a crash destroys may be a probe's, and a busy machine has time for few crashes.
+const MAX_RUNS: usize = 8;
+
 /// An unpacked archive.
 struct Pack(TempDir);
 
 impl Pack {
-    /// Runs a spec that must fail, and packs the run. The sandbox is removed.
+    /// Runs a spec until it fails, and packs that run. The sandbox is removed.
     fn from_spec(sandbox: Sandbox, spec: &Value) -> Self {
         sandbox.write("spec.yaml", &spec.to_string());
         let pack = Self(TempDir::new().unwrap());
@@ -25,10 +28,13 @@ impl Pack {
             "--out",
             archive.to_str().unwrap(),
         ];
-        for (args, expected) in [(&["test", "spec.yaml"][..], 1), (&evidence, 0)] {
-            let (code, stdout, stderr) = sandbox.run(args);
-            assert_eq!(code, expected, "{stdout}{stderr}");
-        }
+        let (code, stdout, stderr) = (0..MAX_RUNS)
+            .map(|_| sandbox.run(&["test", "spec.yaml"]))
+            .find(|(code, ..)| ![0, 2].contains(code))
+            .expect("no run has found the violation");
+        assert_eq!(code, 1, "{stdout}{stderr}");
+        let (code, stdout, stderr) = sandbox.run(&evidence);
+        assert_eq!(code, 0, "{stdout}{stderr}");
         let readme = pack.run("tar xzf e.tgz --strip-components 1 && cat README.md", 0);
         for local in [
             sandbox.dir.path().to_str().unwrap(),

@@ -179,7 +179,9 @@ fn cross_shard_transfers_arrive_exactly_once_despite_kills() {
                 }
             });
         }
-        for round in 0..9 {
+        // A slow machine needs more rounds for the same number of transfers.
+        let is_needed = |round: &usize| *round < 9 || applied.load(Ordering::Relaxed) <= 50;
+        for round in (0..90).take_while(is_needed) {
             std::thread::sleep(Duration::from_millis(300));
             let server = &mut servers[round % 3];
             server.kill();

@@ -329,8 +329,9 @@ class TracedCluster(Cluster):
                     raise Violation(f"list {key} on {node} has {number} {count} times, although it was appended once")
             for number in numbers.keys() - found:
                 text = f"list {key} on {node} lacks {number}, which was acknowledged at {numbers[number][1]:.1f} s"
-                for later in numbers.keys() & found:
-                    if numbers[later][0] > numbers[number][1]:
+                by_now = dict(self.acknowledged[key])
+                for later in by_now.keys() & found:
+                    if by_now[later][0] > numbers[number][1]:
                         raise Violation(f"{text}, but has {later}, which was appended afterwards")
                 return text + self.log_tail(node)
         return None
