@@ -170,18 +170,19 @@ class Connection:
             if "error" in consumer:
                 raise RuntimeError(consumer["error"]["description"])
             if node_of(consumer["cluster"]["leader"]) == node:
-                self.copy = list(self.pull(f"{stream}.{consumer['name']}", consumer["num_pending"]))
+                self.copy = list(self.pull(f"{stream}.{consumer['name']}")) if consumer["num_pending"] else []
         return self.copy
 
-    def pull(self, consumer, count):
-        if count:
-            request = json.dumps({"batch": count})
-            self.socket.sendall(f"PUB $JS.API.CONSUMER.MSG.NEXT.{consumer} {self.inbox}.pull {len(request)}\r\n{request}\r\n".encode())
-        while count:
+    def pull(self, consumer):
+        """Yields messages until the server reports the end. Under load, its count of pending ones can be too low."""
+        inbox, request = f"{self.inbox}.pull", json.dumps({"batch": 10**9, "no_wait": True})
+        self.socket.sendall(f"PUB $JS.API.CONSUMER.MSG.NEXT.{consumer} {inbox} {len(request)}\r\n{request}\r\n".encode())
+        while True:
             subject, _, headers, body = self.receive()
+            if subject == inbox and headers.split()[1] in ("404", "408"):
+                return
             if subject.startswith(self.inbox):
                 raise RuntimeError(headers.strip())
-            count -= 1
             yield subject, body.decode()
 
     def elements(self, key):

@@ -11,7 +11,7 @@ settings:
   write_buffer_size: {default: 1048576, from: 65536, to: 10000000000, means: interval-bytes, help: "size at which a memtable is flushed; RocksDB's own default is 64 MiB"}
   options: {default: "", help: "further options, as in `wal_recovery_mode=kAbsoluteConsistency;max_manifest_file_size=4096`"}
   backup.method: {default: engine, one-of: [engine, checkpoint], help: whether BackupEngine or Checkpoint takes the backups}
-  library: {default: "", help: "the path of librocksdb.so, if it is not below /usr"}
+  library: {default: "", help: "the path of librocksdb.so or of its installation prefix, if that is not /usr"}
   on-error: {default: exit, one-of: [exit, continue], help: what the program does when the engine reports an error}
 
 library:

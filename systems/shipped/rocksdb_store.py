@@ -27,10 +27,20 @@ class RocksdbError(Exception):
     pass
 
 
+def find_library() -> Path:
+    """Returns the given file, or the library below the given installation prefix or /usr."""
+    prefix = Path(LIBRARY or "/usr")
+    found = (path for pattern in ("lib*", "lib/*-linux-*", "local/lib") for path in prefix.glob(f"{pattern}/librocksdb.so*"))
+    return next(found, Path(LIBRARY or "librocksdb.so"))
+
+
 def load_library() -> CDLL:
-    found = (path for pattern in ("lib*", "lib/*-linux-*", "local/lib") for path in Path("/usr").glob(f"{pattern}/librocksdb.so*"))
+    library = find_library()
     try:
-        return CDLL(LIBRARY or str(next(found, "librocksdb.so")))
+        # A build with jemalloc would otherwise take `new` from that, but `free` from the C library that Python has loaded.
+        for runtime in library.parent.glob("libstdc++.so.6") if library.is_absolute() else ():
+            CDLL(str(runtime), os.RTLD_GLOBAL)
+        return CDLL(str(library))
     except OSError as error:
         sys.exit(f"error: cannot load RocksDB: {error}. Install librocksdb-dev, or pass --set library=FILE")
 

@@ -11,8 +11,8 @@ use crate::{Kind, PlannedFault, Stream, Target, Variant};
 const DOWNTIMES_MS: [u64; 8] = [0, 0, 0, 0, 0, 0, 0, 600];
 /// Time for a server to react to an I/O error. It is usually short, because the next snapshot may repair the damage.
 const ERRORS_MS: [u64; 3] = [50, 50, 300];
-/// Time for a server that carries on to write more behind what has failed.
-const SURVIVED_ERRORS_MS: [u64; 3] = [200, 400, 800];
+/// Time for a server that carries on to write more behind what has failed, or to back off for a second and then clean up.
+const SURVIVED_ERRORS_MS: [u64; 3] = [200, 600, 1_500];
 const DELAYS_MS: [u64; 4] = [100, 300, 700, 1_500];
 const CUTS_MS: [u64; 3] = [300, 1_000, 2_500];
 const HOLD_MS: u64 = 1_500;

@@ -208,6 +208,22 @@ mod tests {
         assert!(count_catch_ups(true) > 25);
     }
 
+    #[test]
+    fn a_single_node_has_rounds_with_rare_snapshots() {
+        let conditions = Conditions {
+            nodes: 1,
+            reports_roles: false,
+            snapshots: SnapshotRate::Frequent,
+            ..Conditions::permissive()
+        };
+        let mut shares = Shares::new(Scenario::built_in().cloned());
+        let first = shares
+            .next(&conditions, &mut Stream::derive(1, "shares"))
+            .unwrap();
+        shares.charge(first.name(), Duration::from_secs(20), |_| false);
+        assert!(shares.next_snapshot_rate() == SnapshotRate::Rare);
+    }
+
     fn count_catch_ups(is_lagging: bool) -> u32 {
         let both = Scenario::built_in()
             .filter(|scenario| ["steady", "catch-up"].contains(&scenario.name()));

@@ -101,6 +101,7 @@ impl Conditions {
     fn why_unmet(&self, need: Need) -> Option<String> {
         let why = match (need, self.restart) {
             (Need::Leader, _) if !self.reports_roles => "the servers do not report a leader",
+            (Need::OneNode, _) if self.nodes > 1 => "it is for a single node",
             (Need::ThreeNodes | Need::OddNodes, _) if self.nodes < 3 => "it needs at least 3 nodes",
             (Need::OddNodes, _) if self.nodes.is_multiple_of(2) => {
                 "it needs an odd number of nodes"

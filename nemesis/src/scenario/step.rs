@@ -52,6 +52,7 @@ pub(crate) enum Step {
 pub(crate) enum Need {
     /// The servers report who leads.
     Leader,
+    OneNode,
     ThreeNodes,
     /// A minority and one more server are a majority.
     OddNodes,

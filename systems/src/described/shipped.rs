@@ -89,6 +89,7 @@ mod tools;
 mod tests {
     use super::super::{description::Settings, response::ServerResponse, status::ReportedStatus};
     use super::*;
+    use serde_json::{Value, json};
     use std::collections::BTreeSet;
     use std::io::{BufRead, BufReader, Write};
     use std::net::TcpListener;
@@ -166,8 +167,8 @@ mod tests {
         );
     }
 
-    /// Runs a fake NATS server that holds the value 1 and rejects a write with `code`. Returns the subject that the
-    /// client subscribed to.
+    /// Runs a fake NATS server that holds the value 1 and rejects a write with `code`. Its consumer announces one message and has
+    /// two. Returns the subject that the client subscribed to.
     fn nats(listener: &TcpListener, code: u32) -> String {
         let (stream, _) = listener.accept().unwrap();
         let send = |text: &str| {
@@ -185,6 +186,14 @@ mod tests {
             match line.split(' ').collect::<Vec<_>>()[..] {
                 ["SUB", subject, _] => subscribed = subject.to_owned(),
                 ["PING"] => send("PONG"),
+                ["PUB", api, to, _] if api.contains("CONSUMER.CREATE") => response(
+                    to,
+                    r#"{"name":"c","num_pending":1,"cluster":{"leader":"n1"}}"#,
+                ),
+                ["PUB", api, to, _] if api.contains("MSG.NEXT") => {
+                    send("MSG $KV.b.1.7 1 ack 1\r\n7\r\nMSG $KV.b.1.8 1 ack 1\r\n8");
+                    send(&format!("HMSG {to} 1 16 16\r\nNATS/1.0 404\r\n\r\n"));
+                }
                 ["PUB", _, to, _] => response(to, r#"{"message":{"data":"MQ==","seq":4}}"#),
                 ["HPUB", _, to, ..] => response(
                     to,
@@ -196,30 +205,46 @@ mod tests {
         subscribed
     }
 
+    /// Returns the response of the NATS client to one request, and the subject that it subscribed to.
+    fn request_from_nats(mut request: Value, code: u32) -> Option<(Value, String)> {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        (request["id"], request["deadline_ms"]) = (json!(1), json!(60_000));
+        (request["address"], request["addresses"]) =
+            (json!(listener.local_addr().unwrap()), json!({}));
+        let program = concat!(env!("CARGO_MANIFEST_DIR"), "/shipped/nats.py");
+        let client = Command::new("python3")
+            .args(["-SB", program, "leader", "messages"])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn();
+        let Ok(mut client) = client else {
+            tools::skip("python3 is not installed");
+            return None;
+        };
+        let server = std::thread::spawn(move || nats(&listener, code));
+        writeln!(client.stdin.take().unwrap(), "{request}").unwrap();
+        let response = serde_json::from_slice(&client.wait_with_output().unwrap().stdout).unwrap();
+        Some((response, server.join().unwrap()))
+    }
+
     #[test]
     fn a_nats_client_receives_only_its_own_responses_and_recognizes_definite_errors() {
         let mut subjects = BTreeSet::new();
         for (code, outcome) in [(10071, "fail"), (10164, "fail"), (10008, "info")] {
-            let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-            let request = serde_json::json!({
-                "id": 1, "f": "cas", "key": 1, "value": [1, 2], "deadline_ms": 60_000,
-                "address": listener.local_addr().unwrap(), "addresses": {},
-            });
-            let program = concat!(env!("CARGO_MANIFEST_DIR"), "/shipped/nats.py");
-            let client = Command::new("python3")
-                .args(["-SB", program, "leader"])
-                .stdin(Stdio::piped())
-                .stdout(Stdio::piped())
-                .spawn();
-            let Ok(mut client) = client else {
-                return tools::skip("python3 is not installed");
+            let request = json!({"f": "cas", "key": 1, "value": [1, 2]});
+            let Some((response, subject)) = request_from_nats(request, code) else {
+                return;
             };
-            let server = std::thread::spawn(move || nats(&listener, code));
-            writeln!(client.stdin.take().unwrap(), "{request}").unwrap();
-            let response: serde_json::Value =
-                serde_json::from_slice(&client.wait_with_output().unwrap().stdout).unwrap();
             assert_eq!(response["type"], outcome, "{response}");
-            assert!(subjects.insert(server.join().unwrap()), "{subjects:?}");
+            assert!(subjects.insert(subject), "{subjects:?}");
+        }
+    }
+
+    #[test]
+    fn a_nats_client_reads_a_whole_replica_although_too_few_messages_are_announced() {
+        let request = json!({"f": "list", "key": 1, "value": null, "own": true, "node": "n1"});
+        if let Some((response, _)) = request_from_nats(request, 0) {
+            assert_eq!(response["value"], json!([7, 8]), "{response}");
         }
     }
 }

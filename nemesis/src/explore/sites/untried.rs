@@ -8,15 +8,28 @@ use crate::explore::{Action, Phase, Role, Site};
 
 /// A missing kill counts as this many other untried actions.
 const KILL_WEIGHT: usize = 30;
+/// Tries of each error at a sync after which a server carries on. Some episodes then lose the unsynced data and others keep it.
+const SURVIVED_SYNC_TRIES: u32 = 3;
 
 impl SiteStats {
     fn is_within_reach(&self) -> bool {
         self.misses < MAX_MISSES
     }
 
-    /// Returns the actions that have not been tried, in the order of `possible`.
+    fn tries_needed(&self, site: &Site, action: Action) -> u32 {
+        let carries_on = action.is_error() && self.has_survived_error;
+        if carries_on && site.point.operation() == "sync" {
+            SURVIVED_SYNC_TRIES
+        } else {
+            1
+        }
+    }
+
+    /// Returns the actions that have not been tried often enough, in the order of `possible`.
     fn untried(&self, site: &Site, possible: &[Action]) -> Vec<Action> {
-        let is_untried = |action: &&Action| action.applies_at(site) && self.tries(**action) == 0;
+        let is_untried = |action: &&Action| {
+            action.applies_at(site) && self.tries(**action) < self.tries_needed(site, **action)
+        };
         possible.iter().filter(is_untried).copied().collect()
     }
 }
@@ -92,5 +105,35 @@ impl Sites {
     pub(super) fn next_untried(&self, site: &Site, possible: &[Action]) -> Option<Action> {
         let untried = self.known.get(site)?.untried(site, possible).into_iter();
         untried.min_by_key(|action| (action.base() != Action::Kill, !action.is_crash()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_is_repeated_only_at_a_sync_after_which_the_server_carries_on() {
+        for (point, has_survived_error, expected) in [
+            ("before sync log", true, 1),
+            ("before sync log", false, 0),
+            ("before write log", true, 0),
+        ] {
+            let site = Site {
+                phase: Phase::Steady,
+                role: Role::Server,
+                point: point.parse().unwrap(),
+            };
+            let known = SiteStats {
+                has_survived_error,
+                tries: [(Action::IoError, 1), (Action::Kill, 1)].into(),
+                ..SiteStats::default()
+            };
+            assert_eq!(
+                known.untried(&site, &[Action::IoError, Action::Kill]).len(),
+                expected,
+                "{point}"
+            );
+        }
     }
 }
