@@ -5,6 +5,7 @@
 
 mod environment;
 pub mod matrix;
+pub(crate) mod suite;
 pub(crate) mod tuning;
 
 pub(crate) mod root {
@@ -64,6 +65,7 @@ pub(crate) mod campaigns_suite {
     };
 
     pub use super::matrix;
+    pub use super::suite::{Suite, Test};
 }
 
 pub(crate) mod campaigns_suite_board {
@@ -71,7 +73,8 @@ pub(crate) mod campaigns_suite_board {
 }
 
 pub(crate) mod campaigns_suite_choice {
-    pub use crate::campaigns::suite::choice::{NextRun as Next, SchedulerState as Standing};
+    pub use super::suite::{SchedulerState, SchedulerState as Standing, takes};
+    pub use crate::campaigns::suite::choice::NextRun as Next;
 }
 
 pub(crate) mod campaigns_suite_github {
@@ -79,6 +82,7 @@ pub(crate) mod campaigns_suite_github {
 }
 
 pub(crate) mod campaigns_suite_runner {
+    pub use super::suite::{Runner, plan};
     pub use crate::campaigns::suite::runner::{
         FinishedSuiteRun as Done, approximate_duration as rough,
     };

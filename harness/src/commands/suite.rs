@@ -2,9 +2,9 @@
 
 use crate::campaigns::part::Part;
 use crate::campaigns::suite::runner::FinishedSuiteRun;
-use crate::campaigns::suite::runner::{self, Runner, approximate_duration};
+use crate::campaigns::suite::runner::{self, SuiteRunner, approximate_duration};
 use crate::campaigns::suite::spec::Overrides;
-use crate::campaigns::suite::{self, Copies, Suite, github};
+use crate::campaigns::suite::{self, Copies, TestSuite, github};
 use crate::campaigns::{same_program, stamp};
 use crate::exit::{self, At as _, Failure, Result};
 use crate::flags::{Output, ReportFiles, RunsDir, heading};
@@ -115,11 +115,11 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
     if !args.plan {
         copies.withdraw()?;
     }
-    let mut suite = Suite::read(&args.spec, &overrides)?;
+    let mut suite = TestSuite::read(&args.spec, &overrides)?;
     suite.shrink = args.shrink.or(suite.shrink);
     if args.board {
         let board =
-            suite::board::Board::read(&suite, &SuiteDir::path_of(&args.store.runs, &suite.name))?;
+            suite::board::Board::load(&suite, &SuiteDir::path_of(&args.store.runs, &suite.name))?;
         super::print_result(
             &board.document(&args.spec),
             &board,
@@ -162,10 +162,10 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
             suite_run.path().display(),
             plan.resume
         ));
-        let runner = Runner {
+        let runner = SuiteRunner {
             suite: &suite,
             plan: &plan,
-            night: &suite_run,
+            directory: &suite_run,
             history,
             corpus,
             budget: args.time.map(|time| time.0),
@@ -178,7 +178,7 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
             mut summary,
             history,
         } = runner
-            .run_with_attempts(session, args.attempts, jobs.unwrap_or(1))
+            .run(session, args.attempts, jobs.unwrap_or(1))
             .await?;
         session.progress().finish();
         let report_document = suite::conclude(&suite_run, &mut summary, &history)?;
@@ -199,7 +199,7 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
 /// Returns the suite run to resume, or starts a new one.
 fn resume_or_start(
     args: &SuiteArgs,
-    suite: &Suite,
+    suite: &TestSuite,
     suite_dir: &SuiteDir,
     history: &History,
     corpus: &Corpus,
@@ -224,7 +224,7 @@ fn resume_or_start(
         budget_s: args.time.map(|time| time.0.as_secs()),
         resume: suite::resume_command(std::env::args()),
         program,
-        ..runner::plan(suite, seed, &corpus.failing, &history.runs)?
+        ..runner::plan_runs(suite, seed, &corpus.failing, &history.runs)?
     };
     // Write the plan before any test runs, so that the suite run can be resumed.
     suite_run.write_header(&plan)?;
@@ -233,7 +233,11 @@ fn resume_or_start(
 
 /// Returns a remark if failing seeds belong to tests that were removed from the suite, so that they are not silently
 /// forgotten.
-fn orphaned_seed_remarks(failing: &[FailingSeed], suite: &Suite, args: &SuiteArgs) -> Vec<String> {
+fn orphaned_seed_remarks(
+    failing: &[FailingSeed],
+    suite: &TestSuite,
+    args: &SuiteArgs,
+) -> Vec<String> {
     let known = |name: &str| suite.tests.iter().any(|test| test.name() == name);
     let names = failing.iter().map(|failing| failing.test.as_str());
     let names: BTreeSet<&str> = names.filter(|name| !known(name)).collect();
@@ -259,12 +263,12 @@ fn read_failure(error: run_dir::Error) -> Failure {
 
 /// Checks that a resumed suite run has the same seed, budget and tests that it started with.
 fn check_unchanged(
-    suite: &Suite,
+    suite: &TestSuite,
     args: &SuiteArgs,
     original: &Plan,
     suite_run: &SuiteRunDir,
 ) -> Result<()> {
-    let now = runner::plan(suite, original.seed, &[], &[])?;
+    let now = runner::plan_runs(suite, original.seed, &[], &[])?;
     let tests = |plan: &Plan| {
         let tests = plan.tests.clone().into_iter();
         Vec::from_iter(tests.map(|test| (test.name, test.seeds, test.expect, test.spec)))
@@ -282,12 +286,12 @@ fn check_unchanged(
     )))
 }
 
-fn print_plan(args: &SuiteArgs, suite: &Suite) -> Result<u8> {
+fn print_plan(args: &SuiteArgs, suite: &TestSuite) -> Result<u8> {
     let seed = args.seed.or(suite.seed);
     let suite_dir = SuiteDir::path_of(&args.store.runs, &suite.name);
     let (failing, history) = peek(&suite_dir).map_err(read_failure)?;
     let plan_seed = seed.unwrap_or_else(prepare::fresh_seed);
-    let mut plan = runner::plan(suite, plan_seed, &failing, &history)?;
+    let mut plan = runner::plan_runs(suite, plan_seed, &failing, &history)?;
     plan.budget_s = args.time.map(|time| time.0.as_secs());
     args.output.print(&plan, || {
         print!("{}", table::plan(&plan));

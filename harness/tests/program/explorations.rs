@@ -279,3 +279,20 @@ fn a_known_bug_is_rediscovered_without_a_schedule_and_counts_on_the_board() {
     let found = &serde_json::from_str::<Value>(&board).unwrap()["rows"][0]["found"];
     assert_eq!([&found["runs"], &found["passed"]], [1, 1]);
 }
+
+#[test]
+fn a_known_bug_is_recognized_by_its_injection_and_fails_a_control_that_has_it() {
+    if !has(&["python3"]) || !can_inject("power-loss") {
+        return;
+    }
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
+    let test = json!({
+        "name": "toy", "explore": "3m", "system": store("checkpointer.yaml"), "settings": {"mistake": "ack-before-sync"},
+        "finds": "ledger", "signature": ["lost write", " at server, steady, "], "control": {"clients": 9},
+    });
+    sandbox.write("suite.yaml", &json!({"name": "s", "tests": [test]}).to_string());
+    run(&sandbox, &["suite", "suite.yaml", "--jobs", "1"], 1);
+    let runs = read(&newest(&sandbox.dir.path().join("runs/suites/s")).join("suite.jsonl"));
+    let outcomes = runs.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()["ended"].take());
+    assert_eq!(Vec::from_iter(outcomes), ["valid", "invalid"], "{runs}");
+}

@@ -82,3 +82,24 @@ fn the_famous_bugs_are_found_from_any_directory() {
         "{stdout}{stderr}"
     );
 }
+
+#[test]
+fn the_release_of_a_library_becomes_its_setting_but_stays_out_of_the_plan() {
+    let sandbox = Sandbox::new();
+    sandbox.write(
+        "store.yaml",
+        "system: store
+port: 8080
+settings: {lib: {default: /none, help: the library}}
+server: {start: [sleep, '9'], version: [cat, '{set.lib}/version']}
+operations: {read: {get: '/{key}', value: json}, write: {put: '/{key}', body: '{value}'}}",
+    );
+    sandbox.write("s.yaml", "{name: s, tests: [{name: a, system: store.yaml, release: 1.2.3, nemesis: [], workloads: ['register:cas=0']}]}");
+    fs::create_dir_all(sandbox.dir.path().join("releases/store-1.2.3")).unwrap();
+    for (version, expected) in [("1.2.4", 254), ("1.2.3", 0)] {
+        sandbox.write("releases/store-1.2.3/version", version);
+        let (code, stdout, stderr) = sandbox.run(&["suite", "s.yaml", "--plan", "--json"]);
+        assert_eq!(code, expected, "{stdout}{stderr}");
+        assert!(code != 0 || !stdout.contains("store-1.2.3"), "{stdout}");
+    }
+}

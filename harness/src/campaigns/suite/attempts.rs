@@ -3,7 +3,7 @@
 //! A bug that depends on timing appears only in some runs. The last attempt is the result of the test. The earlier ones
 //! go to a file of their own, so that they do not fail the suite but still count in the table of known bugs.
 
-use super::spec::Test;
+use super::spec::TestCase;
 use crate::exit::Result;
 use results::lines::{Lines, read_lines};
 use results::suite::store::SuiteRunDir;
@@ -13,7 +13,7 @@ use results::suite::{Blame, Run, RunOutcome};
 const MISSES: &str = "misses.jsonl";
 
 /// Returns whether a run neither found the violation that its test expects, nor any other.
-pub(super) fn is_miss(test: &Test, run: &Run) -> bool {
+pub(super) fn is_miss(test: &TestCase, run: &Run) -> bool {
     let found_nothing = match run.ended {
         RunOutcome::Unknown => true,
         RunOutcome::Invalid => run.blame == Some(Blame::Test),

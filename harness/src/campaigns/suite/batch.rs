@@ -1,7 +1,7 @@
 //! Chooses the runs of a suite that can take place side by side, and decides which of their results count. This module does no I/O.
 
-use super::choice::{NextRun, SchedulerState};
-use super::spec::Test;
+use super::choice::{NextRun, Scheduler};
+use super::spec::TestCase;
 use results::suite::{Run, RunOutcome};
 
 /// Checks that a correct store can fail by being late, or by giving up when it is.
@@ -15,14 +15,14 @@ const TIMED_CHECKS: [&str; 6] = [
 ];
 
 /// Returns the next runs, up to `jobs` of them, as far as they measure no time. Returns none if there are fewer than two.
-pub(super) fn choose(state: &SchedulerState<'_>, jobs: usize) -> Vec<NextRun> {
+pub(super) fn choose(state: &Scheduler<'_>, jobs: usize) -> Vec<NextRun> {
     if jobs < 2 {
         return Vec::new();
     }
     let (mut made, mut history, mut batch) =
         (state.made.to_vec(), state.history.to_vec(), Vec::new());
     while batch.len() < jobs {
-        let next = SchedulerState {
+        let next = Scheduler {
             made: &made,
             history: &history,
             ..*state
@@ -47,7 +47,7 @@ pub(super) fn choose(state: &SchedulerState<'_>, jobs: usize) -> Vec<NextRun> {
 }
 
 /// An exploration has jobs of its own.
-fn measures_no_time(test: &Test) -> bool {
+fn measures_no_time(test: &TestCase) -> bool {
     !test.is_exploration() && test.expect.iter().all(|(metric, _)| metric == "rpo.lost")
 }
 

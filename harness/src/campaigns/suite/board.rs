@@ -1,6 +1,6 @@
 //! The scoreboard of known bugs: how often each was found, and how often its control was valid, over all suite runs.
 
-use super::{Suite, Test, releases};
+use super::{TestCase, TestSuite, releases};
 use crate::exit::{Failure, Result};
 use crate::spec::Spec;
 use crate::spec::stored::StoredSpec;
@@ -62,13 +62,13 @@ pub fn control_of(test: &str) -> String {
 }
 
 /// Normalizes a planned spec for comparison. Returns it without its environment and, for an exploration, the excluded
-/// faults.
-fn comparable(mut planned: serde_json::Value) -> Option<(Spec, Option<serde_json::Value>)> {
+/// faults and the signature.
+fn comparable(mut planned: serde_json::Value) -> Option<(Spec, Option<[serde_json::Value; 2]>)> {
     let fields = planned.as_object_mut()?;
     fields.remove("env");
-    let without = fields.remove("without").unwrap_or_default();
-    let without = fields.remove("explore").map(|_| without);
-    Some((serde_json::from_value(planned).ok()?, without))
+    let options = ["without", "signature"].map(|field| fields.remove(field).unwrap_or_default());
+    let options = fields.remove("explore").map(|_| options);
+    Some((serde_json::from_value(planned).ok()?, options))
 }
 
 fn version(run: &Path) -> Option<String> {
@@ -84,7 +84,7 @@ fn version(run: &Path) -> Option<String> {
 
 impl Tally {
     /// Counts the runs that used the test's current spec and release.
-    fn from_history(test: &Test, suite_runs: &[(SuiteRunDir, Plan, Vec<Run>)]) -> Self {
+    fn from_history(test: &TestCase, suite_runs: &[(SuiteRunDir, Plan, Vec<Run>)]) -> Self {
         let (mut tally, mut seconds) = (Self::default(), Vec::new());
         for (suite_run, plan, runs) in suite_runs {
             let planned = plan
@@ -138,7 +138,7 @@ impl Tally {
     }
 }
 
-fn changed(test: &Test, control: &Test) -> Vec<String> {
+fn changed(test: &TestCase, control: &TestCase) -> Vec<String> {
     let mut changed = Vec::from_iter(
         control
             .release
@@ -172,7 +172,7 @@ fn changed(test: &Test, control: &Test) -> Vec<String> {
 
 impl Board {
     /// Reads the scoreboard from `dir`, the directory that holds the suite runs.
-    pub fn read(suite: &Suite, dir: &Path) -> Result<Self> {
+    pub(crate) fn load(suite: &TestSuite, dir: &Path) -> Result<Self> {
         let mut suite_runs = Vec::new();
         for directory in store::suite_runs(dir)? {
             let suite_run = SuiteRunDir::at(&directory);

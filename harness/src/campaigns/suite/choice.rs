@@ -4,7 +4,7 @@
 //! test runs once before any test runs twice, so that an interrupted suite run has still covered all tests. With a time
 //! budget, the next run uses the test and the seed that have been run least often over all suite runs.
 
-use super::spec::{Seeds, Suite, Test};
+use super::spec::{Seeds, TestCase, TestSuite};
 use crate::campaigns::expected_time;
 use itertools::Itertools;
 use results::suite::{Plan, Run, RunOutcome, RunReason};
@@ -29,8 +29,8 @@ pub struct NextRun {
 }
 
 /// The state from which the next run is chosen.
-pub struct SchedulerState<'a> {
-    pub suite: &'a Suite,
+pub(crate) struct Scheduler<'a> {
+    pub suite: &'a TestSuite,
     pub plan: &'a Plan,
     /// The runs so far in this suite run.
     pub made: &'a [Run],
@@ -42,7 +42,7 @@ pub struct SchedulerState<'a> {
     pub left: Option<Duration>,
 }
 
-impl SchedulerState<'_> {
+impl Scheduler<'_> {
     /// Returns the next run, or `None` if the suite run is complete or no remaining run fits in the budget.
     pub fn next(&self) -> Option<NextRun> {
         let fits = |next: &NextRun| self.fits(next.test);
@@ -54,9 +54,9 @@ impl SchedulerState<'_> {
             .find(fits)
     }
 
-    /// Estimates the duration of a run of the test. See [`takes`].
+    /// Estimates the duration of a run of the test. See [`estimate_duration`].
     pub fn takes(&self, test: usize) -> Duration {
-        takes(&self.suite.tests[test], self.history)
+        estimate_duration(&self.suite.tests[test], self.history)
     }
 
     fn fits(&self, test: usize) -> bool {
@@ -169,7 +169,7 @@ impl SchedulerState<'_> {
 }
 
 /// Estimates the duration of a run of a test: its nominal duration or its longest recent run, whichever is longer.
-pub fn takes(test: &Test, history: &[Run]) -> Duration {
+pub(crate) fn estimate_duration(test: &TestCase, history: &[Run]) -> Duration {
     let nominal = expected_time(&test.spec);
     let test_runs = history.iter().rev().filter(|run| {
         run.test == test.name() && matches!(run.ended, RunOutcome::Valid | RunOutcome::Invalid)
@@ -189,11 +189,11 @@ mod tests {
     const SUITE: &str = "{name: s, reruns: 2, defaults: {time: 10s, quiet: 1s, nemesis: []},
         tests: [{name: a, repeats: 2}, {name: b}, {name: c, seeds: [5, 6]}]}";
 
-    fn suite() -> Suite {
-        Suite::parse(SUITE, "s.yaml", &Overrides::default()).unwrap()
+    fn suite() -> TestSuite {
+        TestSuite::parse(SUITE, "s.yaml", &Overrides::default()).unwrap()
     }
 
-    fn plan(suite: &Suite, corpus: &[u64]) -> Plan {
+    fn plan(suite: &TestSuite, corpus: &[u64]) -> Plan {
         Plan {
             seed: 1,
             reruns: suite.reruns,
@@ -237,7 +237,7 @@ mod tests {
         let mut log = Vec::new();
         loop {
             let spent = 16 * made.len() as u64;
-            let state = SchedulerState {
+            let state = Scheduler {
                 suite: &suite,
                 plan: &plan,
                 made: &made,
@@ -324,7 +324,7 @@ mod tests {
             history.push(run("b", 9, RunReason::Planned, RunOutcome::Valid));
         }
         history.push(run("c", 5, RunReason::Planned, RunOutcome::Valid));
-        let state = SchedulerState {
+        let state = Scheduler {
             suite: &suite,
             plan: &plan,
             made: &[],
@@ -343,7 +343,7 @@ mod tests {
         let first = suite.tests[0].derived(1, 0);
         let made = [run("a", first, RunReason::Planned, RunOutcome::Broken)];
         let next = |earlier| {
-            let state = SchedulerState {
+            let state = Scheduler {
                 suite: &suite,
                 plan: &plan,
                 made: &made,
@@ -363,7 +363,13 @@ mod tests {
             took_s: 40.0,
             ..run("a", 1, RunReason::Planned, RunOutcome::Valid)
         };
-        assert_eq!(takes(&suite.tests[0], &[slow]), Duration::from_secs(40));
-        assert_eq!(takes(&suite.tests[1], &[]), Duration::from_secs(16));
+        assert_eq!(
+            estimate_duration(&suite.tests[0], &[slow]),
+            Duration::from_secs(40)
+        );
+        assert_eq!(
+            estimate_duration(&suite.tests[1], &[]),
+            Duration::from_secs(16)
+        );
     }
 }

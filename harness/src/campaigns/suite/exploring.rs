@@ -4,19 +4,21 @@
 //! An exploration reproduces and reduces its own findings, so the suite neither reruns nor shrinks it.
 //!
 //! With `finds`, it has to rediscover a known bug. It then starts without earlier coverage, reduces nothing, and stops
-//! as soon as that check finds a violation, so that its duration is the time to the finding.
+//! as soon as that check finds a violation, so that its duration is the time to the finding. A control with a
+//! signature runs in the same way.
 
 use super::runner::expect_violation;
-use super::spec::Test;
+use super::signature::{self, Signature};
+use super::spec::TestCase;
 use crate::campaigns::shrink::search::invalid_checks;
 use crate::campaigns::{explore, lock, resume_command, stamp};
 use crate::exit::{At as _, Result};
 use crate::run::prepare;
 use crate::run::session::Session;
 use crate::run_store::{self, Contents, remove_data};
-use checker::{Validity, Verdict};
+use checker::Validity;
 use results::RunDir;
-use results::explore::{Store, Summary};
+use results::explore::{Round, Store, Summary};
 use results::suite::{Blame, Run, SuiteRunDir, store};
 use std::path::{Path, PathBuf};
 
@@ -25,14 +27,18 @@ use std::path::{Path, PathBuf};
 pub async fn explore(
     session: &Session,
     suite_run: &SuiteRunDir,
-    test: &Test,
+    test: &TestCase,
     binary: Option<PathBuf>,
     run: &mut Run,
 ) -> Result<Option<Blame>> {
     let spec = test.exploration_spec()?;
     let checked = prepare::check_explorable(spec.clone(), binary.clone())?;
     let mut header = explore::header(&spec, checked.system.as_ref(), run.seed);
-    header.without = test.excluded_faults();
+    let options = test.exploration.clone().unwrap_or_default();
+    header.without = options.without;
+    let known_bug = options
+        .signature
+        .or(test.finds.clone().map(Signature::from_check));
     let store = match latest(suite_run, test.name())? {
         Some((store, last))
             if store.path().starts_with(suite_run.path())
@@ -42,7 +48,7 @@ pub async fn explore(
             store
         }
         last => {
-            let starts_fresh = test.finds.is_some();
+            let starts_fresh = known_bug.is_some();
             let last =
                 last.filter(|(_, last)| !starts_fresh && last.exploration.has_subject_of(&header));
             header.earlier = last.map_or(Vec::new(), |(_, last)| last.coverage_to_continue());
@@ -57,9 +63,13 @@ pub async fn explore(
     };
     let _lock = lock(store.path())?;
     let directory = store.path();
-    let expected_violation =
-        |summary: &Summary| violation_of(test.finds.as_ref()?, summary, directory);
-    let is_done = |summary: &Summary| expected_violation(summary).is_some();
+    let expected_violation = |rounds: &[Round]| known_bug.as_ref()?.find(rounds, directory);
+    let is_done = |summary: &Summary| {
+        known_bug.is_some()
+            && summary.valid == Validity::Invalid
+            && signature::read_rounds(&store)
+                .is_ok_and(|rounds| expected_violation(&rounds).is_some())
+    };
     let (summary, _) = explore::search_until(&store, binary, session, &is_done).await?;
     let relative = directory
         .strip_prefix(suite_run.path())
@@ -71,28 +81,22 @@ pub async fn explore(
         let results = RunDir::open(&directory.join(&first.finding.run))?.read_results()?;
         run.checks = invalid_checks(&results).into_iter().collect();
     }
-    let found = expected_violation(&summary);
-    let mut rounds = summary.rounds.iter();
-    let undecided = rounds.find(|round| round.valid != Some(Validity::Valid));
+    let rounds = signature::read_rounds(&store)?;
+    let found = expected_violation(&rounds);
+    let undecided = rounds
+        .iter()
+        .find(|round| round.valid != Some(Validity::Valid));
     let is_unknown = summary.valid == Validity::Unknown;
     let cause = undecided
         .filter(|_| is_unknown)
         .and_then(|round| round.blame);
     run.reason = summary.reason;
+    if let Some(bug) = known_bug.as_ref().filter(|bug| !bug.texts.is_empty()) {
+        signature::set_outcome(run, bug, found.as_ref(), &rounds);
+    }
     let finds = test.finds.as_ref();
     let missed = finds.and_then(|check| expect_violation(run, check, found.as_ref()));
     Ok(missed.or(cause))
-}
-
-/// Returns the verdict of the first round in which this check found a violation.
-fn violation_of(check: &str, summary: &Summary, directory: &Path) -> Option<Verdict> {
-    let mut invalid =
-        (summary.rounds.iter()).filter(|round| round.valid == Some(Validity::Invalid));
-    invalid.find_map(|round| {
-        let run = RunDir::open(&directory.join(&round.run)).ok()?;
-        let verdict = run.read_results().ok()?.checks.remove(check)?;
-        (verdict.valid == Validity::Invalid).then_some(verdict)
-    })
 }
 
 /// Removes the servers' data that an exploration has kept with its findings.

@@ -1,7 +1,8 @@
 //! Parses a suite file and expands it into tests. Errors name the file and the field.
 
 use super::board::{KnownViolation, control_of};
-use super::spec::{Overrides, Seeds, Suite, Test};
+use super::signature::Signature;
+use super::spec::{ExplorationOptions, Overrides, Seeds, TestCase, TestSuite};
 use crate::campaigns::explore;
 use crate::campaigns::vary::{self, Axes};
 use crate::spec::paths::{resolve_field, resolve_fields};
@@ -65,6 +66,9 @@ struct Extras {
     explore: Option<Span>,
     without: Vec<String>,
     finds: Option<String>,
+    signature: Vec<String>,
+    #[serde(skip)]
+    is_control: bool,
     from: Option<String>,
     release: Option<String>,
     control: Option<Mapping>,
@@ -77,8 +81,18 @@ struct Extras {
 }
 
 impl Extras {
+    /// Returns the check that must find a violation.
+    fn expected_check(&self) -> Option<String> {
+        self.finds.clone().filter(|_| !self.is_control)
+    }
+
+    fn signature(&self) -> Option<Signature> {
+        let (check, texts) = (self.finds.clone()?, self.signature.clone());
+        (!texts.is_empty()).then_some(Signature { check, texts })
+    }
+
     fn known(&self) -> Option<KnownViolation> {
-        self.finds.as_ref()?;
+        self.expected_check()?;
         let what = self.bug.as_ref().or(self.trade_off.as_ref());
         (what.is_some() || self.control.is_some()).then(|| KnownViolation {
             what: what.unwrap_or(&self.name).clone(),
@@ -90,7 +104,7 @@ impl Extras {
 }
 
 /// The field names of [`Extras`].
-const EXTRAS: [&str; 16] = [
+const EXTRAS: [&str; 17] = [
     "name",
     "repeats",
     "seeds",
@@ -98,6 +112,7 @@ const EXTRAS: [&str; 16] = [
     "explore",
     "without",
     "finds",
+    "signature",
     "from",
     "vary",
     "matrix",
@@ -113,7 +128,7 @@ const MAX_REPEATS: u32 = 10_000;
 const MAX_COMBINATIONS: usize = 1_000;
 
 /// Parses a suite. `origin` is the path of its file, for error messages and relative paths.
-pub fn read(text: &str, origin: &str, overrides: &Overrides) -> Result<Suite, Error> {
+pub fn read(text: &str, origin: &str, overrides: &Overrides) -> Result<TestSuite, Error> {
     let yaml = yaml::Document::new(text, origin)?.with_renamed(RENAMED);
     let file = File {
         document: yaml.read()?,
@@ -139,7 +154,7 @@ pub fn read(text: &str, origin: &str, overrides: &Overrides) -> Result<Suite, Er
         ));
     }
     let document = file.document;
-    Ok(Suite {
+    Ok(TestSuite {
         name: document.name,
         seed: document.seed,
         reruns: overrides.reruns.unwrap_or(document.reruns),
@@ -177,7 +192,7 @@ impl Entry {
 
 impl File<'_> {
     /// Returns all tests, and verifies that their names are unique.
-    fn tests(&self) -> Result<Vec<Test>, Error> {
+    fn tests(&self) -> Result<Vec<TestCase>, Error> {
         let document = &self.document;
         check_name(&document.name).map_err(|error| self.yaml.error_at(&["name"], error))?;
         let mut tests = Vec::new();
@@ -212,6 +227,10 @@ impl File<'_> {
             if extras.explore.is_none() && !extras.without.is_empty() {
                 return Err(self.refuse(&entry, "without: requires `explore`"));
             }
+            if !extras.signature.is_empty() && (extras.explore.is_none() || extras.finds.is_none())
+            {
+                return Err(self.refuse(&entry, "signature: requires `explore` and `finds`"));
+            }
             let fields = resolve_fields(fields, self.origin);
             let fields = self.merge_over_file(&entry, extras.from.as_deref(), fields)?;
             tests.extend(self.expand_entry(&entry, &extras, &fields)?);
@@ -228,7 +247,7 @@ impl File<'_> {
             };
             tests.extend(self.expand_entry(&entry, &extras, &Mapping::new())?);
         }
-        match tests.iter().map(Test::name).duplicates().next() {
+        match tests.iter().map(TestCase::name).duplicates().next() {
             Some(name) => {
                 let problem = format!("tests: two tests are named {name}");
                 Err(self.yaml.error_at(&["tests"], problem))
@@ -261,17 +280,17 @@ impl File<'_> {
         entry: &Entry,
         mut extras: Extras,
         mut fields: Mapping,
-    ) -> Result<Vec<Test>, Error> {
+    ) -> Result<Vec<TestCase>, Error> {
         let Some(mut changed) = extras.control.take() else {
             return Ok(Vec::new());
         };
-        if extras.finds.take().is_none() || !extras.vary.is_empty() {
+        if extras.finds.is_none() || !extras.vary.is_empty() {
             return Err(self.refuse(
                 entry,
                 "control: requires `finds` and cannot be combined with `vary`",
             ));
         }
-        extras.name = control_of(&extras.name);
+        (extras.name, extras.is_control) = (control_of(&extras.name), true);
         extras.release = changed
             .remove("release")
             .map(|release| vary::text(&release))
@@ -285,19 +304,19 @@ impl File<'_> {
     }
 
     /// Keeps only the tests that `--only` and `--part` select.
-    fn retain_selected(&self, tests: &mut Vec<Test>) -> Result<(), Error> {
+    fn retain_selected(&self, tests: &mut Vec<TestCase>) -> Result<(), Error> {
         let refuse = |problem: String| Err(self.yaml.error_at(&[], problem));
         let only = &self.overrides.only;
         for name in only {
             if !tests.iter().any(|test| test.name() == name) {
-                let known = tests.iter().map(Test::name).sorted().join(", ");
+                let known = tests.iter().map(TestCase::name).sorted().join(", ");
                 return refuse(format!(
                     "--only {name}: no such test; the tests are {known}"
                 ));
             }
         }
         if !only.is_empty() {
-            let is_selected = |test: &Test| only.iter().any(|name| name == test.name());
+            let is_selected = |test: &TestCase| only.iter().any(|name| name == test.name());
             let rows = tests
                 .iter()
                 .filter(|test| is_selected(test) && test.known.is_some());
@@ -322,7 +341,7 @@ impl File<'_> {
     }
 
     /// Removes the tests whose system is not installed, if the suite allows that. Returns a sentence for each.
-    fn skip_missing(&self, tests: &mut Vec<Test>) -> Result<Vec<String>, Error> {
+    fn skip_missing(&self, tests: &mut Vec<TestCase>) -> Result<Vec<String>, Error> {
         let mut left_out = Vec::new();
         if self.overrides.keep_missing {
             return Ok(left_out);
@@ -376,7 +395,7 @@ impl File<'_> {
         entry: &Entry,
         extras: &Extras,
         fields: &Mapping,
-    ) -> Result<Vec<Test>, Error> {
+    ) -> Result<Vec<TestCase>, Error> {
         let refuse = |problem: String| self.refuse(entry, problem);
         let seeds = seeds(extras, &self.document).map_err(refuse)?;
         let seeds = self.overrides.repeats.map_or(seeds, Seeds::Derived);
@@ -411,21 +430,23 @@ impl File<'_> {
             if let Some(time) = extras.explore {
                 spec = exploration_fields(&spec, time).map_err(|why| self.refuse(&entry, why))?;
             }
-            let mut test = Test {
+            let mut test = TestCase {
                 spec: self.build_spec(&entry, spec, &name)?,
                 seeds: seeds.clone(),
                 expect: expect.clone(),
-                finds: extras.finds.clone(),
+                finds: extras.expected_check(),
                 known: extras.known(),
                 release: extras.release.clone(),
                 binary: None,
+                exploration: None,
             };
             if extras.explore.is_some() {
                 // An exploration has no metrics that the suite's thresholds could apply to.
                 test.expect = Expectations::default();
                 let without = explore::excluded_faults(&extras.without, &test.spec)
                     .map_err(|why| self.refuse(&entry, why))?;
-                test.mark_as_exploration(&without);
+                let signature = extras.signature();
+                test.exploration = Some(ExplorationOptions { without, signature });
             }
             tests.push(test);
         }

@@ -5,7 +5,7 @@
 //! - [`runner`] executes the runs, records each one as it finishes, and resumes an interrupted suite run.
 //! - [`health`] monitors the machine, [`shrinking`] shrinks violations, and `exploring` runs explorations.
 //! - [`publish`] writes the reports, and [`github`] reports to GitHub Actions.
-//! - [`board`] counts how often known bugs were found.
+//! - `signature` recognizes a known bug among other findings, and [`board`] counts how often known bugs were found.
 
 mod attempts;
 mod batch;
@@ -19,12 +19,13 @@ mod publish;
 mod releases;
 pub mod runner;
 mod shrinking;
+mod signature;
 pub mod spec;
 
 pub use publish::{
     Copies, conclude, latest_suite_runs, refresh_after_removal, write_index, write_reports,
 };
-pub use spec::{Suite, Test};
+pub(crate) use spec::{TestCase, TestSuite};
 
 use crate::exit::{At as _, Result};
 use results::suite::store::SuiteDir;

@@ -1,7 +1,7 @@
 //! Finds the executables of the releases that tests specify. Users download them; this module never does.
 
-use super::spec::Test;
-use crate::spec::Setting;
+use super::spec::TestCase;
+use crate::spec::{Setting, Spec};
 use std::path::{Path, PathBuf};
 use systems::registry::{self, Options};
 
@@ -24,41 +24,64 @@ pub fn matches_release(version: &str, release: &str) -> bool {
 }
 
 /// The setting that holds the installation directory of a store that runs from a Java archive.
-pub const HOME: &str = "home";
+const HOME: &str = "home";
+/// The settings that may hold the directory of a library that the store's program loads.
+const LIBRARY_SETTINGS: [&str; 2] = ["lib", "library"];
 
 /// Configures a test to use this release from below `releases`, unless it is the installed one.
-pub fn select(test: &mut Test, release: &str, releases: &Path) -> Result<(), String> {
+pub fn select(test: &mut TestCase, release: &str, releases: &Path) -> Result<(), String> {
     let system = &test.spec.system;
-    let description = registry::described(system).map_err(|error| error.to_string())?;
-    let java_store = description
-        .filter(|store| !store.server.jar.is_empty() && store.settings.contains_key(HOME));
-    let Some(store) = java_store else {
+    let Some(store) = registry::described(system).map_err(|error| error.to_string())? else {
         test.binary = find(system, release, releases)?;
         return Ok(());
     };
-    let home = releases.join(format!("{}-{release}", store.system));
-    let home = std::path::absolute(home).map_err(|error| error.to_string())?;
-    let mut options = Options::default();
-    if home.is_dir() {
-        options
-            .settings
-            .insert(HOME.into(), home.display().to_string());
+    let directory = releases.join(format!("{}-{release}", store.system));
+    let directory = std::path::absolute(directory).map_err(|error| error.to_string())?;
+    let has_setting = |name: &&str| store.settings.contains_key(*name);
+    let setting = if !store.server.jar.is_empty() && has_setting(&HOME) {
+        HOME
+    } else {
+        match (
+            find(system, release, releases),
+            LIBRARY_SETTINGS.into_iter().find(has_setting),
+        ) {
+            (Err(_), Some(setting)) => setting,
+            (binary, _) => return binary.map(|binary| test.binary = binary),
+        }
+    };
+    let (mut options, path) = (Options::default(), directory.display().to_string());
+    if directory.is_dir() {
+        options.settings.insert(setting.into(), path.clone());
     }
-    let settings = options.settings.clone();
-    let versions = registry::by_name(system, options).map(|system| system.versions());
-    if !(versions.iter().flatten()).any(|(_, version)| matches_release(version, release)) {
+    let is_release = registry::by_name(system, options).is_ok_and(|system| {
+        let versions = system.versions();
+        // Without a way to query the version, the name of the directory is trusted.
+        let is_trusted =
+            directory.is_dir() && store.server.version.is_empty() && store.server.jar.is_empty();
+        is_trusted
+            || versions
+                .iter()
+                .any(|(_, version)| matches_release(version, release))
+    });
+    if !is_release {
         return Err(format!(
-            "{} {release} is not installed, and its archives are not below {}",
-            store.system,
-            home.display()
+            "{} {release} is not installed, and is not below {path}",
+            store.system
         ));
     }
-    (test.spec.settings).extend(
-        settings
-            .into_iter()
-            .map(|(key, value)| (key, Setting(value))),
-    );
+    if directory.is_dir() {
+        test.spec.settings.insert(setting.into(), Setting(path));
+    }
     Ok(())
+}
+
+/// Removes the directory that [`select`] has set, which differs between machines.
+pub fn remove_directory(spec: &mut Spec, release: &str) {
+    spec.settings.retain(|name, value| {
+        let is_library =
+            LIBRARY_SETTINGS.contains(&name.as_str()) && value.0.ends_with(&format!("-{release}"));
+        name != HOME && !is_library
+    });
 }
 
 /// Returns the executable of a release below `releases`, or `None` if the installed executable is that release.

@@ -1,8 +1,8 @@
 //! Executes a suite run: runs the tests, and records each run as it finishes. `batch` runs some side by side.
 
-use super::choice::{self, SchedulerState};
+use super::choice::{self, Scheduler};
 use super::health::Health;
-use super::spec::{Suite, Test};
+use super::spec::{TestCase, TestSuite};
 use super::{Copies, attempts, batch, exploring, shrinking};
 use crate::campaigns::ConsecutiveErrors;
 use crate::campaigns::shrink::search::invalid_checks;
@@ -27,11 +27,11 @@ use systems::described::HELPER_EXITS;
 pub use crate::compat::campaigns_suite_runner::*;
 
 /// A suite run that is ready to start or resume.
-pub struct Runner<'a> {
-    pub suite: &'a Suite,
+pub(crate) struct SuiteRunner<'a> {
+    pub suite: &'a TestSuite,
     pub plan: &'a Plan,
     /// The directory of the suite run.
-    pub night: &'a SuiteRunDir,
+    pub directory: &'a SuiteRunDir,
     pub history: History,
     pub corpus: Corpus,
     /// Time budget. A run starts only if it is expected to finish within it.
@@ -46,7 +46,12 @@ pub struct Runner<'a> {
 }
 
 /// Returns the plan of a suite run. `corpus` holds the previously failing seeds of all tests.
-pub fn plan(suite: &Suite, seed: u64, corpus: &[FailingSeed], history: &[Run]) -> Result<Plan> {
+pub(crate) fn plan_runs(
+    suite: &TestSuite,
+    seed: u64,
+    corpus: &[FailingSeed],
+    history: &[Run],
+) -> Result<Plan> {
     let mut corpus_slots = suite.corpus;
     let mut tests = Vec::new();
     for test in &suite.tests {
@@ -68,7 +73,7 @@ pub fn plan(suite: &Suite, seed: u64, corpus: &[FailingSeed], history: &[Run]) -
                 .collect(),
             seeds,
             corpus: failing,
-            takes_s: choice::takes(test, history).as_secs_f64(),
+            takes_s: choice::estimate_duration(test, history).as_secs_f64(),
             spec: test.planned_spec()?,
         });
     }
@@ -89,22 +94,17 @@ pub struct FinishedSuiteRun {
     pub history: Vec<Run>,
 }
 
-impl Runner<'_> {
+impl SuiteRunner<'_> {
     /// Runs the suite, resuming from the runs that are already recorded in its directory.
-    pub async fn run(self, session: &Session) -> Result<FinishedSuiteRun> {
-        self.run_with_attempts(session, 1, 1).await
-    }
-
-    /// Like [`Self::run`], but a test that misses its known bug gets up to `max_attempts` runs, and up to `jobs` tests that
-    /// measure no time run at once.
-    pub(crate) async fn run_with_attempts(
+    /// A test that misses its known bug gets up to `max_attempts` runs, and up to `jobs` tests that measure no time run at once.
+    pub async fn run(
         mut self,
         session: &Session,
         max_attempts: u32,
         jobs: usize,
     ) -> Result<FinishedSuiteRun> {
         let started_at = Instant::now();
-        let mut completed = self.night.lines()?;
+        let mut completed = self.directory.lines()?;
         let earlier = completed.len();
         let mut errors = ConsecutiveErrors::default();
         let mut interrupted = false;
@@ -118,9 +118,9 @@ impl Runner<'_> {
         let mut batch = VecDeque::new();
         while !interrupted {
             let mut partial_summary = Summary::new(self.plan, completed.clone(), true, Vec::new());
-            super::publish::complete(self.night, &mut partial_summary, &self.history.runs);
-            super::write_reports(self.night, &partial_summary, &[])?;
-            self.copies.renew(self.night)?;
+            super::publish::complete(self.directory, &mut partial_summary, &self.history.runs);
+            super::write_reports(self.directory, &partial_summary, &[])?;
+            self.copies.renew(self.directory)?;
             let pending = shrinking::pending(&partial_summary, &shrunk);
             // Reserve time for shrinking only after every test has run once.
             let all_ran = partial_summary.tests.iter().all(|test| test.runs > 0);
@@ -129,7 +129,7 @@ impl Runner<'_> {
             } else {
                 Duration::ZERO
             };
-            let state = SchedulerState {
+            let state = Scheduler {
                 suite: self.suite,
                 plan: self.plan,
                 made: &completed,
@@ -173,7 +173,7 @@ impl Runner<'_> {
                 if !may_repeat || !attempts::is_miss(test, &run) {
                     break run;
                 }
-                attempts::record_miss(self.night, &run)?;
+                attempts::record_miss(self.directory, &run)?;
                 attempt += 1;
                 session.progress().note(&format!(
                     "attempt {attempt} of {max_attempts}: {}",
@@ -191,7 +191,7 @@ impl Runner<'_> {
             if interrupted && run.ended != RunOutcome::Invalid {
                 break;
             }
-            self.night.append(&run)?;
+            self.directory.append(&run)?;
             self.history.append(&run)?;
             if run.ended == RunOutcome::Invalid && run.because != RunReason::Rerun {
                 self.corpus
@@ -231,8 +231,8 @@ impl Runner<'_> {
 
     /// Removes what a killed process left behind in this suite run or the previous one.
     fn clean_up_after_kill(&self) -> Result<()> {
-        shrinking::remove_candidates(self.night.path())?;
-        let Some(suite_dir) = self.night.path().parent().filter(|_| !self.keep_data) else {
+        shrinking::remove_candidates(self.directory.path())?;
+        let Some(suite_dir) = self.directory.path().parent().filter(|_| !self.keep_data) else {
             return Ok(());
         };
         suite::store::suite_runs(suite_dir)?
@@ -251,7 +251,7 @@ impl Runner<'_> {
         ));
         let shrunk = shrinking::shrink(
             session,
-            self.night,
+            self.directory,
             violation,
             self.binary_for(&violation.test),
             time,
@@ -293,7 +293,7 @@ impl Runner<'_> {
     async fn execute(
         &self,
         session: &Session,
-        test: &Test,
+        test: &TestCase,
         next: &choice::NextRun,
         number: u32,
         is_in_batch: bool,
@@ -313,9 +313,9 @@ impl Runner<'_> {
         };
         let binary = self.binary_for(test.name());
         let completed = if test.is_exploration() {
-            exploring::explore(session, self.night, test, binary, &mut run).await
+            exploring::explore(session, self.directory, test, binary, &mut run).await
         } else if is_in_batch {
-            let (runs, silent) = (self.night.path().to_owned(), Progress::new(true));
+            let (runs, silent) = (self.directory.path().to_owned(), Progress::new(true));
             let checked = session
                 .run_beside(test.spec.clone(), next.seed, binary, runs, silent, None)
                 .await;
@@ -323,14 +323,14 @@ impl Runner<'_> {
             checked.map(|checked| self.record_results(&mut run, test, &checked))
         } else {
             let run_with_checks =
-                session.run(test.spec.clone(), next.seed, binary, self.night.path());
+                session.run(test.spec.clone(), next.seed, binary, self.directory.path());
             run_with_checks.await.map(|checked| {
                 run.measured(&checked.results);
                 self.record_results(&mut run, test, &checked)
             })
         };
         run.took_s = (started_at.elapsed().as_secs_f64() * 1e3).round() / 1e3;
-        run.trouble = health.problems(self.night.path());
+        run.trouble = health.problems(self.directory.path());
         let cause = match completed {
             Ok(cause) => cause,
             // A usage error aborts at once, unless that would hide the results of earlier runs.
@@ -346,11 +346,11 @@ impl Runner<'_> {
             report_cleanup(
                 session,
                 match run.ended {
-                    RunOutcome::Broken => remove_data_of_unfinished(self.night.path()),
+                    RunOutcome::Broken => remove_data_of_unfinished(self.directory.path()),
                     _ if test.is_exploration() => {
-                        exploring::remove_data_of_findings(&self.night.path().join(&run.run))
+                        exploring::remove_data_of_findings(&self.directory.path().join(&run.run))
                     }
-                    _ => remove_data(&self.night.path().join(&run.run)),
+                    _ => remove_data(&self.directory.path().join(&run.run)),
                 },
             );
         }
@@ -361,7 +361,7 @@ impl Runner<'_> {
     fn record_results(
         &self,
         run: &mut Run,
-        test: &Test,
+        test: &TestCase,
         run_with_checks: &CheckedRun,
     ) -> Option<Blame> {
         let results = &run_with_checks.results;
@@ -375,12 +375,12 @@ impl Runner<'_> {
         run.repeat = run_with_checks.recorded.run.repeat.clone();
         // Neither path is canonicalized, so both start with the same run store prefix.
         let path = run_with_checks.folder.path();
-        let relative = path.strip_prefix(self.night.path()).unwrap_or(path);
+        let relative = path.strip_prefix(self.directory.path()).unwrap_or(path);
         run.run = relative.display().to_string();
         missed.or_else(|| Blame::for_inconclusive(results))
     }
 
-    fn announcement(&self, state: &SchedulerState<'_>, next: &choice::NextRun) -> String {
+    fn announcement(&self, state: &Scheduler<'_>, next: &choice::NextRun) -> String {
         let is_rerun = next.because == RunReason::Rerun;
         let matching = state
             .made
@@ -407,7 +407,7 @@ impl Runner<'_> {
     }
 
     /// Estimates the total duration of the remaining planned runs.
-    fn left(&self, state: &SchedulerState<'_>) -> Duration {
+    fn left(&self, state: &Scheduler<'_>) -> Duration {
         let summary = Summary::new(self.plan, state.made.to_vec(), true, Vec::new());
         let missing = summary.missing.iter();
         let tests = missing.filter_map(|missing| state.position(&missing.test));

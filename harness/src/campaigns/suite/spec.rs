@@ -1,24 +1,24 @@
 //! A suite and its tests, which are validated before anything runs.
 
 use super::file;
+use super::signature::Signature;
 use crate::campaigns::explore;
 use crate::campaigns::part::Part;
 use crate::exit::{Failure, Result};
 use crate::run::prepare::{self, ValidatedSpec};
 use crate::run::recovery;
 use crate::run::workload;
-use crate::spec::{Setting, Span, Spec};
+use crate::spec::{Span, Spec};
 use itertools::Itertools;
 use results::suite::Expectations;
 use std::path::{Path, PathBuf};
 
-/// Key in the settings of a test's spec that marks the test as an exploration. Its value lists the excluded faults. [`Test`]
-/// cannot get new fields without breaking struct literals.
-const EXPLORE: &str = "suite:explore";
+#[doc(hidden)]
+pub use crate::compat::suite::{Suite, Test};
 
 /// A named list of tests with their seeds and thresholds.
 #[derive(Clone, Debug)]
-pub struct Suite {
+pub(crate) struct TestSuite {
     pub name: String,
     /// Base seed for tests without explicit seeds. If `None`, each suite run uses new seeds.
     pub seed: Option<u64>,
@@ -28,14 +28,14 @@ pub struct Suite {
     pub corpus: usize,
     /// Time for shrinking violations in each suite run, or `None` for the default.
     pub shrink: Option<Span>,
-    pub tests: Vec<Test>,
+    pub tests: Vec<TestCase>,
     /// The skipped tests with the reasons, one sentence each.
     pub left_out: Vec<String>,
 }
 
 /// A test of a suite.
 #[derive(Clone, Debug)]
-pub struct Test {
+pub(crate) struct TestCase {
     /// The test spec, whose name is the name of the test.
     pub spec: Spec,
     pub seeds: Seeds,
@@ -47,6 +47,17 @@ pub struct Test {
     /// The release of the store to test. `binary` is its executable, unless that release is the installed one.
     pub release: Option<String>,
     pub binary: Option<PathBuf>,
+    /// Set if the test is an exploration, which lasts for the `time` of its spec.
+    pub exploration: Option<ExplorationOptions>,
+}
+
+/// What an exploration has in addition to its spec.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ExplorationOptions {
+    /// The kinds of fault and the scenarios that are left out.
+    pub without: Vec<String>,
+    /// The known bug that the test must find or, if it is a control, must not find.
+    pub signature: Option<Signature>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -73,7 +84,7 @@ pub struct Overrides {
     pub keep_missing: bool,
 }
 
-impl Suite {
+impl TestSuite {
     pub fn read(path: &Path, overrides: &Overrides) -> Result<Self> {
         let text = crate::spec::settings(path)?;
         Self::parse(&text, &path.display().to_string(), overrides)
@@ -110,35 +121,18 @@ impl Suite {
     }
 }
 
-impl Test {
+impl TestCase {
     pub fn name(&self) -> &str {
         &self.spec.name
     }
 
-    /// Returns whether this test is an exploration, which lasts for the `time` of its spec.
     pub(super) fn is_exploration(&self) -> bool {
-        self.spec.settings.contains_key(EXPLORE)
-    }
-
-    pub(super) fn mark_as_exploration(&mut self, excluded_faults: &[String]) {
-        let settings = &mut self.spec.settings;
-        settings.insert(EXPLORE.into(), Setting(excluded_faults.join(",")));
-    }
-
-    /// Returns the kinds of fault that its exploration does not inject.
-    pub(super) fn excluded_faults(&self) -> Vec<String> {
-        let lists = self.spec.settings.get(EXPLORE).into_iter();
-        lists
-            .flat_map(|list| list.0.split_terminator(','))
-            .map(str::to_owned)
-            .collect()
+        self.exploration.is_some()
     }
 
     /// Returns the base spec that the rounds of the exploration share.
     pub(super) fn exploration_spec(&self) -> Result<Spec> {
-        let mut spec = self.spec.clone();
-        spec.settings.remove(EXPLORE);
-        explore::base_spec(spec)
+        explore::base_spec(self.spec.clone())
     }
 
     /// Returns the spec as it is recorded in the plan of a suite run.
@@ -148,18 +142,19 @@ impl Test {
         } else {
             self.spec.clone()
         };
-        // Omit the installation directory, which differs between machines.
-        if self.release.is_some() {
-            spec.settings.remove(super::releases::HOME);
+        if let Some(release) = &self.release {
+            super::releases::remove_directory(&mut spec, release);
         }
         let mut fields = serde_json::to_value(spec)?;
-        if !self.is_exploration() {
+        let Some(ExplorationOptions { without, signature }) = &self.exploration else {
             return Ok(fields);
-        }
+        };
         fields["explore"] = self.spec.time.to_string().into();
-        let without = self.excluded_faults();
         if !without.is_empty() {
-            fields["without"] = without.into();
+            fields["without"] = without.clone().into();
+        }
+        if let Some(signature) = signature {
+            fields["signature"] = signature.texts.clone().into();
         }
         Ok(fields)
     }

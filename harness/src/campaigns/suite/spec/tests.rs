@@ -1,12 +1,12 @@
 use super::*;
 use crate::spec::Setting;
 
-fn parsed(text: &str) -> Suite {
-    Suite::parse(text, "my.yaml", &Overrides::default()).unwrap()
+fn parsed(text: &str) -> TestSuite {
+    TestSuite::parse(text, "my.yaml", &Overrides::default()).unwrap()
 }
 
 fn refusal(text: &str) -> String {
-    let failure = Suite::parse(text, "my.yaml", &Overrides::default()).unwrap_err();
+    let failure = TestSuite::parse(text, "my.yaml", &Overrides::default()).unwrap_err();
     assert_eq!(failure.code(), crate::exit::USAGE);
     failure.to_string()
 }
@@ -51,7 +51,8 @@ fn tests_override_the_defaults() {
 #[test]
 fn a_test_replaces_or_removes_thresholds_of_the_suite() {
     let suite = parsed(SMALL);
-    let written = |test: &Test| Vec::from_iter(test.expect.iter().map(|(m, t)| format!("{m} {t}")));
+    let written =
+        |test: &TestCase| Vec::from_iter(test.expect.iter().map(|(m, t)| format!("{m} {t}")));
     assert_eq!(written(&suite.tests[0]), ["rpo.lost == 0"]);
     assert_eq!(
         written(&suite.tests[1]),
@@ -81,7 +82,7 @@ tests:
 matrix: {nemesis: [[kill], [lag]]}
 ",
     );
-    let names: Vec<&str> = suite.tests.iter().map(Test::name).collect();
+    let names: Vec<&str> = suite.tests.iter().map(TestCase::name).collect();
     assert_eq!(names, ["snap-every-100", "snap-every-1000", "kill", "lag"]);
     assert_eq!(suite.tests[1].spec.time.to_string(), "9s");
     assert_eq!(suite.tests[3].spec.nemesis, ["lag"]);
@@ -188,7 +189,7 @@ fn flags_change_every_test() {
         reruns: Some(0),
         ..Overrides::default()
     };
-    let suite = Suite::parse(SMALL, "my.yaml", &overrides).unwrap();
+    let suite = TestSuite::parse(SMALL, "my.yaml", &overrides).unwrap();
     assert_eq!(suite.reruns, 0);
     assert_eq!(suite.tests.len(), 1);
     assert_eq!(suite.tests[0].spec.env, "loopback");
@@ -200,7 +201,7 @@ fn flags_change_every_test() {
         only: vec!["kill".into()],
         ..Overrides::default()
     };
-    let text = Suite::parse(SMALL, "my.yaml", &unknown)
+    let text = TestSuite::parse(SMALL, "my.yaml", &unknown)
         .unwrap_err()
         .to_string();
     assert!(
@@ -231,8 +232,23 @@ fn fields_that_an_exploration_cannot_have_are_refused() {
         ("explore: 1m, time: 5s", "time: cannot be combined"),
         ("explore: 1m, expect: {rpo.lost: 0}", "expect: cannot be"),
         ("explore: 0s", "explore: 0 is outside"),
+        ("explore: 1m, signature: [epoch]", "signature: requires"),
+        ("finds: ledger, signature: [epoch]", "signature: requires"),
     ] {
         let refusal = refusal(&format!("{{name: s, tests: [{{name: a, {fields}}}]}}"));
         assert!(refusal.contains(problem), "{refusal}");
+    }
+}
+
+#[test]
+fn a_control_has_the_signature_of_its_test_but_expects_no_violation() {
+    let suite = parsed(
+        "{name: s, tests: [{name: a, explore: 1m, finds: recovery, signature: [epoch], control: {nodes: 1}}]}",
+    );
+    let expected = suite.tests.iter().map(|test| test.finds.as_deref());
+    assert_eq!(Vec::from_iter(expected), [Some("recovery"), None]);
+    for test in &suite.tests {
+        assert_eq!(test.planned_spec().unwrap()["signature"][0], "epoch");
+        assert!(test.spec.settings.is_empty());
     }
 }
