@@ -69,6 +69,9 @@ tests:
     source: https://github.com/etcd-io/etcd/issues/20418
     system: etcd
     release: 3.4.23
+    # etcd's own default. Otherwise only a third of the rounds would draw it.
+    settings: {election.ms: 1000}
+    nemesis: []
     explore: 10m
     without: [power-loss, disk-error, disk-full]
     finds: linearizable
@@ -131,7 +134,7 @@ tests:
     signature: [AssertionError]
     control: {release: 0.3.15}
   - name: rocksdb-6949
-    bug: a table is deleted after a failed sync of the MANIFEST that refers to it
+    bug: a table is deleted after a failed write or sync of the MANIFEST that refers to it
     source: https://github.com/facebook/rocksdb/pull/6949
     system: rocksdb
     release: 6.10.2
@@ -140,7 +143,7 @@ tests:
     explore: 10m
     without: [power-loss, disk-slow]
     finds: recovery
-    signature: [open a file for random read, before sync MANIFEST]
+    signature: [open a file for random read, MANIFEST-*]
     control: {release: 6.13.3}
   - name: rocksdb-8192
     bug: the new MANIFEST is deleted after an I/O error, although CURRENT already names it
@@ -153,18 +156,30 @@ tests:
     finds: recovery
     signature: [data/MANIFEST, before sync-dir]
     control: {release: 6.29.5}
-  - name: rocksdb-12865
-    bug: both MANIFEST files are deleted after a failed write to the new one
-    source: https://github.com/facebook/rocksdb/pull/12865
-    system: rocksdb
-    release: 9.1.1
-    # By default, a new MANIFEST begins only after 1 GiB.
-    settings: {on-error: continue, options: max_manifest_file_size=1}
+  - name: redis-10737
+    bug: the directory is not synced after the AOF manifest is renamed, so a power loss takes synced writes
+    source: https://github.com/redis/redis/pull/10737
+    system: redis-sentinel
+    release: 7.0.0
+    nodes: 1
+    # This release refuses a quoted value of `save`.
+    settings: {appendfsync: always, auto-aof-rewrite-min-size: 64kb, save: ""}
+    filesystem: posix
     explore: 10m
-    without: [power-loss, disk-slow]
-    finds: recovery
-    signature: [data/MANIFEST, before write MANIFEST]
-    control: {release: 9.7.4}
+    without: [disk-error, disk-full]
+    finds: ledger
+    signature: [lost write]
+    control: {release: 7.0.4}
+  - name: duckdb-8592
+    bug: a torn last entry makes the recovery discard the whole WAL
+    source: https://github.com/duckdb/duckdb/issues/8592
+    system: duckdb
+    release: 0.8.1
+    explore: 10m
+    finds: ledger
+    signature: [lost write, torn-write at]
+    # 0.9.2 has the fix, but loses writes by the next bug.
+    control: {release: 1.2.0}
   - name: duckdb-14785
     bug: commits are appended behind a torn WAL entry, and cannot be replayed
     source: https://github.com/duckdb/duckdb/pull/14785

@@ -18,7 +18,9 @@ class Duckdb(Engine):
     """Values are written as literals, because binding a parameter tries to import pandas each time."""
 
     def __init__(self) -> None:
-        config = {"checkpoint_threshold": f"{sys.argv[2]}B", "threads": "1", "autoinstall_known_extensions": "false"}
+        config = {"checkpoint_threshold": f"{sys.argv[2]}B", "threads": "1"}
+        if not duckdb.__version__.startswith("0.8."):  # That release has no such setting.
+            config["autoinstall_known_extensions"] = "false"
         self.db = duckdb.connect(sys.argv[1], config=config)
         self.db.execute("CREATE TABLE IF NOT EXISTS registers (key BIGINT PRIMARY KEY, value TEXT)")
         self.db.execute("CREATE TABLE IF NOT EXISTS lists (position BIGINT, key BIGINT, element BIGINT)")

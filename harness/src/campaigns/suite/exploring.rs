@@ -19,7 +19,7 @@ use crate::run_store::{self, Contents, remove_data};
 use checker::Validity;
 use results::RunDir;
 use results::explore::{Round, Store, Summary};
-use results::suite::{Blame, Run, SuiteRunDir, store};
+use results::suite::{Blame, Run, RunOutcome, SuiteRunDir, store};
 use std::path::{Path, PathBuf};
 
 /// Explores with the seed of `run`, or resumes an interrupted exploration, and records the result in `run`. Returns
@@ -93,6 +93,10 @@ pub async fn explore(
     run.reason = summary.reason;
     if let Some(bug) = known_bug.as_ref().filter(|bug| !bug.texts.is_empty()) {
         signature::set_outcome(run, bug, found.as_ref(), &rounds);
+    }
+    // A search that was cut short has not missed its bug.
+    if known_bug.is_some() && run.ended == RunOutcome::Valid && !summary.exploration.finished {
+        run.ended = RunOutcome::Unknown;
     }
     let finds = test.finds.as_ref();
     let missed = finds.and_then(|check| expect_violation(run, check, found.as_ref()));
