@@ -290,9 +290,14 @@ fn a_known_bug_is_recognized_by_its_injection_and_fails_a_control_that_has_it() 
         "name": "toy", "explore": "3m", "system": store("checkpointer.yaml"), "settings": {"mistake": "ack-before-sync"},
         "finds": "ledger", "signature": ["lost write", " at server, steady, "], "control": {"clients": 9},
     });
-    sandbox.write("suite.yaml", &json!({"name": "s", "tests": [test]}).to_string());
+    sandbox.write(
+        "suite.yaml",
+        &json!({"name": "s", "tests": [test]}).to_string(),
+    );
     run(&sandbox, &["suite", "suite.yaml", "--jobs", "1"], 1);
     let runs = read(&newest(&sandbox.dir.path().join("runs/suites/s")).join("suite.jsonl"));
-    let outcomes = runs.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()["ended"].take());
+    let outcomes = runs
+        .lines()
+        .map(|line| serde_json::from_str::<Value>(line).unwrap()["ended"].take());
     assert_eq!(Vec::from_iter(outcomes), ["valid", "invalid"], "{runs}");
 }
