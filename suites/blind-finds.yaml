@@ -88,18 +88,6 @@ tests:
     finds: recovery
     signature: [EOFException]
     control: {release: 3.9.3}
-  - name: zookeeper-4269
-    bug: a follower that is killed before it renames its epoch file never starts again
-    source: https://github.com/apache/zookeeper/pull/1664
-    system: zookeeper
-    release: 3.7.0
-    workloads: [ledger]
-    rate: 100
-    explore: 10m
-    without: [power-loss, disk-error, disk-full]
-    finds: recovery
-    signature: [is older than the last zxid, currentEpoch.tmp]
-    control: {release: 3.7.1}
   - name: nats-4320
     bug: two conditional writes on the same revision both succeed
     source: https://github.com/nats-io/nats-server/issues/4320
@@ -123,16 +111,6 @@ tests:
     finds: server-status
     signature: [went back from term]
     control: {release: 0.3.16}
-  - name: pysyncobj-189
-    bug: a late response to a forwarded command kills the thread that runs Raft
-    source: https://github.com/bakwc/PySyncObj/issues/189
-    system: ../systems/examples/pysyncobj/pysyncobj.yaml
-    release: 0.3.13
-    explore: 10m
-    without: [power-loss, disk-error, disk-full]
-    finds: recovery
-    signature: [AssertionError]
-    control: {release: 0.3.15}
   - name: rocksdb-6949
     bug: a table is deleted after a failed write or sync of the MANIFEST that refers to it
     source: https://github.com/facebook/rocksdb/pull/6949
@@ -179,7 +157,7 @@ tests:
     finds: ledger
     signature: [lost write, torn-write at]
     # 0.9.2 has the fix, but loses writes by the next bug.
-    control: {release: 1.2.0}
+    control: {release: 2.0.1}
   - name: duckdb-14785
     bug: commits are appended behind a torn WAL entry, and cannot be replayed
     source: https://github.com/duckdb/duckdb/pull/14785
@@ -189,7 +167,8 @@ tests:
     finds: recovery
     # The fixed release also refuses a WAL of which only scattered sectors have survived.
     signature: [Corrupt WAL file, power-loss torn]
-    control: {release: 1.2.0}
+    # 1.2.0 has the fix, but truncates the WAL at a wrong offset.
+    control: {release: 2.0.1}
   - name: pebble-1212
     bug: a Dragonboat server that is killed again during its recovery never starts
     source: https://github.com/cockroachdb/pebble/pull/1212

@@ -120,6 +120,8 @@ impl Described {
         let settings = description.resolve_settings(&options.settings)?;
         let binary = options.binary.map(|path| match std::path::absolute(&path) {
             Ok(absolute) if elsewhere => join(Path::new("/"), &absolute),
+            // A relay or a shell may start the program, in the node's directory.
+            Ok(absolute) if absolute.is_file() => absolute,
             _ => path,
         });
         let installation = Arc::new(Installation::new(

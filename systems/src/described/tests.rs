@@ -172,3 +172,15 @@ async fn a_trace_explains_a_surprising_classification() {
         "{lines:?}"
     );
 }
+
+#[test]
+fn a_relative_program_of_a_library_becomes_absolute() {
+    let options = Options {
+        binary: Some("shipped/engine.py".into()),
+        ..Options::default()
+    };
+    let text = "system: a\nlibrary: {program: [a], operations: [read, write]}";
+    let description = Box::leak(Box::new(Description::parse(text, "a.yaml").unwrap()));
+    let program = Described::at(description, options, false).unwrap().program;
+    assert!(program.is_absolute() && program.is_file(), "{program:?}");
+}
