@@ -179,6 +179,7 @@ tests:
     without: [power-loss, disk-error, disk-full]
     finds: recovery
     signature: [error when replaying WAL]
+    # The same program, with that pull request applied to its Pebble.
     control: {release: 3.3.8-fixed}
   # ZOOKEEPER-2332 in Debian 12's package, for `.ci/run`.
   - name: zookeeper-debian
