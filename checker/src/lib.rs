@@ -66,6 +66,7 @@ mod registry;
 pub mod special;
 pub mod store;
 mod verdict;
+mod violation;
 
 pub use check::check_all;
 pub use checks::{

@@ -25,7 +25,6 @@ pub enum Validity {
 pub struct Verdict {
     pub valid: Validity,
     /// One sentence that describes the violation and its operations, or why the verdict is unknown. Empty if valid.
-    /// For a violation, start with the anomaly's name and a colon: the [headline](Self::headline) is derived from that.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
     /// The checker's metrics and evidence, flattened into its entry in `results.json`.

@@ -6,6 +6,7 @@
 
 use crate::findings::{Case, Findings, examine, who};
 use crate::registry::{Create, Definition, Reads};
+use crate::violation::Anomaly;
 use crate::{Budget, Checker, History, Op, Ret, Value, Verdict};
 use rustc_hash::FxHashMap;
 
@@ -48,12 +49,12 @@ impl Checker for AdyaG2 {
                     && let Some(other) = inserted.insert(key, insert)
                 {
                     findings.add("cycles", || {
-                        let text = format!(
-                            "G2: {} and {} both found no row for key {key}, and both inserted one",
+                        let violation = Anomaly::AntiDependencyCycle.seen(format!(
+                            "{} and {} both found no row for key {key}, and both inserted one",
                             who(other),
                             who(insert)
-                        );
-                        Case::new(text, [other, insert])
+                        ));
+                        Case::new(violation, [other, insert])
                     });
                 }
             }

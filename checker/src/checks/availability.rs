@@ -10,6 +10,7 @@
 use crate::fault_windows::FaultWindow;
 use crate::findings::ms;
 use crate::verdict::Verdict;
+use crate::violation::{Anomaly, Violation};
 use serde_json::json;
 use std::time::Duration;
 
@@ -60,7 +61,7 @@ impl Availability {
             .collect();
         let longest = outages.iter().max_by_key(|outage| outage.length());
         let verdict = match long.iter().max_by_key(|outage| outage.length()) {
-            Some(outage) => Verdict::invalid(self.describe(outage, faults, long.len())).with(
+            Some(outage) => self.describe(outage, faults, long.len()).verdict().with(
                 "outages",
                 long.iter()
                     .map(|outage| {
@@ -149,7 +150,7 @@ impl Availability {
         merged
     }
 
-    fn describe(self, outage: &Outage, faults: &[FaultWindow], count: usize) -> String {
+    fn describe(self, outage: &Outage, faults: &[FaultWindow], count: usize) -> Violation {
         let healed = faults.iter().filter_map(|fault| fault.to);
         let since = match healed.filter(|to| *to <= outage.from).max() {
             Some(healed) => format!(
@@ -162,12 +163,10 @@ impl Availability {
             1 => String::new(),
             n => format!(" ({n} such outages)"),
         };
-        format!(
-            "outage: no request succeeded from {:.1} s to {:.1} s ({} attempts), although no fault was active{since}{more}",
+        Anomaly::Outage.seen(format!("no request succeeded from {:.1} s to {:.1} s ({} attempts), although no fault was active{since}{more}",
             ms(outage.from) / 1e3,
             ms(outage.to) / 1e3,
-            outage.attempts
-        )
+            outage.attempts))
     }
 }
 

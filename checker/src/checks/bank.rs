@@ -19,6 +19,7 @@ use crate::meter::{Exhausted, Meter};
 use crate::model::{Model, MultiRegister};
 use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::verdict::{Budget, Checker, Validity, Verdict};
+use crate::violation::Anomaly;
 use crate::{History, Key, Op, Ret, Value};
 use rustc_hash::FxHashSet;
 use serde_json::json;
@@ -126,7 +127,7 @@ impl Bank {
                 .is_none_or(|worst| verdict.valid > worst.valid)
             {
                 if let Some(key) = key.filter(|_| verdict.valid != Validity::Valid) {
-                    verdict.reason = format!("{} (in bank {key})", verdict.reason);
+                    verdict.append(&format!(" (in bank {key})"));
                 }
                 worst = Some(verdict);
             }
@@ -187,8 +188,9 @@ impl Bank {
                 .find(|(key, _)| !accounts.contains(key) && !transfer_accounts.contains(key))
             {
                 findings.add("unknown_accounts", || {
-                    let text = format!("unknown account: {} read account {key}", who(operation));
-                    Case::new(text, [*operation])
+                    let violation = Anomaly::UnknownAccount
+                        .seen(format!("{} read account {key}", who(operation)));
+                    Case::new(violation, [*operation])
                 });
             }
             if !self.overdrafts
@@ -199,11 +201,11 @@ impl Bank {
                     .filter(|(_, balance)| *balance < 0)
             {
                 findings.add_weighted("overdrawn", balance.unsigned_abs(), || {
-                    let text = format!(
-                        "negative balance: {} read {balance} in account {account}",
+                    let violation = Anomaly::NegativeBalance.seen(format!(
+                        "{} read {balance} in account {account}",
                         who(operation)
-                    );
-                    Case::new(text, [*operation])
+                    ));
+                    Case::new(violation, [*operation])
                 });
             }
             if let Some((account, raw_balance)) =
@@ -219,11 +221,11 @@ impl Bank {
                     continue;
                 }
                 findings.add("no_balance", || {
-                    let text = format!(
-                        "invalid balance: {} read {raw_balance} in account {account}",
+                    let violation = Anomaly::InvalidBalance.seen(format!(
+                        "{} read {raw_balance} in account {account}",
                         who(operation)
-                    );
-                    Case::new(text, [*operation])
+                    ));
+                    Case::new(violation, [*operation])
                 });
                 continue;
             }
@@ -334,11 +336,11 @@ fn wrong_total<'a>(operation: &'a Operation<'a>, sum: i128, total: Total<'a>) ->
         ),
         (None, None) => format!("the expected {amount}"),
     };
-    let text = format!(
-        "wrong total: {} read a total of {sum}, {by} {direction} than {expected}",
+    let violation = Anomaly::WrongTotal.seen(format!(
+        "{} read a total of {sum}, {by} {direction} than {expected}",
         who(operation)
-    );
-    Case::new(text, witness.into_iter().chain([operation]))
+    ));
+    Case::new(violation, witness.into_iter().chain([operation]))
 }
 
 /// Returns the successful reads in completion order.

@@ -6,6 +6,7 @@
 use super::ledger::Ledger;
 use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::verdict::{Budget, Checker, Verdict};
+use crate::violation::Anomaly;
 use crate::{Event, History, Key, Mop, Op, Phase, Ret, Validity};
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -97,11 +98,9 @@ fn half_batch(history: &History) -> Option<Verdict> {
         let (key, value) = *kept.iter().min_by_key(|append| first_seen[*append])?;
         let seen = first_seen[&(key, value)];
         let (other, other_value) = *missing.iter().find(|(other, _)| last_reads.get(other).is_some_and(|(invoked, _)| *invoked > seen))?;
-        let reason = format!(
-            "half a batch: the transaction at {:.3} s left {value} in list {key}, but not {other_value} in list {other}",
-            operation.invocation.time as f64 / 1e9
-        );
-        Some(Verdict::invalid(reason).with("operations", [operation.invocation.index, seen, last_reads[other].0]))
+        let violation = Anomaly::PartialBatch.seen(format!("the transaction at {:.3} s left {value} in list {key}, but not {other_value} in list {other}",
+            operation.invocation.time as f64 / 1e9));
+        Some(violation.verdict().with("operations", [operation.invocation.index, seen, last_reads[other].0]))
     })
 }
 

@@ -8,6 +8,7 @@
 use crate::findings::{Case, Findings, examine, who};
 use crate::history::Operation;
 use crate::registry::{Create, Definition, ReadShape, Reads};
+use crate::violation::Anomaly;
 use crate::{Budget, Checker, History, Key, Op, ProcessId, Ret, Verdict};
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::BTreeMap;
@@ -67,7 +68,7 @@ impl Checker for Broadcast {
                             .is_none_or(|at| Some(*at) > read.completed_at)
                         {
                             findings.add("unexpected", || {
-                                Case::new(format!("unexpected message: {} received {message} on key {key}, which had not been sent", who(read)), [read])
+                                Case::new(Anomaly::UnexpectedMessage.seen(format!("{} received {message} on key {key}, which had not been sent", who(read))), [read])
                             });
                         }
                     }
@@ -85,8 +86,8 @@ impl Checker for Broadcast {
                         .filter(|(message, _)| !received.contains(message))
                     {
                         findings.add("lost", || {
-                            let text = format!("lost message: {message} on key {key}, sent by {}, is missing from the final read by {}", who(add), who(read));
-                            Case::new(text, [*add, read])
+                            let violation = Anomaly::LostMessage.seen(format!("{message} on key {key}, sent by {}, is missing from the final read by {}", who(add), who(read)));
+                            Case::new(violation, [*add, read])
                         });
                     }
                 }

@@ -14,6 +14,7 @@ use crate::history::Operation;
 use crate::meter::{Exhausted, Meter};
 use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::verdict::{Budget, Checker, Verdict};
+use crate::violation::Anomaly;
 use crate::{History, Key, Op, Ret, Value};
 use std::collections::{HashMap, HashSet};
 
@@ -93,11 +94,11 @@ fn check_reads(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdic
                 if let Some(item) = unexpected {
                     findings.add("unexpected", || {
                         Case::new(
-                            format!(
-                                "unexpected element: {} read {}, which was never added successfully",
+                            Anomaly::UnexpectedElement.seen(format!(
+                                "{} read {}, which was never added successfully",
                                 who(read),
                                 item.name()
-                            ),
+                            )),
                             [read],
                         )
                     });
@@ -130,15 +131,13 @@ fn check_reads(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdic
         };
         if earlier.completed_at < Some(later.invoked_at) {
             findings.add("reversed", || {
-                let text = format!(
-                    "causal reverse: {} read {} but not {}, although the write by {} was acknowledged before the write by {} began",
+                let violation = Anomaly::CausalReverse.seen(format!("{} read {} but not {}, although the write by {} was acknowledged before the write by {} began",
                     who(read),
                     item.name(),
                     missed.name(),
                     who(earlier),
-                    who(later)
-                );
-                Case::new(text, [earlier, later, read])
+                    who(later)));
+                Case::new(violation, [earlier, later, read])
             });
         }
     }

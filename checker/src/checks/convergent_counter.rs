@@ -10,6 +10,7 @@ use crate::findings::{Case, Findings, examine, who};
 use crate::history::Operation;
 use crate::meter::{Exhausted, Meter};
 use crate::registry::{Create, Definition, ReadShape, Reads};
+use crate::violation::Anomaly;
 use crate::{Budget, Checker, History, Key, Op, ProcessId, Ret, Validity, Value, Verdict};
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::{BTreeMap, HashSet};
@@ -189,12 +190,13 @@ impl Counter<'_> {
             final_reads += u64::from(is_final);
             let mut report = |kind, problem: String| {
                 let anomaly = match kind {
-                    "not_converged" => "counter did not converge",
-                    "out_of_bounds" => "read out of bounds",
-                    _ => "non-numeric read",
+                    "not_converged" => Anomaly::DivergedCounter,
+                    "out_of_bounds" => Anomaly::ReadOutOfBounds,
+                    _ => Anomaly::NonNumericRead,
                 };
-                let text = format!("{anomaly}: {} read counter {key} as {problem}", who(read));
-                findings.add(kind, || Case::new(text, [*read]));
+                let violation =
+                    anomaly.seen(format!("{} read counter {key} as {problem}", who(read)));
+                findings.add(kind, || Case::new(violation, [*read]));
             };
             let value = match read.ret() {
                 Some(Ret::Value(Value::Nil)) => 0,

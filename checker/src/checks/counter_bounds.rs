@@ -15,6 +15,7 @@ use crate::history::Operation;
 use crate::meter::{Exhausted, Meter};
 use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::verdict::{Budget, Checker, Validity, Verdict};
+use crate::violation::Anomaly;
 use crate::{History, Key, Op, Ret, Value};
 use std::collections::{HashMap, HashSet};
 
@@ -121,11 +122,9 @@ fn check_bounds(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdi
                                 Some(Ret::Value(value)) => value.to_string(),
                                 _ => "nothing".to_owned(),
                             };
-                            let text = format!(
-                                "non-numeric read: {} read counter {key} as {what}",
-                                who(operation)
-                            );
-                            Case::new(text, [operation])
+                            let violation = Anomaly::NonNumericRead
+                                .seen(format!("{} read counter {key} as {what}", who(operation)));
+                            Case::new(violation, [operation])
                         });
                         continue;
                     }
@@ -139,19 +138,17 @@ fn check_bounds(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdi
                 };
                 off_by_max = off_by_max.max(off_by);
                 findings.add_weighted("out_of_bounds", off_by, || {
-                    let (mut text, mut named) = (
-                        format!(
-                            "read out of bounds: {} read counter {key} as {read}, but the adds allow only {lowest}..={highest}",
-                            who(operation)
-                        ),
+                    let (mut violation, mut named) = (
+                        Anomaly::ReadOutOfBounds.seen(format!("{} read counter {key} as {read}, but the adds allow only {lowest}..={highest}",
+                            who(operation))),
                         vec![operation],
                     );
                     if let Some(last) = before.last {
                         let add = &operations[last];
-                        text += &format!("; the last add acknowledged before the read was by {}", who(add));
+                        violation.description += &format!("; the last add acknowledged before the read was by {}", who(add));
                         named.push(add);
                     }
-                    Case::new(text, named)
+                    Case::new(violation, named)
                 });
             }
             _ => {}
@@ -162,7 +159,7 @@ fn check_bounds(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdi
         _ => Verdict::valid(),
     });
     if verdict.valid == Validity::Invalid && converges(operations, meter) {
-        verdict.reason += "; the final reads are correct: for a counter that only has to converge, use the model pn-counter";
+        verdict.append("; the final reads are correct: for a counter that only has to converge, use the model pn-counter");
     }
     Ok(verdict
         .with("counters", counters.len())

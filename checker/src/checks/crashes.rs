@@ -6,6 +6,7 @@
 use crate::fault_windows::FaultWindow;
 use crate::findings::ms;
 use crate::verdict::Verdict;
+use crate::violation::{Anomaly, Violation};
 use serde_json::json;
 
 #[doc(hidden)]
@@ -36,7 +37,7 @@ pub fn check(exits: &[Exit], faults: &[FaultWindow], servers: usize) -> Verdict 
         .partition(|exit| exit.with_host);
     crashes.sort_by_key(|exit| exit.time);
     let verdict = match crashes.first() {
-        Some(first) => Verdict::invalid(describe(first, faults, crashes.len())).with(
+        Some(first) => describe(first, faults, crashes.len()).verdict().with(
             "crashes",
             crashes
                 .iter()
@@ -57,21 +58,22 @@ pub fn check(exits: &[Exit], faults: &[FaultWindow], servers: usize) -> Verdict 
         .with("unexpected_exits", crashes.len())
 }
 
-fn describe(first: &Exit, faults: &[FaultWindow], count: usize) -> String {
-    let mut text = format!(
-        "server crash: {} exited unexpectedly (detected at {:.1} s): {}",
+fn describe(first: &Exit, faults: &[FaultWindow], count: usize) -> Violation {
+    let mut violation = Anomaly::ServerCrash.seen(format!(
+        "{} exited unexpectedly (detected at {:.1} s): {}",
         first.node,
         ms(first.time) / 1e3,
         first.cause
-    );
+    ));
     let active_fault = faults.iter().find(|fault| fault.covers(first.time));
     if let Some(fault) = active_fault {
-        text += &format!(" (during {} of {})", fault.kind, fault.targets.join(", "));
+        violation.description +=
+            &format!(" (during {} of {})", fault.kind, fault.targets.join(", "));
     }
     if count > 1 {
-        text += &format!(" ({count} unexpected exits in total)");
+        violation.description += &format!(" ({count} unexpected exits in total)");
     }
-    text
+    violation
 }
 
 #[cfg(test)]

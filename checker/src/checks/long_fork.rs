@@ -15,6 +15,7 @@ use crate::history::Operation;
 use crate::meter::{Exhausted, Meter};
 use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::verdict::{Budget, Checker, Verdict};
+use crate::violation::Anomaly;
 use crate::{History, Key, Op, Ret, Value};
 use std::collections::HashMap;
 
@@ -144,5 +145,8 @@ fn describe_cycle<'a>(cycle: &[ReadOrWrite<'a>], writers: &Writers<'a>) -> Case 
             named.push(read);
         }
     }
-    Case::new(format!("long fork: {}", texts.join(", and ")), named)
+    Case::new(
+        Anomaly::LongFork.seen(format!("{}", texts.join(", and "))),
+        named,
+    )
 }

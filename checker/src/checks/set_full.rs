@@ -22,6 +22,7 @@ use crate::history::Operation;
 use crate::meter::{Exhausted, Meter};
 use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::verdict::{Budget, Checker, Verdict};
+use crate::violation::Anomaly;
 use crate::{History, Key, Op, Ret};
 use rustc_hash::FxHashMap;
 use serde_json::json;
@@ -185,12 +186,14 @@ impl SetFull {
                 .map_or(0.0, |(_, by)| ms_between(witness, by));
             outcomes.lost_ms.push(lost_after_ms);
             findings.add("lost", || {
-                let text = format!(
-                    "lost element {value} in set {key}: {}, then {}, and no later read returned it",
-                    element.describe_evidence(),
-                    describe_miss()
-                );
-                Case::new(text, [element.add, witness, missed_by])
+                let violation = Anomaly::LostElement
+                    .seen(format!(
+                        "{}, then {}, and no later read returned it",
+                        element.describe_evidence(),
+                        describe_miss()
+                    ))
+                    .about(format!("{value} in set {key}"));
+                Case::new(violation, [element.add, witness, missed_by])
             });
             return;
         }
@@ -199,12 +202,14 @@ impl SetFull {
         outcomes.stale.push(value);
         if self.linearizable {
             findings.add_weighted("stale", (latency * 1e6) as u128, || {
-                let text = format!(
-                    "stale read of element {value} in set {key}: {}, but {}",
-                    element.describe_evidence(),
-                    describe_miss()
-                );
-                Case::new(text, [element.add, witness, missed_by])
+                let violation = Anomaly::StaleRead
+                    .seen(format!(
+                        "{}, but {}",
+                        element.describe_evidence(),
+                        describe_miss()
+                    ))
+                    .about(format!("of element {value} in set {key}"));
+                Case::new(violation, [element.add, witness, missed_by])
             });
         }
     }
@@ -386,11 +391,11 @@ fn observe<'a>(
                 findings.add("duplicated", || {
                     let add = index.map(|index| elements.all[index].add);
                     let added = add.map_or(String::new(), |add| format!(", added by {}", who(add)));
-                    let text = format!(
-                        "duplicate element: {} read {value} twice in set {key}{added}",
+                    let violation = Anomaly::DuplicateElement.seen(format!(
+                        "{} read {value} twice in set {key}{added}",
                         who(read)
-                    );
-                    Case::new(text, add.into_iter().chain([*read]))
+                    ));
+                    Case::new(violation, add.into_iter().chain([*read]))
                 });
                 continue;
             }
@@ -428,23 +433,23 @@ fn unexpected<'a>(
     let reader = who(read);
     match element {
         None => {
-            let text = format!(
-                "unexpected element: {reader} read {value} in set {key}, which was never added"
-            );
-            Case::new(text, [read])
+            let violation = Anomaly::UnexpectedElement.seen(format!(
+                "{reader} read {value} in set {key}, which was never added"
+            ));
+            Case::new(violation, [read])
         }
         Some(element) => {
             let adder = who(element.add);
-            let text = if element.failed {
-                format!(
-                    "unexpected element: {reader} read {value} in set {key}, but the add by {adder} failed"
-                )
+            let violation = if element.failed {
+                Anomaly::UnexpectedElement.seen(format!(
+                    "{reader} read {value} in set {key}, but the add by {adder} failed"
+                ))
             } else {
-                format!(
-                    "unexpected element: {reader} read {value} in set {key} before {adder} added it"
-                )
+                Anomaly::UnexpectedElement.seen(format!(
+                    "{reader} read {value} in set {key} before {adder} added it"
+                ))
             };
-            Case::new(text, [element.add, read])
+            Case::new(violation, [element.add, read])
         }
     }
 }

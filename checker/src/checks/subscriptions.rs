@@ -8,6 +8,7 @@ use crate::findings::{Case, Findings, examine, who};
 use crate::history::{Operation, elements};
 use crate::registry::{Create, Definition, Reads};
 use crate::verdict::{Budget, Checker, Validity, Verdict};
+use crate::violation::Anomaly;
 use crate::{History, Key, Op, Ret, Value};
 use std::collections::BTreeMap;
 use std::ops::Bound::Excluded;
@@ -164,8 +165,8 @@ impl<'h> Stream<'h> {
                 }
                 (ref at, ref event) => {
                     findings.add("unexpected", || {
-                        let text = format!("unexpected event: {} received {event} at position {at}, but positions and events are integers", who(watch));
-                        Case::new(text, [watch])
+                        let violation = Anomaly::UnexpectedEvent.seen(format!("{} received {event} at position {at}, but positions and events are integers", who(watch)));
+                        Case::new(violation, [watch])
                     });
                     return;
                 }
@@ -180,7 +181,10 @@ impl<'h> Stream<'h> {
             if at <= last {
                 findings.add("repeated", || {
                     Case::new(
-                        format!("repeated or out-of-order event: {}, although it had already reached position {last}", describe_delivery()),
+                        Anomaly::RepeatedEvent.seen(format!(
+                            "{}, although it had already reached position {last}",
+                            describe_delivery()
+                        )),
                         [watch],
                     )
                 });
@@ -192,12 +196,12 @@ impl<'h> Stream<'h> {
             if other != event {
                 findings.add("diverged", || {
                     Case::new(
-                        format!(
-                            "watchers disagree: {}, where {} received {}",
+                        Anomaly::WatchersDisagree.seen(format!(
+                            "{}, where {} received {}",
                             describe_delivery(),
                             who(first),
                             describe_event(other)
-                        ),
+                        )),
                         [first, watch],
                     )
                 });
@@ -206,11 +210,11 @@ impl<'h> Stream<'h> {
             if other != at {
                 findings.add("repeated", || {
                     Case::new(
-                        format!(
-                            "duplicate event: {}, and {} received it at {other}",
+                        Anomaly::DuplicateEvent.seen(format!(
+                            "{}, and {} received it at {other}",
                             describe_delivery(),
                             who(first)
-                        ),
+                        )),
                         [first, watch],
                     )
                 });
@@ -224,13 +228,11 @@ impl<'h> Stream<'h> {
                 self.events.range((Excluded(from), Excluded(to))).next()
             {
                 findings.add("skipped", || {
-                    let text = format!(
-                        "skipped event: {} went from position {from} to {to} without {}, which {} received at {at}",
+                    let violation = Anomaly::SkippedEvent.seen(format!("{} went from position {from} to {to} without {}, which {} received at {at}",
                         who(watch),
                         describe_event(event),
-                        who(other)
-                    );
-                    Case::new(text, [other, watch])
+                        who(other)));
+                    Case::new(violation, [other, watch])
                 });
             }
         }
@@ -249,11 +251,11 @@ impl<'h> Stream<'h> {
             };
             findings.add("unexpected", || {
                 Case::new(
-                    format!(
-                        "unexpected event: {} received {}, {why}",
+                    Anomaly::UnexpectedEvent.seen(format!(
+                        "{} received {}, {why}",
                         who(watch),
                         describe_event(*event)
-                    ),
+                    )),
                     write.into_iter().chain([watch]),
                 )
             });
@@ -308,8 +310,8 @@ impl<'h> Stream<'h> {
             if let Some(&(at, watch)) = self.positions.get(&event) {
                 if let Some((later, first, other)) = before.filter(|before| before.0 > at) {
                     findings.add("reordered", || {
-                        let text = format!("reordered event: {}, written by {}, is at position {at}, although the event at {later} was acknowledged or delivered before it was written", describe_event(event), who(write));
-                        Case::new(text, [first, write, watch, other])
+                        let violation = Anomaly::ReorderedEvent.seen(format!("{}, written by {}, is at position {at}, although the event at {later} was acknowledged or delivered before it was written", describe_event(event), who(write)));
+                        Case::new(violation, [first, write, watch, other])
                     });
                 }
                 continue;
@@ -329,9 +331,9 @@ impl<'h> Stream<'h> {
                 .is_some_and(|(_, end)| *end >= to)
             {
                 findings.add("lost", || {
-                    let text = format!("lost event: {} was acknowledged to {} and belongs between positions {from} and {to}, but no watcher received it", describe_event(event), who(write));
+                    let violation = Anomaly::LostEvent.seen(format!("{} was acknowledged to {} and belongs between positions {from} and {to}, but no watcher received it", describe_event(event), who(write)));
                     let before = before.into_iter().flat_map(|(_, write, watch)| [write, watch]);
-                    Case::new(text, before.chain([write, next, watch]))
+                    Case::new(violation, before.chain([write, next, watch]))
                 });
             }
         }

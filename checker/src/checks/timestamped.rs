@@ -14,6 +14,7 @@ use crate::history::Structure;
 use crate::history::data::SCOPE_SEPARATOR;
 use crate::meter::Meter;
 use crate::registry::{Create, Definition, ReadShape, Reads};
+use crate::violation::{Anomaly, Violation};
 use crate::{
     Budget, Checker, Event, History, Key, Mop, MopResult, OnlineChecker, Op, Phase, ProcessId, Ret,
     Value, Verdict,
@@ -110,8 +111,9 @@ impl Checker for Timestamped {
             .and_then(|read| later_writer(history, &read));
         let mut verdict = replay.finish();
         if let Some(writer) = later {
-            verdict.reason +=
-                &format!("; T{writer} wrote that value, but began after the reader had completed");
+            verdict.append(&format!(
+                "; T{writer} wrote that value, but began after the reader had completed"
+            ));
         }
         verdict
     }
@@ -172,8 +174,8 @@ fn later_writer(history: &History, read: &Read) -> Option<u64> {
         .map(|event| event.index)
 }
 
-fn violation(why: String, named: impl IntoIterator<Item = u64>) -> Verdict {
-    Verdict::invalid(why).with("operations", Vec::from_iter(named))
+fn violation(why: Violation, named: impl IntoIterator<Item = u64>) -> Verdict {
+    why.verdict().with("operations", Vec::from_iter(named))
 }
 
 impl Replay {
@@ -260,9 +262,9 @@ impl Replay {
                     match own_writes.get(key) {
                         Some(written) if *written == value => {}
                         Some(written) => {
-                            let why = format!(
-                                "internal inconsistency: T{invoked} read {value} in {key}, where it had written {written}"
-                            );
+                            let why = Anomaly::InternalInconsistency.seen(format!(
+                                "T{invoked} read {value} in {key}, where it had written {written}"
+                            ));
                             return Err(violation(why, [invoked]));
                         }
                         None => self.waiting.push_back(Read {
@@ -329,10 +331,8 @@ impl Replay {
                 && snapshot < other.commit
                 && other_snapshot < commit
             {
-                let why = format!(
-                    "write conflict: T{name} and T{writer} both wrote {key} and committed, at {} and {commit}, but neither is in the snapshot of the other",
-                    other.commit
-                );
+                let why = Anomaly::WriteConflict.seen(format!("T{name} and T{writer} both wrote {key} and committed, at {} and {commit}, but neither is in the snapshot of the other",
+                    other.commit));
                 return Err(violation(why, [name, writer]));
             }
         }
@@ -421,7 +421,8 @@ impl Replay {
         );
         if !self.unknown.contains(&read) {
             return Err(violation(
-                format!("inconsistent snapshot read: {description}, but {contradiction}"),
+                Anomaly::InconsistentSnapshotRead
+                    .seen(format!("{description}, but {contradiction}")),
                 writer.into_iter().chain([reader]),
             ));
         }

@@ -19,6 +19,7 @@ use crate::history::Operation;
 use crate::meter::{Exhausted, Meter};
 use crate::registry::{Create, Definition, Reads};
 use crate::verdict::{Budget, Checker, Verdict};
+use crate::violation::Anomaly;
 use crate::{History, Key, Op, Ret, Value};
 use std::collections::{BTreeMap, HashMap};
 
@@ -180,23 +181,19 @@ fn report_lost<'a>(
     let excused = usize::try_from(dequeues_unknown).unwrap_or(usize::MAX);
     for (value, enqueue) in lost.iter().skip(excused) {
         findings.add("lost", || {
-            let mut text = format!(
-                "lost value {value} in queue {key}: its enqueue by {} was acknowledged and it was never dequeued, but {} found the queue empty",
+            let mut violation = Anomaly::LostValue.seen(format!("its enqueue by {} was acknowledged and it was never dequeued, but {} found the queue empty",
                 who(enqueue),
-                who(empty)
-            );
+                who(empty))).about(format!("{value} in queue {key}"));
             let mut named = vec![*enqueue, empty];
             if excused > 0 {
                 // Any of the missing values may be the lost one, so list them all.
                 let all: Vec<String> = lost.iter().map(|(v, _)| v.to_string()).collect();
-                text = format!(
-                    "lost value in queue {key}: {} were acknowledged and never dequeued, and dequeues with an unknown outcome can explain only {excused} of them, but {} found the queue empty",
+                violation = Anomaly::LostValue.seen(format!("{} were acknowledged and never dequeued, and dequeues with an unknown outcome can explain only {excused} of them, but {} found the queue empty",
                     abbreviate(&all),
-                    who(empty)
-                );
+                    who(empty))).about(format!("in queue {key}"));
                 named.extend(lost.iter().take(MAX_LISTED_VALUES).map(|(_, enqueue)| *enqueue));
             }
-            Case::new(text, named)
+            Case::new(violation, named)
         });
     }
 }
@@ -306,32 +303,24 @@ impl<'a> ValueOps<'a> {
             match (earlier, self.enqueues.first()) {
 (Some(_), _) if may_repeat => {}
                 (Some(earlier), _) => findings.add("duplicated", || {
-                    let text = format!(
-                        "duplicate delivery of value {value} from queue {key}: {} dequeued it, and {dequeuer} dequeued it again",
-                        who(earlier)
-                    );
-                    Case::new(text, [earlier, *dequeue])
+                    let violation = Anomaly::DuplicateDelivery.seen(format!("{} dequeued it, and {dequeuer} dequeued it again",
+                        who(earlier))).about(format!("of value {value} from queue {key}"));
+                    Case::new(violation, [earlier, *dequeue])
                 }),
                 (None, Some(enqueue)) => findings.add("unexpected", || {
-                    let text = format!(
-                        "unexpected value: {dequeuer} dequeued {value} from queue {key} before {} enqueued it",
-                        who(enqueue)
-                    );
-                    Case::new(text, [*enqueue, *dequeue])
+                    let violation = Anomaly::UnexpectedValue.seen(format!("{dequeuer} dequeued {value} from queue {key} before {} enqueued it",
+                        who(enqueue)));
+                    Case::new(violation, [*enqueue, *dequeue])
                 }),
                 (None, None) => findings.add("unexpected", || match self.failed {
                     Some(failed) => {
-                        let text = format!(
-                            "unexpected value: {dequeuer} dequeued {value} from queue {key}, but the enqueue by {} failed",
-                            who(failed)
-                        );
-                        Case::new(text, [failed, *dequeue])
+                        let violation = Anomaly::UnexpectedValue.seen(format!("{dequeuer} dequeued {value} from queue {key}, but the enqueue by {} failed",
+                            who(failed)));
+                        Case::new(violation, [failed, *dequeue])
                     }
                     None => {
-                        let text = format!(
-                            "unexpected value: {dequeuer} dequeued {value} from queue {key}, which was never enqueued"
-                        );
-                        Case::new(text, [*dequeue])
+                        let violation = Anomaly::UnexpectedValue.seen(format!("{dequeuer} dequeued {value} from queue {key}, which was never enqueued"));
+                        Case::new(violation, [*dequeue])
                     }
                 }),
             }

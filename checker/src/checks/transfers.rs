@@ -13,6 +13,7 @@ use crate::history::Operation;
 use crate::meter::{Exhausted, Meter};
 use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::verdict::{Budget, Checker, Verdict};
+use crate::violation::Anomaly;
 use crate::{History, Key, Op, Phase, Ret, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -173,22 +174,22 @@ impl Transfers {
                         None if *value == Value::Nil || value.is_number() => continue,
                         None => {
                             findings.add("no_balance", || {
-                                let text = format!(
-                                    "invalid balance: {} read {value} in account {key}",
+                                let violation = Anomaly::InvalidBalance.seen(format!(
+                                    "{} read {value} in account {key}",
                                     who(operation)
-                                );
-                                Case::new(text, [operation])
+                                ));
+                                Case::new(violation, [operation])
                             });
                             continue;
                         }
                     };
                     if balance < 0 {
                         findings.add_weighted("overdrawn", balance.unsigned_abs(), || {
-                            let text = format!(
-                                "negative balance: {} read {balance} in account {key}",
+                            let violation = Anomaly::NegativeBalance.seen(format!(
+                                "{} read {balance} in account {key}",
                                 who(operation)
-                            );
-                            Case::new(text, [operation])
+                            ));
+                            Case::new(violation, [operation])
                         });
                     }
                     accounts
@@ -251,7 +252,7 @@ impl Transfers {
                     ))
                 } else {
                     findings.add("wrong_total", || Case {
-                        text: format!("wrong total: {text}"),
+                        violation: Anomaly::WrongTotal.seen(text),
                         operations,
                     })
                 }
@@ -282,9 +283,9 @@ impl Transfers {
                         )
                     }
                 };
-                let text =
-                    format!("wrong balance: account {key} ends with {balance}, but {expected}");
-                findings.add("wrong_balance", || Case::new(text, [*read]));
+                let violation = Anomaly::WrongBalance
+                    .seen(format!("account {key} ends with {balance}, but {expected}"));
+                findings.add("wrong_balance", || Case::new(violation, [*read]));
             }
         }
         let verdict =

@@ -8,6 +8,7 @@ use crate::findings::{Case, Findings, examine, who};
 use crate::history::Operation;
 use crate::registry::{Create, Definition, Reads};
 use crate::verdict::{Budget, Checker, Verdict};
+use crate::violation::Anomaly;
 use crate::{History, Key, Op, Ret, Value};
 use serde_json::json;
 use std::collections::hash_map::Entry;
@@ -65,11 +66,11 @@ impl Checker for UniqueIds {
                     Entry::Occupied(entry) => findings.add("duplicated", || {
                         let first = *entry.get();
                         Case::new(
-                            format!(
-                                "duplicate id: {id} was generated twice for key {key}, by {} and by {}",
+                            Anomaly::DuplicateId.seen(format!(
+                                "{id} was generated twice for key {key}, by {} and by {}",
                                 who(first),
                                 who(operation)
-                            ),
+                            )),
                             [first, operation],
                         )
                     }),

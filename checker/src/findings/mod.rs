@@ -15,6 +15,7 @@ use crate::History;
 use crate::history::Operation;
 use crate::meter::{Exhausted, Meter};
 use crate::verdict::{Budget, Verdict};
+use crate::violation::Violation;
 use serde_json::Value as Json;
 
 /// A generous estimate of the bytes that a checker allocates per operation: the paired events plus one or two map
@@ -35,10 +36,10 @@ struct Violations {
     worst: Option<(u128, Case)>,
 }
 
-/// The description of one violation, and the invocation indices of the operations that it mentions.
+/// One violation, and the invocation indices of the operations that it mentions.
 #[derive(Clone, Debug)]
 pub(crate) struct Case {
-    pub text: String,
+    pub violation: Violation,
     pub operations: Vec<u64>,
 }
 
@@ -87,12 +88,16 @@ impl Findings {
     /// Returns an invalid verdict for the most severe kind found, or `otherwise()` if there are no violations. The
     /// verdict includes the count of every kind.
     pub fn verdict(self, otherwise: impl FnOnce() -> Verdict) -> Verdict {
-        let violations: Vec<String> = self.kinds.iter().filter_map(Violations::sentence).collect();
+        let violations = Vec::from_iter(self.kinds.iter().filter_map(Violations::summary));
         let worst = self.kinds.iter().find_map(|kind| kind.worst.as_ref());
         let mut verdict = match (violations.first(), worst) {
-            (Some(reason), Some((_, case))) => Verdict::invalid(reason.clone())
+            (Some(violation), Some((_, case))) => violation
+                .verdict()
                 .with("operations", sorted(&case.operations))
-                .with("violations", violations),
+                .with(
+                    "violations",
+                    Vec::from_iter(violations.iter().map(Violation::to_string)),
+                ),
             _ => otherwise(),
         };
         for kind in &self.kinds {
@@ -103,19 +108,23 @@ impl Findings {
 }
 
 impl Violations {
-    fn sentence(&self) -> Option<String> {
-        let (_, case) = self.worst.as_ref()?;
-        Some(match self.count {
-            1 => case.text.clone(),
-            count => format!("{} ({count} {})", case.text, self.plural),
-        })
+    /// Returns the worst violation, with the count if there are several.
+    fn summary(&self) -> Option<Violation> {
+        let mut violation = self.worst.as_ref()?.1.violation.clone();
+        if self.count > 1 {
+            violation.description += &format!(" ({} {})", self.count, self.plural);
+        }
+        Some(violation)
     }
 }
 
 impl Case {
-    pub fn new<'a>(text: String, operations: impl IntoIterator<Item = &'a Operation<'a>>) -> Self {
+    pub fn new<'a>(
+        violation: Violation,
+        operations: impl IntoIterator<Item = &'a Operation<'a>>,
+    ) -> Self {
         Self {
-            text,
+            violation,
             operations: operations
                 .into_iter()
                 .map(|operation| operation.invocation.index)
@@ -182,11 +191,12 @@ fn sorted(indices: &[u64]) -> Vec<u64> {
 mod tests {
     use super::*;
     use crate::Validity;
+    use crate::violation::Anomaly;
     use serde_json::json;
 
     fn case(text: &str, operations: &[u64]) -> Case {
         Case {
-            text: text.to_owned(),
+            violation: Anomaly::LostWrite.seen(text.to_owned()),
             operations: operations.to_vec(),
         }
     }
@@ -200,11 +210,14 @@ mod tests {
         findings.add_weighted("lost", 1, || case("3 is lost", &[1]));
         let verdict = findings.verdict(Verdict::valid);
         assert_eq!(verdict.valid, Validity::Invalid);
-        assert_eq!(verdict.reason, "2 is lost (2 are lost)");
+        assert_eq!(verdict.reason, "lost write: 2 is lost (2 are lost)");
         assert_eq!(verdict.details["operations"], json!([3, 5]));
         assert_eq!(
             verdict.details["violations"],
-            json!(["2 is lost (2 are lost)", "1 is late"])
+            json!([
+                "lost write: 2 is lost (2 are lost)",
+                "lost write: 1 is late"
+            ])
         );
         assert_eq!(verdict.details["lost"], json!(2));
         assert_eq!(verdict.details["late"], json!(1));

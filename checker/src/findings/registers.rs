@@ -2,6 +2,7 @@
 
 use super::{Case, Findings, who};
 use crate::history::{MopResult, Operation};
+use crate::violation::Anomaly;
 use crate::{Key, Mop, Op, Ret, Value};
 
 /// Returns the external reads of a successful operation: the value of each register before the operation's own writes.
@@ -76,11 +77,11 @@ pub(crate) fn check_written(
 ) {
     if *value != Value::Nil && !writer.is_some_and(|writer| writes(writer.op(), key, value)) {
         findings.add("unexpected", || {
-            let text = format!(
-                "unexpected value: {} read {value} from key {key}, but no successful write has that value",
+            let violation = Anomaly::UnexpectedValue.seen(format!(
+                "{} read {value} from key {key}, but no successful write has that value",
                 who(read)
-            );
-            Case::new(text, writer.into_iter().chain([read]))
+            ));
+            Case::new(violation, writer.into_iter().chain([read]))
         });
     }
 }

@@ -25,6 +25,7 @@ use crate::history::Operation;
 use crate::meter::{Exhausted, Meter};
 use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::verdict::{Budget, Checker, Verdict};
+use crate::violation::{Anomaly, Violation};
 use crate::{History, Op, Ret, Value};
 use clocks::{Clocks, Order};
 use links::{Effects, Links, Source};
@@ -82,13 +83,16 @@ fn check_operations(operations: &[Operation<'_>], meter: &mut Meter) -> Result<V
         if let Source::ThinAir { why, by } = &read.source {
             findings.add("thin_air", || {
                 let reader = &operations[read.by];
-                let text = format!(
-                    "unexpected value: {} read {} in key {}, {why}",
+                let violation = Anomaly::UnexpectedValue.seen(format!(
+                    "{} read {} in key {}, {why}",
                     who(reader),
                     read.value,
                     read.key
-                );
-                Case::new(text, by.iter().map(|by| &operations[*by]).chain([reader]))
+                ));
+                Case::new(
+                    violation,
+                    by.iter().map(|by| &operations[*by]).chain([reader]),
+                )
             });
         }
     }
@@ -96,11 +100,9 @@ fn check_operations(operations: &[Operation<'_>], meter: &mut Meter) -> Result<V
     match Clocks::compute(&links, &effects, meter)? {
         Order::Cycle(cycle) => findings.add("cyclic", || {
             let steps: Vec<String> = cycle.iter().map(|at| who(&operations[*at])).collect();
-            let text = format!(
-                "the causal order has a cycle: {}, and back to the first",
-                steps.join(", then ")
-            );
-            Case::new(text, cycle.iter().map(|at| &operations[*at]))
+            let violation = Anomaly::CausalCycle
+                .seen(format!("{}, and back to the first", steps.join(", then ")));
+            Case::new(violation, cycle.iter().map(|at| &operations[*at]))
         }),
         Order::Clocks(clocks) => {
             for read in &links.reads {
@@ -139,7 +141,7 @@ fn compare<'a>(
         })
     };
     let reader = &operations[read.by];
-    let describe = |text: String, chains: &[(usize, usize)]| {
+    let describe = |mut violation: Violation, chains: &[(usize, usize)]| {
         let mut steps: Vec<usize> = Vec::new();
         for (cause, effect) in chains {
             steps.extend(chain(effects, *cause, *effect));
@@ -149,37 +151,35 @@ fn compare<'a>(
             .copied()
             .filter(|at| chains.iter().all(|(from, to)| at != from && at != to))
             .collect();
-        let text = format!("{text}{}", format_path(operations, &between));
-        Case::new(text, steps.iter().map(|at| &operations[*at]))
+        violation.description += &format_path(operations, &between);
+        Case::new(violation, steps.iter().map(|at| &operations[*at]))
     };
     match read.source {
         Source::ThinAir { .. } => {}
         Source::Initial => {
             if let Some(last) = superseding_write(None) {
                 findings.add("forgotten", || {
-                    let text = format!(
-                        "causality violation: {} read nil in key {}, but the write of {} causally precedes the read",
+                    let violation = Anomaly::CausalityViolation.seen(format!(
+                        "{} read nil in key {}, but the write of {} causally precedes the read",
                         who(reader),
                         read.key,
                         who(&operations[last])
-                    );
-                    describe(text, &[(last, read.by)])
+                    ));
+                    describe(violation, &[(last, read.by)])
                 });
             }
         }
         Source::Write(wrote) => {
             if let Some(last) = superseding_write(Some(wrote)) {
                 findings.add("overwritten", || {
-                    let text = format!(
-                        "causality violation: {} read {} in key {}, written by {}, but {} overwrote that value and causally precedes the \
+                    let violation = Anomaly::CausalityViolation.seen(format!("{} read {} in key {}, written by {}, but {} overwrote that value and causally precedes the \
                          read",
                         who(reader),
                         read.value,
                         read.key,
                         who(&operations[wrote]),
-                        who(&operations[last])
-                    );
-                    describe(text, &[(wrote, last), (last, read.by)])
+                        who(&operations[last])));
+                    describe(violation, &[(wrote, last), (last, read.by)])
                 });
             }
         }

@@ -10,6 +10,7 @@ use super::log::Log;
 use crate::Key;
 use crate::findings::{Case, Findings, who};
 use crate::meter::{Exhausted, Meter};
+use crate::violation::Anomaly;
 use rustc_hash::FxHashSet;
 use std::collections::BTreeMap;
 
@@ -64,11 +65,9 @@ pub(super) fn check(
             let is_indirect = latest.invoked_at != writer.invoked_at;
             if is_indirect && node.txn.completed_at < Some(latest.invoked_at) {
                 findings.add("uncommitted", || {
-                    let text = format!(
-                        "dirty read: {} polled a record from {} before its commit: that transaction depends on {}, which began only later",
-                        who(node.txn), who(writer), who(latest)
-                    );
-                    Case::new(text, [node.txn, writer, latest])
+                    let violation = Anomaly::DirtyRead.seen(format!("{} polled a record from {} before its commit: that transaction depends on {}, which began only later",
+                        who(node.txn), who(writer), who(latest)));
+                    Case::new(violation, [node.txn, writer, latest])
                 });
             }
             if latest.invoked_at > node.latest.invoked_at {
@@ -108,11 +107,9 @@ fn dependencies<'a>(
                 let (from, to) = (writer.invoked_at, poll.by.invoked_at);
                 if from == to {
                     findings.add("uncommitted", || {
-                        let text = format!(
-                            "dirty read: {} polled {value} from log {key} in the transaction that sent it, before its commit",
-                            who(writer)
-                        );
-                        Case::new(text, [writer])
+                        let violation = Anomaly::DirtyRead.seen(format!("{} polled {value} from log {key} in the transaction that sent it, before its commit",
+                            who(writer)));
+                        Case::new(violation, [writer])
                     });
                     continue;
                 }
@@ -140,11 +137,11 @@ fn report_cycle(remaining: &BTreeMap<usize, Node<'_>>, findings: &mut Findings) 
     let cycle: Vec<_> = cycle.skip_while(|txn| *txn != first.txn).collect();
     findings.add("uncommitted", || {
         let names: Vec<String> = cycle.iter().take(MAX_SHOWN).map(|txn| who(txn)).collect();
-        let text = format!(
-            "circular information flow (G1c): {} transactions polled each other's records: {}",
+        let violation = Anomaly::CircularInformationFlow.seen(format!(
+            "{} transactions polled each other's records: {}",
             cycle.len(),
             names.join(", ")
-        );
-        Case::new(text, cycle)
+        ));
+        Case::new(violation, cycle)
     });
 }

@@ -7,6 +7,7 @@ use super::Ref;
 use super::request::Batch;
 use crate::findings::{Case, Findings, who};
 use crate::meter::{Exhausted, Meter};
+use crate::violation::Anomaly;
 use crate::{Key, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::BTreeMap;
@@ -221,16 +222,18 @@ impl<'l> Analysis<'l, '_> {
         let key = self.key;
         if let Some(old) = self.by_offset.insert(record.offset, record) {
             self.findings.add("lost", || {
-                let text = format!(
-                    "lost record: log {key} has two records at the same offset: {old}, and {record}"
-                );
-                Case::new(text, [old.by, record.by])
+                let violation = Anomaly::LostRecord.seen(format!(
+                    "log {key} has two records at the same offset: {old}, and {record}"
+                ));
+                Case::new(violation, [old.by, record.by])
             });
         }
         if let Some(old) = self.by_value.insert(record.value, record) {
             self.findings.add("duplicated", || {
-                let text = format!("duplicate record in log {key}: {old}, and {record}");
-                Case::new(text, [old.by, record.by])
+                let violation = Anomaly::DuplicateRecord
+                    .seen(format!("{old}, and {record}"))
+                    .about(format!("in log {key}"));
+                Case::new(violation, [old.by, record.by])
             });
         }
     }
@@ -250,11 +253,10 @@ impl<'l> Analysis<'l, '_> {
         let key = self.key;
         self.findings.add("unexpected", || {
             let at = offset.map_or_else(String::new, |offset| format!(" at offset {offset}"));
-            let text = format!(
-                "unexpected record in log {key}: {} polled {value}{at}, but {why}",
-                who(poll)
-            );
-            Case::new(text, send.into_iter().chain([poll]))
+            let violation = Anomaly::UnexpectedRecord
+                .seen(format!("{} polled {value}{at}, but {why}", who(poll)))
+                .about(format!("in log {key}"));
+            Case::new(violation, send.into_iter().chain([poll]))
         });
     }
 
@@ -274,11 +276,18 @@ impl<'l> Analysis<'l, '_> {
                         let earlier = acknowledged.map_or_else(String::new, |record_send| {
                             format!(", which had been acknowledged to {}", who(record_send))
                         });
-                        let text = format!(
-                            "records out of order in log {key}: {record}{earlier}, and afterwards {} sent {}, which got offset {}",
-                            who(send), lower.value, lower.offset
-                        );
-                        Case::new(text, [record.by, send, lower.by].into_iter().chain(acknowledged))
+                        let violation = Anomaly::ReorderedRecord
+                            .seen(format!(
+                                "{record}{earlier}, and afterwards {} sent {}, which got offset {}",
+                                who(send),
+                                lower.value,
+                                lower.offset
+                            ))
+                            .about(format!("in log {key}"));
+                        Case::new(
+                            violation,
+                            [record.by, send, lower.by].into_iter().chain(acknowledged),
+                        )
                     });
                 }
             }
@@ -299,11 +308,16 @@ impl<'l> Analysis<'l, '_> {
                 && first.offset > second.offset
             {
                 self.findings.add("reordered", || {
-                    let text = format!(
-                        "records out of order in log {key}: {} sent {} and then {value}, but they got offsets {} and {}",
-                        who(send.by), first.value, first.offset, second.offset
-                    );
-                    Case::new(text, [send.by, first.by, second.by])
+                    let violation = Anomaly::ReorderedRecord
+                        .seen(format!(
+                            "{} sent {} and then {value}, but they got offsets {} and {}",
+                            who(send.by),
+                            first.value,
+                            first.offset,
+                            second.offset
+                        ))
+                        .about(format!("in log {key}"));
+                    Case::new(violation, [send.by, first.by, second.by])
                 });
             }
         }
@@ -318,11 +332,13 @@ impl<'l> Analysis<'l, '_> {
         let was_known = |_: &i64, record: &mut Record<'_>| record.by.precedes(last);
         for (_, record) in unreported.extract_if(from.., was_known) {
             self.findings.add("lost", || {
-                let text = format!(
-                    "lost record in log {key}: {record}, but the final poll by {} found nothing from offset {from} on",
-                    who(last)
-                );
-                Case::new(text, [record.by, last])
+                let violation = Anomaly::LostRecord
+                    .seen(format!(
+                        "{record}, but the final poll by {} found nothing from offset {from} on",
+                        who(last)
+                    ))
+                    .about(format!("in log {key}"));
+                Case::new(violation, [record.by, last])
             });
         }
     }
@@ -384,10 +400,12 @@ impl<'l> Analysis<'l, '_> {
                 if record.offset < min_offset {
                     self.findings.add("reordered", || {
                         let after = after();
-                        let text = format!(
-                            "non-monotonic poll of log {key}: {record}, but the offset had to be at least {min_offset}{after}"
-                        );
-                        Case::new(text, involved)
+                        let violation = Anomaly::NonMonotonicPoll
+                            .seen(format!(
+                                "{record}, but the offset had to be at least {min_offset}{after}"
+                            ))
+                            .about(format!("of log {key}"));
+                        Case::new(violation, involved)
                     });
                     break;
                 }
@@ -395,13 +413,15 @@ impl<'l> Analysis<'l, '_> {
                 if !gap.is_empty() {
                     for (_, missed) in unreported.extract_if(gap, |_, _| true) {
                         let is_seen = self.polled.contains(missed.value);
-                        let kind = if is_seen { "skipped" } else { "lost" };
+                        let (kind, anomaly) = if is_seen {
+                            ("skipped", Anomaly::SkippedRecord)
+                        } else {
+                            ("lost", Anomaly::LostRecord)
+                        };
                         self.findings.add(kind, || {
                             let after = after();
-                            let text = format!(
-                                "{kind} record in log {key}: {missed}, but {record} as the first record from offset {next} on{after}"
-                            );
-                            Case::new(text, involved.clone().chain([missed.by]))
+                            let violation = anomaly.seen(format!("{missed}, but {record} as the first record from offset {next} on{after}")).about(format!("in log {key}"));
+                            Case::new(violation, involved.clone().chain([missed.by]))
                         });
                     }
                 }
@@ -473,11 +493,13 @@ impl<'l> Analysis<'l, '_> {
             };
             self.findings.add("lost", || {
                 let at = offset.map_or_else(String::new, |offset| format!(" at offset {offset}"));
-                let text = format!(
-                    "lost record in log {key}: {} sent {value}{at}, and no poll returned it, although {evidence}",
-                    who(send.by)
-                );
-                Case::new(text, [send.by, by])
+                let violation = Anomaly::LostRecord
+                    .seen(format!(
+                        "{} sent {value}{at}, and no poll returned it, although {evidence}",
+                        who(send.by)
+                    ))
+                    .about(format!("in log {key}"));
+                Case::new(violation, [send.by, by])
             });
         }
     }

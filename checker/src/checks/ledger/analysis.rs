@@ -5,6 +5,7 @@ use super::{LedgerReport, LedgerStats, LostAppend, MAX_LISTED};
 use crate::Key;
 use crate::explain::wording::ms;
 use crate::history::Event;
+use crate::violation::{Anomaly, Violation};
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 /// An acknowledged append, and whether it was lost.
@@ -45,7 +46,10 @@ struct Cases {
     events: Vec<u64>,
 }
 
-pub fn analyze(lists: &BTreeMap<&Key, List<'_>>, group: fn(&Key) -> Key) -> LedgerReport {
+pub fn analyze(
+    lists: &BTreeMap<&Key, List<'_>>,
+    group: fn(&Key) -> Key,
+) -> (LedgerReport, Option<Violation>) {
     let mut stats = LedgerStats::default();
     let mut cases = AllCases::default();
     let mut by_ledger: BTreeMap<Key, LedgerAcks<'_>> = BTreeMap::new();
@@ -87,13 +91,14 @@ pub fn analyze(lists: &BTreeMap<&Key, List<'_>>, group: fn(&Key) -> Key) -> Ledg
         None if stats.acknowledged == 0 => Some("no append was acknowledged".to_owned()),
         None => None,
     };
-    LedgerReport {
+    let report = LedgerReport {
         figures: stats,
-        violations,
+        violations: violations.iter().map(Violation::to_string).collect(),
         operations,
         lost,
         unknown,
-    }
+    };
+    (report, violations.into_iter().next())
 }
 
 fn count_outcomes(list: &List<'_>, stats: &mut LedgerStats) {
@@ -379,50 +384,49 @@ fn check_read(
     }
 }
 
-/// Returns a description of each kind of violation, and the events of the first one. `read` is the index of the final
+/// Returns each kind of violation, and the events of the first one. `read` is the index of the final
 /// read that misses the first of `lost`.
 fn violations(
     stats: &LedgerStats,
     lost: &[LostAppend],
     read: Option<u64>,
     cases: AllCases,
-) -> (Vec<String>, Vec<u64>) {
+) -> (Vec<Violation>, Vec<u64>) {
     let (mut violations, mut events) = (Vec::new(), Vec::new());
     if let Some(first) = lost.first() {
         let span = match stats.lost {
             1 => String::new(),
             _ => format!(" (written within {:.3} s)", stats.lost_span_seconds),
         };
-        violations.push(format!(
-            "lost write: {} acknowledged {} missing from the final reads{span}; the first: process {} appended {} to key {}, acknowledged at {:.1} ms (index {})",
+        violations.push(Anomaly::LostWrite.seen(format!("{} acknowledged {} missing from the final reads{span}; the first: process {} appended {} to key {}, acknowledged at {:.1} ms (index {})",
             stats.lost,
             if stats.lost == 1 { "append is" } else { "appends are" },
             first.process,
             first.value,
             first.key,
             first.acknowledged_ms,
-            first.index,
-        ));
+            first.index)));
         events.extend([Some(first.index), read].into_iter().flatten());
     }
     let kinds = [
-        (cases.failed_survived, "failed appends that took effect"),
-        (cases.phantom, "elements that were never appended"),
-        (cases.duplicated, "duplicate elements"),
-        (cases.out_of_order, "appends out of order"),
-        (cases.contradicted, "reads that contradict the final list"),
-        (cases.stale, "stale reads"),
+        (cases.failed_survived, Anomaly::FailedAppendSurvived),
+        (cases.phantom, Anomaly::PhantomElement),
+        (cases.duplicated, Anomaly::DuplicateAppend),
+        (cases.out_of_order, Anomaly::ReorderedAppend),
+        (cases.contradicted, Anomaly::ContradictedRead),
+        (cases.stale, Anomaly::StaleListRead),
     ];
-    for (cases, what) in kinds {
+    for (cases, anomaly) in kinds {
         let count = cases.count;
         if count > 0 {
             if violations.is_empty() {
                 events = cases.events;
             }
-            violations.push(format!(
-                "{what} ({count}): {}",
-                cases.descriptions.join("; ")
-            ));
+            violations.push(
+                anomaly
+                    .seen(cases.descriptions.join("; "))
+                    .about(format!("({count})")),
+            );
         }
     }
     (violations, events)

@@ -22,6 +22,7 @@ mod lists;
 use crate::explain::claims;
 use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::verdict::{Budget, Checker, Verdict};
+use crate::violation::Violation;
 use crate::{History, Key, Op, Ret};
 use serde::Serialize;
 
@@ -134,12 +135,20 @@ impl Ledger {
 
     /// Checks a history and returns typed results. [`check`](Checker::check) converts them to a verdict.
     pub fn analyze(&self, history: &History) -> LedgerReport {
+        self.examine(history).0
+    }
+
+    /// Returns the report and its most severe violation.
+    fn examine(&self, history: &History) -> (LedgerReport, Option<Violation>) {
         match lists::collect(history, self.wanted) {
             Ok(lists) => analysis::analyze(&lists, self.group),
-            Err(reason) => LedgerReport {
-                unknown: Some(reason),
-                ..LedgerReport::default()
-            },
+            Err(reason) => {
+                let report = LedgerReport {
+                    unknown: Some(reason),
+                    ..LedgerReport::default()
+                };
+                (report, None)
+            }
         }
     }
 }
@@ -155,11 +164,9 @@ impl Checker for Ledger {
 
     /// Ignores the budget: apart from sorting, the check is linear in the length of the history.
     fn check(&self, history: &History, _budget: Budget) -> Verdict {
-        let result = self.analyze(history);
-        let mut verdict = match (result.violations.first(), result.unknown) {
-            (Some(worst), _) => {
-                Verdict::invalid(worst.clone()).with("operations", result.operations)
-            }
+        let (result, worst) = self.examine(history);
+        let mut verdict = match (worst, result.unknown) {
+            (Some(worst), _) => worst.verdict().with("operations", result.operations),
             (None, Some(reason)) => Verdict::unknown(reason),
             (None, None) => Verdict::valid(),
         };

@@ -8,6 +8,7 @@ use crate::findings::registers::observed;
 use crate::findings::{Case, Moment, Precedence, moments, who};
 use crate::history::Operation;
 use crate::meter::{Exhausted, Meter};
+use crate::violation::Anomaly;
 use crate::{Key, Value};
 use std::collections::BTreeMap;
 
@@ -145,9 +146,6 @@ fn describe_cycle<'a>(operations: &'a [Operation<'a>], reads: &[&Observation<'a>
             None => format!("{first_reader} completed before {second_reader} began"),
         });
     }
-    let text = format!(
-        "no order of these reads makes all values monotonic: {}",
-        reasons.join("; ")
-    );
-    Case::new(text, reads.iter().map(|read| operation(read)))
+    let violation = Anomaly::CrossedReads.seen(format!("{}", reasons.join("; ")));
+    Case::new(violation, reads.iter().map(|read| operation(read)))
 }

@@ -13,6 +13,7 @@ use crate::findings::{Case, Findings, Moment, examine, moments, who};
 use crate::history::Operation;
 use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::verdict::{Budget, Checker, Verdict};
+use crate::violation::Anomaly;
 use crate::{History, Key, Op, ProcessId, Ret, Value};
 use std::collections::HashMap;
 
@@ -96,11 +97,9 @@ impl Checker for Monotonic {
                     reads += 1;
                     if matches!(value, Value::Text(_)) && !value.is_number() {
                         findings.add("not_a_number", || {
-                            let text = format!(
-                                "not a number: {} read key {key} as {value}",
-                                who(operation)
-                            );
-                            Case::new(text, [operation])
+                            let violation = Anomaly::NotANumber
+                                .seen(format!("{} read key {key} as {value}", who(operation)));
+                            Case::new(violation, [operation])
                         });
                         continue;
                     }
@@ -145,10 +144,10 @@ fn describe_decrease<'a>(
     (peak, earlier): (&Value, &'a Operation<'a>),
     (value, later): (&Value, &'a Operation<'a>),
 ) -> Case {
-    let text = format!(
-        "non-monotonic read: key {key} went back from {peak}, read by {}, to {value}, read by {} after that",
+    let violation = Anomaly::NonMonotonicRead.seen(format!(
+        "key {key} went back from {peak}, read by {}, to {value}, read by {} after that",
         who(earlier),
         who(later)
-    );
-    Case::new(text, [earlier, later])
+    ));
+    Case::new(violation, [earlier, later])
 }

@@ -95,8 +95,11 @@ impl Findings {
         let verdict = if let Some(culprit) = self.culprit(model) {
             let mut operations = Vec::new();
             collect_indices(&culprit.steps, &mut operations);
-            let reason = format!("not {model}: {}: {}", culprit.name, culprit.why);
-            Verdict::invalid(reason).with("operations", operations)
+            let violation =
+                crate::violation::Anomaly::Transactional(culprit.name).seen(culprit.why.clone());
+            violation
+                .verdict_with_reason(format!("not {model}: {violation}"))
+                .with("operations", operations)
         } else if let Some(cause) = &stopped {
             Verdict::unknown(cause.to_string())
         } else if self.committed == 0 {

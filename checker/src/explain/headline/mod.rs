@@ -4,7 +4,7 @@
 //! Stale read on n2: key 0 returned 74 at 4.59 s, although 111 had been acknowledged at 4.52 s. Fault 1 (partition on n2) was in force.
 //! ```
 //!
-//! A checker's reason starts with the anomaly and a colon, so most headlines only add the node and the fault. A search for
+//! Most checkers record the anomaly in their verdict, so their headlines only add the node and the fault. A search for
 //! a linearization names no anomaly; `reads` recognizes the common ones. The node is the one that the client contacted.
 //! The fault is context: it is not known to be the cause.
 
@@ -15,6 +15,7 @@ mod tests;
 use super::compose::hints;
 use super::{Explanation, faults, wording};
 use crate::history::{Operation, elements};
+use crate::violation::{Anomaly, Violation};
 use crate::{Checker, History, Validity, Verdict};
 use serde_json::{Value as Json, json};
 use shakedown_text::shown::capitalize;
@@ -23,6 +24,7 @@ use std::ops::RangeInclusive;
 
 /// The key of the headline in a verdict's details.
 pub const DETAIL: &str = "headline";
+pub use crate::violation::DETAIL as VIOLATION_DETAIL;
 /// The key of the node that each process of the explanation contacted, in a verdict's details.
 pub const NODES_DETAIL: &str = "process_nodes";
 
@@ -31,12 +33,6 @@ const MAX_DESCRIPTION_BYTES: usize = 240;
 /// Maximum number of active faults that a headline lists. If there are more, it names only the first and the last.
 const MAX_NAMED_FAULTS: usize = 3;
 const SECOND: u64 = 1_000_000_000;
-
-/// An anomaly and a clause that describes this instance of it.
-struct Violation {
-    anomaly: String,
-    description: String,
-}
 
 /// Adds a headline to every invalid verdict from [`check_all`](crate::check_all). Call it after
 /// [`explain_all`](super::explain_all), so that the diagrams get their nodes too.
@@ -102,8 +98,9 @@ impl Verdict {
     /// Returns the reason if it adds anything to the [first line](Self::first_line).
     pub fn second_line(&self) -> Option<&str> {
         let reason = self.reason.as_str();
-        let description = reason.split_once(": ").map_or(reason, |(_, rest)| rest);
-        (!self.first_line().contains(description)).then_some(reason)
+        // A headline puts the node between the anomaly and the rest of the reason.
+        let rest = reason.split_once(": ").map_or(reason, |(_, rest)| rest);
+        (!self.first_line().contains(rest)).then_some(reason)
     }
 }
 
@@ -122,20 +119,23 @@ fn compose<'n>(
         (Some(object), Some(culprit)) => {
             let recognized = reads::recognize(object, operations, culprit);
             let violation = recognized.unwrap_or_else(|| not_linearizable(culprit));
-            (violation, vec![culprit])
+            (Some(violation), vec![culprit])
         }
-        _ => (from_reason(checker, verdict), witnesses(verdict, &named)),
+        _ => (verdict.violation(), witnesses(verdict, &named)),
     };
 
     let nodes = witnesses.iter();
     let nodes =
         BTreeSet::from_iter(nodes.filter_map(|operation| node_of(operation.invocation.index)));
     let location = join(nodes).map_or(String::new(), |nodes| format!(" on {nodes}"));
-    let statement = format!(
-        "{}{location}: {}",
-        capitalize(&violation.anomaly),
-        violation.description
-    );
+    let (title, description) = match violation {
+        Some(violation) => (violation.title(), violation.description),
+        None => (
+            format!("{} violation", checker.name()),
+            verdict.reason.clone(),
+        ),
+    };
+    let statement = format!("{}{location}: {}", capitalize(&title), abridge(description));
 
     let last = witnesses.iter().max_by_key(|operation| end_time(operation));
     let context = last.and_then(|last| {
@@ -181,42 +181,20 @@ fn witnesses<'o, 'h>(verdict: &Verdict, named: &[&'o Operation<'h>]) -> Vec<&'o 
 
 fn not_linearizable(culprit: &Operation<'_>) -> Violation {
     let key = culprit.op().key();
-    Violation {
-        anomaly: "linearizability violation".into(),
-        description: format!(
-            "process {} {}{} at {}, which no order of the operations allows",
-            culprit.invocation.process,
-            wording::action(culprit),
-            key.map_or(String::new(), |key| format!(" (key {key})")),
-            completed(culprit, 2)
-        ),
-    }
+    Anomaly::LinearizabilityViolation.seen(format!(
+        "process {} {}{} at {}, which no order of the operations allows",
+        culprit.invocation.process,
+        wording::action(culprit),
+        key.map_or(String::new(), |key| format!(" (key {key})")),
+        completed(culprit, 2)
+    ))
 }
 
-/// Splits a reason into the anomaly and its description.
-fn from_reason(checker: &dyn Checker, verdict: &Verdict) -> Violation {
-    let unnamed = format!("{} violation", checker.name());
-    let reason = verdict.reason.as_str();
-    let mut parts = reason.split_once(": ").unwrap_or((&unnamed, reason));
-    // The checkers of transactions name the isolation level first, and then the anomaly.
-    let listed = verdict.details.get("anomalies").and_then(Json::as_array);
-    let is_listed = |name: &str| {
-        listed
-            .into_iter()
-            .flatten()
-            .any(|anomaly| anomaly["name"] == name)
-    };
-    if let Some(inner) = parts.1.split_once(": ").filter(|(name, _)| is_listed(name)) {
-        parts = inner;
-    }
-    let (anomaly, description) = parts;
-    let description = match description.split_once("; ") {
+/// Cuts a long description at the end of its first clause.
+fn abridge(description: String) -> String {
+    match description.split_once("; ") {
         Some((first, _)) if description.len() > MAX_DESCRIPTION_BYTES => format!("{first}; ..."),
-        _ => description.to_owned(),
-    };
-    Violation {
-        anomaly: anomaly.to_owned(),
-        description,
+        _ => description,
     }
 }
 

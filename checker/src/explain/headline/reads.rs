@@ -3,11 +3,12 @@
 //! Each anomaly is checked by its definition, against all operations on the object. A read that matches no definition
 //! is left unclassified.
 
-use super::{Violation, completed};
+use super::completed;
 use crate::explain::sequential::Sequential;
 use crate::explain::verify::{Limits, Refutation};
 use crate::findings::registers::written;
 use crate::history::Operation;
+use crate::violation::{Anomaly, Violation};
 use crate::{Key, Op, Ret, Value};
 use std::collections::HashSet;
 use std::time::Instant;
@@ -71,15 +72,14 @@ fn register(
         writes.partition(|operation| operation.failure().is_some());
     if sources.is_empty() && !is_initial(object, read) {
         let (anomaly, why) = if failed.is_empty() {
-            ("read of an unwritten value", "it had not been written")
+            (Anomaly::UnwrittenValue, "it had not been written")
         } else {
-            ("read of a failed write", "every write of it had failed")
+            (Anomaly::AbortedRead, "every write of it had failed")
         };
         let at = completed(read, 2);
-        return Some(Violation {
-            anomaly: anomaly.into(),
-            description: format!("key {key} returned {value} at {at}, although {why}"),
-        });
+        return Some(anomaly.seen(format!(
+            "key {key} returned {value} at {at}, although {why}"
+        )));
     }
 
     // The value is stale if another one was seen after all of its writes had completed, and before the read began.
@@ -143,14 +143,11 @@ fn stale(read: &Operation<'_>, result: &str, earlier: &Operation<'_>, event: &st
     // Print as many decimals as it takes to show the order of the two times.
     let differ = |decimals: &usize| completed(read, *decimals) != completed(earlier, *decimals);
     let decimals = (2..6).find(differ).unwrap_or(6);
-    Violation {
-        anomaly: "stale read".into(),
-        description: format!(
-            "{result} at {}, although {event} at {}",
-            completed(read, decimals),
-            completed(earlier, decimals)
-        ),
-    }
+    Anomaly::StaleRead.seen(format!(
+        "{result} at {}, although {event} at {}",
+        completed(read, decimals),
+        completed(earlier, decimals)
+    ))
 }
 
 /// Returns the value that an operation leaves in a register if it takes effect.

@@ -184,7 +184,7 @@ fn an_anomaly_is_named_only_if_its_definition_holds() {
 }
 
 #[test]
-fn other_checkers_name_the_anomaly_in_their_reason() {
+fn other_checkers_record_the_anomaly_in_their_verdict() {
     let steps = [read(5, 1, 2), read(4, 3, 4)];
     let verdict = violation("monotonic", &history(&steps, &[]));
     assert_eq!(

@@ -47,6 +47,7 @@ fn check(name: &str, verdict: &Verdict, results: &Results) -> Card {
     details.remove(BackupMetrics::DETAIL);
     details.remove(headline::DETAIL);
     details.remove(headline::NODES_DETAIL);
+    details.remove(headline::VIOLATION_DETAIL);
     if details.remove(ClientError::DETAIL).is_some() {
         details.remove("errors");
     }

@@ -16,6 +16,7 @@ use super::order::Versions;
 use super::{AnomalyKind, Datatype};
 use crate::graph::Rows;
 use crate::meter::{Exhausted, Meter};
+use crate::violation::Anomaly;
 use crate::{Budget, Checker, History, Op, Ret, Verdict};
 use constraints::{Accesses, Names, Violation};
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -89,7 +90,11 @@ impl CommitOrder {
     }
 
     fn violated(self, (why, operations): Violation) -> Verdict {
-        Verdict::invalid(format!("not {}: {why}", self.level())).with("operations", operations)
+        let reason = format!("not {}: {why}", self.level());
+        let violation = Anomaly::IsolationViolation.seen(reason.clone());
+        violation
+            .verdict_with_reason(reason)
+            .with("operations", operations)
     }
 }
 

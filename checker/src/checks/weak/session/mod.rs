@@ -26,6 +26,7 @@ use crate::linearizability::objects;
 use crate::meter::{Exhausted, Meter};
 use crate::model::{Model, Register, is_register_op};
 use crate::verdict::{Budget, Checker, Verdict};
+use crate::violation::Anomaly;
 use crate::{History, Op, Ret, Value};
 use graph::{Edge, Graph};
 use serde_json::json;
@@ -279,7 +280,10 @@ impl Contradiction {
         } else {
             names.join(" and ")
         };
-        Verdict::invalid(format!("{name} violates {guarantees}: {}", self.reason))
+        let reason = format!("{name} violates {guarantees}: {}", self.reason);
+        Anomaly::SessionGuaranteeViolation
+            .seen(reason.clone())
+            .verdict_with_reason(reason)
             .with("guarantees", names)
             .with("operations", self.operations)
     }
