@@ -26,7 +26,7 @@ pub struct Cli {
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Run a cluster under load and faults, check the history, and measure recovery
-    #[command(after_help = help::TEST, after_long_help = help::after(exit::HELP, help::TEST), arg = parser::filesystem_flag())]
+    #[command(after_help = help::TEST, after_long_help = help::after(exit::HELP, help::TEST))]
     Test(Box<test::Test>),
     /// Crash a store at every file operation of its snapshots and recovery
     #[command(after_help = help::EXPLORE, after_long_help = help::after(exit::HELP, help::EXPLORE))]

@@ -1,12 +1,38 @@
 //! Former names of public items, which keep code that was written for an earlier release compiling.
 //!
 //! Each module below holds the aliases of the module that it is named after, which re-exports them. `methods` has the
-//! former names of methods.
+//! former names of methods. The files in `compat/` have the released structs, which cannot get new fields, and the functions
+//! that take them. Each converts its arguments and calls a private successor.
 
+/// Implements `From` in both directions between a released struct and its successor, by converting each field.
+macro_rules! convert_fields {
+    ($released:ty, $current:ty: $($field:ident)+) => {
+        convert_fields!($released => $current: $($field)+);
+        convert_fields!($current => $released: $($field)+);
+    };
+    ($from:ty => $to:ty: $($field:ident)+) => {
+        impl From<$from> for $to {
+            fn from(value: $from) -> Self {
+                Self { $($field: value.$field.into()),+ }
+            }
+        }
+    };
+}
+
+mod comparison;
 mod environment;
 pub mod matrix;
+mod runs;
+mod shrink;
+pub(crate) mod spec;
 pub(crate) mod suite;
+mod sweep;
 pub(crate) mod tuning;
+
+/// Converts each item of a list.
+fn convert_all<A: Clone, B: From<A>>(items: &[A]) -> Vec<B> {
+    items.iter().cloned().map(B::from).collect()
+}
 
 pub(crate) mod root {
     pub use crate::campaigns::{compare, merge, part, shrink, suite, sweep, tune};
@@ -21,7 +47,11 @@ pub(crate) mod campaigns_compare {
 }
 
 pub(crate) mod campaigns_compare_alignment {
-    pub use crate::campaigns::compare::alignment::align as make_alike;
+    pub use super::comparison::{align, align as make_alike, faults};
+}
+
+pub(crate) mod campaigns_compare_interleaved {
+    pub use super::comparison::{Pair, Rounds, Store, Variant};
 }
 
 pub(crate) mod campaigns_compare_origin {
@@ -33,29 +63,31 @@ pub(crate) mod campaigns_compare_subject {
 }
 
 pub(crate) mod campaigns_shrink {
+    pub use super::shrink::{
+        Attempt, PendingCandidate, PendingCandidate as Unanswered, Search, Shrunk, reduce,
+    };
     pub use crate::campaigns::shrink::storage as kept;
     pub use crate::campaigns::shrink::{
-        AttemptEnd as Ended, PendingCandidate as Unanswered, SearchLimits as Limits,
-        StopReason as Why,
+        AttemptEnd as Ended, SearchLimits as Limits, StopReason as Why,
     };
 }
 
 pub(crate) mod campaigns_shrink_attempts {
+    pub use super::shrink::Attempt;
     pub use crate::campaigns::shrink::attempts::AttemptEnd as Ended;
 }
 
 pub(crate) mod campaigns_shrink_storage {
-    pub use crate::campaigns::shrink::storage::save as keep;
+    pub use super::shrink::{base, save, save as keep, write};
 }
 
 pub(crate) mod campaigns_shrink_reduce {
-    pub use crate::campaigns::shrink::reduce::PendingCandidate as Unanswered;
+    pub use super::shrink::{PendingCandidate, PendingCandidate as Unanswered, reduce};
 }
 
 pub(crate) mod campaigns_shrink_search {
-    pub use crate::campaigns::shrink::search::{
-        SearchLimits as Limits, StopReason as Why, describe_size as in_words,
-    };
+    pub use super::shrink::{Search, Shrunk, describe_size, describe_size as in_words};
+    pub use crate::campaigns::shrink::search::{SearchLimits as Limits, StopReason as Why};
 }
 
 pub(crate) mod campaigns_suite {
@@ -89,9 +121,14 @@ pub(crate) mod campaigns_suite_runner {
 }
 
 pub(crate) mod campaigns_sweep {
-    pub use crate::campaigns::sweep::{SweepEnd as Ended, SweepEngine as Engine};
+    pub use super::sweep::{SweepEngine, SweepEngine as Engine, estimate};
+    pub use crate::campaigns::sweep::SweepEnd as Ended;
     pub use crate::campaigns::sweep::{executor as maker, shared_setup as common};
     pub use crate::campaigns::vary as axes;
+}
+
+pub(crate) mod campaigns_sweep_grid {
+    pub use super::sweep::{Grid, Point, grid};
 }
 
 pub(crate) mod campaigns_sweep_shared_setup {
@@ -103,16 +140,15 @@ pub(crate) mod campaigns_sweep_executor {
 }
 
 pub(crate) mod campaigns_sweep_queue {
-    pub use crate::campaigns::sweep::queue::extra_runs as makeup;
+    pub use super::sweep::{by_need, extra_runs, extra_runs as makeup, next, planned};
     pub use crate::campaigns::sweep::queue::{
         contribution as brought, relative_half_width as reach,
     };
 }
 
 pub(crate) mod campaigns_sweep_shared {
-    pub use crate::campaigns::sweep::shared::{
-        MAX_LOAD_TIME as LONGEST, PlannedRun as SharedRun, RunSegment as Piece,
-    };
+    pub use super::sweep::{PlannedRun, PlannedRun as SharedRun, RunSegment, RunSegment as Piece};
+    pub use crate::campaigns::sweep::shared::MAX_LOAD_TIME as LONGEST;
 }
 
 pub(crate) mod campaigns_sweep_spec {
@@ -120,8 +156,11 @@ pub(crate) mod campaigns_sweep_spec {
 }
 
 pub(crate) mod campaigns_tune {
-    pub use super::tuning::plan;
-    pub use crate::campaigns::tune::TuneEngine as Engine;
+    pub use super::tuning::{TuneEngine, TuneEngine as Engine, plan};
+}
+
+pub(crate) mod campaigns_vary {
+    pub use super::sweep::apply;
 }
 
 pub(crate) mod cli {
@@ -147,15 +186,21 @@ pub(crate) mod progress {
 }
 
 pub(crate) mod run {
+    pub use super::runs::test;
     pub use crate::run::{evaluation as judge, watchdog as watched};
     pub use crate::spec::stored;
 }
 
 pub(crate) mod run_evaluation {
+    pub use super::runs::{check_run, check_run as judge};
     pub use crate::run::evaluation::{
-        CheckedRun as Judged, check_run as judge, measure_interval as judge_stretch,
-        total_time_limit as time_of, write_reports as show,
+        CheckedRun as Judged, measure_interval as judge_stretch, total_time_limit as time_of,
+        write_reports as show,
     };
+}
+
+pub(crate) mod run_machines {
+    pub use super::runs::machines::{check, open, open_for};
 }
 
 pub(crate) mod run_online {
@@ -163,12 +208,15 @@ pub(crate) mod run_online {
 }
 
 pub(crate) mod run_prefill {
-    pub use crate::run::prefill::run_with_progress as shown;
+    pub use super::runs::prefill::{run, run_with_progress, run_with_progress as shown};
 }
 
 pub(crate) mod run_prepare {
     pub use super::environment::create as environment;
-    pub use crate::run::prepare::{ValidatedSpec as Checked, requested_environment as wanted};
+    pub use super::runs::{
+        Prepared, ValidatedSpec, ValidatedSpec as Checked, check, plan, requested_environment,
+        requested_environment as wanted,
+    };
 }
 
 pub(crate) mod run_program {
@@ -180,7 +228,8 @@ pub(crate) mod run_servers {
 }
 
 pub(crate) mod run_session {
-    pub use crate::run::session::{EnvironmentEntry as Settled, enter_environment as settle};
+    pub use super::runs::{choose, enter_environment, enter_environment as settle, within};
+    pub use crate::run::session::EnvironmentEntry as Settled;
 }
 
 pub(crate) mod run_vagrant {
@@ -206,11 +255,15 @@ pub(crate) mod serve_store {
 }
 
 pub(crate) mod spec_files {
-    pub use crate::spec::files::save as keep;
+    pub use super::spec::{save, save as keep};
+}
+
+pub(crate) mod spec_repeat {
+    pub use super::spec::Repeat;
 }
 
 pub(crate) mod spec_stored {
-    pub use crate::spec::stored::StoredSpec as Stored;
+    pub use super::spec::{StoredSpec, StoredSpec as Stored};
 }
 
 pub(crate) mod watch_recent {
@@ -222,23 +275,20 @@ pub(crate) mod watch_status {
 }
 
 mod methods {
+    use super::runs::{Prepared, ValidatedSpec};
+    use super::spec::{Repeat, Spec, StoredSpec};
+    use super::sweep::{PlannedRun, Point, RunSegment};
     use crate::campaigns::ConsecutiveErrors;
     use crate::campaigns::compare::origin::{Origin, Origins};
-    use crate::campaigns::sweep::grid::Point;
     use crate::campaigns::sweep::queue::Task;
-    use crate::campaigns::sweep::shared::{PlannedRun, RunSegment};
     use crate::campaigns::sweep::shared_setup::SharedSetup;
     use crate::campaigns::sweep::spec::SweepSpec;
     use crate::campaigns::tune::design::Candidates;
     use crate::exit::{Failure, Result};
     use crate::interpreter::Recorder;
     use crate::interrupt::Interrupt;
-    use crate::run::prepare::{Prepared, ValidatedSpec};
     use crate::run_store::Contents;
     use crate::serve::store::Id;
-    use crate::spec::Spec;
-    use crate::spec::repeat::Repeat;
-    use crate::spec::stored::StoredSpec;
     use crate::watch::Observation;
     use crate::watch::recent::Recent;
     use checker::history::Event;

@@ -1,12 +1,14 @@
 //! Flags that several commands share.
 
 use crate::exit::{At as _, Result};
-use crate::spec::{Size, Span, Spec};
+use crate::spec::{Size, Span, TestSpec};
 use checker::formats::{Format, NilReads};
 use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use results::report::Document;
 use serde::Serialize;
 use std::path::PathBuf;
+use testbed::disk::Filesystem;
 
 #[doc(hidden)]
 pub use crate::compat::flags::*;
@@ -45,7 +47,7 @@ pub struct Deployment {
 }
 
 impl Deployment {
-    pub fn apply(&self, spec: &mut Spec) -> Result<()> {
+    pub(crate) fn apply_to(&self, spec: &mut TestSpec) -> Result<()> {
         override_with(&mut spec.system, &self.system);
         override_with(&mut spec.env, &self.env);
         override_with(&mut spec.nodes, &self.nodes);
@@ -60,6 +62,16 @@ impl Deployment {
     pub fn is_given(&self) -> bool {
         *self != Self::default()
     }
+}
+
+/// Returns the parser of `--filesystem`.
+pub(crate) fn filesystem_parser() -> impl TypedValueParser<Value = Filesystem> {
+    let levels = || Filesystem::ALL.iter().copied();
+    PossibleValuesParser::new(levels().map(Filesystem::name)).try_map(move |name| {
+        levels()
+            .find(|level| level.name() == name)
+            .ok_or("no such level")
+    })
 }
 
 /// Sets a field of a spec if its flag was given.

@@ -6,7 +6,7 @@
 //! |---|---|
 //! | commands | [`cli`] defines the command line, [`commands`] has one module per command, and [`flags`] has their shared flags; [`serve`] is the web server, and [`gc`] selects runs to remove |
 //! | [`campaigns`] | resumable series of runs: suites, sweeps, tunings, A/B comparisons, shrinking |
-//! | runs | [`run::test`] lists the phases of a run; a [`spec`] holds its settings, the [`interpreter`] performs its operations, and [`watch`] monitors availability |
+//! | runs | `run::execute` lists the phases of a run; a [`spec`] holds its settings, the [`interpreter`] performs its operations, and [`watch`] monitors availability |
 //!
 //! [`exit`] defines the exit codes, [`run_store`] walks the runs directory, and [`simulated`] runs workloads in
 //! strata's simulation.

@@ -4,13 +4,14 @@
 //! state what was tested.
 
 use crate::exit::{At as _, Failure, Result};
-use nemesis::PlannedFault;
+use nemesis::ScheduledFault;
 use renamed::RENAMED;
 use serde::{Deserialize, Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use testbed::disk::Filesystem;
 use text::yaml::Document;
 
 pub mod files;
@@ -22,7 +23,9 @@ mod scalars;
 pub(crate) mod scenario;
 pub mod stored;
 mod system_defaults;
-pub(crate) mod written;
+
+#[doc(hidden)]
+pub use crate::compat::spec::Spec;
 
 /// Maximum number of nodes of a run.
 pub(crate) const MAX_NODES: usize = 9;
@@ -53,41 +56,54 @@ pub(crate) fn with_location(path: &Path, problem: &str) -> Failure {
 
 /// All settings of a run. Absent fields take the default of `shakedown test`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(from = "written::WrittenSpec", into = "written::WrittenSpec")]
-pub struct Spec {
+#[serde(default, deny_unknown_fields, expecting = "struct Spec")]
+pub(crate) struct TestSpec {
     /// Name of the test, and of its directory under `runs/`.
     pub name: String,
     pub system: String,
-    /// Settings of the system, as documented by `shakedown list`. This also holds [`Spec::filesystem`], which
-    /// [`Spec::system_settings`] leaves out.
+    /// Settings of the system, as documented by `shakedown list`.
     pub settings: BTreeMap<String, Setting>,
     /// `auto`, `netns`, `loopback`, `ssh` or `vagrant`.
     pub env: String,
     /// For `ssh`, the file that lists the machines; for `vagrant`, the directory of the Vagrantfile.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub inventory: Option<PathBuf>,
     pub nodes: usize,
     pub workloads: Vec<String>,
     /// Bytes that are written before the run, under keys that no workload uses.
     pub prefill: Size,
     /// Number of writes that overwrite prefilled keys after the prefill, so that the state has old versions.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub overwrites: Option<u64>,
     /// Whether to run the system's maintenance tasks before and during the load. By default, only a tuning runs them.
-    pub upkeep: Option<bool>,
+    #[serde(rename(serialize = "upkeep"), alias = "upkeep")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub maintenance: Option<bool>,
     /// Unchecked bulk writes during the load.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub background: Option<Background>,
     /// The directory with the server program that the fault `upgrade` upgrades to.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub upgrade_to: Option<PathBuf>,
     /// Whether to skip the rollback to the old release.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub upgrade_once: bool,
     /// Kinds of fault to inject, or one scenario by its name or file. If empty, no faults are injected.
     pub nemesis: Vec<String>,
     /// Maximum number of random faults that are active at the same time. The default is one.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub overlap: Option<usize>,
     /// An explicit list of timed faults, in the format of `--plan --json`. It replaces the random faults from
     /// `nemesis`.
-    pub schedule: Vec<PlannedFault>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub schedule: Vec<ScheduledFault>,
     /// Scale factor for the durations of random faults and the pauses between them.
-    pub stretch: Option<u32>,
+    #[serde(rename(serialize = "stretch"), alias = "stretch")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fault_time_scale: Option<u32>,
+    /// Which directory operations a power loss may undo. If `None`, they are durable at once.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub filesystem: Option<Filesystem>,
     /// Length of the main phase.
     pub time: Span,
     /// Target rate of all clients together, in operations per second.
@@ -95,6 +111,7 @@ pub struct Spec {
     /// Number of clients whose operations are recorded in the history.
     pub clients: usize,
     /// Rates and read percentages for individual servers. The first rule that matches a server applies.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub load: Vec<load::LoadRule>,
     /// Timeout of each operation.
     pub deadline: Span,
@@ -103,16 +120,20 @@ pub struct Spec {
     /// Interval between status requests to each server.
     pub status_every: Span,
     /// Time without faults before the final reads.
-    pub quiet: Span,
+    #[serde(rename(serialize = "quiet"), alias = "quiet")]
+    pub quiet_period: Span,
     /// Whether to compare the servers' local copies, if the system can read them.
+    #[serde(skip_serializing_if = "Clone::clone")]
     pub compare_replicas: bool,
     /// Time limit of each checker. `check_memory` is its memory limit.
     pub check_time: Span,
     pub check_memory: Size,
     /// Whether to stop the load as soon as a violation is detected.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub fail_fast: bool,
     /// Minimum number of successful operations. With fewer, the verdict is unknown.
     pub min_ops: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub seed: Option<u64>,
 }
 
@@ -154,7 +175,7 @@ pub struct Span(pub Duration);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Size(pub u64);
 
-impl Default for Spec {
+impl Default for TestSpec {
     fn default() -> Self {
         Self {
             name: "test".into(),
@@ -166,7 +187,7 @@ impl Default for Spec {
             workloads: vec!["register".into(), "ledger".into()],
             prefill: Size(1 << 20),
             overwrites: None,
-            upkeep: None,
+            maintenance: None,
             background: None,
             upgrade_to: None,
             upgrade_once: false,
@@ -175,7 +196,8 @@ impl Default for Spec {
                 .to_vec(),
             overlap: None,
             schedule: Vec::new(),
-            stretch: None,
+            fault_time_scale: None,
+            filesystem: None,
             time: Span(Duration::from_secs(60)),
             rate: 800,
             clients: 20,
@@ -183,7 +205,7 @@ impl Default for Spec {
             deadline: Span(Duration::from_secs(2)),
             probe_every: Span(Duration::from_millis(20)),
             status_every: Span(Duration::from_millis(50)),
-            quiet: Span(Duration::from_secs(3)),
+            quiet_period: Span(Duration::from_secs(3)),
             compare_replicas: true,
             check_time: Span(Duration::from_secs(120)),
             check_memory: Size(2 << 30),
@@ -194,11 +216,11 @@ impl Default for Spec {
     }
 }
 
-impl Spec {
+impl TestSpec {
     /// Reads a spec and resolves its relative paths; errors name the file, line and column.
     pub fn read(path: &Path) -> Result<Self> {
         let text = settings(path)?;
-        if let Some(repeat) = repeat::Repeat::load(&text, path) {
+        if let Some(repeat) = repeat::RepeatedRun::load(&text, path) {
             return Ok(repeat.spec);
         }
         let mut spec = Self::parse(&text, &path.display().to_string())?;
@@ -213,7 +235,7 @@ impl Spec {
             Ok(serde_yaml::Value::Null) => Ok(Self::default()),
             // The `spec.yaml` of a run directory has the spec nested under `spec`.
             Ok(value) if value.get("spec").is_some() => {
-                Ok(stored::StoredSpec::parse(text, origin)?.spec)
+                Ok(stored::SavedSpec::parse(text, origin)?.spec)
             }
             _ => document
                 .with_renamed(RENAMED)
@@ -257,8 +279,13 @@ impl Spec {
             ("deadline", self.deadline.millis(), 10, 60_000),
             ("probe_every", self.probe_every.millis(), 2, 10_000),
             ("status_every", self.status_every.millis(), 10, 10_000),
-            ("fault_time_scale", self.stretch.unwrap_or(1).into(), 1, 100),
-            ("quiet_period", self.quiet.0.as_secs(), 0, 600),
+            (
+                "fault_time_scale",
+                self.fault_time_scale.unwrap_or(1).into(),
+                1,
+                100,
+            ),
+            ("quiet_period", self.quiet_period.0.as_secs(), 0, 600),
             ("prefill", self.prefill.0 >> 20, 0, 16_384),
             (
                 "overwrites",
@@ -290,7 +317,6 @@ impl Spec {
     pub fn system_settings(&self) -> BTreeMap<String, String> {
         self.settings
             .iter()
-            .filter(|(key, _)| !written::FIELD_KEYS.contains(&key.as_str()))
             .map(|(key, value)| (key.clone(), value.0.clone()))
             .collect()
     }
@@ -413,13 +439,16 @@ mod tests {
 
     #[test]
     fn the_default_spec_survives_a_round_trip() {
-        let text = serde_yaml::to_string(&Spec::default()).unwrap();
-        assert_eq!(Spec::parse(&text, "spec.yaml").unwrap(), Spec::default());
+        let text = serde_yaml::to_string(&TestSpec::default()).unwrap();
+        assert_eq!(
+            TestSpec::parse(&text, "spec.yaml").unwrap(),
+            TestSpec::default()
+        );
     }
 
     #[test]
     fn an_unknown_field_is_reported_with_its_location() {
-        let error = Spec::parse("nodes: 3\nnemisis: [kill]\n", "my.yaml").unwrap_err();
+        let error = TestSpec::parse("nodes: 3\nnemisis: [kill]\n", "my.yaml").unwrap_err();
         assert_eq!(error.code(), crate::exit::USAGE);
         let text = error.to_string();
         assert!(
@@ -430,7 +459,7 @@ mod tests {
 
     #[test]
     fn a_duration_without_unit_is_refused() {
-        let text = Spec::parse("time: \"60\"\n", "my.yaml")
+        let text = TestSpec::parse("time: \"60\"\n", "my.yaml")
             .unwrap_err()
             .to_string();
         assert!(text.contains("write it with its unit"), "{text}");
@@ -438,13 +467,23 @@ mod tests {
 
     #[test]
     fn settings_may_be_numbers_or_strings() {
-        let spec = Spec::parse(
+        let spec = TestSpec::parse(
             "settings: {checkpoint.every: 1000, sync: always}",
             "my.yaml",
         )
         .unwrap();
         assert_eq!(spec.system_settings()["checkpoint.every"], "1000");
         assert_eq!(spec.system_settings()["sync"], "always");
+    }
+
+    #[test]
+    fn the_filesystem_is_a_spec_field_and_not_a_system_setting() {
+        let spec = TestSpec::parse("filesystem: posix", "my.yaml").unwrap();
+        assert_eq!(spec.filesystem, Some(Filesystem::Posix));
+        assert!(spec.settings.is_empty() && spec.system_settings().is_empty());
+        let text = serde_yaml::to_string(&spec).unwrap();
+        assert!(text.contains("\nfilesystem: posix\n") && !text.contains("spec:"));
+        assert!(TestSpec::parse("filesystem: ext4", "my.yaml").is_err());
     }
 
     #[test]
@@ -458,9 +497,9 @@ mod tests {
 
     #[test]
     fn a_value_out_of_bounds_names_its_field() {
-        let spec = Spec {
+        let spec = TestSpec {
             nodes: 0,
-            ..Spec::default()
+            ..TestSpec::default()
         };
         assert!(
             spec.validate()
@@ -472,7 +511,7 @@ mod tests {
 
     #[test]
     fn an_assignment_needs_both_sides() {
-        let mut spec = Spec::default();
+        let mut spec = TestSpec::default();
         assert!(spec.set("sync=").is_err() && spec.set("sync").is_err());
         spec.set("sync=interval=50ms").unwrap();
         assert_eq!(spec.settings["sync"].0, "interval=50ms");

@@ -1,7 +1,7 @@
 //! Adapts a generated plan to the capabilities of one system. Plans for strata are left unchanged.
 
 use crate::members::Change;
-use crate::{Kind, Plan, Stream};
+use crate::{FaultPlan, Kind, Stream};
 use systems::{RemovedMember, System};
 use testbed::NodeId;
 
@@ -9,7 +9,7 @@ use testbed::NodeId;
 /// to vary the age of the backups.
 const BACKUPS_BETWEEN_LOSSES: u64 = 2;
 
-impl Plan {
+impl FaultPlan {
     /// Replaces or drops the generated faults that would not work on this system.
     pub fn adapt(&mut self, system: &dyn System) {
         if system

@@ -6,7 +6,7 @@
 
 use crate::definition::Need;
 use crate::members::Change;
-use crate::{Error, Kind, PlannedFault, Result};
+use crate::{Error, Kind, Result, ScheduledFault};
 use systems::{Admin, RemovedMember, Servers, System};
 use testbed::{Environment, environments};
 
@@ -101,7 +101,7 @@ pub fn check_at(kinds: &[Kind], capabilities: &Capabilities, system: &dyn System
 }
 
 /// Fails if a scheduled fault has a variant or a task that the system does not support.
-pub fn check_schedule(faults: &[PlannedFault], system: &dyn System) -> Result<()> {
+pub fn check_faults(faults: &[ScheduledFault], system: &dyn System) -> Result<()> {
     let (name, tasks) = (system.name(), system.maintenance());
     let loses_data = system
         .admin()

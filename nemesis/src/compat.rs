@@ -1,12 +1,17 @@
 //! Former names of public items, which keep code that was written for an earlier release compiling.
 //!
 //! Each module below holds the aliases of the module that it is named after, which re-exports them. `methods` has the
-//! former names of methods.
+//! former names of methods. `fault`, `plan` and `runner` have the released structs, and convert them to their successors.
+
+mod fault;
+pub(crate) mod plan;
+pub(crate) mod runner;
 
 pub(crate) mod root {
-    pub use crate::{
-        Capabilities as Place, Capabilities as Surroundings, FaultTarget as Aim, create as of,
-    };
+    pub use super::fault::{check_schedule, create, create as of};
+    pub use super::plan::Plan;
+    pub use super::runner::{Summary, run, run_supervised};
+    pub use crate::{Capabilities as Place, Capabilities as Surroundings, FaultTarget as Aim};
 }
 
 pub(crate) mod archive {
@@ -14,6 +19,7 @@ pub(crate) mod archive {
 }
 
 pub(crate) mod capability {
+    pub use super::fault::check_schedule;
     pub use crate::capability::Capabilities as Surroundings;
 }
 
@@ -22,12 +28,9 @@ pub(crate) mod definition {
 }
 
 mod methods {
-    use crate::PlannedFault;
     use crate::capability::Capabilities;
     use crate::links::Shape;
-    use crate::plan::Plan;
     use crate::view::View;
-    use std::time::Duration;
     use testbed::Environment;
 
     impl Capabilities {
@@ -41,13 +44,6 @@ mod methods {
         #[deprecated(note = "use `min_nodes`")]
         pub fn least_nodes(self) -> usize {
             self.min_nodes()
-        }
-    }
-
-    impl Plan {
-        #[deprecated(note = "use `from_faults`")]
-        pub fn of(seed: u64, nodes: usize, duration: Duration, faults: &[PlannedFault]) -> Self {
-            Self::from_faults(seed, nodes, duration, faults)
         }
     }
 

@@ -8,8 +8,8 @@ pub(crate) mod trap;
 
 use crate::disks::{self, DiskNemesis};
 use crate::{
-    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
-    When, disk_slow,
+    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, ScheduledFault,
+    Stream, Target, View, When, disk_slow,
 };
 use async_trait::async_trait;
 use serde_json::{Value, json};
@@ -32,24 +32,10 @@ impl FaultTarget {
     }
 }
 
-impl PlannedFault {
+impl ScheduledFault {
     /// Returns the crash point at which the fault is injected, if it names a valid one.
     pub(crate) fn crash_point(&self) -> Option<Point> {
-        self.details.when_file()?.parse().ok()
-    }
-
-    /// Returns the same fault without a crash point, or `None` if it acts on the operation at that point.
-    pub fn without_crash_point(&self) -> Option<Self> {
-        let mut fault = self.clone();
-        if self.details.when_file().is_none() {
-            return Some(fault);
-        }
-        if fault.target == Target::Matched {
-            fault.target = self.details.when_on().unwrap_or(Target::One);
-        }
-        fault.details.when = None;
-        fault.details.unknown.clear();
-        (!self.hits_operation()).then_some(fault)
+        self.trigger.file.as_ref()?.parse().ok()
     }
 
     /// Returns what the fault does to the operation at a crash point, or `None` if its kind does not support crash
@@ -95,7 +81,7 @@ impl PlannedFault {
                 "can only be combined with `on`, `skip`, `within_ms` and `optional`"
             }
             _ if self.hits_operation()
-                && self.details.when_on().is_some()
+                && self.trigger.on.is_some()
                 && self.target != Target::Matched =>
             {
                 "with `on` needs `target: matched`, because a disk fault hits the node that reaches the point"
@@ -114,7 +100,7 @@ pub(crate) struct AtPoint {
 
 impl AtPoint {
     /// Returns the nemesis of a fault that names a crash point.
-    pub fn create(fault: &PlannedFault) -> Option<Box<dyn Nemesis>> {
+    pub fn create(fault: &ScheduledFault) -> Option<Box<dyn Nemesis>> {
         let action = fault.crash_point().and(fault.point_action())?;
         let fault = if fault.hits_operation() {
             DiskNemesis::at_point(fault.kind, action)
@@ -195,14 +181,14 @@ async fn unsynced_files(ctx: &Context, nodes: &[NodeId]) -> Result<Vec<Value>> {
 
 #[cfg(test)]
 mod tests {
-    use crate::{Plan, PlannedFault};
+    use crate::{FaultPlan, ScheduledFault};
     use serde_json::{Value, json};
     use std::time::Duration;
 
-    fn plan(kind: &str, when: Value) -> Plan {
+    fn plan(kind: &str, when: Value) -> FaultPlan {
         let fault = json!({"kind": kind, "target": "matched", "start_ms": 0, "duration_ms": 1, "when": when});
-        let fault: PlannedFault = serde_json::from_value(fault).unwrap();
-        Plan::from_faults(1, 3, Duration::from_secs(9), &[fault])
+        let fault: ScheduledFault = serde_json::from_value(fault).unwrap();
+        FaultPlan::from_faults(1, 3, Duration::from_secs(9), &[fault])
     }
 
     #[test]
@@ -219,7 +205,7 @@ mod tests {
         let plan = |kind, writes| {
             let filler = json!({"writes": writes, "bytes": 16});
             let fault = json!({"kind": kind, "target": "follower", "start_ms": 0, "duration_ms": 1, "filler": filler});
-            Plan::from_faults(
+            FaultPlan::from_faults(
                 1,
                 3,
                 Duration::from_secs(9),

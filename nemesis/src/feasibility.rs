@@ -2,10 +2,10 @@
 //! like one that is executed.
 
 use crate::links::Shape;
-use crate::{Error, Kind, Plan, PlannedFault, Result, Target};
+use crate::{Error, FaultPlan, Kind, Result, ScheduledFault, Target};
 use testbed::NodeId;
 
-impl Plan {
+impl FaultPlan {
     /// Fails with one line for each fault whose target, start time or parameters make it impossible to inject.
     pub fn check(&self) -> Result<()> {
         Error::refuse_all(self.faults.iter().enumerate().filter_map(|(at, fault)| {
@@ -49,7 +49,7 @@ impl Plan {
         changes
     }
 
-    pub(crate) fn why_not(&self, fault: &PlannedFault) -> Option<String> {
+    pub(crate) fn why_not(&self, fault: &ScheduledFault) -> Option<String> {
         self.invalid_variant(fault)
             .or_else(|| unmatched_target(fault.target.nodes(), self.nodes))
             .or_else(|| {
@@ -58,7 +58,7 @@ impl Plan {
                 (!is_supported).then(|| "only kill and pause can target a helper".into())
             })
             .or_else(|| unmatched_target(fault.details.peers.as_ref()?, self.nodes))
-            .or_else(|| unmatched_target(&fault.details.when_on()?, self.nodes))
+            .or_else(|| unmatched_target(fault.trigger.on.as_ref()?, self.nodes))
             .or_else(|| no_such_node(fault.details.led_by.as_ref()?, self.nodes))
             .or_else(|| fault.validate_details())
             .or_else(|| dangling_reference(fault))
@@ -87,7 +87,7 @@ impl Plan {
     }
 
     /// Returns an error message if the variant does not belong to the fault's kind, or needs more nodes.
-    fn invalid_variant(&self, fault: &PlannedFault) -> Option<String> {
+    fn invalid_variant(&self, fault: &ScheduledFault) -> Option<String> {
         let variant = fault.variant?;
         let is_jump = (fault.kind, variant.kind()) == (Kind::ClientClock, Kind::Clock);
         if variant.kind() != fault.kind && !is_jump {
@@ -105,7 +105,7 @@ impl Plan {
 }
 
 /// Returns the target that a fault actually affects. Some kinds have a fixed target, and some affect only one node.
-fn hit(fault: &PlannedFault) -> Target {
+fn hit(fault: &ScheduledFault) -> Target {
     match (fault.kind, fault.variant_as()) {
         (Kind::LoseEverything | Kind::Archive | Kind::Maintenance, _)
         | (_, Some(Shape::MajorityRing)) => Target::All,
@@ -122,18 +122,17 @@ fn hit(fault: &PlannedFault) -> Target {
 
 /// Returns an error message if the fault would affect a different node than the named one, or kill more servers than
 /// requested.
-fn target_mismatch(fault: &PlannedFault) -> Option<String> {
+fn target_mismatch(fault: &ScheduledFault) -> Option<String> {
     let (named, hit) = (&fault.target, hit(fault));
     let kills_all = hit == Target::All && fault.traits().ends_servers;
     (hit != *named && (named.is_particular() || kills_all))
         .then(|| format!("it cannot target `{named}`; write `target: {hit}`"))
 }
 
-fn dangling_reference(fault: &PlannedFault) -> Option<String> {
-    let on = fault.details.when_on();
+fn dangling_reference(fault: &ScheduledFault) -> Option<String> {
     let mut targets = std::iter::once(fault.target.nodes())
         .chain(&fault.details.peers)
-        .chain(&on);
+        .chain(&fault.trigger.on);
     targets.find_map(|target| match target {
         Target::Same | Target::Others if fault.number == 1 => {
             Some(format!("`{target}` needs a fault before it"))
@@ -194,23 +193,15 @@ mod tests {
     use crate::schedule::Schedule;
     use std::time::Duration;
 
-    fn fault(kind: Kind, target: &str, start_ms: u64) -> PlannedFault {
-        PlannedFault {
-            number: 0,
-            kind,
-            variant: None,
-            target: Target::from(target.to_owned()),
-            start_ms,
-            duration_ms: 500,
-            pause_ms: 500,
-            steady_within_ms: None,
-            settings: Default::default(),
-            details: Default::default(),
-        }
+    fn fault(kind: Kind, target: &str, start_ms: u64) -> ScheduledFault {
+        ScheduledFault::new(kind, Target::from(target.to_owned()), 500).with(|fault| {
+            fault.start_ms = start_ms;
+            fault.pause_ms = 500;
+        })
     }
 
-    fn refusal(nodes: usize, faults: &[PlannedFault]) -> String {
-        let plan = Plan::from_faults(1, nodes, Duration::from_secs(20), faults);
+    fn refusal(nodes: usize, faults: &[ScheduledFault]) -> String {
+        let plan = FaultPlan::from_faults(1, nodes, Duration::from_secs(20), faults);
         plan.check().err().map_or(String::new(), |e| e.to_string())
     }
 
@@ -237,10 +228,8 @@ mod tests {
 
     #[test]
     fn a_variant_must_be_one_of_its_kind_and_have_its_nodes() {
-        let with = |kind, variant| PlannedFault {
-            variant: Some(variant),
-            ..fault(kind, "one", 0)
-        };
+        let with =
+            |kind, variant| fault(kind, "one", 0).with(|fault| fault.variant = Some(variant));
         let ring = Variant::Partition(Shape::MajorityRing);
         assert_eq!(refusal(4, &[with(Kind::Partition, ring)]), "");
         assert_eq!(
@@ -257,9 +246,9 @@ mod tests {
 
     #[test]
     fn only_faults_that_restart_servers_can_change_settings() {
-        let with = |kind| PlannedFault {
-            settings: [("sync".to_owned(), "never".to_owned())].into(),
-            ..fault(kind, "all", 0)
+        let with = |kind| {
+            fault(kind, "all", 0)
+                .with(|fault| fault.settings = [("sync".to_owned(), "never".to_owned())].into())
         };
         assert_eq!(refusal(3, &[with(Kind::Kill)]), "");
         assert_eq!(
@@ -294,7 +283,7 @@ mod tests {
             };
             let schedule = Schedule::new(nodes, Duration::from_secs(120), &kinds);
             for seed in 0..50 {
-                let plan = schedule.plan(seed).unwrap();
+                let plan = schedule.generate(seed).unwrap();
                 assert_eq!(plan.kinds(), kinds.iter().copied().collect(), "{plan}");
                 plan.check().unwrap();
                 assert_eq!(plan.clone().normalize(), [""; 0]);
@@ -332,7 +321,7 @@ mod tests {
             (Kind::Members, "all", "one", false),
         ] {
             let mut plan =
-                Plan::from_faults(1, 5, Duration::from_secs(9), &[fault(kind, named, 0)]);
+                FaultPlan::from_faults(1, 5, Duration::from_secs(9), &[fault(kind, named, 0)]);
             assert_eq!(plan.check().is_err(), refused, "{plan}");
             assert_eq!(plan.normalize().len(), 1);
             assert_eq!(plan.faults[0].target.to_string(), hit);

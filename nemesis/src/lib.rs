@@ -1,6 +1,6 @@
 //! Fault injection: the faults, their targets and timing, and the journal that is used to undo them.
 //!
-//! [`schedule`] generates a [`Plan`] from a seed: kinds of fault, targets by role, and times. The [`runner`] executes
+//! [`schedule`] generates a [`FaultPlan`] from a seed: kinds of fault, targets by role, and times. The [`runner`] executes
 //! it. For each fault it queries the cluster ([`view`]), lets the fault's [`Nemesis`] select its targets, records the
 //! intent ([`journal`]), injects, waits and heals, and reports every step to an observer. A fault that cannot prove its
 //! effect has failed. Each fault has one file with its [`Definition`] in the directory `faults/`, and [`Kind`] lists
@@ -37,6 +37,7 @@ mod restore;
 pub mod runner;
 pub mod scenario;
 pub mod schedule;
+mod scheduled;
 mod servers;
 mod snapshots;
 pub mod stream;
@@ -49,7 +50,7 @@ mod when;
 mod fakes;
 
 pub use capability::{
-    Capabilities, available, check, check_at, check_schedule, need_archive, need_archive_disk,
+    Capabilities, available, check, check_at, check_faults, need_archive, need_archive_disk,
     need_disks,
 };
 pub use context::{Clock, Context};
@@ -63,9 +64,10 @@ pub use faults::{
 pub use heal::{HealReport, heal};
 pub use impairments::Impairments;
 pub use journal::{FaultJournal, ProcessJournal};
-pub use plan::{Plan, PlannedFault, Variant};
+pub use plan::{FaultPlan, PlannedFault, Variant};
 pub use restore::{RestoreTimes, restore};
-pub use runner::{Observer, Summary, UnexpectedExit, run, run_supervised};
+pub use runner::{ExecutionSummary, Observer, UnexpectedExit, execute};
+pub use scheduled::{FileTrigger, ScheduledFault};
 pub use supervisor::{CrashLoop, Supervisor};
 pub use targets::Target;
 pub use view::View;
@@ -248,8 +250,8 @@ pub trait Nemesis: Send {
     async fn heal(&mut self, ctx: &Context) -> Result<Effect>;
 }
 
-/// Creates the nemesis for a planned fault.
-pub fn create(fault: &PlannedFault) -> Box<dyn Nemesis> {
+/// Creates the nemesis for a fault.
+fn create_nemesis(fault: &ScheduledFault) -> Box<dyn Nemesis> {
     if let Some(name) = fault.target.helper() {
         return Box::new(helper::HelperFault::new(fault.kind, name));
     }

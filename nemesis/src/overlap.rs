@@ -1,7 +1,7 @@
 //! Overlapping faults: which faults of a plan overlap, which ones may, and how overlaps are generated from a seed.
 
 use crate::definition::Lifetime;
-use crate::{Kind, Plan, PlannedFault, Stream, Target, When};
+use crate::{FaultPlan, Kind, ScheduledFault, Stream, Target, When};
 
 /// Range of the delay between the starts of two overlapping generated faults.
 const STAGGER_MS: (u64, u64) = (200, 600);
@@ -50,7 +50,7 @@ impl Kind {
     }
 }
 
-impl PlannedFault {
+impl ScheduledFault {
     /// Returns the earliest time at which the fault ends.
     pub(crate) fn end_ms(&self) -> u64 {
         match self.kind.definition().lasts {
@@ -61,8 +61,7 @@ impl PlannedFault {
 
     /// Returns whether the fault waits for a condition that no longer holds once the cluster has recovered.
     pub(crate) fn awaits_transient(&self) -> bool {
-        self.details.when.as_ref().is_some_and(When::is_transient)
-            || self.details.when_file().is_some()
+        self.details.when.as_ref().is_some_and(When::is_transient) || self.trigger.file.is_some()
     }
 
     /// Returns whether the fault is planned to begin before the cluster has recovered from an earlier one.
@@ -72,9 +71,9 @@ impl PlannedFault {
     }
 }
 
-impl Plan {
+impl FaultPlan {
     /// Splits the faults into groups of overlapping ones. No fault is active between two groups.
-    pub(crate) fn groups(&self) -> Vec<&[PlannedFault]> {
+    pub(crate) fn groups(&self) -> Vec<&[ScheduledFault]> {
         let (mut groups, mut rest) = (Vec::new(), &self.faults[..]);
         while !rest.is_empty() {
             let starts_new_group =
@@ -88,7 +87,7 @@ impl Plan {
     }
 
     /// Returns the faults that are planned to be active when the fault at this index begins.
-    pub(crate) fn in_force_at(&self, fault_index: usize) -> impl Iterator<Item = &PlannedFault> {
+    pub(crate) fn in_force_at(&self, fault_index: usize) -> impl Iterator<Item = &ScheduledFault> {
         let start_ms = self.faults[fault_index].start_ms;
         self.faults[..fault_index]
             .iter()
@@ -128,8 +127,8 @@ impl Plan {
     /// unchanged.
     pub fn overlap(&mut self, max_active: usize) {
         let mut stream = Stream::derive(self.seed, "nemesis/overlap");
-        let fits = |fault: &PlannedFault, other: &PlannedFault| {
-            let is_wide = |candidate: &PlannedFault| {
+        let fits = |fault: &ScheduledFault, other: &ScheduledFault| {
+            let is_wide = |candidate: &ScheduledFault| {
                 matches!(candidate.target, Target::All | Target::Majority)
             };
             let both = [fault, other];

@@ -8,25 +8,28 @@ use crate::hold::Packets;
 use crate::links::Shape;
 use crate::members::Change;
 use crate::power_loss::Survivors;
+use crate::scheduled::written::WrittenDetails;
 use crate::slow_link::Quality;
 use crate::upgrade::Direction;
-use crate::{Details, Kind, Target};
+use crate::{Details, Kind, ScheduledFault, Target};
 use checker::history::faults::FaultTraits;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
-/// One fault in a plan. Times are in milliseconds. A fault never starts earlier than planned, but starts later if the
+#[doc(hidden)]
+pub use crate::compat::plan::Plan;
+
+/// A fault to inject. Times are in milliseconds. A fault never starts earlier than planned, but starts later if the
 /// previous ones took longer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "ScheduledFault", into = "ScheduledFault")]
 pub struct PlannedFault {
     /// The fault's number, starting at 1. Defaults to its position in the plan.
-    #[serde(default)]
     pub number: u32,
     pub kind: Kind,
     /// Which variant to inject, for kinds that have several.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub variant: Option<Variant>,
     pub target: Target,
     /// Start time, relative to the start of the run.
@@ -35,44 +38,13 @@ pub struct PlannedFault {
     /// expected time to get there.
     pub duration_ms: u64,
     /// Pause between the healing and the next fault.
-    #[serde(default)]
     pub pause_ms: u64,
     /// If set, the pause begins once clients are served as they were before the fault, or at most this long after the
     /// healing.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub steady_within_ms: Option<u64>,
     /// System settings for all servers that are started from this fault's healing on. Running servers are not affected.
-    #[serde(
-        default,
-        skip_serializing_if = "BTreeMap::is_empty",
-        deserialize_with = "texts"
-    )]
     pub settings: BTreeMap<String, String>,
-    #[serde(flatten)]
     pub details: Details,
-}
-
-/// Deserializes settings, whose values may also be written as numbers or booleans.
-fn texts<'de, D: Deserializer<'de>>(
-    deserializer: D,
-) -> std::result::Result<BTreeMap<String, String>, D::Error> {
-    #[derive(Deserialize)]
-    #[serde(untagged)]
-    enum Scalar {
-        Truth(bool),
-        Number(i64),
-        Text(String),
-    }
-    let scalars = BTreeMap::<String, Scalar>::deserialize(deserializer)?;
-    let texts = scalars.into_iter().map(|(name, value)| {
-        let text = match value {
-            Scalar::Truth(truth) => truth.to_string(),
-            Scalar::Number(number) => number.to_string(),
-            Scalar::Text(text) => text,
-        };
-        (name, text)
-    });
-    Ok(texts.collect())
 }
 
 /// Declares [`Variant`] from the variant type of each kind that has one.
@@ -137,18 +109,20 @@ variants! {
     PowerLoss(Survivors),
 }
 
+/// The faults of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Plan {
+#[non_exhaustive]
+pub struct FaultPlan {
     pub seed: u64,
     pub nodes: usize,
     pub duration_ms: u64,
-    pub faults: Vec<PlannedFault>,
+    pub faults: Vec<ScheduledFault>,
     /// Partition shapes that were skipped because the cluster is too small.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<Shape>,
 }
 
-impl Plan {
+impl FaultPlan {
     /// Returns a plan without faults.
     pub fn quiet(seed: u64, nodes: usize, duration: Duration) -> Self {
         Self {
@@ -165,12 +139,11 @@ impl Plan {
         seed: u64,
         nodes: usize,
         duration: Duration,
-        faults: &[PlannedFault],
+        faults: &[ScheduledFault],
     ) -> Self {
-        let numbered = (1..).zip(faults).map(|(number, fault)| PlannedFault {
-            number,
-            ..fault.clone()
-        });
+        let numbered = (1..)
+            .zip(faults)
+            .map(|(number, fault)| fault.clone().with(|fault| fault.number = number));
         Self {
             faults: numbered.collect(),
             ..Self::quiet(seed, nodes, duration)
@@ -223,7 +196,7 @@ fn with_settings(settings: &BTreeMap<String, String>) -> String {
     }
 }
 
-impl fmt::Display for Plan {
+impl fmt::Display for FaultPlan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let seconds = |ms: u64| format!("{}.{} s", ms / 1000, ms % 1000 / 100);
         writeln!(
@@ -246,7 +219,7 @@ impl fmt::Display for Plan {
                 fault.number,
                 fault.target,
                 with_settings(&fault.settings),
-                fault.details,
+                WrittenDetails::from(fault.clone()),
                 during.collect::<String>()
             )?;
         }

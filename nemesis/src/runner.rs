@@ -18,7 +18,7 @@ mod targeting;
 use crate::context::Context;
 use crate::explore::Explorer;
 use crate::view::View;
-use crate::{Error, FaultJournal, Kind, Plan, PlannedFault, Result, Supervisor, Target};
+use crate::{Error, FaultJournal, FaultPlan, Kind, Result, ScheduledFault, Supervisor, Target};
 use checker::history::faults::FaultRecord;
 use futures::future::join_all;
 use group::{Group, Stage};
@@ -30,6 +30,9 @@ use std::time::Duration;
 use testbed::{NodeId, ProcessState, Signal};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
+
+#[doc(hidden)]
+pub use crate::compat::runner::*;
 
 /// No fault begins after this multiple of the plan's duration.
 const MAX_DURATION_FACTOR: u64 = 2;
@@ -91,7 +94,8 @@ pub struct UnexpectedExit {
 
 /// The outcome of executing a plan.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub struct Summary {
+#[non_exhaustive]
+pub struct ExecutionSummary {
     pub planned: usize,
     /// Number of faults whose effect was verified.
     pub effective: usize,
@@ -109,29 +113,19 @@ pub struct Summary {
     /// The error, if the journal could not be written. No further faults were injected.
     pub aborted: Option<String>,
     /// The plan's faults, each with the cluster state in which it was injected.
-    pub replay: Vec<PlannedFault>,
+    pub replay: Vec<ScheduledFault>,
 }
 
-/// Executes the plan until it ends or `stop` becomes true, then heals all remaining faults.
-pub async fn run(
-    plan: &Plan,
-    ctx: &Context,
-    journal: &FaultJournal,
-    stop: watch::Receiver<bool>,
-    observer: &mut dyn Observer,
-) -> Summary {
-    run_supervised(plan, ctx, journal, stop, observer, &Supervisor::default()).await
-}
-
-/// Like [`run`], with a supervisor that the caller can query meanwhile and keep polling afterwards.
-pub async fn run_supervised(
-    plan: &Plan,
+/// Executes the plan until it ends or `stop` becomes true, then heals all remaining faults. The caller can query the
+/// supervisor meanwhile, and keep polling it afterwards.
+pub async fn execute(
+    plan: &FaultPlan,
     ctx: &Context,
     journal: &FaultJournal,
     stop: watch::Receiver<bool>,
     observer: &mut dyn Observer,
     supervisor: &Supervisor,
-) -> Summary {
+) -> ExecutionSummary {
     let last_number = plan.faults.iter().map(|fault| fault.number).max();
     supervisor.reserve_fault_numbers(last_number.unwrap_or(0));
     let run = Run::new(plan, ctx, journal, stop, observer, supervisor);
@@ -141,24 +135,24 @@ pub async fn run_supervised(
     run.finish(followed).await
 }
 
-/// Like [`run_supervised`], but the explorer chooses the faults for the plan's duration. The plan's own faults are
+/// Like [`execute`], but the explorer chooses the faults for the plan's duration. The plan's own faults are
 /// mixed in, regardless of their times. The summary's `replay` lists all injected faults.
-pub async fn explore(
+pub async fn execute_round(
     explorer: &Explorer,
-    plan: &Plan,
+    plan: &FaultPlan,
     ctx: &Context,
     journal: &FaultJournal,
     stop: watch::Receiver<bool>,
     observer: &mut dyn Observer,
     supervisor: &Supervisor,
-) -> Summary {
+) -> ExecutionSummary {
     let run = Run::new(plan, ctx, journal, stop, observer, supervisor);
     let explored = Round::new(&run, explorer).explore().await;
     run.finish(explored).await
 }
 
 struct Run<'a> {
-    plan: &'a Plan,
+    plan: &'a FaultPlan,
     ctx: &'a Context,
     journal: &'a FaultJournal,
     stop: watch::Receiver<bool>,
@@ -174,7 +168,7 @@ struct Run<'a> {
     /// Faults whose healing is retried before the next fault and at the end.
     unhealed: Mutex<Vec<Injection>>,
     supervisor: &'a Supervisor,
-    summary: Mutex<Summary>,
+    summary: Mutex<ExecutionSummary>,
 }
 
 /// Whether the run continues.
@@ -186,7 +180,7 @@ enum Flow {
 
 impl<'a> Run<'a> {
     fn new(
-        plan: &'a Plan,
+        plan: &'a FaultPlan,
         ctx: &'a Context,
         journal: &'a FaultJournal,
         stop: watch::Receiver<bool>,
@@ -212,7 +206,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    async fn finish(self, outcome: Result<()>) -> Summary {
+    async fn finish(self, outcome: Result<()>) -> ExecutionSummary {
         self.summary.lock().aborted = outcome.err().map(|error| error.to_string());
         self.restore().await;
         self.summary.into_inner()
@@ -264,7 +258,7 @@ impl<'a> Run<'a> {
 
     /// Waits until the cluster is ready for the next fault, and returns its state. Returns `None` if the run is
     /// stopping.
-    async fn await_turn(&self, fault: &PlannedFault) -> Result<Option<View>> {
+    async fn await_turn(&self, fault: &ScheduledFault) -> Result<Option<View>> {
         if self.postpone().await? == Flow::Stop {
             return Ok(None);
         }
@@ -303,7 +297,7 @@ impl<'a> Run<'a> {
 
     /// Waits until the cluster is healthy or a timeout expires, and returns its state. Returns `None` if the run is
     /// stopping.
-    async fn settle(&self, fault: &PlannedFault) -> Result<Option<View>> {
+    async fn settle(&self, fault: &ScheduledFault) -> Result<Option<View>> {
         let start = Instant::now();
         let needs_leader = matches!(fault.target.nodes(), Target::Leader | Target::Follower)
             || fault.details.led_by.is_some();
@@ -351,7 +345,7 @@ impl<'a> Run<'a> {
     }
 
     /// Runs a group of overlapping faults, or a single fault, until all are healed.
-    async fn run_group(&self, faults: &[PlannedFault], before: View) -> Result<()> {
+    async fn run_group(&self, faults: &[ScheduledFault], before: View) -> Result<()> {
         let group = &Group::new(faults, before);
         let states = (0..faults.len()).map(|fault_index| async move {
             let active = self.run_fault(group, fault_index).await;

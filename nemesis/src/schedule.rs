@@ -9,7 +9,7 @@ use crate::deck::{self, Draw};
 use crate::definition::{Frequency, Lifetime};
 use crate::links::Shape;
 use crate::stream::Stream;
-use crate::{Error, Kind, Plan, PlannedFault, Result, Target};
+use crate::{Error, FaultPlan, Kind, Result, ScheduledFault, Target};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -47,8 +47,8 @@ impl Schedule {
     }
 
     /// Generates the plan for this seed. Fails if not even one fault fits into the duration.
-    pub fn plan(&self, seed: u64) -> Result<Plan> {
-        let mut plan = Plan::quiet(seed, self.nodes, self.duration);
+    pub fn generate(&self, seed: u64) -> Result<FaultPlan> {
+        let mut plan = FaultPlan::quiet(seed, self.nodes, self.duration);
         let fits = |shape: &Shape| shape.min_nodes() <= self.nodes;
         let (shapes, left_out) = self.shapes.iter().copied().partition(fits);
         plan.left_out = left_out;
@@ -106,18 +106,12 @@ impl Schedule {
                 Lifetime::AsDrawn => times.between(ACTIVE_MS.0, ACTIVE_MS.1),
             };
             let pause_ms = times.between(PAUSE_MS.0, PAUSE_MS.1);
-            plan.faults.push(PlannedFault {
-                number,
-                kind,
-                variant,
-                target,
-                start_ms,
-                duration_ms,
-                pause_ms,
-                steady_within_ms: None,
-                settings: BTreeMap::new(),
-                details: Default::default(),
-            });
+            let mut fault = ScheduledFault::new(kind, target, duration_ms);
+            fault.number = number;
+            fault.variant = variant;
+            fault.start_ms = start_ms;
+            fault.pause_ms = pause_ms;
+            plan.faults.push(fault);
             start_ms += duration_ms + pause_ms + kind.definition().overhead_ms;
         }
         Ok(plan)

@@ -2,9 +2,9 @@
 use super::*;
 use std::collections::BTreeSet;
 
-fn minute_plan(seed: u64) -> Plan {
+fn minute_plan(seed: u64) -> FaultPlan {
     let schedule = Schedule::new(5, Duration::from_secs(60), &Kind::DEFAULT);
-    schedule.plan(seed).unwrap()
+    schedule.generate(seed).unwrap()
 }
 
 #[test]
@@ -24,7 +24,7 @@ fn a_default_minute_has_twenty_faults_two_lags_every_kind_and_every_partition() 
         assert_eq!(plan.kinds(), Kind::DEFAULT.into_iter().collect(), "{plan}");
         let variants: BTreeSet<_> = plan.faults.iter().filter_map(|f| f.variant).collect();
         assert_eq!(variants.len(), Shape::ALL.len(), "{plan}");
-        let at_leader = |fault: &&PlannedFault| {
+        let at_leader = |fault: &&ScheduledFault| {
             matches!(
                 fault.target,
                 Target::Leader | Target::Majority | Target::All
@@ -59,9 +59,12 @@ fn the_same_seed_gives_the_same_plan_and_another_seed_another() {
 fn leaving_out_a_kind_does_not_change_the_targets_of_others() {
     let targets = |kinds: &[Kind]| {
         let schedule = Schedule::new(5, Duration::from_secs(60), kinds);
-        let kills = schedule.plan(42).unwrap().faults.into_iter();
+        let kills = schedule.generate(42).unwrap().faults.into_iter();
         let kills = kills.filter(|fault| fault.kind == Kind::Kill);
-        kills.map(|fault| fault.target).take(5).collect::<Vec<_>>()
+        kills
+            .map(|fault| fault.target.clone())
+            .take(5)
+            .collect::<Vec<_>>()
     };
     assert_eq!(targets(&Kind::DEFAULT), targets(&[Kind::Kill]));
 }
@@ -70,13 +73,13 @@ fn leaving_out_a_kind_does_not_change_the_targets_of_others() {
 fn a_plan_survives_being_stored() {
     let plan = minute_plan(42);
     let stored = serde_json::to_string(&plan).unwrap();
-    assert_eq!(serde_json::from_str::<Plan>(&stored).unwrap(), plan);
+    assert_eq!(serde_json::from_str::<FaultPlan>(&stored).unwrap(), plan);
 }
 
 #[test]
 fn a_shape_that_needs_more_nodes_is_reported_as_left_out() {
     let schedule = Schedule::new(3, Duration::from_secs(30), &[Kind::Partition]);
-    let plan = schedule.plan(42).unwrap();
+    let plan = schedule.generate(42).unwrap();
     assert_eq!(plan.left_out, [Shape::MajorityRing]);
     assert!(
         plan.to_string()
@@ -87,14 +90,14 @@ fn a_shape_that_needs_more_nodes_is_reported_as_left_out() {
 #[test]
 fn a_run_too_short_for_any_fault_is_refused_with_the_time_it_takes() {
     let schedule = Schedule::new(5, Duration::from_secs(3), &Kind::DEFAULT);
-    let error = schedule.plan(42).unwrap_err().to_string();
+    let error = schedule.generate(42).unwrap_err().to_string();
     assert_eq!(
         error,
         "no fault fits into 3s: the run must last at least 5700 ms"
     );
     assert!(
         Schedule::new(5, Duration::from_secs(3), &[])
-            .plan(42)
+            .generate(42)
             .is_ok()
     );
 }
@@ -104,7 +107,7 @@ fn whether_any_fault_fits_does_not_depend_on_the_seed() {
     // There is time for a kill, but not for a membership change.
     let schedule = Schedule::new(3, Duration::from_secs(6), &[Kind::Kill, Kind::Members]);
     for seed in 0..100 {
-        let plan = schedule.plan(seed).unwrap();
+        let plan = schedule.generate(seed).unwrap();
         assert_eq!(
             (plan.faults.len(), plan.count(Kind::Kill)),
             (1, 1),
@@ -116,7 +119,7 @@ fn whether_any_fault_fits_does_not_depend_on_the_seed() {
 #[test]
 fn short_runs_still_have_a_lag_and_others_beside_it() {
     let plan = Schedule::new(5, Duration::from_secs(15), &Kind::DEFAULT)
-        .plan(42)
+        .generate(42)
         .unwrap();
     assert_eq!(plan.count(Kind::Lag), 1, "{plan}");
     assert!(plan.faults.len() >= 3, "{plan}");
@@ -128,7 +131,7 @@ fn a_chosen_target_replaces_the_decks() {
         target: Some(Target::Leader),
         ..Schedule::new(5, Duration::from_secs(30), &[Kind::Kill, Kind::Pause])
     };
-    let plan = schedule.plan(42).unwrap();
+    let plan = schedule.generate(42).unwrap();
     assert!(
         plan.faults
             .iter()
@@ -139,7 +142,7 @@ fn a_chosen_target_replaces_the_decks() {
 #[test]
 fn membership_faults_are_planned_only_on_request_and_cover_every_variant() {
     let plan = Schedule::new(5, Duration::from_secs(60), &[Kind::Transfer, Kind::Members])
-        .plan(42)
+        .generate(42)
         .unwrap();
     let variants_seen: BTreeSet<String> = plan
         .faults
@@ -160,7 +163,7 @@ fn membership_faults_are_planned_only_on_request_and_cover_every_variant() {
         stored.contains(r#""kind":"members","variant":"replace""#),
         "{stored}"
     );
-    assert_eq!(serde_json::from_str::<Plan>(&stored).unwrap(), plan);
+    assert_eq!(serde_json::from_str::<FaultPlan>(&stored).unwrap(), plan);
     assert!(
         minute_plan(42)
             .faults

@@ -1,6 +1,6 @@
 //! The conditions that a fault can wait for, which are evaluated on the servers' statuses and logs.
 
-use crate::details::outside;
+use crate::scheduled::outside;
 use crate::snapshots::installed;
 use crate::{Context, View};
 use serde::{Deserialize, Serialize};

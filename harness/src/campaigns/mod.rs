@@ -18,6 +18,7 @@ pub mod compare;
 pub(crate) mod explore;
 pub mod merge;
 pub mod part;
+mod reducer;
 pub mod shrink;
 pub mod suite;
 pub mod sweep;
@@ -25,7 +26,7 @@ pub mod tune;
 pub mod vary;
 
 use crate::exit::{At as _, Result};
-use crate::spec::Spec;
+use crate::spec::TestSpec;
 use results::Program;
 use results::dir_lock::DirLock;
 use std::fmt;
@@ -40,8 +41,8 @@ pub use crate::compat::campaigns::*;
 const RUN_OVERHEAD: Duration = Duration::from_secs(5);
 
 /// Returns the typical duration of a run.
-pub(crate) fn expected_time(spec: &Spec) -> Duration {
-    spec.time.0 + spec.quiet.0 + RUN_OVERHEAD + crate::run::prefill::expected_time(spec)
+pub(crate) fn expected_time(spec: &TestSpec) -> Duration {
+    spec.time.0 + spec.quiet_period.0 + RUN_OVERHEAD + crate::run::prefill::expected_time(spec)
 }
 
 /// Formats a time for use in a directory name.

@@ -7,7 +7,7 @@
 
 use crate::exit::{Failure, Result};
 use crate::spec::renamed::replace_field;
-use crate::spec::{Setting, Spec};
+use crate::spec::{Setting, TestSpec};
 use itertools::Itertools;
 use serde::de::{Error as _, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -15,6 +15,9 @@ use serde_yaml::{Mapping, Value};
 use std::collections::BTreeMap;
 use std::fmt;
 use systems::System;
+
+#[doc(hidden)]
+pub use crate::compat::campaigns_vary::*;
 
 /// The varied names and their values, in file order.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -67,8 +70,8 @@ pub fn text(value: &Value) -> String {
 }
 
 /// Applies values to a spec. A name that the system documents is a setting, and any other name is a spec field.
-pub fn apply(
-    spec: &mut Spec,
+pub(crate) fn apply_values(
+    spec: &mut TestSpec,
     system: &dyn System,
     values: &BTreeMap<String, String>,
 ) -> Result<()> {
@@ -86,7 +89,7 @@ pub fn apply(
 }
 
 /// Sets a field such as `background.rate` to a value in YAML syntax.
-fn set_field(spec: &mut Spec, name: &str, value: &str) -> Result<()> {
+fn set_field(spec: &mut TestSpec, name: &str, value: &str) -> Result<()> {
     let failed = |why: String| Failure::usage(format!("vary: {name}: {why}"));
     let system = spec.system.clone();
     let unknown = || {
@@ -104,7 +107,7 @@ fn set_field(spec: &mut Spec, name: &str, value: &str) -> Result<()> {
         return Err(unknown());
     }
     *spec = serde_yaml::from_value(fields.clone()).map_err(|error| {
-        if text::yaml::has_unknown_field::<Spec>(&fields) {
+        if text::yaml::has_unknown_field::<TestSpec>(&fields) {
             unknown()
         } else {
             failed(format!("{value}: {error}"))
@@ -213,7 +216,7 @@ mod tests {
 
     #[test]
     fn a_field_is_set_at_its_path() {
-        let mut spec = Spec::default();
+        let mut spec = TestSpec::default();
         set_field(&mut spec, "nodes", "3").unwrap();
         set_field(&mut spec, "background", "{rate: 9, value: 4KiB}").unwrap();
         set_field(&mut spec, "background.clients", "2").unwrap();
@@ -223,17 +226,17 @@ mod tests {
 
     #[test]
     fn a_renamed_field_is_set_under_either_name() {
-        let mut spec = Spec::default();
+        let mut spec = TestSpec::default();
         for (name, value) in [("quiet_period", "7s"), ("quiet", "8s")] {
             set_field(&mut spec, name, value).unwrap();
-            assert_eq!(spec.quiet.to_string(), value);
+            assert_eq!(spec.quiet_period.to_string(), value);
         }
     }
 
     #[test]
     fn an_unknown_name_is_rejected() {
         let refused = |path: &str, value: &str| {
-            let failure = set_field(&mut Spec::default(), path, value).expect_err("refused");
+            let failure = set_field(&mut TestSpec::default(), path, value).expect_err("refused");
             failure.to_string()
         };
         for path in ["checkpoint.evry", "nodse", "background.rates", "nodes.x"] {

@@ -1,17 +1,8 @@
-//! Parses [`Cli`], including the flags that its public structs have no field for.
-//!
-//! [`Test`](crate::commands::test::Test) cannot get new fields without breaking struct literals. Its `--filesystem` is
-//! therefore stored as an assignment to the setting in which a spec keeps that field.
+//! Parses [`Cli`]. The traits of clap are implemented by hand, so that the help can list the commands in groups.
 
 use super::{Cli, Command, help};
 use crate::exit;
-use crate::flags::heading;
-use crate::spec::written::FILESYSTEM;
-use clap::builder::PossibleValuesParser;
-use clap::{Arg, ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
-use testbed::disk::Filesystem;
-
-const FILESYSTEM_FLAG: &str = "filesystem";
+use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 
 #[derive(Parser)]
 #[command(
@@ -29,41 +20,14 @@ struct Derived {
     command: Command,
 }
 
-/// Returns the flag `--filesystem` of `shakedown test`.
-pub(super) fn filesystem_flag() -> Arg {
-    Arg::new(FILESYSTEM_FLAG)
-        .long(FILESYSTEM_FLAG)
-        .value_name("LEVEL")
-        .help_heading(heading::FAULTS)
-        .value_parser(PossibleValuesParser::new(
-            Filesystem::ALL.iter().map(|level| level.name()),
-        ))
-        .help("Let a power loss undo creates, renames and unlinks: `ordered` as ext4 and xfs can, `posix` all that no directory sync has made durable")
-}
-
-impl Cli {
-    fn add_flags(&mut self, matches: &ArgMatches) {
-        if let Command::Test(test) = &mut self.command
-            && let Some((_, matches)) = matches.subcommand()
-            && let Some(level) = matches.get_one::<String>(FILESYSTEM_FLAG)
-        {
-            (test.deployment.settings).push(format!("{FILESYSTEM}={level}"));
-        }
-    }
-}
-
 impl FromArgMatches for Cli {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let Derived { command } = Derived::from_arg_matches(matches)?;
-        let mut cli = Self { command };
-        cli.add_flags(matches);
-        Ok(cli)
+        Ok(Self { command })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        self.command.update_from_arg_matches(matches)?;
-        self.add_flags(matches);
-        Ok(())
+        self.command.update_from_arg_matches(matches)
     }
 }
 

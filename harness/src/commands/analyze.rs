@@ -4,7 +4,7 @@ use crate::exit::{Result, code_of};
 use crate::flags::{CheckLimits, Output, ReportFiles, RunsDir};
 use crate::progress::Progress;
 use crate::run::evaluation;
-use crate::spec::stored::StoredSpec;
+use crate::spec::stored::SavedSpec;
 use clap::Args;
 use std::path::PathBuf;
 
@@ -24,12 +24,12 @@ pub struct Analyze {
 
 pub fn run(args: &Analyze) -> Result<u8> {
     let directory = super::open_run(&args.run, &args.store.runs)?;
-    let stored = StoredSpec::read(&directory)?;
+    let stored = SavedSpec::read(&directory)?;
     let mut spec = stored.spec;
     spec.check_time = args.limits.check_time.unwrap_or(spec.check_time);
     spec.check_memory = args.limits.check_memory.unwrap_or(spec.check_memory);
     let progress = Progress::new(args.output.quiet);
-    let checked = evaluation::check_run(directory, &spec, &progress)?;
+    let checked = evaluation::evaluate(directory, &spec, &progress)?;
     progress.finish();
     super::print_run_result(&checked, args.output, &args.pages)?;
     Ok(code_of(checked.results.valid))

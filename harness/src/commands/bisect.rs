@@ -9,7 +9,7 @@ use crate::exit::{self, At as _, Failure, Result};
 use crate::flags::{Output, ReportFiles, RunsDir};
 use crate::progress::Progress;
 use crate::run::{prepare, session};
-use crate::spec::{Span, Spec};
+use crate::spec::{Span, TestSpec};
 use clap::Args;
 use results::RunDir;
 use results::amounts::percent;
@@ -80,13 +80,13 @@ pub fn run(args: &Bisect) -> Result<u8> {
     let (file, checks) = test(args)?;
     let spec = file
         .as_deref()
-        .map(Spec::read)
+        .map(TestSpec::read)
         .transpose()?
         .unwrap_or_default();
     spec.validate()?;
     let versions = versions::resolve(&args.versions, args.build.is_some())?;
     for version in versions.iter().filter(|_| args.build.is_none()) {
-        session::choose(&prepare::check(
+        session::choose_environment(&prepare::validate(
             spec.clone(),
             Some(std::path::absolute(&version.name)?),
         )?)?;

@@ -7,7 +7,7 @@
 use crate::exit::{At as _, Failure, HARNESS, Result, VALID};
 use crate::flags::Output;
 use crate::run::{prepare, session};
-use crate::spec::Spec;
+use crate::spec::TestSpec;
 use clap::{Args, Subcommand};
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
@@ -162,14 +162,14 @@ fn start(up: &ClusterUp) -> Result<u8> {
 }
 
 fn system(up: &ClusterUp) -> Result<Arc<dyn System>> {
-    let mut spec = Spec {
+    let mut spec = TestSpec {
         nodes: up.nodes,
         nemesis: Vec::new(),
-        ..Spec::default()
+        ..TestSpec::default()
     };
     spec.set_all(&up.settings)?;
     spec.validate()?;
-    Ok(prepare::check(spec, up.binary.clone())?.system)
+    Ok(prepare::validate(spec, up.binary.clone())?.system)
 }
 
 /// Runs as the keeper: starts the cluster, writes `cluster.json`, and waits for SIGTERM.

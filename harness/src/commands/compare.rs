@@ -2,7 +2,9 @@
 
 use super::test::Test;
 use crate::campaigns;
-use crate::campaigns::compare::interleaved::{Pair, Rounds, Store, Variant};
+use crate::campaigns::compare::interleaved::{
+    ComparedVariant, ComparisonPlan, ComparisonStore, VariantPair,
+};
 use crate::campaigns::compare::{alignment, subject};
 use crate::exit::{self, At as _, Failure, Result};
 use crate::flags::{Output, ReportFiles, RunsDir};
@@ -60,7 +62,9 @@ pub fn run(args: &Compare) -> Result<u8> {
         .check(args.paths.first().map(PathBuf::as_path))?;
     match (&args.ab, args.paths.as_slice()) {
         (Some(flags), _) => begin(args, &flags[0], &flags[1]),
-        (None, [dir]) if args.with.is_empty() && Store::exists_at(dir) => resume(args, dir),
+        (None, [dir]) if args.with.is_empty() && ComparisonStore::exists_at(dir) => {
+            resume(args, dir)
+        }
         _ if args.time.is_some() => Err(Failure::usage(
             "--for: this needs --ab, or the directory of an --ab comparison",
         )),
@@ -105,7 +109,7 @@ fn label(paths: &[PathBuf]) -> String {
 
 /// Parses a string of `shakedown test` flags. `letter` names the variant in errors and in the comparison's directory.
 /// Also returns whether a flag or a spec file sets the length of a run.
-fn variant(flags: &str, letter: &str) -> Result<(Variant, bool)> {
+fn variant(flags: &str, letter: &str) -> Result<(ComparedVariant, bool)> {
     let variant_error = |error: &dyn Display| Failure::usage(format!("--ab, {letter}: {error}"));
     let args = shell::split(flags).ok_or_else(|| variant_error(&"a quote is not closed"))?;
     let command = clap::Command::new("test").no_binary_name(true);
@@ -122,9 +126,9 @@ fn variant(flags: &str, letter: &str) -> Result<(Variant, bool)> {
         let why = format!("{flag} belongs to the comparison, not to a variant");
         return Err(variant_error(&why));
     }
-    let mut spec = test.resolve()?;
+    let mut spec = test.to_spec()?;
     spec.name = letter.to_owned();
-    let variant = Variant {
+    let variant = ComparedVariant {
         flags: flags.to_owned(),
         spec,
         binary: test.binary,
@@ -134,10 +138,10 @@ fn variant(flags: &str, letter: &str) -> Result<(Variant, bool)> {
 
 fn begin(args: &Compare, a: &str, b: &str) -> Result<u8> {
     let ((a, a_has_time), (b, b_has_time)) = (variant(a, "a")?, variant(b, "b")?);
-    let (mut pair, keep_time) = (Pair { a, b }, a_has_time || b_has_time);
-    session::within(&pair.decisive()?, args.output.quiet, async |session| {
-        let rounds = Rounds {
-            left_out: alignment::align(&mut pair, session.environment(), keep_time)?,
+    let (mut pair, keep_time) = (VariantPair { a, b }, a_has_time || b_has_time);
+    session::with_session(&pair.decisive()?, args.output.quiet, async |session| {
+        let rounds = ComparisonPlan {
+            left_out: alignment::align_variants(&mut pair, session.environment(), keep_time)?,
             programs: pair.programs()?,
             pair,
             seed: args.seed.unwrap_or_else(prepare::fresh_seed),
@@ -151,18 +155,18 @@ fn begin(args: &Compare, a: &str, b: &str) -> Result<u8> {
             .join(format!("compare-{time}-{}", rounds.seed));
         std::fs::create_dir_all(&directory).usage_at(&directory)?;
         session.progress().note(&rounds.estimate());
-        run_alternately(args, session, &rounds, &Store::at(&directory)).await
+        run_alternately(args, session, &rounds, &ComparisonStore::at(&directory)).await
     })
 }
 
 fn resume(args: &Compare, directory: &Path) -> Result<u8> {
-    let store = Store::at(directory);
+    let store = ComparisonStore::at(directory);
     let mut rounds = store.header().map_err(Failure::usage)?;
     if let Some(more) = args.time {
         let spent: f64 = store.lines()?.iter().map(|round| round.seconds).sum();
         (rounds.repeats, rounds.budget_s) = (None, Some(spent + more.0.as_secs_f64()));
     }
-    session::within(
+    session::with_session(
         &rounds.pair.decisive()?,
         args.output.quiet,
         async |session| run_alternately(args, session, &rounds, &store).await,
@@ -172,8 +176,8 @@ fn resume(args: &Compare, directory: &Path) -> Result<u8> {
 async fn run_alternately(
     args: &Compare,
     session: &session::Session,
-    rounds: &Rounds,
-    store: &Store,
+    rounds: &ComparisonPlan,
+    store: &ComparisonStore,
 ) -> Result<u8> {
     let _lock = campaigns::lock(store.path())?;
     store.write_header(rounds)?;
@@ -231,7 +235,8 @@ mod tests {
     use super::*;
 
     fn rejection(a: &str, b: &str) -> String {
-        let pair = variant(a, "a").and_then(|(a, _)| variant(b, "b").map(|(b, _)| Pair { a, b }));
+        let pair =
+            variant(a, "a").and_then(|(a, _)| variant(b, "b").map(|(b, _)| VariantPair { a, b }));
         let failure = pair.and_then(|pair| pair.decisive());
         let failure = failure.err().expect("it is refused");
         assert_eq!(failure.code(), exit::USAGE);

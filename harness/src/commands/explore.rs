@@ -4,13 +4,14 @@ use crate::campaigns::explore::{self, library};
 use crate::campaigns::part::Part;
 use crate::campaigns::{lock, new_dir, same_program};
 use crate::exit::{At as _, Failure, Result, VALID, code_of};
-use crate::flags::{CheckLimits, Deployment, Output, ReportFiles, RunsDir, override_with};
-use crate::run::prepare::{self, ValidatedSpec};
+use crate::flags::{
+    CheckLimits, Deployment, Output, ReportFiles, RunsDir, filesystem_parser, override_with,
+};
+use crate::run::prepare::{self, ValidatedTest};
 use crate::run::session::{self, Session};
 use crate::run_store::remove_data_of_unfinished;
-use crate::spec::{Span, Spec};
+use crate::spec::{Span, TestSpec};
 use clap::Args;
-use clap::builder::{PossibleValuesParser, TypedValueParser};
 use nemesis::scenario::Scenario;
 use results::explore::Store;
 use std::path::{Path, PathBuf};
@@ -105,15 +106,6 @@ pub struct Explore {
     pub output: Output,
 }
 
-fn filesystem_parser() -> impl TypedValueParser<Value = Filesystem> {
-    let levels = || Filesystem::ALL.iter().copied();
-    PossibleValuesParser::new(levels().map(Filesystem::name)).try_map(move |name| {
-        levels()
-            .find(|level| level.name() == name)
-            .ok_or("no such level")
-    })
-}
-
 /// Returns whether a spec file names the kinds of fault itself.
 fn has_nemesis_field(path: &Path) -> bool {
     let text = crate::spec::settings(path).unwrap_or_default();
@@ -153,7 +145,7 @@ pub fn run(args: &Explore) -> Result<u8> {
     let own = library::read_own(&args.scenarios)?;
     library::check_names("--only", &args.only, &own)?;
     let checked = prepare::check_explorable(spec.clone(), args.binary.clone())?;
-    session::within(&checked, args.output.quiet, async |session| {
+    session::with_session(&checked, args.output.quiet, async |session| {
         let session = &session.with_jobs(args.jobs.map(usize::from))?;
         let store = match resumed {
             Some(directory) => Store::at(&directory.canonicalize().usage_at(directory)?),
@@ -207,13 +199,13 @@ impl Explore {
     }
 
     /// Returns the spec file, or the default, with the flags applied.
-    fn resolve(&self) -> Result<Spec> {
+    fn resolve(&self) -> Result<TestSpec> {
         let mut spec = match &self.spec {
-            Some(path) => Spec::read(path)?,
+            Some(path) => TestSpec::read(path)?,
             None => explore::default_spec(self.deployment.system.as_deref())?,
         };
         override_with(&mut spec.name, &self.name);
-        self.deployment.apply(&mut spec)?;
+        self.deployment.apply_to(&mut spec)?;
         override_with(&mut spec.rate, &self.rate);
         override_with(&mut spec.clients, &self.clients);
         override_with(&mut spec.deadline, &self.deadline);
@@ -225,13 +217,13 @@ impl Explore {
         if self.nemesis.is_some() || self.spec.as_deref().is_some_and(has_nemesis_field) {
             explore::make_faults_explicit(&mut spec);
         }
-        spec.set_filesystem(self.filesystem.or(spec.filesystem()));
+        spec.filesystem = self.filesystem.or(spec.filesystem);
         spec.seed = self.seed.or(spec.seed);
         Ok(spec)
     }
 
     /// Returns the spec of an exploration that is resumed.
-    fn stored_spec(&self, directory: &Path) -> Result<Spec> {
+    fn stored_spec(&self, directory: &Path) -> Result<TestSpec> {
         if !Store::exists_at(directory) {
             return Err("this is not the directory of an exploration: it has no explore.json")
                 .usage_at(directory);
@@ -260,15 +252,15 @@ impl Explore {
             let advice = "a resumed exploration takes only --for, --until-covered, --jobs and --fail-fast. To change more, start a new one with --coverage-from";
             return Err(advice).usage_at(directory);
         }
-        Spec::read(&Store::spec(directory))
+        TestSpec::read(&Store::spec(directory))
     }
 
     fn create(
         &self,
-        spec: &Spec,
+        spec: &TestSpec,
         without: Vec<String>,
         own: &[(Scenario, String)],
-        checked: &ValidatedSpec,
+        checked: &ValidatedTest,
         session: &Session,
     ) -> Result<Store> {
         let seed = spec.seed.unwrap_or_else(prepare::fresh_seed);

@@ -1,12 +1,12 @@
 //! `shakedown shrink`: reduces an invalid run to a smaller spec that still fails.
 
 use crate::campaigns::shrink::attempts::Rule;
-use crate::campaigns::shrink::search::{describe_size, invalid_checks};
-use crate::campaigns::shrink::{Search, SearchLimits, Shrunk, StopReason, storage};
+use crate::campaigns::shrink::search::{invalid_checks, summarize_size};
+use crate::campaigns::shrink::{SearchLimits, ShrinkOutcome, ShrinkSearch, StopReason, storage};
 use crate::exit::{At as _, Failure, INVALID, Result, UNKNOWN};
 use crate::flags::{Output, RunsDir, heading};
 use crate::run::session;
-use crate::spec::{Span, Spec};
+use crate::spec::{Span, TestSpec};
 use clap::Args;
 use results::RunDir;
 use std::path::{Path, PathBuf};
@@ -57,11 +57,11 @@ pub fn run(args: &Shrink) -> Result<u8> {
         let why = "no check proved a violation, so there is nothing to shrink";
         return Err(format!("{why} ({})", results.reason)).usage_at(directory.path());
     }
-    let checked = storage::base(&directory, args.binary.clone())?;
-    session::within(&checked, args.output.quiet, async |session| {
+    let checked = storage::base_test(&directory, args.binary.clone())?;
+    session::with_session(&checked, args.output.quiet, async |session| {
         checked.print_differences(&directory.spec());
         let mut attempts = storage::attempts(directory.path())?;
-        let search = Search {
+        let search = ShrinkSearch {
             base: checked.spec.clone(),
             checks,
             limits: SearchLimits {
@@ -73,9 +73,9 @@ pub fn run(args: &Shrink) -> Result<u8> {
         };
         let shrunk = search.run(session, &mut attempts).await?;
         session.progress().finish();
-        let smallest = storage::save(directory.path(), &search, &shrunk)?;
+        let smallest = storage::save_smallest(directory.path(), &search, &shrunk)?;
         if let Some(path) = args.out.as_ref().filter(|_| shrunk.reproduced.failed > 0) {
-            storage::write(path, &shrunk.smallest)?;
+            storage::write_spec(path, &shrunk.smallest)?;
         }
         print(args, &search.base, &shrunk, &smallest)?;
         Ok(match shrunk.reproduced.failed {
@@ -85,7 +85,7 @@ pub fn run(args: &Shrink) -> Result<u8> {
     })
 }
 
-fn print(args: &Shrink, base: &Spec, shrunk: &Shrunk, smallest: &Path) -> Result<()> {
+fn print(args: &Shrink, base: &TestSpec, shrunk: &ShrinkOutcome, smallest: &Path) -> Result<()> {
     let mut document = serde_json::to_value(shrunk)?;
     document["from"] = serde_json::to_value(base)?;
     if shrunk.reproduced.failed > 0 {
@@ -103,8 +103,8 @@ fn print(args: &Shrink, base: &Spec, shrunk: &Shrunk, smallest: &Path) -> Result
                     "the run did not fail again, so it can't be shrunk; more --repeats may help",
             }
         );
-        println!("from      {}", describe_size(base));
-        println!("to        {}", describe_size(&shrunk.smallest));
+        println!("from      {}", summarize_size(base));
+        println!("to        {}", summarize_size(&shrunk.smallest));
         println!(
             "fails in  {} of {} runs ({} runs in total)",
             shrunk.reproduced.failed, shrunk.reproduced.runs, shrunk.runs

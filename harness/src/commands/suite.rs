@@ -136,10 +136,10 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
     }
     let checked = suite.check(args.binary.as_ref(), &args.spec.display().to_string())?;
     if args.plan {
-        session::choose(&checked)?;
+        session::choose_environment(&checked)?;
         return print_plan(args, &suite);
     }
-    session::within(&checked, args.output.quiet, async |session| {
+    session::with_session(&checked, args.output.quiet, async |session| {
         let jobs = args.jobs.map(usize::from);
         let session = &session.with_jobs(jobs)?;
         let suite_dir = suite::open(&args.store.runs, &suite.name)?;

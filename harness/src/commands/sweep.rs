@@ -2,9 +2,9 @@
 
 use crate::campaigns;
 use crate::campaigns::part::Part;
-use crate::campaigns::sweep::grid::{self, Grid};
+use crate::campaigns::sweep::grid::{self, SweepGrid};
 use crate::campaigns::sweep::spec::SweepSpec;
-use crate::campaigns::sweep::{SweepEnd, SweepEngine, estimate, queue};
+use crate::campaigns::sweep::{SweepEnd, SweepRunner, estimate_runs, queue};
 use crate::exit::{self, Failure, Result};
 use crate::flags::{Output, ReportFiles, RunsDir};
 use crate::run::{machine, prepare, session};
@@ -85,14 +85,14 @@ pub(super) fn run_spec(args: &SweepArgs, spec: &SweepSpec, resumed: bool) -> Res
             SweepEnd::Complete,
         );
     }
-    let grid = grid::grid(spec, &args.binary)?;
+    let grid = grid::build(spec, &args.binary)?;
     let seed = spec.seed.unwrap_or_else(prepare::fresh_seed);
     if args.plan {
-        session::choose(&grid.base)?;
+        session::choose_environment(&grid.base)?;
         return print_plan(args, spec, &grid, seed);
     }
     let again = args.cell.map(|cell| grid.point(cell)).transpose()?;
-    session::within(&grid.base, args.output.quiet, async |session| {
+    session::with_session(&grid.base, args.output.quiet, async |session| {
         let store = if resumed {
             Store::at(&args.sweep)
         } else {
@@ -106,7 +106,7 @@ pub(super) fn run_spec(args: &SweepArgs, spec: &SweepSpec, resumed: bool) -> Res
         session
             .progress()
             .note(&format!("if this is interrupted: {}", existing.resume));
-        let engine = SweepEngine {
+        let engine = SweepRunner {
             spec,
             grid: &grid,
             store: &store,
@@ -173,7 +173,7 @@ fn read(args: &SweepArgs, resumed: bool) -> Result<SweepSpec> {
     SweepSpec::read(&path)
 }
 
-fn begin(args: &SweepArgs, spec: &SweepSpec, grid: &Grid, seed: u64) -> Result<Store> {
+fn begin(args: &SweepArgs, spec: &SweepSpec, grid: &SweepGrid, seed: u64) -> Result<Store> {
     let (runs, binary) = (&args.store.runs, args.binary.as_deref());
     let (path, resume) = campaigns::new_dir(runs, "sweep", &spec.name, seed, binary);
     let stored = SweepSpec {
@@ -206,8 +206,8 @@ fn begin(args: &SweepArgs, spec: &SweepSpec, grid: &Grid, seed: u64) -> Result<S
     )?)
 }
 
-fn print_plan(args: &SweepArgs, spec: &SweepSpec, grid: &Grid, seed: u64) -> Result<u8> {
-    let (runs, estimate) = estimate(spec, grid, seed);
+fn print_plan(args: &SweepArgs, spec: &SweepSpec, grid: &SweepGrid, seed: u64) -> Result<u8> {
+    let (runs, estimate) = estimate_runs(spec, grid, seed);
     let cells = Vec::from_iter(grid.points.iter().map(|point| &point.cell));
     let document = serde_json::json!({
         "cells": cells, "left_out": grid.left_out, "runs": runs, "estimate_s": estimate.as_secs(),

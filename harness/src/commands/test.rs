@@ -1,12 +1,16 @@
 //! `shakedown test`: builds a spec from a file and flags, and runs it.
 
 use crate::exit::{Failure, Result, VALID, code_of};
-use crate::flags::{CheckLimits, Deployment, Output, ReportFiles, RunsDir, heading, override_with};
+use crate::flags::{
+    CheckLimits, Deployment, Output, ReportFiles, RunsDir, filesystem_parser, heading,
+    override_with,
+};
 use crate::run::{prepare, session};
-use crate::spec::{Span, Spec};
+use crate::spec::{Span, TestSpec};
 use checker::Validity;
 use clap::Args;
 use std::path::PathBuf;
+use testbed::disk::Filesystem;
 
 #[derive(Debug, Args)]
 pub struct Test {
@@ -70,6 +74,9 @@ pub struct Test {
     /// With --upgrade-to: do not roll back to the old release
     #[arg(long, help_heading = heading::FAULTS)]
     pub upgrade_once: bool,
+    /// Let a power loss undo creates, renames and unlinks: `ordered` as ext4 and xfs can, `posix` all that no directory sync has made durable
+    #[arg(long, value_name = "LEVEL", value_parser = filesystem_parser(), help_heading = heading::FAULTS)]
+    filesystem: Option<Filesystem>,
     /// Print the fault plan and exit
     #[arg(long)]
     pub plan: bool,
@@ -88,19 +95,19 @@ pub struct Test {
 
 impl Test {
     /// Returns the spec from the file, or the default spec, with the flags applied.
-    pub fn resolve(&self) -> Result<Spec> {
+    pub(crate) fn to_spec(&self) -> Result<TestSpec> {
         let mut spec = match &self.spec {
-            Some(path) => Spec::read(path)?,
-            None => Spec::default().with_defaults_of(self.deployment.system.as_deref())?,
+            Some(path) => TestSpec::read(path)?,
+            None => TestSpec::default().with_defaults_of(self.deployment.system.as_deref())?,
         };
         override_with(&mut spec.name, &self.name);
-        self.deployment.apply(&mut spec)?;
+        self.deployment.apply_to(&mut spec)?;
         override_with(&mut spec.time, &self.time);
         override_with(&mut spec.rate, &self.rate);
         override_with(&mut spec.clients, &self.clients);
         override_with(&mut spec.min_ops, &self.min_ops);
         override_with(&mut spec.deadline, &self.deadline);
-        override_with(&mut spec.quiet, &self.quiet_period);
+        override_with(&mut spec.quiet_period, &self.quiet_period);
         override_with(&mut spec.workloads, &self.workload);
         override_with(&mut spec.check_time, &self.limits.check_time);
         override_with(&mut spec.check_memory, &self.limits.check_memory);
@@ -113,26 +120,27 @@ impl Test {
         }
         spec.overlap = self.overlap.or(spec.overlap);
         spec.seed = self.seed.or(spec.seed);
-        spec.stretch = self.stretch.or(spec.stretch);
+        spec.fault_time_scale = self.stretch.or(spec.fault_time_scale);
+        spec.filesystem = self.filesystem.or(spec.filesystem);
         spec.fail_fast |= self.fail_fast;
-        spec.upkeep = self.upkeep.then_some(true).or(spec.upkeep);
+        spec.maintenance = self.upkeep.then_some(true).or(spec.maintenance);
         spec.upgrade_to = self.upgrade_to.clone().or(spec.upgrade_to);
         spec.upgrade_once |= self.upgrade_once;
         if self.count == 0 {
             return Err(Failure::usage("--repeats 0: at least one run is needed"));
         }
         spec.validate()
-            .map_err(|failure| self.with_location(failure, Spec::validate))?;
+            .map_err(|failure| self.with_location(failure, TestSpec::validate))?;
         Ok(spec)
     }
 
     /// Adds the location in the spec file to an error, if the file causes the same error without the flags.
-    fn with_location(&self, failure: Failure, check: impl Fn(&Spec) -> Result<()>) -> Failure {
+    fn with_location(&self, failure: Failure, check: impl Fn(&TestSpec) -> Result<()>) -> Failure {
         let Some(path) = &self.spec else {
             return failure;
         };
         let problem = failure.to_string();
-        match Spec::read(path).and_then(|spec| check(&spec)) {
+        match TestSpec::read(path).and_then(|spec| check(&spec)) {
             Err(file_failure) if file_failure.to_string() == problem => {
                 crate::spec::with_location(path, &problem)
             }
@@ -143,7 +151,7 @@ impl Test {
 
 /// Drops the faults at the end of a schedule that would begin after the test, and returns a note that says so. If none
 /// would remain, or a load rule refers to one of them, the schedule is left as it is, and refused later.
-fn shorten_schedule(spec: &mut Spec) -> Option<String> {
+fn shorten_schedule(spec: &mut TestSpec) -> Option<String> {
     let end_ms = spec.time.0.as_millis() as u64;
     let all = spec.schedule.len();
     let kept = 1 + (spec.schedule.iter()).rposition(|fault| fault.start_ms < end_ms)?;
@@ -161,9 +169,9 @@ fn shorten_schedule(spec: &mut Spec) -> Option<String> {
 
 pub fn run(args: &Test) -> Result<u8> {
     crate::run::prepare::set_planning(args.plan);
-    let mut spec = args.resolve()?;
+    let mut spec = args.to_spec()?;
     let shortened = args.time.and_then(|_| shorten_schedule(&mut spec));
-    let check = |spec: &Spec| prepare::check(spec.clone(), args.binary.clone());
+    let check = |spec: &TestSpec| prepare::validate(spec.clone(), args.binary.clone());
     let checked = check(&spec)
         .map_err(|failure| args.with_location(failure, |spec| check(spec).map(drop)))?;
     // Entering a namespace starts this program again, so nothing is printed before that.
@@ -179,7 +187,7 @@ pub fn run(args: &Test) -> Result<u8> {
     let seeds = (0..args.count).map(|number| first_seed.wrapping_add(number.into()));
     if args.plan {
         report_differences();
-        session::choose(&checked)?;
+        session::choose_environment(&checked)?;
         if let Some(scenario) = checked.scenario() {
             let text = scenario.to_yaml();
             let steps: serde_yaml::Value = serde_yaml::from_str(&text)?;
@@ -194,12 +202,12 @@ pub fn run(args: &Test) -> Result<u8> {
         }
         return Ok(VALID);
     }
-    session::within(&checked, args.output.quiet, async |session| {
+    session::with_session(&checked, args.output.quiet, async |session| {
         report_differences();
         let mut worst = Validity::Valid;
         for seed in seeds {
             let checked_run = session
-                .run(spec.clone(), seed, args.binary.clone(), &args.store.runs)
+                .execute(spec.clone(), seed, args.binary.clone(), &args.store.runs)
                 .await?;
             session.progress().finish();
             super::print_run_result(&checked_run, args.output, &args.pages)?;
@@ -235,7 +243,7 @@ mod tests {
         else {
             panic!("{cli:?}")
         };
-        let spec = test.resolve().unwrap();
+        let spec = test.to_spec().unwrap();
         assert!(spec.nemesis.is_empty());
         assert_eq!((spec.time.to_string().as_str(), spec.seed), ("5s", Some(7)));
     }

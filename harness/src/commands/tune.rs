@@ -5,13 +5,13 @@ mod sizing;
 
 use super::sweep::target;
 use crate::campaigns;
-use crate::campaigns::tune::TuneEngine;
+use crate::campaigns::tune::Tuner;
 use crate::campaigns::tune::setup::{self, MIN_TIME};
 use crate::exit::{self, At as _, Failure, Result};
 use crate::flags::{Deployment, Output, ReportFiles, RunsDir};
-use crate::run::prepare::{self, ValidatedSpec};
+use crate::run::prepare::{self, ValidatedTest};
 use crate::run::{machine, prefill, session};
-use crate::spec::{Background, Setting, Size, Span, Spec};
+use crate::spec::{Background, Setting, Size, Span, TestSpec};
 use clap::Args;
 use results::sweep::{Durability, Scenario};
 use results::tune::{Design, Limits, Method, Outcome, Sizing, Store, Tradeoff, Tuning};
@@ -85,13 +85,13 @@ pub fn run(args: &TuneArgs) -> Result<u8> {
         _ => None,
     };
     let base = match &existing {
-        Some((path, _)) => Spec::read(&Store::spec(path))?,
+        Some((path, _)) => TestSpec::read(&Store::spec(path))?,
         None => base(args)?,
     };
     if args.after == Scenario::LoseEverything && existing.is_none() {
         return backups::run(args, base);
     }
-    let checked = prepare::check(base.clone(), args.binary.clone())?;
+    let checked = prepare::validate(base.clone(), args.binary.clone())?;
     let setting = setting(&checked, existing.as_ref().map(|(_, tuning)| tuning), args)?;
     if existing.is_none() {
         check_targets(args, &checked)?;
@@ -101,7 +101,7 @@ pub fn run(args: &TuneArgs) -> Result<u8> {
         Some(_) => None,
         None => Some(sizing::new(args, &checked, setting)?),
     };
-    session::within(&checked, args.output.quiet, async |session| {
+    session::with_session(&checked, args.output.quiet, async |session| {
         let store = match (&existing, &sizing) {
             (Some((path, _)), _) => Store::at(path),
             (None, Some(sizing)) => {
@@ -123,9 +123,8 @@ pub fn run(args: &TuneArgs) -> Result<u8> {
         session
             .progress()
             .note(&format!("if this is interrupted: {resume}"));
-        let engine = TuneEngine {
+        let engine = Tuner {
             base: &base,
-            never: setting.never.map(str::to_owned),
             store: &store,
             binary: args.binary.clone(),
         };
@@ -183,10 +182,10 @@ fn limits(args: &TuneArgs, before: Limits) -> Limits {
 
 /// Returns the spec of all runs. Without a file, the load is a stream of writes that two cores sustain with room to
 /// spare.
-fn base(args: &TuneArgs) -> Result<Spec> {
+fn base(args: &TuneArgs) -> Result<TestSpec> {
     let mut spec = match &args.from {
-        Some(path) => Spec::read(path)?,
-        None => Spec {
+        Some(path) => TestSpec::read(path)?,
+        None => TestSpec {
             nodes: 3,
             clients: 6,
             rate: 150,
@@ -197,18 +196,18 @@ fn base(args: &TuneArgs) -> Result<Spec> {
                 ..Background::default()
             }),
             status_every: Span(Duration::from_millis(20)),
-            quiet: Span(Duration::from_secs(1)),
+            quiet_period: Span(Duration::from_secs(1)),
             min_ops: 100,
-            ..Spec::default()
+            ..TestSpec::default()
         }
         .with_defaults_of(args.deployment.system.as_deref())?,
     };
     spec.name = "tune".into();
-    spec.upkeep.get_or_insert(true);
+    spec.maintenance.get_or_insert(true);
     // Each run schedules its own faults.
     spec.nemesis.clear();
     spec.schedule.clear();
-    args.deployment.apply(&mut spec)?;
+    args.deployment.apply_to(&mut spec)?;
     args.sizing.apply(&mut spec)?;
     spec.validate()?;
     Ok(spec)
@@ -216,7 +215,7 @@ fn base(args: &TuneArgs) -> Result<Spec> {
 
 /// Returns the interval setting that the user named, or else the system's first.
 fn setting(
-    checked: &ValidatedSpec,
+    checked: &ValidatedTest,
     existing: Option<&Tuning>,
     args: &TuneArgs,
 ) -> Result<IntervalSetting> {
@@ -251,7 +250,7 @@ fn setting(
 }
 
 /// Rejects a missing target, and an RPO that the durability settings rule out.
-fn check_targets(args: &TuneArgs, checked: &ValidatedSpec) -> Result<()> {
+fn check_targets(args: &TuneArgs, checked: &ValidatedTest) -> Result<()> {
     if args.rto.is_none() && limits(args, Limits::default()) == Limits::default() {
         return Err(Failure::usage(
             "--rto is missing: pass the maximum recovery time, for example --rto 2s",
@@ -273,11 +272,12 @@ fn check_targets(args: &TuneArgs, checked: &ValidatedSpec) -> Result<()> {
 }
 
 /// Rejects values and write counts that cannot be tried.
-fn check_values(args: &TuneArgs, base: &Spec) -> Result<()> {
+fn check_values(args: &TuneArgs, base: &TestSpec) -> Result<()> {
     for (key, value) in args.vary.iter().cycle().zip(&args.values) {
         let mut spec = base.clone();
         spec.settings.insert(key.clone(), Setting(value.clone()));
-        prepare::check(spec, args.binary.clone()).map_err(|failure| failure.context("--values"))?;
+        prepare::validate(spec, args.binary.clone())
+            .map_err(|failure| failure.context("--values"))?;
     }
     let keys = base.prefill.0 / prefill::VALUE;
     match args.writes {
@@ -298,7 +298,7 @@ fn fixes_prefill(args: &TuneArgs) -> bool {
 }
 
 /// Returns the part of the design that is known before the pilot.
-fn design(args: &TuneArgs, checked: &ValidatedSpec, directory: &Path) -> Design {
+fn design(args: &TuneArgs, checked: &ValidatedTest, directory: &Path) -> Design {
     let (design, spec) = (setup::design(args.after, checked), &checked.spec);
     let flags = [
         ("--rto", args.rto.map(|time| time.to_string())),
@@ -341,8 +341,8 @@ fn design(args: &TuneArgs, checked: &ValidatedSpec, directory: &Path) -> Design 
 
 fn begin(
     args: &TuneArgs,
-    base: &Spec,
-    checked: &ValidatedSpec,
+    base: &TestSpec,
+    checked: &ValidatedTest,
     setting: IntervalSetting,
     sizing: &Sizing,
 ) -> Result<Store> {

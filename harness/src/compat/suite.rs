@@ -46,7 +46,7 @@ impl Suite {
 
     /// Validates every test, and returns the one that determines the environment.
     pub fn check(&self, binary: Option<&PathBuf>, origin: &str) -> Result<ValidatedSpec> {
-        self.to_current().check(binary, origin)
+        self.to_current().check(binary, origin).map(Into::into)
     }
 
     fn from_current(suite: TestSuite) -> Result<Self> {
@@ -123,7 +123,7 @@ impl Test {
                 .insert(EXPLORE.into(), Setting(without.join(",")));
         }
         Ok(Self {
-            spec: test.spec,
+            spec: test.spec.into(),
             seeds: test.seeds,
             expect: test.expect,
             finds: test.finds,
@@ -144,7 +144,7 @@ impl Test {
                 signature: None,
             });
         TestCase {
-            spec: test.spec,
+            spec: test.spec.into(),
             seeds: test.seeds,
             expect: test.expect,
             finds: test.finds,

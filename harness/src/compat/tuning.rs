@@ -1,8 +1,33 @@
 //! The entry points of the former planners of tunings, on top of the current one.
 
+use super::spec::Spec;
+use crate::campaigns::tune::Tuner;
 use crate::campaigns::tune::design::{Candidates, Capacity, Planner, Speed};
-use results::tune::{Design, Sizing, Tuning};
+use crate::exit::Result;
+use crate::run::session::Session;
+use results::tune::{Design, Sizing, Store, Tuning};
+use std::path::PathBuf;
 use systems::IntervalSetting;
+
+/// Runs or resumes the tuning in a directory.
+pub struct TuneEngine<'a> {
+    pub base: &'a Spec,
+    /// Has no effect: the system reports which value of the interval disables checkpoints.
+    pub never: Option<String>,
+    pub store: &'a Store,
+    pub binary: Option<PathBuf>,
+}
+
+impl TuneEngine<'_> {
+    pub async fn run(&self, session: &Session) -> Result<()> {
+        let tuner = Tuner {
+            base: &self.base.current(),
+            store: self.store,
+            binary: self.binary.clone(),
+        };
+        tuner.run(session).await
+    }
+}
 
 /// Returns the most complete design that fits into the time.
 pub fn lay_out(

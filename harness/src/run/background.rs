@@ -2,7 +2,7 @@
 //! shows in the operations of the history.
 
 use super::prefill::{VALUE, filler};
-use super::prepare::Prepared;
+use super::prepare::PreparedRun;
 use super::recovering::Recovering;
 use crate::spec::load::RECOVERING;
 use crate::spec::{Background, Size};
@@ -25,7 +25,7 @@ const MAX_BACKLOG: Duration = Duration::from_millis(100);
 const MIN_KEYS: u64 = 1_000;
 
 /// Starts the writers that the spec requests. They stop when the returned set is dropped.
-pub(super) fn start(prepared: &Prepared, recovering: &Recovering) -> JoinSet<()> {
+pub(super) fn start(prepared: &PreparedRun, recovering: &Recovering) -> JoinSet<()> {
     let mut rules = prepared.spec.load.iter();
     let pauses = rules.any(|rule| rule.servers == RECOVERING && rule.rate == Some(0));
     let mut tasks = JoinSet::new();

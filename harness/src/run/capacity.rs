@@ -3,8 +3,8 @@
 //! All clients send one request at once. A cluster that serves them in time has cost one round trip. These requests are neither
 //! recorded nor checked.
 
-use super::prepare::Prepared;
-use crate::spec::Spec;
+use super::prepare::PreparedRun;
+use crate::spec::TestSpec;
 use checker::Outcome;
 use futures::future::join_all;
 use std::time::{Duration, Instant};
@@ -14,7 +14,7 @@ const BURSTS: usize = 3;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns advice if the cluster is too slow for the spec.
-pub(super) async fn advice(prepared: &Prepared) -> Option<String> {
+pub(super) async fn advice(prepared: &PreparedRun) -> Option<String> {
     let (spec, system) = (&prepared.spec, &prepared.system);
     if !spec.schedule.is_empty() || prepared.plan.faults.is_empty() || prepared.explorer.is_some() {
         return None;
@@ -45,7 +45,7 @@ pub(super) async fn advice(prepared: &Prepared) -> Option<String> {
 }
 
 /// Suggests a load of half the measured rate, which leaves room for probes and recoveries.
-fn describe(spec: &Spec, served_per_s: f64) -> String {
+fn describe(spec: &TestSpec, served_per_s: f64) -> String {
     let rate = (served_per_s as u64 / 2).max(1);
     let min_ops = spec.min_ops.min(rate * spec.time.0.as_secs() / 4).max(1);
     format!(
@@ -63,8 +63,8 @@ mod tests {
 
     #[test]
     fn the_advice_ends_with_a_valid_spec() {
-        let advice = describe(&Spec::default(), 11.0);
-        let spec = Spec::parse(&advice[advice.find('{').unwrap()..], "advice").unwrap();
+        let advice = describe(&TestSpec::default(), 11.0);
+        let spec = TestSpec::parse(&advice[advice.find('{').unwrap()..], "advice").unwrap();
         spec.validate().unwrap();
         assert_eq!((spec.rate, spec.clients, spec.min_ops), (5, 5, 75));
     }

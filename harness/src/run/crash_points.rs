@@ -1,8 +1,8 @@
 //! Validates the crash points in a schedule, and records those that the nodes passed during a run.
 
-use super::prepare::Prepared;
+use super::prepare::PreparedRun;
 use crate::exit::{Failure, Result};
-use crate::spec::Spec;
+use crate::spec::TestSpec;
 use nemesis::Capabilities;
 use results::RunDir;
 use serde::Serialize;
@@ -20,13 +20,13 @@ struct Line {
 }
 
 /// Returns whether a fault waits for a crash point, which needs simulated disks.
-pub fn are_scheduled(spec: &Spec) -> bool {
+pub fn are_scheduled(spec: &TestSpec) -> bool {
     let mut faults = spec.schedule.iter();
-    faults.any(|fault| fault.details.when_file().is_some())
+    faults.any(|fault| fault.trigger.file.is_some())
 }
 
 /// Rejects crash points in an environment without simulated disks.
-pub fn check(spec: &Spec, capabilities: &Capabilities) -> Result<()> {
+pub fn check(spec: &TestSpec, capabilities: &Capabilities) -> Result<()> {
     match &capabilities.no_disks {
         Some(why) if are_scheduled(spec) => Err(Failure::usage(format!(
             "schedule: `when.file` needs simulated disks: {why}"
@@ -36,7 +36,7 @@ pub fn check(spec: &Spec, capabilities: &Capabilities) -> Result<()> {
 }
 
 /// Saves how often each node reached each crash point. Errors do not affect the verdict, so they are only logged.
-pub async fn save(prepared: &Prepared, directory: &RunDir) {
+pub async fn save(prepared: &PreparedRun, directory: &RunDir) {
     let mut points: BTreeMap<Point, BTreeMap<NodeId, u64>> = BTreeMap::new();
     for node in prepared.environment.iter().flat_map(|env| env.nodes()) {
         let Some(disk) = node.disk() else { continue };

@@ -3,7 +3,7 @@
 use super::faults::adopt_schedule;
 use crate::exit::{At as _, Result};
 use crate::spec::scenario::STORED;
-use crate::spec::stored::StoredSpec;
+use crate::spec::stored::SavedSpec;
 use checker::Verdict;
 use itertools::Itertools;
 use nemesis::explore::{Episode, Explorer};
@@ -46,7 +46,7 @@ pub(crate) fn record(episode: &Episode) -> EpisodeRecord {
 
 /// Writes a scenario into the run directory, and makes the stored spec refer to it.
 pub(super) fn adopt_scenario(
-    stored: &mut StoredSpec,
+    stored: &mut SavedSpec,
     scenario: &Scenario,
     directory: &RunDir,
 ) -> Result<()> {
@@ -63,9 +63,9 @@ pub(super) fn adopt_scenario(
 /// Stores what an explorer has done. A round gets its steps as its own faults, so that it can be repeated like any
 /// other run.
 pub(super) fn store(
-    stored: &mut StoredSpec,
+    stored: &mut SavedSpec,
     explorer: &Explorer,
-    summary: &nemesis::Summary,
+    summary: &nemesis::ExecutionSummary,
     directory: &RunDir,
 ) -> Result<()> {
     let episodes = explorer.episodes();

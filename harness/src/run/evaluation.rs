@@ -5,8 +5,8 @@
 use super::{durability, server_checks};
 use crate::exit::{Failure, Result};
 use crate::progress::Progress;
-use crate::spec::Spec;
-use crate::spec::stored::StoredSpec;
+use crate::spec::TestSpec;
+use crate::spec::stored::SavedSpec;
 use checker::history::rollback;
 use checker::{Budget, Checker, History, Validity, Verdict, explain};
 use results::report::Document;
@@ -32,8 +32,12 @@ pub struct CheckedRun {
 
 /// Checks and measures a recorded run, and writes `results.json`, `report.html`, the plots and `junit.xml`. All input
 /// is read from the run directory.
-pub fn check_run(directory: RunDir, spec: &Spec, progress: &Progress) -> Result<CheckedRun> {
-    let stored = StoredSpec::read(&directory)?;
+pub(crate) fn evaluate(
+    directory: RunDir,
+    spec: &TestSpec,
+    progress: &Progress,
+) -> Result<CheckedRun> {
+    let stored = SavedSpec::read(&directory)?;
     let history = read_history(&directory.history())?;
     progress.phase("check", &format!("{} events", history.events.len()));
     let checkers = super::workload::checkers(&stored.spec.workloads)?;

@@ -1,11 +1,11 @@
 //! Runs the nemesis, and forwards its steps to the history, the progress line and the recovery monitor.
 
-use super::prepare::Prepared;
+use super::prepare::PreparedRun;
 use super::recovering::Recovering;
 use super::recovery::Control;
 use crate::exit::Result;
 use crate::interpreter::{Clock, NemesisNote};
-use crate::spec::stored::StoredSpec;
+use crate::spec::stored::SavedSpec;
 use crate::watch::recent::{Recent, ServiceLevel};
 use anyhow::Context as _;
 use checker::history::faults::{FaultRecord, Step};
@@ -73,14 +73,14 @@ const BASELINE_WINDOW: u64 = 1_000_000_000;
 
 /// Follows the plan until it is complete or `stop` becomes true. Does nothing if the system has no environment.
 pub async fn run(
-    prepared: &Prepared,
+    prepared: &PreparedRun,
     directory: &RunDir,
     context: Option<nemesis::Context>,
     listeners: Listeners,
     stop: watch::Receiver<bool>,
-) -> Result<nemesis::Summary> {
+) -> Result<nemesis::ExecutionSummary> {
     let Some(context) = context else {
-        return Ok(nemesis::Summary::default());
+        return Ok(nemesis::ExecutionSummary::default());
     };
     let journal = nemesis::FaultJournal::create(directory.path())?;
     let reconfiguring_faults = prepared.plan.faults.iter();
@@ -97,7 +97,7 @@ pub async fn run(
     let (plan, supervisor) = (&prepared.plan, &recovery.supervisor);
     let summary = match &prepared.explorer {
         Some(explorer) => {
-            nemesis::runner::explore(
+            nemesis::runner::execute_round(
                 explorer,
                 plan,
                 &context,
@@ -108,9 +108,7 @@ pub async fn run(
             )
             .await
         }
-        None => {
-            nemesis::run_supervised(plan, &context, &journal, stop, &mut observer, supervisor).await
-        }
+        None => nemesis::execute(plan, &context, &journal, stop, &mut observer, supervisor).await,
     };
     recovery.nemesis_has_finished();
     Ok(summary)
@@ -120,8 +118,8 @@ pub async fn run(
 const REPLAY: &str = "replay.yaml";
 
 pub fn write_replay(
-    stored: &StoredSpec,
-    summary: &nemesis::Summary,
+    stored: &SavedSpec,
+    summary: &nemesis::ExecutionSummary,
     directory: &RunDir,
 ) -> Result<()> {
     if summary.effective == 0 {
@@ -152,7 +150,7 @@ pub fn write_replay(
 
 /// Stores the faults that `explore` chose as this run's schedule, so that the run can be repeated and shrunk like
 /// any other.
-pub fn adopt_schedule(stored: &mut StoredSpec, summary: &nemesis::Summary) {
+pub fn adopt_schedule(stored: &mut SavedSpec, summary: &nemesis::ExecutionSummary) {
     let last_ms = summary.replay.last().map_or(0, |fault| fault.start_ms);
     let spec = &mut stored.spec;
     spec.time.0 = spec
@@ -160,7 +158,7 @@ pub fn adopt_schedule(stored: &mut StoredSpec, summary: &nemesis::Summary) {
         .0
         .max(std::time::Duration::from_secs(last_ms / 1_000 + 1));
     (spec.schedule, spec.nemesis) = (summary.replay.clone(), Vec::new());
-    let plan = nemesis::Plan::from_faults(0, spec.nodes, spec.time.0, &spec.schedule);
+    let plan = nemesis::FaultPlan::from_faults(0, spec.nodes, spec.time.0, &spec.schedule);
     stored.run.nemesis = plan.kinds().iter().map(ToString::to_string).collect();
     stored.run.faults_asked = plan.faults.len() as u32;
     stored.run.not_exercised = super::record::left_out(&plan, &[]);

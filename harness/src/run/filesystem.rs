@@ -1,14 +1,14 @@
 //! Validates the spec's `filesystem` field and applies it to the simulated disks.
 
-use super::prepare::Prepared;
+use super::prepare::PreparedRun;
 use crate::exit::{Failure, Result};
-use crate::spec::Spec;
+use crate::spec::TestSpec;
 use nemesis::Kind;
 use systems::System;
 
 /// Rejects a `filesystem` if the system simulates power losses itself.
-pub fn check(spec: &Spec, system: &dyn System) -> Result<()> {
-    if spec.filesystem().is_some() && system.guarantees().kill_loses_unsynced {
+pub fn check(spec: &TestSpec, system: &dyn System) -> Result<()> {
+    if spec.filesystem.is_some() && system.guarantees().kill_loses_unsynced {
         return Err(Failure::usage(format!(
             "filesystem: {} is set to simulate power losses itself, so the simulated disk cannot undo its directory operations. Remove that \
              setting or `filesystem`",
@@ -19,16 +19,15 @@ pub fn check(spec: &Spec, system: &dyn System) -> Result<()> {
 }
 
 /// Returns a warning if the spec has a `filesystem` that none of these faults uses.
-pub fn unused(spec: &Spec, kinds: &[Kind]) -> Option<&'static str> {
-    (spec.filesystem().is_some() && !kinds.contains(&Kind::PowerLoss))
+pub fn unused(spec: &TestSpec, kinds: &[Kind]) -> Option<&'static str> {
+    (spec.filesystem.is_some() && !kinds.contains(&Kind::PowerLoss))
         .then_some("filesystem: this has no effect without the fault power-loss")
 }
 
 /// Lets power losses undo directory operations from now on, and adds the sync that a reduction wants to confirm. Operations
 /// during the setup remain durable.
-pub async fn apply(prepared: &Prepared) -> Result<()> {
-    if let (Some(filesystem), Some(environment)) =
-        (prepared.spec.filesystem(), &prepared.environment)
+pub async fn apply(prepared: &PreparedRun) -> Result<()> {
+    if let (Some(filesystem), Some(environment)) = (prepared.spec.filesystem, &prepared.environment)
     {
         let seed = workloads::seed::derive(prepared.seed, "filesystem");
         testbed::disk::set_filesystem(environment.as_ref(), filesystem, seed).await?;

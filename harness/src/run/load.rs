@@ -10,12 +10,12 @@ use super::replicas::{self, WriteTracker, Written};
 use super::server_checks::await_logged_violation;
 use super::server_load::ServerLoad;
 use super::watchers::Watchers;
-use super::{online::OnlineCheckers, prefill, prepare::Prepared};
+use super::{online::OnlineCheckers, prefill, prepare::PreparedRun};
 use crate::exit::{Failure, Result};
 use crate::interpreter::{Clock, Interpreter, NemesisNote, Recorder};
 use crate::interrupt::Interrupt;
 use crate::progress::{Progress, ProgressState};
-use crate::spec::stored::StoredSpec;
+use crate::spec::stored::SavedSpec;
 use crate::watch::recent::Recent;
 use checker::history::Header;
 use checker::history::faults::FaultRecord;
@@ -41,10 +41,10 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 /// Runs the load and the faults on the deployed cluster, heals it, and performs the final reads. All records are on
 /// disk when this returns. Returns remarks on deviations from the plan.
 pub async fn run(
-    prepared: &Prepared,
+    prepared: &PreparedRun,
     directory: &RunDir,
     processes: Arc<nemesis::ProcessJournal>,
-    stored: &mut StoredSpec,
+    stored: &mut SavedSpec,
     progress: &Progress,
     interrupt: &Interrupt,
 ) -> Result<Vec<String>> {
@@ -54,8 +54,13 @@ pub async fn run(
     let before = async {
         if prepared.spec.prefill.0 > 0 {
             progress.phase("prefill", &prepared.spec.prefill.to_string());
-            if let Some(shortfall) =
-                prefill::run_with_progress(prepared, prepared.spec.prefill.0, progress).await?
+            if let Some(shortfall) = prefill::fill(
+                prepared.system.as_ref(),
+                &prepared.spec,
+                prepared.spec.prefill.0,
+                progress,
+            )
+            .await?
             {
                 progress.note(&format!("prefill: {shortfall}"));
                 prefill_shortfall = Some(format!("Prefill: {shortfall}."));
@@ -100,9 +105,9 @@ pub async fn run(
 
 /// The state that the phases of a run share.
 struct RunState<'a> {
-    prepared: &'a Prepared,
+    prepared: &'a PreparedRun,
     directory: &'a RunDir,
-    stored: &'a mut StoredSpec,
+    stored: &'a mut SavedSpec,
     progress: &'a Progress,
     interrupt: &'a Interrupt,
     clock: Clock,
@@ -125,10 +130,10 @@ struct RunState<'a> {
 
 impl<'a> RunState<'a> {
     async fn begin(
-        prepared: &'a Prepared,
+        prepared: &'a PreparedRun,
         directory: &'a RunDir,
         processes: Arc<nemesis::ProcessJournal>,
-        stored: &'a mut StoredSpec,
+        stored: &'a mut SavedSpec,
         progress: &'a Progress,
         interrupt: &'a Interrupt,
     ) -> Result<Self> {
@@ -202,7 +207,7 @@ impl<'a> RunState<'a> {
     }
 
     /// Runs clients and faults until the time has elapsed and the last fault is healed.
-    async fn load(&mut self) -> Result<nemesis::Summary> {
+    async fn load(&mut self) -> Result<nemesis::ExecutionSummary> {
         let (spec, clock) = (&self.prepared.spec, self.clock);
         let planned = self.prepared.plan.faults.len();
         let what = match self.prepared.scenario() {
@@ -339,10 +344,10 @@ impl<'a> RunState<'a> {
     }
 
     /// Waits for the servers to recover, and then for the quiet period.
-    async fn quiet(&mut self, summary: &nemesis::Summary) -> Result<()> {
+    async fn quiet(&mut self, summary: &nemesis::ExecutionSummary) -> Result<()> {
         let spec = &self.prepared.spec;
         self.progress
-            .phase("quiet", &format!("{} without faults", spec.quiet));
+            .phase("quiet", &format!("{} without faults", spec.quiet_period));
         let failed_fast = spec.fail_fast && *self.violation.borrow();
         let ended_early = self.has_failed();
         if let Some(monitor) = &mut self.recovery {
@@ -391,7 +396,7 @@ impl<'a> RunState<'a> {
             self.remarks.push(early.into());
         }
         if !self.interrupt.happened() && !self.has_failed() {
-            tokio::time::sleep(spec.quiet.0).await;
+            tokio::time::sleep(spec.quiet_period.0).await;
         }
         Ok(())
     }
@@ -514,7 +519,7 @@ fn final_reads_remark(unresponsive: &[&str], servers: usize, clients: Clients) -
 
 /// Returns the generator of the load phase, paced at the spec's rate.
 fn generator(
-    prepared: &Prepared,
+    prepared: &PreparedRun,
     active: &ActiveFaults,
     recent: &Recent,
     recovering: &Recovering,
@@ -531,7 +536,7 @@ fn generator(
 
 /// Starts the checkers that support checking during the run.
 fn online(
-    prepared: &Prepared,
+    prepared: &PreparedRun,
     progress: &Progress,
     violated: watch::Sender<bool>,
 ) -> Result<Option<OnlineCheckers>> {
@@ -574,7 +579,7 @@ fn exit_remarks(records: &[FaultRecord]) -> Vec<String> {
 }
 
 /// Returns one remark for each fault that was not healed, and one if faults were skipped.
-fn remarks(summary: &nemesis::Summary) -> Vec<String> {
+fn remarks(summary: &nemesis::ExecutionSummary) -> Vec<String> {
     let unhealed = summary.unhealed.iter();
     let unhealed = unhealed.map(|what| format!("not healed: {}", log_excerpt::one_line(what)));
     let left_out = (summary.left_out > 0).then(|| {
@@ -588,7 +593,7 @@ fn remarks(summary: &nemesis::Summary) -> Vec<String> {
 
 /// Returns one remark for each period in which the controller could not reach a node. Reboots are reported by their
 /// faults.
-fn gaps(prepared: &Prepared, clock: Clock) -> Vec<String> {
+fn gaps(prepared: &PreparedRun, clock: Clock) -> Vec<String> {
     let gaps = prepared.environment.iter().flat_map(|env| env.gaps());
     let at = |moment: Instant| clock.time_of(moment) as f64 / 1e9;
     gaps.filter(|gap| !gap.asked_for)

@@ -3,7 +3,7 @@
 use super::vagrant;
 use crate::exit::{Failure, Result};
 use crate::progress::Progress;
-use crate::spec::Spec;
+use crate::spec::TestSpec;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use testbed::Environment;
@@ -11,8 +11,11 @@ use testbed::doctor::EnvironmentKind;
 use testbed::remote::inventory::{self, Home, Login};
 use testbed::remote::requirements::Requirements;
 
+#[doc(hidden)]
+pub use crate::compat::run_machines::*;
+
 /// Validates the inventory and the presence of the agent without contacting any machine.
-pub fn check(kind: EnvironmentKind, spec: &Spec) -> Result<()> {
+pub(crate) fn validate(kind: EnvironmentKind, spec: &TestSpec) -> Result<()> {
     if !kind.is_remote() {
         return Ok(());
     }
@@ -25,7 +28,7 @@ pub fn check(kind: EnvironmentKind, spec: &Spec) -> Result<()> {
 }
 
 /// Returns the first `spec.nodes` machines of the inventory.
-fn logins(name: &str, spec: &Spec, note: &dyn Fn(&str)) -> Result<Vec<Login>> {
+fn logins(name: &str, spec: &TestSpec, note: &dyn Fn(&str)) -> Result<Vec<Login>> {
     let listed = all(name, spec.inventory.as_deref(), note)?;
     if listed.len() < spec.nodes {
         return Err(Failure::usage(format!(
@@ -64,20 +67,10 @@ fn agent() -> Result<PathBuf> {
     }
 }
 
-pub async fn open(
+/// Opens an environment on the machines, which must meet the requirements of the store.
+pub(crate) async fn connect(
     name: &str,
-    spec: &Spec,
-    dir: &Path,
-    binary: Option<&Path>,
-    progress: &Progress,
-) -> Result<Arc<dyn Environment>> {
-    open_for(name, spec, dir, binary, Requirements::default(), progress).await
-}
-
-/// Like [`open`], for a store with additional requirements on the machines.
-pub async fn open_for(
-    name: &str,
-    spec: &Spec,
+    spec: &TestSpec,
     dir: &Path,
     binary: Option<&Path>,
     required: Requirements,
@@ -126,15 +119,15 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("hosts.yaml");
         std::fs::write(&path, "hosts: [{host: a}, {host: b}, {host: c}]").unwrap();
-        let spec = |nodes| Spec {
+        let spec = |nodes| TestSpec {
             nodes,
             inventory: Some(path.clone()),
-            ..Spec::default()
+            ..TestSpec::default()
         };
         assert_eq!(logins("ssh", &spec(2), &|_| {}).unwrap().len(), 2);
         let error = logins("ssh", &spec(4), &|_| {}).unwrap_err().to_string();
         assert_eq!(error, "nodes: 4 are requested, but the inventory lists 3");
-        let error = logins("ssh", &Spec::default(), &|_| {})
+        let error = logins("ssh", &TestSpec::default(), &|_| {})
             .unwrap_err()
             .to_string();
         assert!(error.contains("--hosts"), "{error}");

@@ -1,7 +1,7 @@
 //! Runs a system's maintenance tasks, such as compaction: each once before the load, and then at its interval.
 
 use crate::progress::Progress;
-use crate::spec::Spec;
+use crate::spec::TestSpec;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,8 +20,8 @@ pub(crate) struct Maintenance<'a> {
 
 impl<'a> Maintenance<'a> {
     /// Collects the system's tasks if the spec enables `maintenance`, and none otherwise.
-    pub fn new(system: &'a dyn System, spec: &Spec, progress: &'a Progress) -> Self {
-        let tasks = match spec.upkeep {
+    pub fn new(system: &'a dyn System, spec: &TestSpec, progress: &'a Progress) -> Self {
+        let tasks = match spec.maintenance {
             Some(true) => system.upkeep(),
             _ => Vec::new(),
         };

@@ -48,10 +48,10 @@ pub mod workload;
 use crate::exit::{Failure, Result};
 use crate::interrupt::Interrupt;
 use crate::progress::Progress;
-use crate::spec::{files, stored::StoredSpec};
+use crate::spec::{files, stored::SavedSpec};
 use anyhow::Context;
 use evaluation::CheckedRun;
-use prepare::Prepared;
+use prepare::PreparedRun;
 use results::RunDir;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -69,8 +69,8 @@ const MAX_REMOTE_LOG_BYTES: u64 = 64 << 20;
 
 /// Runs one test. The caller has already created the run directory and printed its path, so that it can be found after
 /// any failure.
-pub async fn test(
-    prepared: Prepared,
+pub(crate) async fn execute(
+    prepared: PreparedRun,
     directory: RunDir,
     progress: &Progress,
     interrupt: &Interrupt,
@@ -142,24 +142,24 @@ pub async fn test(
 
     // Checking is CPU-bound and must not block the runtime's threads.
     let progress = progress.clone();
-    tokio::task::spawn_blocking(move || evaluation::check_run(directory, &spec, &progress))
+    tokio::task::spawn_blocking(move || evaluation::evaluate(directory, &spec, &progress))
         .await
         .map_err(|error| Failure::harness(format!("checking was aborted: {error}")))?
 }
 
 /// Stores the spec and the system's description before anything is started.
 async fn begin(
-    prepared: &Prepared,
+    prepared: &PreparedRun,
     directory: &RunDir,
     progress: &Progress,
-) -> Result<(StoredSpec, Arc<nemesis::ProcessJournal>)> {
+) -> Result<(SavedSpec, Arc<nemesis::ProcessJournal>)> {
     let mut stored = prepared.stored(directory)?;
     describe_machines(prepared, &mut stored).await;
     if let Some(description) = systems::registry::described(&prepared.spec.system)? {
         // The description is part of what was tested.
         let copy = directory.path().join("system.yaml");
         std::fs::write(copy, &description.text).context("keep the system's description")?;
-        stored.files = files::save(description, &prepared.spec, directory.path())?;
+        stored.files = files::copy_description(description, &prepared.spec, directory.path())?;
     }
     if let Some(scenario) = prepared.scenario() {
         episodes::adopt_scenario(&mut stored, &scenario, directory)?;
@@ -180,7 +180,7 @@ async fn begin(
 
 /// Records the machines' properties and clock offsets. It is called again at the end, when the clock estimates are
 /// better.
-async fn describe_machines(prepared: &Prepared, stored: &mut StoredSpec) {
+async fn describe_machines(prepared: &PreparedRun, stored: &mut SavedSpec) {
     let Some(environment) = &prepared.environment else {
         return;
     };
@@ -195,7 +195,7 @@ async fn describe_machines(prepared: &Prepared, stored: &mut StoredSpec) {
 }
 
 async fn deploy(
-    prepared: &Prepared,
+    prepared: &PreparedRun,
     processes: &nemesis::ProcessJournal,
     progress: &Progress,
 ) -> Result<()> {
@@ -224,7 +224,7 @@ async fn deploy(
 
 /// Copies the servers' logs into the run directory, unless they were written there. A missing log does not fail the
 /// run; one message is returned for each.
-async fn collect(prepared: &Prepared, directory: &RunDir) -> Vec<String> {
+async fn collect(prepared: &PreparedRun, directory: &RunDir) -> Vec<String> {
     let mut missing = Vec::new();
     for node in prepared.environment.iter().flat_map(|env| env.nodes()) {
         let servers = prepared.system.servers();
@@ -261,7 +261,7 @@ async fn download_log(node: &dyn Node, file: &Path, directory: &RunDir) -> anyho
 }
 
 /// Returns the size of the largest node directory, or `None` if there are no nodes or one cannot be inspected.
-async fn data_bytes(prepared: &Prepared) -> Option<u64> {
+async fn data_bytes(prepared: &PreparedRun) -> Option<u64> {
     let mut largest = None;
     for node in prepared.environment.as_ref()?.nodes() {
         largest = largest.max(Some(node.bytes(node.dir()).await.ok()?));

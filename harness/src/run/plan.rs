@@ -1,9 +1,9 @@
 //! Chooses the seed of a run and builds its fault plan.
 
 use crate::exit::{Failure, Result};
-use crate::spec::{Span, Spec};
+use crate::spec::{Span, TestSpec};
 use nemesis::schedule::Schedule;
-use nemesis::{Kind, Plan};
+use nemesis::{FaultPlan, Kind};
 use std::time::Duration;
 use systems::System;
 
@@ -12,14 +12,14 @@ pub(super) const OTHER_FAULTS_TIME: Span = Span(Duration::from_secs(120));
 
 /// Returns the plan of an exploration's round: its length, and the faults to mix in.
 pub(super) fn other_faults(
-    spec: &Spec,
+    spec: &TestSpec,
     kinds: &[Kind],
     seed: u64,
     system: &dyn System,
-) -> Result<Plan> {
-    let time = Span(OTHER_FAULTS_TIME.0 * spec.stretch.unwrap_or(1));
+) -> Result<FaultPlan> {
+    let time = Span(OTHER_FAULTS_TIME.0 * spec.fault_time_scale.unwrap_or(1));
     let mut plan = plan_for(
-        &Spec {
+        &TestSpec {
             time,
             ..spec.clone()
         },
@@ -31,14 +31,14 @@ pub(super) fn other_faults(
     Ok(plan)
 }
 
-/// Like [`plan`], but adapts the generated faults to the system.
+/// Like [`fault_plan`], but adapts the generated faults to the system.
 pub(crate) fn plan_for(
-    spec: &Spec,
+    spec: &TestSpec,
     kinds: &[Kind],
     seed: u64,
     system: &dyn System,
-) -> Result<Plan> {
-    let mut plan = plan(spec, kinds, seed)?;
+) -> Result<FaultPlan> {
+    let mut plan = fault_plan(spec, kinds, seed)?;
     if spec.schedule.is_empty() {
         plan.adapt(system);
     }
@@ -47,17 +47,17 @@ pub(crate) fn plan_for(
 
 /// Returns the fault plan: the spec's schedule, or else one generated from the seed. Rejects a plan that cannot be
 /// followed.
-pub fn plan(spec: &Spec, kinds: &[Kind], seed: u64) -> Result<Plan> {
+pub(crate) fn fault_plan(spec: &TestSpec, kinds: &[Kind], seed: u64) -> Result<FaultPlan> {
     if !spec.schedule.is_empty() {
-        let mut plan = Plan::from_faults(seed, spec.nodes, spec.time.0, &spec.schedule);
+        let mut plan = FaultPlan::from_faults(seed, spec.nodes, spec.time.0, &spec.schedule);
         plan.check()
             .map_err(|error| Failure::usage(format!("schedule: {error}")))?;
         plan.normalize();
         return Ok(plan);
     }
-    let scale = spec.stretch.unwrap_or(1).max(1);
+    let scale = spec.fault_time_scale.unwrap_or(1).max(1);
     let schedule = Schedule::new(spec.nodes, spec.time.0 / scale, kinds);
-    let mut plan = schedule.plan(seed).map_err(|error| match scale {
+    let mut plan = schedule.generate(seed).map_err(|error| match scale {
         1 => Failure::usage(format!("nemesis: {error}")),
         _ => Failure::usage(format!(
             "nemesis: with the time divided by `fault_time_scale` ({scale}), {error}"
@@ -65,13 +65,9 @@ pub fn plan(spec: &Spec, kinds: &[Kind], seed: u64) -> Result<Plan> {
     })?;
     plan.duration_ms = spec.time.millis();
     for fault in &mut plan.faults {
-        for ms in [
-            &mut fault.start_ms,
-            &mut fault.duration_ms,
-            &mut fault.pause_ms,
-        ] {
-            *ms *= u64::from(scale);
-        }
+        fault.start_ms *= u64::from(scale);
+        fault.duration_ms *= u64::from(scale);
+        fault.pause_ms *= u64::from(scale);
     }
     if spec.upgrade_once {
         plan.upgrade_once();

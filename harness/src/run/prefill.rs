@@ -3,10 +3,9 @@
 //! A store with a few keys recovers instantly from anything. Full and incremental snapshots differ only if most of the
 //! state is unchanged during the run. These writes are neither recorded nor checked.
 
-use super::prepare::Prepared;
 use crate::exit::Result;
 use crate::progress::Progress;
-use crate::spec::{Span, Spec};
+use crate::spec::{Span, TestSpec};
 use checker::{Key, Op, Outcome, Value};
 use futures::future::try_join_all;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -35,7 +34,7 @@ const TYPICAL_RATE: f64 = 4_000.0;
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Estimates the duration of a spec's prefill and overwrites.
-pub(crate) fn expected_time(spec: &Spec) -> Duration {
+pub(crate) fn expected_time(spec: &TestSpec) -> Duration {
     let described = systems::registry::described(&spec.system).ok().flatten();
     let rate = match described.map(|description| description.server.late_after) {
         // A typical response takes about a tenth of `slow-response-threshold`.
@@ -48,17 +47,12 @@ pub(crate) fn expected_time(spec: &Spec) -> Duration {
 }
 
 /// Writes about `bytes` bytes, followed by the spec's overwrites. Returns an explanation if less was written.
-pub async fn run(prepared: &Prepared, bytes: u64) -> Result<Option<String>> {
-    run_with_progress(prepared, bytes, &Progress::new(true)).await
-}
-
-/// Like [`run`], with a progress display.
-pub async fn run_with_progress(
-    prepared: &Prepared,
+pub(crate) async fn fill(
+    system: &dyn System,
+    spec: &TestSpec,
     bytes: u64,
     progress: &Progress,
 ) -> Result<Option<String>> {
-    let (system, spec) = (prepared.system.as_ref(), &prepared.spec);
     if let Some(why) = why_no_texts(spec, system) {
         return Ok(Some(format!("skipped, because {why}")));
     }
@@ -68,7 +62,7 @@ pub async fn run_with_progress(
     let written = writes
         .make_shown(
             system,
-            &prepared.nodes(),
+            &Vec::from_iter((1..=spec.nodes).map(NodeId::numbered)),
             Instant::now() + time_limit.max(10 * expected_time(spec)),
             progress,
         )
@@ -81,7 +75,7 @@ pub(crate) fn takes_texts(system: &dyn System) -> bool {
 }
 
 /// Returns why there can be no prefill and no background writes, if that is so.
-pub(crate) fn why_no_texts(spec: &Spec, system: &dyn System) -> Option<String> {
+pub(crate) fn why_no_texts(spec: &TestSpec, system: &dyn System) -> Option<String> {
     if takes_texts(system) {
         return None;
     }

@@ -4,12 +4,12 @@ use super::program::Binary;
 use super::{crash_points, filesystem, machines, prefill, workload};
 use crate::exit::{Failure, Result};
 use crate::progress::Progress;
-use crate::spec::Spec;
+use crate::spec::TestSpec;
 use crate::watch::requests::Requests;
 use futures::future::try_join_all;
 use nemesis::explore::Explorer;
 use nemesis::scenario::{LoadControl, Scenario};
-use nemesis::{Clock, Context, Kind, Plan, ProcessJournal};
+use nemesis::{Clock, Context, FaultPlan, Kind, ProcessJournal};
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
@@ -18,35 +18,36 @@ use testbed::doctor::Choice;
 use testbed::{Environment, NodeId, environments};
 use workloads::Workload;
 
-pub(crate) use super::plan::plan_for;
-pub use super::plan::{fresh_seed, plan};
-pub use super::validation::{ValidatedSpec, check, requested_environment};
-pub(crate) use super::validation::{check_explorable, set_planning};
+pub use super::plan::fresh_seed;
+pub(crate) use super::plan::{fault_plan, plan_for};
+pub(crate) use super::validation::{
+    ValidatedTest, check_explorable, requested_environment_kind, set_planning, validate,
+};
 
 #[doc(hidden)]
 pub use crate::compat::run_prepare::*;
 
 /// A run that is ready to start.
-pub struct Prepared {
-    pub spec: Spec,
+pub(crate) struct PreparedRun {
+    pub spec: TestSpec,
     pub seed: u64,
     pub system: Arc<dyn System>,
     pub workload: Box<dyn Workload>,
-    pub plan: Plan,
+    pub plan: FaultPlan,
     /// The requests that probes send, if the system supports any.
     pub probes: Option<Requests>,
     /// Absent for a system without servers.
     pub environment: Option<Arc<dyn Environment>>,
     pub choice: Choice,
-    pub(super) binary: Binary,
+    pub binary: Binary,
     /// For each default fault that is unavailable, the reason.
-    pub(super) missing: Vec<String>,
+    pub missing: Vec<String>,
     /// Present if the run is a round of an exploration, or repeats a scenario. `plan` then has only the faults that are
     /// mixed in.
-    pub(super) explorer: Option<Arc<Explorer>>,
+    pub explorer: Option<Arc<Explorer>>,
 }
 
-impl ValidatedSpec {
+impl ValidatedTest {
     /// Creates the environment `name` in `dir`, without the disks and clocks that faults need.
     pub(crate) async fn open_environment(
         &self,
@@ -72,7 +73,7 @@ impl ValidatedSpec {
         choice: Choice,
         dir: &Path,
         progress: &Progress,
-    ) -> Result<Prepared> {
+    ) -> Result<PreparedRun> {
         let (mut kinds, missing) = self.faults_in(&choice.name)?;
         let scenario = self.scenario();
         if let Some(scenario) = &scenario {
@@ -84,7 +85,7 @@ impl ValidatedSpec {
                 "skipping a fault that is unavailable here: {fault}"
             ));
         }
-        let ValidatedSpec {
+        let ValidatedTest {
             mut spec,
             system,
             binary,
@@ -98,7 +99,9 @@ impl ValidatedSpec {
                 spec.min_ops
             ));
         }
-        for change in Plan::from_faults(seed, spec.nodes, spec.time.0, &spec.schedule).normalize() {
+        for change in
+            FaultPlan::from_faults(seed, spec.nodes, spec.time.0, &spec.schedule).normalize()
+        {
             progress.note(&change);
         }
         if let Some(warning) = filesystem::unused(&spec, &kinds).filter(|_| scenario.is_none()) {
@@ -110,7 +113,7 @@ impl ValidatedSpec {
             progress.note(&format!("background: skipped, because {why}"));
         }
         let plan = match explorer {
-            Some(_) if scenario.is_some() => Plan::quiet(seed, spec.nodes, spec.time.0),
+            Some(_) if scenario.is_some() => FaultPlan::quiet(seed, spec.nodes, spec.time.0),
             Some(_) => super::plan::other_faults(&spec, &kinds, seed, system.as_ref())?,
             None => plan_for(&spec, &kinds, seed, system.as_ref())?,
         };
@@ -138,7 +141,7 @@ impl ValidatedSpec {
             }
             return Err(Failure::usage(error));
         }
-        Ok(Prepared {
+        Ok(PreparedRun {
             spec,
             seed,
             system,
@@ -156,14 +159,14 @@ impl ValidatedSpec {
 
 async fn open_environment(
     name: &str,
-    spec: &Spec,
+    spec: &TestSpec,
     system: &dyn System,
     binary: &Binary,
     dir: &Path,
     progress: &Progress,
 ) -> Result<Arc<dyn Environment>> {
     if environments::by_name(name).is_some_and(|known| known.elsewhere) {
-        machines::open_for(
+        machines::connect(
             name,
             spec,
             dir,
@@ -182,7 +185,7 @@ async fn provision(
     environment: &dyn Environment,
     system: &dyn System,
     kinds: &[Kind],
-    spec: &Spec,
+    spec: &TestSpec,
 ) -> nemesis::Result<()> {
     nemesis::check(kinds, environment, system)?;
     let nodes = environment.nodes();
@@ -208,7 +211,7 @@ async fn provision(
     Ok(())
 }
 
-impl Prepared {
+impl PreparedRun {
     /// Returns the scenario that the run repeats.
     pub(super) fn scenario(&self) -> Option<Scenario> {
         self.explorer.as_ref()?.repeated_scenario()
@@ -244,32 +247,40 @@ impl Prepared {
     }
 
     pub fn environment_name(&self) -> &str {
-        self.environment
-            .as_ref()
-            .map_or("no environment", |environment| environment.name())
+        environment_name(self.environment.as_deref())
     }
 
     /// Returns the environment's name if its nodes are remote machines.
     pub fn remote_environment(&self) -> Option<&str> {
-        let known = environments::by_name(self.environment_name())?;
-        known.elsewhere.then_some(known.name)
+        remote_environment(self.environment.as_deref())
     }
 
     /// Stops all processes and removes the environment. This is idempotent.
     pub async fn teardown(&self) -> Result<()> {
-        let Some(environment) = &self.environment else {
-            return Ok(());
-        };
-        let teardown_result = environment.teardown().await;
-        if let Some(directory) = environment.client_folder() {
-            let nodes = self
-                .nodes()
-                .into_iter()
-                .map(|node| directory.join(node.as_str()));
-            for directory in nodes.chain([directory.to_owned()]) {
-                testbed::container::clean_up(&directory)?;
-            }
-        }
-        Ok(teardown_result?)
+        teardown(self.environment.as_deref(), self.spec.nodes).await
     }
+}
+
+pub(crate) fn environment_name(environment: Option<&dyn Environment>) -> &str {
+    environment.map_or("no environment", Environment::name)
+}
+
+pub(crate) fn remote_environment(environment: Option<&dyn Environment>) -> Option<&'static str> {
+    let known = environments::by_name(environment_name(environment))?;
+    known.elsewhere.then_some(known.name)
+}
+
+/// Stops all processes of an environment with this many nodes, and removes it.
+pub(crate) async fn teardown(environment: Option<&dyn Environment>, nodes: usize) -> Result<()> {
+    let Some(environment) = environment else {
+        return Ok(());
+    };
+    let teardown_result = environment.teardown().await;
+    if let Some(directory) = environment.client_folder() {
+        let nodes = (1..=nodes).map(|number| directory.join(NodeId::numbered(number).as_str()));
+        for directory in nodes.chain([directory.to_owned()]) {
+            testbed::container::clean_up(&directory)?;
+        }
+    }
+    Ok(teardown_result?)
 }

@@ -1,7 +1,7 @@
 //! Identifies the server program, so that every verdict and measurement can be attributed to a build.
 
 use crate::exit::{At as _, Failure, Result};
-use crate::spec::Spec;
+use crate::spec::TestSpec;
 use results::Program;
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
@@ -58,7 +58,7 @@ pub fn sources(path: &Path) -> Option<String> {
 
 /// The server program.
 #[derive(Clone)]
-pub(super) enum Binary {
+pub(crate) enum Binary {
     /// `shakedown` itself, which contains strata.
     BuiltIn,
     /// The `strata` next to `shakedown`. Remote machines get this one, because it is a tenth of the size.
@@ -77,7 +77,7 @@ impl Binary {
     }
 
     /// Identifies the server program, if the system has one.
-    pub fn program(&self, spec: &Spec, system: &dyn System) -> Result<Option<Program>> {
+    pub fn program(&self, spec: &TestSpec, system: &dyn System) -> Result<Option<Program>> {
         let described = systems::registry::described(&spec.system)?;
         let mut program = match self.path().or(system.program()) {
             _ if system.servers().is_none() => return Ok(None),

@@ -1,14 +1,14 @@
 //! Builds the metadata that is stored before a run starts.
 
-use super::prepare::Prepared;
+use super::prepare::PreparedRun;
 use super::program::{self, Binary};
 use super::recovery::integrity;
 use super::{machine, server_checks, upgrade, workload};
 use crate::exit::Result;
-use crate::spec::Spec;
-use crate::spec::stored::{BOOTS, SOURCES, StoredSpec};
+use crate::spec::TestSpec;
+use crate::spec::stored::{BOOTS, SOURCES, SavedSpec};
 use itertools::Itertools;
-use nemesis::{Kind, Plan};
+use nemesis::{FaultPlan, Kind};
 use results::{Marks, Method, Run, RunDir};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -17,10 +17,10 @@ use testbed::NodeId;
 /// The beginning of the sentence that lists the kinds of fault which a plan lacks.
 pub(super) const NONE_PLANNED: &str = "Faults: none of these was planned";
 
-impl Prepared {
+impl PreparedRun {
     /// Returns the contents of `spec.yaml`.
-    pub fn stored(&self, directory: &RunDir) -> Result<StoredSpec> {
-        let spec = Spec {
+    pub fn stored(&self, directory: &RunDir) -> Result<SavedSpec> {
+        let spec = TestSpec {
             seed: Some(self.seed),
             ..self.spec.clone()
         };
@@ -89,7 +89,7 @@ impl Prepared {
             ..Method::default()
         };
         let argv = std::env::args().collect();
-        Ok(StoredSpec {
+        Ok(SavedSpec {
             spec,
             argv,
             started_in: std::env::current_dir()
@@ -107,7 +107,7 @@ impl Prepared {
 }
 
 /// Returns sentences that list the kinds of fault missing from a plan, and why some are unavailable.
-pub(super) fn left_out(plan: &Plan, missing: &[String]) -> Vec<String> {
+pub(super) fn left_out(plan: &FaultPlan, missing: &[String]) -> Vec<String> {
     let planned = plan.kinds();
     let kinds = Kind::ALL.iter().filter(|kind| !planned.contains(kind));
     let names = kinds.map(|kind| kind.name()).join(", ");

@@ -4,7 +4,7 @@
 //! a run can be checked again later.
 
 use super::disk_stops::{self, DiskStops};
-use super::prepare::Prepared;
+use super::prepare::PreparedRun;
 use super::recovery::events::{self, Event, EventKind};
 use super::recovery::integrity;
 use super::server_logs::ServerLogs;
@@ -47,7 +47,7 @@ const LOG_SEARCH_PAUSE_FACTOR: u32 = 20;
 /// Records the servers that exited after the nemesis stopped supervising them, so that they are checked like other
 /// exits. Returns a remark for each server that could not be inspected.
 pub async fn record_late_exits(
-    prepared: &Prepared,
+    prepared: &PreparedRun,
     directory: &RunDir,
     time: u64,
 ) -> Result<Vec<String>> {

@@ -5,7 +5,7 @@
 //! nor recorded.
 
 use super::faults::ActiveFaults;
-use super::prepare::Prepared;
+use super::prepare::PreparedRun;
 use super::recovering::Recovering;
 use crate::spec::load::{LoadRule, RECOVERING};
 use crate::watch::recent::Recent;
@@ -50,7 +50,7 @@ pub struct ServerLoad {
 impl ServerLoad {
     /// Returns the run's workload generator, wrapped to follow the spec's rules if there are any.
     pub fn wrap(
-        prepared: &Prepared,
+        prepared: &PreparedRun,
         active: &ActiveFaults,
         recent: &Recent,
         recovering: &Recovering,

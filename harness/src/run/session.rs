@@ -1,14 +1,14 @@
 //! The setup that a sequence of runs shares: the choice of environment, progress display and signal handling.
 //!
-//! Every command that runs tests ([`test`](super::test()) itself, sweeps, suites, comparisons, shrinking) uses a
+//! Every command that runs tests (`test` itself, sweeps, suites, comparisons, shrinking) uses a
 //! session, so that they all choose the environment and handle interrupts in the same way.
 
 use super::evaluation::CheckedRun;
-use super::prepare::{self, ValidatedSpec};
+use super::prepare::{self, ValidatedTest};
 use crate::exit::{At as _, Failure, Result};
 use crate::interrupt::Interrupt;
 use crate::progress::Progress;
-use crate::spec::Spec;
+use crate::spec::TestSpec;
 use nemesis::explore::Explorer;
 use results::RunDir;
 use results::dir_lock::DirLock;
@@ -34,9 +34,9 @@ pub struct Session {
 
 /// Chooses the environment for `checked`, and rejects one that is unavailable on this machine. `--plan` calls this too,
 /// so that it is validated like a run.
-pub fn choose(checked: &ValidatedSpec) -> Result<Choice> {
+pub(crate) fn choose_environment(checked: &ValidatedTest) -> Result<Choice> {
     if checked.system.servers().is_some() {
-        doctor::choose(prepare::requested_environment(&checked.spec)?).map_err(Failure::usage)
+        doctor::choose(prepare::requested_environment_kind(&checked.spec)?).map_err(Failure::usage)
     } else {
         Ok(Choice {
             name: "none".into(),
@@ -49,12 +49,12 @@ pub fn choose(checked: &ValidatedSpec) -> Result<Choice> {
 ///
 /// This must be called before any thread is started. For network namespaces, the program re-executes itself inside them
 /// and reaches this call again; the outer call then returns the inner process's exit code.
-pub fn within(
-    checked: &ValidatedSpec,
+pub(crate) fn with_session(
+    checked: &ValidatedTest,
     quiet: bool,
     work: impl AsyncFnOnce(&Session) -> Result<u8>,
 ) -> Result<u8> {
-    let choice = match enter_environment(checked)? {
+    let choice = match enter(checked)? {
         EnvironmentEntry::Here(choice) => choice,
         EnvironmentEntry::Done(code) => return Ok(code),
     };
@@ -73,9 +73,9 @@ pub enum EnvironmentEntry {
     Done(u8),
 }
 
-/// Chooses the environment and enters it. This is the first step of [`within`].
-pub fn enter_environment(checked: &ValidatedSpec) -> Result<EnvironmentEntry> {
-    let choice = choose(checked)?;
+/// Chooses the environment and enters it. This is the first step of [`with_session`].
+pub(crate) fn enter(checked: &ValidatedTest) -> Result<EnvironmentEntry> {
+    let choice = choose_environment(checked)?;
     if choice.name == "netns"
         && let Entered::Done(code) = netns::enter()?
     {
@@ -147,7 +147,7 @@ impl Session {
     /// Like [`Self::run_with`], but other runs may take place meanwhile if [`Self::can_isolate`].
     pub(crate) async fn run_beside(
         &self,
-        spec: Spec,
+        spec: TestSpec,
         seed: u64,
         binary: Option<PathBuf>,
         runs: PathBuf,
@@ -182,9 +182,9 @@ impl Session {
     }
 
     /// Runs and checks one test in a new directory under `runs`. `binary` overrides the server program.
-    pub async fn run(
+    pub(crate) async fn execute(
         &self,
-        spec: Spec,
+        spec: TestSpec,
         seed: u64,
         binary: Option<PathBuf>,
         runs: &Path,
@@ -193,11 +193,11 @@ impl Session {
             .await
     }
 
-    /// Like [`Self::run`], with its own progress. With an explorer, the run is a round of its search, or repeats
+    /// Like [`Self::execute`], with its own progress. With an explorer, the run is a round of its search, or repeats
     /// the spec's scenario with it.
     pub(crate) async fn run_with(
         &self,
-        spec: Spec,
+        spec: TestSpec,
         seed: u64,
         binary: Option<PathBuf>,
         runs: &Path,
@@ -208,7 +208,7 @@ impl Session {
         let mut checked = if explorer.is_some() && spec.scenario_entry().is_none() {
             prepare::check_explorable(spec, binary)?
         } else {
-            prepare::check(spec, binary)?
+            prepare::validate(spec, binary)?
         };
         checked.explorer = explorer.or(checked.explorer);
         let directory = RunDir::create(runs, &checked.spec.name, seed)?;
@@ -227,6 +227,6 @@ impl Session {
         let prepared = checked
             .prepare(seed, self.choice.clone(), &nodes, progress)
             .await?;
-        super::test(prepared, directory, progress, &self.interrupt).await
+        super::execute(prepared, directory, progress, &self.interrupt).await
     }
 }

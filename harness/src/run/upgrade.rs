@@ -4,11 +4,11 @@
 //! for every pair of releases, so it must not be reported as a violation.
 
 use super::prefill::{self, Writes};
-use super::prepare::Prepared;
+use super::prepare::PreparedRun;
 use crate::exit::{Failure, Result};
 use crate::interrupt::Interrupt;
 use crate::progress::Progress;
-use crate::spec::Spec;
+use crate::spec::TestSpec;
 use nemesis::kill::Kill;
 use nemesis::upgrade::{Direction, Upgrade};
 use nemesis::{Clock, Context, FaultTarget, Kind, Nemesis, ProcessJournal, Target};
@@ -25,10 +25,10 @@ const ROLLBACK_DELAY: Duration = Duration::from_secs(6);
 
 /// Adds the fault `upgrade` if the spec has `upgrade_to`. It replaces the default faults, and joins explicitly chosen
 /// ones.
-pub fn add_fault(spec: &mut Spec) {
+pub fn add_fault(spec: &mut TestSpec) {
     let name = Kind::Upgrade.to_string();
     if spec.upgrade_to.is_some() && !spec.nemesis.contains(&name) {
-        if spec.nemesis == Spec::default().nemesis {
+        if spec.nemesis == TestSpec::default().nemesis {
             spec.nemesis.clear();
         }
         spec.nemesis.push(name);
@@ -36,7 +36,7 @@ pub fn add_fault(spec: &mut Spec) {
 }
 
 /// Registers the new release with the system, if the spec has one.
-pub fn offer(spec: &Spec, system: &dyn System) -> Result<()> {
+pub fn offer(spec: &TestSpec, system: &dyn System) -> Result<()> {
     let Some(directory) = &spec.upgrade_to else {
         return Ok(());
     };
@@ -70,7 +70,7 @@ pub fn described(system: &dyn System) -> Option<(String, String)> {
 
 /// Performs the planned upgrade and rollback on the deployed cluster without load, and then wipes the cluster.
 pub async fn rehearse(
-    prepared: &Prepared,
+    prepared: &PreparedRun,
     processes: &Arc<ProcessJournal>,
     progress: &Progress,
     interrupt: &Interrupt,

@@ -1,11 +1,11 @@
 //! Validates a spec against its system and environment before anything is started.
 
-use super::plan::{OTHER_FAULTS_TIME, plan};
+use super::plan::{OTHER_FAULTS_TIME, fault_plan};
 use super::program::{self, Binary};
 use super::{crash_points, filesystem, machines, upgrade, workload};
 use crate::exit::{Failure, Result};
-use crate::spec::repeat::Repeat;
-use crate::spec::{Setting, Size, Span, Spec};
+use crate::spec::repeat::RepeatedRun;
+use crate::spec::{Setting, Size, Span, TestSpec};
 use itertools::Itertools;
 use nemesis::explore::Explorer;
 use nemesis::scenario::Scenario;
@@ -29,54 +29,55 @@ const MIN_PROGRAM_PROBE_INTERVAL: Span = Span(Duration::from_millis(100));
 const MAX_LAG_SECONDS: u64 = 25;
 
 /// A spec that has been validated as far as possible without side effects.
-pub struct ValidatedSpec {
-    pub spec: Spec,
+#[derive(Clone)]
+pub(crate) struct ValidatedTest {
+    pub spec: TestSpec,
     pub system: Arc<dyn System>,
     pub kinds: Vec<Kind>,
     /// Whether the user chose no faults, so that the run uses those default faults that are available.
-    uses_default_faults: bool,
+    pub uses_default_faults: bool,
     /// For each default fault that is unavailable, the reason.
-    missing: Vec<String>,
-    pub(super) binary: Binary,
+    pub missing: Vec<String>,
+    pub binary: Binary,
     /// Present if the run is a round of an exploration, or repeats a scenario.
-    pub(super) explorer: Option<Arc<Explorer>>,
+    pub explorer: Option<Arc<Explorer>>,
 }
 
 static IS_PLANNING: AtomicBool = AtomicBool::new(false);
 
-/// Declares whether this process's command only prints a plan. [`check`] then pulls no image.
+/// Declares whether this process's command only prints a plan. [`validate`] then pulls no image.
 pub(crate) fn set_planning(is_planning: bool) {
     IS_PLANNING.store(is_planning, Ordering::Relaxed);
 }
 
-/// Like [`check`], for the rounds of an exploration.
-pub(crate) fn check_explorable(spec: Spec, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
+/// Like [`validate`], for the rounds of an exploration.
+pub(crate) fn check_explorable(spec: TestSpec, binary: Option<PathBuf>) -> Result<ValidatedTest> {
     // Rounds add the available default faults themselves. Explicitly chosen faults are planned independently of the
     // round's length.
-    let nemesis = if spec.nemesis == Spec::default().nemesis {
+    let nemesis = if spec.nemesis == TestSpec::default().nemesis {
         Vec::new()
     } else {
         spec.nemesis
     };
     let time = spec.time;
-    let mut checked = check(
-        Spec {
+    let mut checked = validate(
+        TestSpec {
             nemesis,
             time: OTHER_FAULTS_TIME,
-            stretch: None,
+            fault_time_scale: None,
             ..spec
         },
         binary,
     )?;
-    (checked.spec.time, checked.spec.stretch) = (time, spec.stretch);
+    (checked.spec.time, checked.spec.fault_time_scale) = (time, spec.fault_time_scale);
     if checked.system.servers().is_none() {
         return Err(Failure::usage(format!(
             "system {} has no servers to explore",
             checked.spec.system
         )));
     }
-    let mut capabilities = capabilities(&checked.spec, requested_environment(&checked.spec)?);
-    let environment = super::session::choose(&checked)?;
+    let mut capabilities = capabilities(&checked.spec, requested_environment_kind(&checked.spec)?);
+    let environment = super::session::choose_environment(&checked)?;
     if environment.name == "loopback" {
         capabilities.no_disks.get_or_insert(format!(
             "the environment is loopback ({}), and {NO_DISKS}",
@@ -93,9 +94,9 @@ pub(crate) fn check_explorable(spec: Spec, binary: Option<PathBuf>) -> Result<Va
 
 /// Validates everything that can be validated without side effects. Both runs and `--plan` call this, so they reject
 /// the same specs.
-pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
+pub(crate) fn validate(mut spec: TestSpec, binary: Option<PathBuf>) -> Result<ValidatedTest> {
     upgrade::add_fault(&mut spec);
-    let environment_kind = requested_environment(&spec)?;
+    let environment_kind = requested_environment_kind(&spec)?;
     let described = systems::registry::described(&spec.system).map_err(Failure::usage)?;
     let scenario = spec.scenario()?;
     let mut kinds: Vec<Kind> = match spec.schedule.as_slice() {
@@ -120,7 +121,7 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
         }
         None => Binary::BuiltIn,
     };
-    let with_settings = |spec: &Spec| {
+    let with_settings = |spec: &TestSpec| {
         let options = systems::registry::Options {
             binary: binary.path().map(Path::to_owned),
             settings: spec.system_settings(),
@@ -154,7 +155,7 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
     upgrade::offer(&spec, system.as_ref())?;
     let default_workloads = workload::defaults_for(system.as_ref());
     if described.is_some()
-        && spec.workloads == Spec::default().workloads
+        && spec.workloads == TestSpec::default().workloads
         && !default_workloads.is_empty()
     {
         spec.workloads = default_workloads;
@@ -180,7 +181,7 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
     }
     // Maelstrom programs keep all state in memory, and most send all of it to each other.
     if described.is_some_and(|description| description.maelstrom.is_some())
-        && spec.prefill == Spec::default().prefill
+        && spec.prefill == TestSpec::default().prefill
     {
         spec.prefill = Size(0);
     }
@@ -212,8 +213,9 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
             "nemesis: cannot run the scenario `{name}`: {why}"
         )));
     }
-    let uses_default_faults =
-        described.is_some() && spec.schedule.is_empty() && spec.nemesis == Spec::default().nemesis;
+    let uses_default_faults = described.is_some()
+        && spec.schedule.is_empty()
+        && spec.nemesis == TestSpec::default().nemesis;
     let mut missing = Vec::new();
     if uses_default_faults {
         (kinds, missing) = nemesis::available(&kinds, &capabilities, system.as_ref());
@@ -233,16 +235,16 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
     if let Some(backups) = super::backups::wanted(&spec, &kinds, system.as_ref()) {
         backups.check_installed().map_err(Failure::usage)?;
     }
-    plan(&spec, &kinds, 0)?;
-    nemesis::check_schedule(&spec.schedule, system.as_ref())
+    fault_plan(&spec, &kinds, 0)?;
+    nemesis::check_faults(&spec.schedule, system.as_ref())
         .map_err(|error| Failure::usage(format!("schedule: {error}")))?;
     filesystem::check(&spec, system.as_ref())?;
     crash_points::check(&spec, &capabilities)?;
     check_scheduled_settings(&spec, with_settings)?;
     if system.servers().is_some() {
-        machines::check(environment_kind, &spec)?;
+        machines::validate(environment_kind, &spec)?;
     }
-    Ok(ValidatedSpec {
+    Ok(ValidatedTest {
         spec,
         system,
         kinds,
@@ -255,8 +257,8 @@ pub fn check(mut spec: Spec, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
 
 /// Validates the settings that scheduled faults change, by applying them in order to systems that are never started.
 fn check_scheduled_settings(
-    spec: &Spec,
-    system: impl Fn(&Spec) -> Result<Arc<dyn System>>,
+    spec: &TestSpec,
+    system: impl Fn(&TestSpec) -> Result<Arc<dyn System>>,
 ) -> Result<()> {
     let mut updated_spec = spec.clone();
     for (number, fault) in (1..)
@@ -281,7 +283,7 @@ fn check_scheduled_settings(
 }
 
 /// Returns an explanation if the write rate is too low for `lag` to leave a follower behind the start of the log.
-fn why_lag_is_unavailable(spec: &Spec, system: &dyn System) -> Option<String> {
+fn why_lag_is_unavailable(spec: &TestSpec, system: &dyn System) -> Option<String> {
     let retained = system.monitor()?.entries_kept()?;
     // About half of the operations write.
     let writes = spec.rate / 2 + spec.background.as_ref().map_or(0, |writes| writes.rate);
@@ -295,7 +297,7 @@ fn why_lag_is_unavailable(spec: &Spec, system: &dyn System) -> Option<String> {
 }
 
 /// Returns the environment's support for faults, as far as it is known before the environment is created.
-fn capabilities(spec: &Spec, environment_kind: EnvironmentKind) -> Capabilities {
+fn capabilities(spec: &TestSpec, environment_kind: EnvironmentKind) -> Capabilities {
     Capabilities {
         name: spec.env.clone(),
         nodes: spec.nodes,
@@ -319,7 +321,7 @@ fn capabilities(spec: &Spec, environment_kind: EnvironmentKind) -> Capabilities 
 }
 
 /// Parses the environment that the spec requests.
-pub fn requested_environment(spec: &Spec) -> Result<EnvironmentKind> {
+pub(crate) fn requested_environment_kind(spec: &TestSpec) -> Result<EnvironmentKind> {
     spec.env
         .parse()
         .map_err(|error| Failure::usage(format!("env: {error}")))
@@ -337,7 +339,7 @@ fn kind(name: &str) -> Result<Kind> {
     })
 }
 
-impl ValidatedSpec {
+impl ValidatedTest {
     /// Returns the scenario that the run repeats.
     pub(crate) fn scenario(&self) -> Option<Scenario> {
         self.explorer.as_ref()?.repeated_scenario()
@@ -356,7 +358,7 @@ impl ValidatedSpec {
         }
         let capabilities = Capabilities {
             name: environment.to_owned(),
-            ..capabilities(&self.spec, requested_environment(&self.spec)?)
+            ..capabilities(&self.spec, requested_environment_kind(&self.spec)?)
         };
         let (supported, unsupported) =
             nemesis::available(&kinds, &capabilities, self.system.as_ref());
@@ -368,7 +370,7 @@ impl ValidatedSpec {
     pub(crate) fn available(&self, kinds: &[Kind], environment: &str) -> Result<Vec<Kind>> {
         let capabilities = Capabilities {
             name: environment.to_owned(),
-            ..capabilities(&self.spec, requested_environment(&self.spec)?)
+            ..capabilities(&self.spec, requested_environment_kind(&self.spec)?)
         };
         Ok(nemesis::available(kinds, &capabilities, self.system.as_ref()).0)
     }
@@ -388,7 +390,7 @@ impl ValidatedSpec {
     pub fn print_differences(&self, path: &Path) {
         if path.is_file()
             && let Ok(text) = crate::spec::settings(path)
-            && let Some(repeat) = Repeat::load(&text, path)
+            && let Some(repeat) = RepeatedRun::load(&text, path)
         {
             let program = self.program().ok().flatten();
             for difference in repeat.differences(&self.spec, self.system.as_ref(), program) {

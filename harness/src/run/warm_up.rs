@@ -3,7 +3,7 @@
 //! Otherwise the first seconds, in which the programs start and the store initializes lazily, would be counted as an
 //! outage. These requests are neither recorded nor checked.
 
-use super::prepare::Prepared;
+use super::prepare::PreparedRun;
 use checker::{Key, Mop, Op, Outcome, Value};
 use futures::future::join_all;
 use std::time::Duration;
@@ -22,7 +22,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 const WARM_UP_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Waits until no client times out and at least one request succeeds.
-pub async fn run(prepared: &Prepared) {
+pub async fn run(prepared: &PreparedRun) {
     let system = &prepared.system;
     let op = operations().into_iter().find(|op| system.supports(op));
     let Some(op) = op.filter(|_| system.clients_are_programs()) else {

@@ -1,7 +1,7 @@
 //! Starts the tasks that observe a run: probes, status polls and log offsets, and the task that writes their
 //! observations.
 
-use super::prepare::Prepared;
+use super::prepare::PreparedRun;
 use super::server_logs;
 use crate::exit::{Failure, Result};
 use crate::interpreter::Clock;
@@ -21,7 +21,7 @@ pub struct Watchers {
 }
 
 impl Watchers {
-    pub fn start(prepared: &Prepared, directory: &RunDir, clock: Clock) -> Result<Self> {
+    pub fn start(prepared: &PreparedRun, directory: &RunDir, clock: Clock) -> Result<Self> {
         let (stop, stopped) = watch::channel(false);
         let (observations, received) = mpsc::unbounded_channel();
         let mut tasks = tokio::task::JoinSet::new();

@@ -3,7 +3,7 @@
 
 use super::store::{Id, Store, changed};
 use super::writer;
-use crate::spec::stored::StoredSpec;
+use crate::spec::stored::SavedSpec;
 use parking_lot::Mutex;
 use results::Results;
 use results::web::row::{Row, State};
@@ -83,9 +83,9 @@ pub fn results(store: &Store, id: &Id) -> Result<Results, String> {
     Results::parse(&text).map_err(|error| format!("results.json: {error}"))
 }
 
-pub fn stored(store: &Store, id: &Id) -> Result<StoredSpec, String> {
+pub fn stored(store: &Store, id: &Id) -> Result<SavedSpec, String> {
     let text = text(store, id, "spec.yaml")?;
-    StoredSpec::parse(&text, "spec.yaml").map_err(|failure| failure.to_string())
+    SavedSpec::parse(&text, "spec.yaml").map_err(|failure| failure.to_string())
 }
 
 pub fn text(store: &Store, id: &Id, name: &str) -> Result<String, String> {

@@ -1,6 +1,6 @@
 //! Tests that the table in `docs/spec.md` lists every field, with the default and the bounds that the code uses.
 
-use super::Spec;
+use super::TestSpec;
 use super::renamed::RENAMED;
 use serde_yaml::Value;
 
@@ -43,7 +43,7 @@ fn format_value(value: &Value) -> String {
 
 #[test]
 fn the_document_has_every_field_of_a_spec_and_no_other() {
-    let rejection = Spec::parse("no_such_field: 1", "spec")
+    let rejection = TestSpec::parse("no_such_field: 1", "spec")
         .unwrap_err()
         .to_string();
     let known: Vec<_> = rejection.split('`').skip(3).step_by(2).collect();
@@ -53,7 +53,7 @@ fn the_document_has_every_field_of_a_spec_and_no_other() {
 
 #[test]
 fn the_documented_defaults_are_those_of_the_code() {
-    let defaults = serde_yaml::to_value(Spec::default()).unwrap();
+    let defaults = serde_yaml::to_value(TestSpec::default()).unwrap();
     for Row { field, default, .. } in rows() {
         let expected = match (
             field.as_str(),
@@ -85,7 +85,7 @@ fn the_documented_bounds_are_those_that_are_enforced() {
         ("prefill", "90000GiB"),
     ];
     for (field, value) in out_of_bounds {
-        let spec = Spec::parse(&format!("{field}: {value}"), "spec").unwrap();
+        let spec = TestSpec::parse(&format!("{field}: {value}"), "spec").unwrap();
         let rejection = spec.validate().unwrap_err().to_string();
         let (_, enforced) = rejection.split_once(" is outside ").unwrap();
         let row = rows().into_iter().find(|row| row.field == field).unwrap();
@@ -102,7 +102,7 @@ fn the_documented_background_is_the_default_one() {
     let (_, rest) = DOCUMENT.split_once("## Background").unwrap();
     let (_, rest) = rest.split_once("```yaml\n").unwrap();
     let (example, _) = rest.split_once("```").unwrap();
-    let spec = Spec::parse(example, "docs/spec.md").unwrap();
+    let spec = TestSpec::parse(example, "docs/spec.md").unwrap();
     assert_eq!(spec.background, Some(super::Background::default()));
 }
 
@@ -110,6 +110,6 @@ fn the_documented_background_is_the_default_one() {
 fn the_documented_schedule_can_be_read() {
     let (_, rest) = DOCUMENT.split_once("```yaml\n").unwrap();
     let (example, _) = rest.split_once("```").unwrap();
-    let spec = Spec::parse(example, "docs/spec.md").unwrap();
+    let spec = TestSpec::parse(example, "docs/spec.md").unwrap();
     assert_eq!(spec.schedule.len(), 2);
 }

@@ -1,7 +1,7 @@
 //! Copies the files of a described system into the run directory, so that the run can be repeated without the
 //! originals.
 
-use super::Spec;
+use super::TestSpec;
 use crate::exit::{At as _, Result};
 use serde::{Deserialize, Serialize};
 use std::fs;
@@ -39,7 +39,11 @@ impl UsedFile {
 }
 
 /// Copies a description and the files that it names to `system/` in the run directory, preserving their relative paths.
-pub fn save(description: &Description, spec: &Spec, run: &Path) -> Result<Vec<UsedFile>> {
+pub(crate) fn copy_description(
+    description: &Description,
+    spec: &TestSpec,
+    run: &Path,
+) -> Result<Vec<UsedFile>> {
     let named = named_files(
         description,
         &description.resolve_settings(&spec.system_settings())?,

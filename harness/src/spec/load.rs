@@ -1,6 +1,6 @@
 //! The `load` field of a spec: request rates and read percentages for individual servers.
 
-use super::{Spec, within};
+use super::{TestSpec, within};
 use crate::exit::{Failure, Result};
 use serde::{Deserialize, Serialize};
 use testbed::NodeId;
@@ -27,7 +27,7 @@ pub struct LoadRule {
 }
 
 impl LoadRule {
-    pub(super) fn validate(&self, spec: &Spec) -> Result<()> {
+    pub(super) fn validate(&self, spec: &TestSpec) -> Result<()> {
         let servers = self.servers.as_str();
         if !ROLES.contains(&servers)
             && !(1..=spec.nodes).any(|number| NodeId::numbered(number).as_str() == servers)

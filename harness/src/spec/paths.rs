@@ -3,12 +3,12 @@
 //! A relative path is resolved against the directory of the file that contains it. Earlier releases used the current
 //! directory, so that is the fallback. Stored runs follow different rules: see [`super::repeat`].
 
-use super::{Spec, scenario};
+use super::{TestSpec, scenario};
 use serde_yaml::{Mapping, Value};
 use std::path::{Path, PathBuf};
 use systems::registry;
 
-impl Spec {
+impl TestSpec {
     /// Makes the paths of a spec that was read from `file` usable from the current directory.
     pub(super) fn resolve_paths(&mut self, file: &Path) {
         self.system = resolve_system(&self.system, file);

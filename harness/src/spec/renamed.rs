@@ -23,7 +23,7 @@ pub(crate) fn replace_field(fields: &mut Mapping, name: Value, value: Value) {
 
 #[cfg(test)]
 mod tests {
-    use crate::spec::Spec;
+    use crate::spec::TestSpec;
 
     const CURRENT: &str = "{maintenance: true, fault_time_scale: 3, quiet_period: 7s, schedule: [{kind: power-loss, \
         variant: torn, target: one, start_ms: 1, duration_ms: 1, sector_bytes: 4096, when: {snapshot_percent: 50}}]}";
@@ -32,8 +32,8 @@ mod tests {
 
     #[test]
     fn both_names_give_the_same_spec_and_the_former_one_is_written() {
-        let spec = Spec::parse(CURRENT, "a.yaml").unwrap();
-        assert_eq!(spec, Spec::parse(FORMER, "a.yaml").unwrap());
+        let spec = TestSpec::parse(CURRENT, "a.yaml").unwrap();
+        assert_eq!(spec, TestSpec::parse(FORMER, "a.yaml").unwrap());
         let written = serde_json::to_value(spec).unwrap();
         for (field, expected) in [
             ("/upkeep", "true"),
@@ -48,7 +48,7 @@ mod tests {
 
     #[test]
     fn a_field_cannot_be_given_under_both_names() {
-        let error = Spec::parse("{quiet: 1s, quiet_period: 2s}", "a.yaml").unwrap_err();
+        let error = TestSpec::parse("{quiet: 1s, quiet_period: 2s}", "a.yaml").unwrap_err();
         assert!(error.to_string().contains("`quiet_period`"), "{error}");
     }
 }

@@ -1,28 +1,31 @@
 //! Repeats a stored run, even after its directory has been moved. It uses the same files and versions where possible,
 //! and reports any differences.
 
-use super::stored::StoredSpec;
-use super::{Span, Spec, scenario};
-use nemesis::Plan;
+use super::stored::SavedSpec;
+use super::{Span, TestSpec, scenario};
+use nemesis::FaultPlan;
 use results::Program;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use systems::{System, registry};
 
+#[doc(hidden)]
+pub use crate::compat::spec_repeat::*;
+
 /// A stored run that has been loaded in order to repeat it.
-pub struct Repeat {
+pub(crate) struct RepeatedRun {
     /// The run's spec, with paths that are valid from the current directory.
-    pub spec: Spec,
-    stored: StoredSpec,
+    pub spec: TestSpec,
+    stored: SavedSpec,
     directory: PathBuf,
     notes: Vec<String>,
 }
 
-impl Repeat {
+impl RepeatedRun {
     /// Loads the run whose `spec.yaml` is at `path` and contains `text`. Returns `None` if the file is not a stored
     /// spec.
     pub fn load(text: &str, path: &Path) -> Option<Self> {
-        let stored = StoredSpec::parse(text, "spec.yaml").ok()?;
+        let stored = SavedSpec::parse(text, "spec.yaml").ok()?;
         // Resolve `latest` now, because it is about to point to the new run.
         let directory = path.canonicalize().ok()?.parent()?.to_owned();
         let mut repeat = Self {
@@ -57,7 +60,7 @@ impl Repeat {
     /// exactly.
     fn schedule(&mut self) {
         let spec = &mut self.spec;
-        let mut plan = Plan::from_faults(0, spec.nodes, spec.time.0, &spec.schedule);
+        let mut plan = FaultPlan::from_faults(0, spec.nodes, spec.time.0, &spec.schedule);
         // Versions that did not record `started_in` never overlapped faults.
         if self.stored.started_in.as_os_str().is_empty() {
             self.notes.extend(plan.one_by_one());
@@ -128,7 +131,7 @@ impl Repeat {
     /// Returns one sentence for each difference from the stored run, or none if another system was requested.
     pub fn differences(
         self,
-        spec: &Spec,
+        spec: &TestSpec,
         system: &dyn System,
         program: Option<Program>,
     ) -> Vec<String> {

@@ -1,6 +1,6 @@
 //! A scenario in the `nemesis` field of a spec: the name of a built-in one, or the path of a file.
 
-use super::Spec;
+use super::TestSpec;
 use crate::exit::{At as _, Failure, Result};
 use nemesis::scenario::Scenario;
 use std::path::Path;
@@ -32,7 +32,7 @@ pub(crate) fn read(path: &Path) -> Result<Scenario> {
     Scenario::parse(&name, &text, &path.display().to_string()).map_err(Failure::usage)
 }
 
-impl Spec {
+impl TestSpec {
     /// Returns the scenario that `nemesis` names. A schedule replaces it, like the kinds of fault.
     pub(crate) fn scenario(&self) -> Result<Option<Scenario>> {
         let Some(entry) = self.scenario_entry() else {

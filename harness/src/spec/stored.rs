@@ -1,7 +1,7 @@
 //! The `spec.yaml` of a run directory: the resolved settings and the metadata of the run.
 
 use crate::exit::{Failure, Result};
-use crate::spec::Spec;
+use crate::spec::TestSpec;
 use results::{Marks, Method, Run, RunDir};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -10,14 +10,14 @@ use std::path::PathBuf;
 #[doc(hidden)]
 pub use crate::compat::spec_stored::*;
 
-/// Key in [`StoredSpec::host`] for the distinct boot ids of the nodes' machines, separated by spaces.
+/// Key in [`SavedSpec::host`] for the distinct boot ids of the nodes' machines, separated by spaces.
 pub const BOOTS: &str = "boots";
-/// Key in [`StoredSpec::host`] for the source hash that the server program reports.
+/// Key in [`SavedSpec::host`] for the source hash that the server program reports.
 pub const SOURCES: &str = "sources of the program";
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct StoredSpec {
-    pub spec: Spec,
+pub(crate) struct SavedSpec {
+    pub spec: TestSpec,
     /// The command line as it was given.
     pub argv: Vec<String>,
     /// The directory against which relative paths in `spec` are resolved. It is empty in runs of earlier versions.
@@ -36,7 +36,7 @@ pub struct StoredSpec {
     pub marks: Marks,
 }
 
-impl StoredSpec {
+impl SavedSpec {
     pub fn parse(text: &str, origin: &str) -> Result<Self> {
         text::yaml::parse(text, origin).map_err(Failure::usage)
     }

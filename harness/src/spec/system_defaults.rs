@@ -1,16 +1,16 @@
 //! Adapts a spec to the description of its system, and rejects what the description rules out.
 
 use super::renamed::RENAMED;
-use super::{Span, Spec};
+use super::{Span, TestSpec};
 use crate::exit::{Failure, Result};
-use nemesis::PlannedFault;
+use nemesis::ScheduledFault;
 use std::time::Duration;
 use systems::described::Description;
 
 /// Maximum probe interval that a spec allows.
 const MAX_PROBE_INTERVAL: Duration = Duration::from_secs(10);
 
-impl Spec {
+impl TestSpec {
     /// Applies the `defaults` of a system's description. Flags are applied afterwards.
     pub fn with_defaults_of(self, system: Option<&str>) -> Result<Self> {
         let system = system.unwrap_or_default();
@@ -52,7 +52,7 @@ impl Spec {
         let mut targeted_helpers = self
             .schedule
             .iter()
-            .filter_map(|fault: &PlannedFault| fault.target.helper());
+            .filter_map(|fault: &ScheduledFault| fault.target.helper());
         let Some(name) = targeted_helpers.find(|name| !helpers.contains(name)) else {
             return Ok(());
         };
@@ -75,15 +75,17 @@ mod tests {
     #[test]
     fn the_defaults_of_every_shipped_store_make_a_spec_with_faults() {
         for description in systems::described::shipped::all() {
-            let mut spec = Spec::default()
+            let mut spec = TestSpec::default()
                 .with_defaults_of(Some(&description.system))
                 .unwrap();
-            assert_eq!(spec == Spec::default(), description.defaults.is_empty());
+            assert_eq!(spec == TestSpec::default(), description.defaults.is_empty());
             spec.adapt_to(Some(description)).unwrap();
             spec.validate().unwrap();
-            let plan = crate::run::prepare::plan(&spec, &[nemesis::Kind::Kill], 1).unwrap();
+            let plan = crate::run::prepare::fault_plan(&spec, &[nemesis::Kind::Kill], 1).unwrap();
             plan.check().unwrap();
-            assert!(plan.faults[2].duration_ms >= 800 * u64::from(spec.stretch.unwrap_or(1)));
+            assert!(
+                plan.faults[2].duration_ms >= 800 * u64::from(spec.fault_time_scale.unwrap_or(1))
+            );
         }
     }
 }

@@ -5,7 +5,7 @@ use crate::hold::Packets;
 use crate::links::Shape;
 use crate::names::named;
 use crate::power_loss::Survivors;
-use crate::{Kind, PlannedFault, Stream, Target, Variant};
+use crate::{Kind, ScheduledFault, Stream, Target, Variant};
 
 /// Most crashed servers are restarted at once, before their peers have noticed. Some stay down for an election.
 const DOWNTIMES_MS: [u64; 8] = [0, 0, 0, 0, 0, 0, 0, 600];
@@ -138,7 +138,7 @@ impl Action {
 
     /// Draws a fault that injects it. The caller adds the crash point. `carries_on` means that servers keep running after an
     /// error at that point.
-    pub(crate) fn draw_fault(self, carries_on: bool, stream: &mut Stream) -> PlannedFault {
+    pub(crate) fn draw_fault(self, carries_on: bool, stream: &mut Stream) -> ScheduledFault {
         let durations: &[u64] = match self {
             _ if self.is_error() && carries_on => &SURVIVED_ERRORS_MS,
             _ if self.is_error() => &ERRORS_MS,
@@ -157,8 +157,8 @@ impl Action {
     }
 
     /// Returns the fault that injects it. `variant` is for a torn write.
-    pub(crate) fn fault(self, duration_ms: u64, variant: Option<Variant>) -> PlannedFault {
-        let mut fault = fault(self.kind(), Target::Matched, duration_ms);
+    pub(crate) fn fault(self, duration_ms: u64, variant: Option<Variant>) -> ScheduledFault {
+        let mut fault = ScheduledFault::new(self.kind(), Target::Matched, duration_ms);
         fault.variant = variant;
         match self.base() {
             Self::PowerLossAll | Self::KillAll => fault.target = Target::All,
@@ -176,26 +176,10 @@ impl Action {
     }
 }
 
-/// Returns a fault that has no number and no start yet.
-pub(crate) fn fault(kind: Kind, target: Target, duration_ms: u64) -> PlannedFault {
-    PlannedFault {
-        number: 0,
-        kind,
-        variant: None,
-        target,
-        start_ms: 0,
-        duration_ms,
-        pause_ms: 0,
-        steady_within_ms: None,
-        settings: Default::default(),
-        details: Default::default(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Plan;
+    use crate::FaultPlan;
     use std::time::Duration;
 
     #[test]
@@ -204,8 +188,8 @@ mod tests {
         for action in Action::ALL {
             let mut fault = action.draw_fault(false, &mut stream);
             let point = "before sync log".parse().unwrap();
-            (fault.details).wait_for(&point, &Target::Follower, Duration::from_secs(1));
-            let mut plan = Plan::from_faults(1, 3, Duration::from_secs(9), &[fault]);
+            fault.wait_for(&point, &Target::Follower, Duration::from_secs(1));
+            let mut plan = FaultPlan::from_faults(1, 3, Duration::from_secs(9), &[fault]);
             plan.check().unwrap();
             assert_eq!(plan.normalize(), [""; 0], "{action}");
         }

@@ -6,7 +6,7 @@
 //! Power losses at crash points and those of a scenario's own steps are counted apart. A store may fail whenever a write is torn,
 //! and yet survive the power losses of an idle server that a scenario needs.
 
-use crate::{Kind, PlannedFault};
+use crate::{Kind, ScheduledFault};
 
 /// Groups of faults that tend to expose the same bugs. Kills are not listed, because every site must get one.
 const GROUPS: [&[Kind]; 2] = [&[Kind::PowerLoss], &[Kind::DiskError, Kind::DiskFull]];
@@ -44,9 +44,9 @@ struct Tally {
 
 impl Masking {
     /// Records an episode with these faults.
-    pub fn record_episode(&mut self, faults: &[PlannedFault], has_failed: bool) {
+    pub fn record_episode(&mut self, faults: &[ScheduledFault], has_failed: bool) {
         let kinds = |at_point: bool| {
-            let has_point = |fault: &&PlannedFault| fault.details.when_file().is_some() == at_point;
+            let has_point = |fault: &&ScheduledFault| fault.trigger.file.is_some() == at_point;
             Vec::from_iter(faults.iter().filter(has_point).map(|fault| fault.kind))
         };
         self.at_points.record(&kinds(true), has_failed);
@@ -92,7 +92,6 @@ impl Tallies {
 mod tests {
     use super::*;
     use crate::Target;
-    use crate::explore::fault;
     use std::time::Duration;
 
     #[test]
@@ -117,9 +116,12 @@ mod tests {
 
     #[test]
     fn failures_at_crash_points_leave_the_power_losses_of_steps_in_place() {
-        let (mut masking, step) = (Masking::default(), fault(Kind::PowerLoss, Target::One, 0));
+        let (mut masking, step) = (
+            Masking::default(),
+            ScheduledFault::new(Kind::PowerLoss, Target::One, 0),
+        );
         let (mut at_point, point) = (step.clone(), "before sync log".parse().unwrap());
-        (at_point.details).wait_for(&point, &Target::One, Duration::from_secs(1));
+        at_point.wait_for(&point, &Target::One, Duration::from_secs(1));
         for _ in 0..2 {
             masking.record_episode(std::slice::from_ref(&at_point), true);
             masking.record_episode(std::slice::from_ref(&step), false);

@@ -23,13 +23,12 @@ mod shares;
 pub(crate) mod sites;
 
 pub use action::Action;
-pub(crate) use action::fault;
 pub(crate) use masking::Omitted;
 
 use crate::names::named;
 use crate::scenario::draw::SnapshotRate;
 use crate::scenario::{LoadControl, Scenario};
-use crate::{Kind, PlannedFault};
+use crate::{Kind, ScheduledFault};
 use coverage::Coverage;
 use masking::Masking;
 use pace::Pace;
@@ -106,7 +105,10 @@ pub struct Hit {
 #[non_exhaustive]
 pub struct Episode {
     /// Its faults as a schedule, with the times and numbers of its run.
-    pub faults: Vec<PlannedFault>,
+    pub schedule: Vec<ScheduledFault>,
+    #[doc(hidden)]
+    #[deprecated(note = "use `schedule`")]
+    pub faults: Vec<crate::PlannedFault>,
     /// Whether that schedule does not repeat it, because it has also steered the clients or waited for an election.
     pub needs_scenario: bool,
     /// The steps that it has taken, with their choices filled in.

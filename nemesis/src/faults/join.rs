@@ -1,7 +1,7 @@
 //! The `join` fault: the cluster forms without its last node, whose server then joins under load.
 //!
 //! A plan has at most one such fault, which is active from the start. The code that deploys the cluster must leave the
-//! node out ([`Plan::late_node`](crate::Plan::late_node)).
+//! node out ([`FaultPlan::late_node`](crate::FaultPlan::late_node)).
 //!
 //! Proof: no server runs on the node, and it is not a member. After healing it is a member and has caught up.
 

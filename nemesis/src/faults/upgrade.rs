@@ -11,7 +11,9 @@ use crate::names::named;
 use crate::overlap::{Overlap, Resource};
 use crate::schedule::Schedule;
 use crate::servers::Servers;
-use crate::{Context, Effect, Error, FaultTarget, Kind, Nemesis, Plan, Result, Target, Variant};
+use crate::{
+    Context, Effect, Error, FaultPlan, FaultTarget, Kind, Nemesis, Result, Target, Variant,
+};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use futures::future::try_join_all;
@@ -54,7 +56,7 @@ fn create_deck(schedule: &Schedule, seed: u64) -> Box<dyn Draw> {
     deck::from_fn(move |_| (directions.next(), order.draw().unwrap_or(Target::One)))
 }
 
-impl Plan {
+impl FaultPlan {
     /// Returns whether any server is downgraded to the old release.
     pub fn downgrades(&self) -> bool {
         self.faults
@@ -149,7 +151,7 @@ mod tests {
     #[test]
     fn each_pass_changes_all_servers_in_one_direction_and_every_order_occurs() {
         let mut plan = Schedule::new(3, Duration::from_secs(600), &[Kind::Upgrade])
-            .plan(1)
+            .generate(1)
             .unwrap();
         let mut orders = BTreeSet::new();
         for (pass, faults) in plan.faults.chunks_exact(3).enumerate() {

@@ -6,7 +6,7 @@
 use super::group::Group;
 use super::{Flow, Run, SETTLE_POLL_INTERVAL};
 use crate::crash_point::trap::Trap;
-use crate::{Error, FaultTarget, PlannedFault, Result, Target, View, disks};
+use crate::{Error, FaultTarget, Result, ScheduledFault, Target, View, disks};
 use futures::future::join_all;
 use std::time::Duration;
 use testbed::NodeId;
@@ -27,7 +27,7 @@ impl Run<'_> {
     ) -> Result<Option<FaultTarget>> {
         self.until(|| group.may_arm(fault_index)).await;
         let mut trap = Trap::new(self.ctx);
-        trap.skips = group.faults[fault_index].details.when_skip().unwrap_or(0);
+        trap.skips = group.faults[fault_index].trigger.skip.unwrap_or(0);
         let result = self
             .await_point(group, fault_index, &point, &mut trap)
             .await;
@@ -52,7 +52,7 @@ impl Run<'_> {
     /// Resumes the disks that a fault at a crash point has left armed or frozen, however its injection ended.
     pub(super) async fn resume_disks(
         &self,
-        fault: &PlannedFault,
+        fault: &ScheduledFault,
         target: &FaultTarget,
     ) -> Result<()> {
         if fault.crash_point().is_none() {
@@ -138,9 +138,9 @@ impl Run<'_> {
     }
 
     /// Returns the nodes on which the point is armed.
-    fn candidates(&self, fault: &PlannedFault, view: &View) -> Result<Vec<NodeId>> {
+    fn candidates(&self, fault: &ScheduledFault, view: &View) -> Result<Vec<NodeId>> {
         let mut nodes = view.nodes();
-        let on = fault.details.when_on();
+        let on = fault.trigger.on.clone();
         match (on.as_ref().unwrap_or(&fault.target), view.leader()) {
             (Target::Matched | Target::One, _) => {}
             (Target::Same | Target::Others, _) if on.is_some() => {
@@ -158,8 +158,8 @@ impl Run<'_> {
 }
 
 /// Returns the target of a fault when `reached_by`, one of the `candidates`, has reached its point.
-fn victims(fault: &PlannedFault, candidates: &[NodeId], reached_by: &NodeId) -> Target {
-    if fault.details.when_on().is_some() && fault.target != Target::Matched {
+fn victims(fault: &ScheduledFault, candidates: &[NodeId], reached_by: &NodeId) -> Target {
+    if fault.trigger.on.is_some() && fault.target != Target::Matched {
         return fault.target.clone();
     }
     let is_any_one = matches!(

@@ -3,7 +3,7 @@
 //! Injections and healings keep the order of their planned times, however long each takes, so the same faults overlap
 //! on a busy machine as on an idle one.
 
-use crate::{FaultTarget, Kind, PlannedFault, View, impact};
+use crate::{FaultTarget, Kind, ScheduledFault, View, impact};
 use parking_lot::Mutex;
 use std::time::Duration;
 use testbed::NodeId;
@@ -21,14 +21,14 @@ pub(super) enum Stage {
 }
 
 pub(super) struct Group<'a> {
-    pub faults: &'a [PlannedFault],
+    pub faults: &'a [ScheduledFault],
     /// The state of the cluster before the first fault.
     pub before: View,
     states: Mutex<Vec<FaultState<'a>>>,
 }
 
 struct FaultState<'a> {
-    fault: &'a PlannedFault,
+    fault: &'a ScheduledFault,
     stage: Stage,
     began: Instant,
     target: FaultTarget,
@@ -64,7 +64,7 @@ impl FaultState<'_> {
 }
 
 impl<'a> Group<'a> {
-    pub fn new(faults: &'a [PlannedFault], before: View) -> Self {
+    pub fn new(faults: &'a [ScheduledFault], before: View) -> Self {
         let states = faults.iter().map(|fault| FaultState {
             fault,
             stage: Stage::Planned,

@@ -2,7 +2,7 @@
 
 use super::{Group, NOT_UNDONE, Run, Stage, stopped, targeting};
 use crate::definition::Lifetime;
-use crate::{Effect, Error, FaultTarget, Nemesis, PlannedFault, Result};
+use crate::{Effect, Error, FaultTarget, Nemesis, Result, ScheduledFault};
 use checker::history::faults::{FaultRecord, RUN_STOPPED, Step};
 use std::time::Duration;
 use systems::DEFAULT_STARTUP_TIMEOUT;
@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout};
 /// A fault that has begun and has not been healed.
 pub(super) struct Injection {
     pub nemesis: Box<dyn Nemesis>,
-    pub fault: PlannedFault,
+    pub fault: ScheduledFault,
     pub target: FaultTarget,
     /// The variant to record, if it is not one that a schedule can name.
     pub variant: Option<&'static str>,
@@ -58,12 +58,12 @@ impl Run<'_> {
     /// or `None` if it has failed.
     pub(super) async fn start(
         &self,
-        fault: &PlannedFault,
+        fault: &ScheduledFault,
         target: FaultTarget,
         in_force: impl FnOnce(),
     ) -> Result<Option<(Injection, Instant)>> {
         let injection = Injection {
-            nemesis: crate::create(fault),
+            nemesis: crate::create_nemesis(fault),
             fault: fault.clone(),
             target,
             variant: None,
@@ -111,9 +111,7 @@ impl Run<'_> {
 
     /// Writes the `filler` of an active fault, if it has any. The stop signal cancels this.
     pub(super) async fn write_filler(&self, active: &Injection) {
-        if let (Some(amount), [absent, ..]) =
-            (active.fault.details.filler(), &active.target.nodes[..])
-        {
+        if let (Some(amount), [absent, ..]) = (active.fault.filler, &active.target.nodes[..]) {
             tokio::select! {
                 () = stopped(self.stop.clone()) => {}
                 () = crate::lag::write_filler(self.ctx, absent, amount) => {}
@@ -196,7 +194,7 @@ impl Run<'_> {
 
     pub(super) async fn fail(
         &self,
-        fault: &PlannedFault,
+        fault: &ScheduledFault,
         target: &FaultTarget,
         error: String,
     ) -> Result<()> {
@@ -213,7 +211,7 @@ impl Run<'_> {
     }
 }
 
-fn record(fault: &PlannedFault, target: &FaultTarget, step: Step, effect: Effect) -> FaultRecord {
+fn record(fault: &ScheduledFault, target: &FaultTarget, step: Step, effect: Effect) -> FaultRecord {
     FaultRecord {
         fault: fault.number,
         step,

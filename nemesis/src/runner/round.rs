@@ -12,10 +12,10 @@ mod window;
 
 use super::{Flow, Run};
 use crate::explore::sites::Reachable;
-use crate::explore::{Action, Episode, Explorer, Omitted, Phase, Role, fault};
+use crate::explore::{Action, Episode, Explorer, Omitted, Phase, Role};
 use crate::scenario::draw::{Conditions, SnapshotRate};
 use crate::scenario::{LoadControl, Scenario};
-use crate::{Capabilities, Kind, PlannedFault, Result, Stream, Target, View, disks};
+use crate::{Capabilities, Kind, Result, ScheduledFault, Stream, Target, View, disks};
 use parking_lot::Mutex;
 use play::Play;
 use std::sync::Arc;
@@ -119,7 +119,7 @@ impl<'r, 'a> Round<'r, 'a> {
         loop {
             self.explorer.set_activity("await a healthy cluster");
             self.need_load(false);
-            let any_leader = fault(Kind::Kill, Target::Leader, 0);
+            let any_leader = ScheduledFault::new(Kind::Kill, Target::Leader, 0);
             let Some(view) = run.await_turn(&any_leader).await? else {
                 break;
             };
@@ -258,7 +258,7 @@ impl<'r, 'a> Round<'r, 'a> {
                 if is_verified {
                     self.episode.lock().unchecked = run.observer.lock().why_unchecked();
                 }
-                if let Some(last) = self.episode.lock().faults.last_mut() {
+                if let Some(last) = self.episode.lock().schedule.last_mut() {
                     // Cap the pause: detecting a failure can take much longer than a passing schedule needs.
                     let pause = if is_over {
                         began.elapsed().min(MAX_PAUSE_AFTER_FAILURE)
@@ -282,11 +282,11 @@ impl<'r, 'a> Round<'r, 'a> {
 
     /// Assigns a fault its number and start time, and adds it to the episode. With `interrupts` it starts at the end of
     /// the previous fault, which makes a schedule arm its crash point before that fault is healed.
-    fn schedule(&self, mut fault: PlannedFault, interrupts: bool) -> PlannedFault {
+    fn schedule(&self, mut fault: ScheduledFault, interrupts: bool) -> ScheduledFault {
         let mut episode = self.episode.lock();
         let summary = self.run.summary.lock();
-        let previous = episode.faults.last().or(summary.replay.last());
-        let previous_end = previous.map_or(0, PlannedFault::end_ms);
+        let previous = episode.schedule.last().or(summary.replay.last());
+        let previous_end = previous.map_or(0, ScheduledFault::end_ms);
         fault.number = self.run.supervisor.next_fault_number();
         fault.pause_ms = 0;
         fault.start_ms = if interrupts {
@@ -294,7 +294,7 @@ impl<'r, 'a> Round<'r, 'a> {
         } else {
             (self.run.ctx.clock.now() / 1_000_000).max(previous_end + 1)
         };
-        episode.faults.push(fault.clone());
+        episode.schedule.push(fault.clone());
         fault
     }
 
@@ -306,11 +306,13 @@ impl<'r, 'a> Round<'r, 'a> {
             ..std::mem::take(&mut *self.episode.lock())
         };
         let mut summary = self.run.summary.lock();
-        summary.planned += episode.faults.len();
-        summary.replay.extend(episode.faults.iter().cloned());
+        summary.planned += episode.schedule.len();
+        summary.replay.extend(episode.schedule.iter().cloned());
         let state = &mut *self.explorer.state();
-        state.masking.record_episode(&episode.faults, !is_verified);
-        let is_futile = episode.faults.is_empty() && !state.sites.has_seen(Phase::Steady);
+        state
+            .masking
+            .record_episode(&episode.schedule, !is_verified);
+        let is_futile = episode.schedule.is_empty() && !state.sites.has_seen(Phase::Steady);
         let cost = if is_futile {
             took * FUTILE_SURCHARGE
         } else {
@@ -324,8 +326,12 @@ impl<'r, 'a> Round<'r, 'a> {
         if let Some(first) = episode.hits.first().filter(|_| !is_verified) {
             state.sites.record_violation(first.action);
         }
-        if !episode.faults.is_empty() || state.is_repeating {
-            self.explorer.round().log.episodes.push(episode);
+        if !episode.schedule.is_empty() || state.is_repeating {
+            self.explorer
+                .round()
+                .log
+                .episodes
+                .push(episode.with_released_fields());
         }
     }
 }

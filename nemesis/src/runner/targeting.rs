@@ -4,7 +4,7 @@
 use super::group::{Group, Stage};
 use super::{Flow, LEADER_TIMEOUT, Run, SETTLE_POLL_INTERVAL};
 use crate::when::ConditionWatcher;
-use crate::{Error, FaultTarget, PlannedFault, Result, Stream, Target, View, When};
+use crate::{Error, FaultTarget, Result, ScheduledFault, Stream, Target, View, When};
 use serde_json::json;
 use std::time::Duration;
 use testbed::NodeId;
@@ -136,11 +136,12 @@ impl Run<'_> {
         fault_index: usize,
         view: &View,
         matched: Option<&NodeId>,
-    ) -> (PlannedFault, View) {
+    ) -> (ScheduledFault, View) {
         let mut fault = group.faults[fault_index].clone();
         let names = self.rename(group, &fault, view);
         let last_hit = self.last_hit.lock().clone();
-        for target in std::iter::once(&mut fault.target).chain(&mut fault.details.peers) {
+        let injected = &mut *fault;
+        for target in std::iter::once(&mut injected.target).chain(&mut injected.details.peers) {
             let target = match target {
                 Target::Helper(nodes, _) => nodes.as_mut(),
                 nodes => nodes,
@@ -164,7 +165,7 @@ impl Run<'_> {
     }
 
     /// Returns the random stream from which a fault's target is drawn.
-    pub(super) fn stream(&self, fault: &PlannedFault) -> Stream {
+    pub(super) fn stream(&self, fault: &ScheduledFault) -> Stream {
         Stream::derive(self.plan.seed, &format!("nemesis/fault/{}", fault.number))
     }
 
@@ -173,10 +174,10 @@ impl Run<'_> {
         &self,
         group: &Group<'_>,
         fault_index: usize,
-        fault: &PlannedFault,
+        fault: &ScheduledFault,
         view: &View,
     ) -> Result<FaultTarget> {
-        let (nemesis, mut stream) = (crate::create(fault), self.stream(fault));
+        let (nemesis, mut stream) = (crate::create_nemesis(fault), self.stream(fault));
         let mut why_not = Error::Failed(format!("another fault is active on `{}`", fault.target));
         let mut stage = Stage::Blocked;
         for _ in 0..MAX_DRAWS {
@@ -195,7 +196,7 @@ impl Run<'_> {
 
     /// Assigns the name in `led_by` to the current leader, unless a fault is active on either node. Returns the nodes
     /// that the names n1, n2, ... refer to.
-    fn rename(&self, group: &Group<'_>, fault: &PlannedFault, view: &View) -> Vec<NodeId> {
+    fn rename(&self, group: &Group<'_>, fault: &ScheduledFault, view: &View) -> Vec<NodeId> {
         let mut names = self.names.lock();
         let expected_index = view
             .nodes()
@@ -212,7 +213,7 @@ impl Run<'_> {
     }
 
     /// Records the cluster state at the time of a fault's injection in the replay.
-    fn record_cluster_state(&self, fault: &PlannedFault, view: &View, disturbed: bool) {
+    fn record_cluster_state(&self, fault: &ScheduledFault, view: &View, disturbed: bool) {
         let leader_index = self
             .names
             .lock()

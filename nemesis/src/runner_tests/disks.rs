@@ -44,10 +44,10 @@ fn a_power_loss_during_a_hanging_disk_is_refused() {
 async fn random_plans_put_power_losses_into_disk_errors() {
     let kinds = [Kind::DiskError, Kind::PowerLoss];
     let mut plan = Schedule::new(5, Duration::from_secs(50), &kinds)
-        .plan(1)
+        .generate(1)
         .unwrap();
     plan.overlap(2);
-    let is_both = |group: &&[PlannedFault]| group.iter().map(|fault| fault.kind).eq(kinds);
+    let is_both = |group: &&[ScheduledFault]| group.iter().map(|fault| fault.kind).eq(kinds);
     assert!(plan.groups().iter().any(is_both), "{plan}");
     run_successfully(&plan).await;
 }

@@ -198,11 +198,8 @@ async fn a_refused_transfer_is_retried_until_a_timeout() {
     assert_eq!(trial.summary.failed[0].1, "no standby yet");
 }
 
-fn slow_link(quality: Quality, target: Target) -> PlannedFault {
-    PlannedFault {
-        variant: Some(Variant::SlowLink(quality)),
-        ..fault(1, Kind::SlowLink, target)
-    }
+fn slow_link(quality: Quality, target: Target) -> ScheduledFault {
+    fault(1, Kind::SlowLink, target).with(|fault| fault.variant = Some(Variant::SlowLink(quality)))
 }
 
 #[tokio::test(start_paused = true)]
@@ -252,11 +249,11 @@ async fn links_that_stay_fast_fail_the_fault() {
     }
 }
 
-fn clock(jump: Jump) -> Plan {
-    plan(vec![PlannedFault {
-        variant: Some(Variant::Clock(jump)),
-        ..fault(1, Kind::Clock, Target::Leader)
-    }])
+fn clock(jump: Jump) -> FaultPlan {
+    plan(vec![
+        fault(1, Kind::Clock, Target::Leader)
+            .with(|fault| fault.variant = Some(Variant::Clock(jump))),
+    ])
 }
 
 #[tokio::test(start_paused = true)]
@@ -545,11 +542,9 @@ async fn each_disk_fault_is_verified_with_a_test_file_and_healed() {
     }
 }
 
-fn archive(variant: ArchiveVariant) -> PlannedFault {
-    PlannedFault {
-        variant: Some(Variant::Archive(variant)),
-        ..fault(1, Kind::Archive, Target::All)
-    }
+fn archive(variant: ArchiveVariant) -> ScheduledFault {
+    fault(1, Kind::Archive, Target::All)
+        .with(|fault| fault.variant = Some(Variant::Archive(variant)))
 }
 
 #[tokio::test(start_paused = true)]

@@ -69,7 +69,7 @@ struct Trial {
     cluster: FakeCluster,
     dir: tempfile::TempDir,
     script: Script,
-    summary: Summary,
+    summary: ExecutionSummary,
 }
 
 impl Trial {
@@ -88,44 +88,45 @@ impl Trial {
     }
 }
 
-fn fault(number: u32, kind: Kind, target: Target) -> PlannedFault {
-    PlannedFault {
-        number,
-        kind,
-        variant: None,
-        target,
-        start_ms: 100,
-        duration_ms: 1000,
-        pause_ms: 500,
-        steady_within_ms: None,
-        settings: Default::default(),
-        details: Default::default(),
-    }
+fn fault(number: u32, kind: Kind, target: Target) -> ScheduledFault {
+    ScheduledFault::new(kind, target, 1000).with(|fault| {
+        fault.number = number;
+        fault.start_ms = 100;
+        fault.pause_ms = 500;
+    })
 }
 
-fn partition(shape: Shape, target: Target) -> PlannedFault {
-    PlannedFault {
-        variant: Some(Variant::Partition(shape)),
-        ..fault(1, Kind::Partition, target)
-    }
+fn partition(shape: Shape, target: Target) -> ScheduledFault {
+    fault(1, Kind::Partition, target).with(|fault| fault.variant = Some(Variant::Partition(shape)))
 }
 
-fn plan(faults: Vec<PlannedFault>) -> Plan {
-    let mut plan = Plan {
+fn plan(faults: Vec<ScheduledFault>) -> FaultPlan {
+    let mut plan = FaultPlan {
         faults,
-        ..Plan::quiet(42, 5, Duration::from_secs(10))
+        ..FaultPlan::quiet(42, 5, Duration::from_secs(10))
     };
     plan.one_by_one();
     plan
 }
 
+/// Executes a plan with a supervisor of its own.
+async fn run(
+    plan: &FaultPlan,
+    ctx: &Context,
+    journal: &FaultJournal,
+    stop: watch::Receiver<bool>,
+    observer: &mut dyn Observer,
+) -> ExecutionSummary {
+    execute(plan, ctx, journal, stop, observer, &Supervisor::default()).await
+}
+
 /// Runs the plan on five nodes led by n1; `stop_after` sends the stop signal.
-async fn trial(plan: &Plan, flaws: &[Fault], stop_after: Option<Duration>) -> Trial {
+async fn trial(plan: &FaultPlan, flaws: &[Fault], stop_after: Option<Duration>) -> Trial {
     trial_with_observer(plan, flaws, stop_after, Script::default()).await
 }
 
 async fn trial_with_observer(
-    plan: &Plan,
+    plan: &FaultPlan,
     flaws: &[Fault],
     stop_after: Option<Duration>,
     mut script: Script,
@@ -154,9 +155,6 @@ async fn trial_with_observer(
     }
 }
 
-fn members(change: Change, target: Target) -> PlannedFault {
-    PlannedFault {
-        variant: Some(Variant::Members(change)),
-        ..fault(1, Kind::Members, target)
-    }
+fn members(change: Change, target: Target) -> ScheduledFault {
+    fault(1, Kind::Members, target).with(|fault| fault.variant = Some(Variant::Members(change)))
 }

@@ -14,11 +14,11 @@ async fn play(steps: &str, flaws: &[Fault], stop_after: Duration) -> (Episode, V
     );
     let journal = FaultJournal::create(dir.path()).unwrap();
     let (plan, supervisor) = (
-        Plan::quiet(42, 5, Duration::from_millis(2_010)),
+        FaultPlan::quiet(42, 5, Duration::from_millis(2_010)),
         Supervisor::default(),
     );
     let ((sender, stop), mut script) = (watch::channel(false), Script::default());
-    let running = explore(
+    let running = execute_round(
         &explorer,
         &plan,
         &ctx,

@@ -4,7 +4,7 @@ use super::*;
 use serde_json::json;
 
 /// Builds a plan from rows of kind, target, start, duration and further fields.
-pub(super) fn plan_from_rows(faults: Value) -> Plan {
+pub(super) fn plan_from_rows(faults: Value) -> FaultPlan {
     let faults = faults.as_array().unwrap().iter().map(|row| {
         let mut fault = row.get(4).cloned().unwrap_or(json!({}));
         for (at, field) in ["kind", "target", "start_ms", "duration_ms"]
@@ -15,13 +15,16 @@ pub(super) fn plan_from_rows(faults: Value) -> Plan {
         }
         serde_json::from_value(fault).unwrap()
     });
-    Plan::from_faults(42, 5, Duration::from_secs(60), &Vec::from_iter(faults))
+    FaultPlan::from_faults(42, 5, Duration::from_secs(60), &Vec::from_iter(faults))
 }
 
 /// Executes a plan, and asserts that every fault takes effect and is healed.
-pub(super) async fn run_successfully(plan: &Plan) -> Trial {
+pub(super) async fn run_successfully(plan: &FaultPlan) -> Trial {
     plan.check().unwrap();
-    assert_eq!(serde_json::from_value::<Plan>(json!(plan)).unwrap(), *plan);
+    assert_eq!(
+        serde_json::from_value::<FaultPlan>(json!(plan)).unwrap(),
+        *plan
+    );
     let trial = trial(plan, &[], None).await;
     assert_eq!(trial.summary.failed, [], "{plan}");
     assert_eq!(trial.summary.unexpected_exits, [], "{plan}");
@@ -135,7 +138,7 @@ async fn generated_overlaps_can_be_executed_and_replayed() {
             Kind::Clock,
         ]);
         let sequential = Schedule::new(5, Duration::from_secs(50), &kinds)
-            .plan(seed)
+            .generate(seed)
             .unwrap();
         let mut plan = sequential.clone();
         plan.overlap(1);

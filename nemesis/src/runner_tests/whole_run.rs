@@ -217,7 +217,7 @@ async fn no_fault_is_injected_if_the_journal_cannot_be_written() {
 async fn the_default_plan_completes_and_every_fault_proves_its_effect() {
     for seed in [1, 2, 42] {
         let schedule = Schedule::new(5, Duration::from_secs(60), &Kind::DEFAULT);
-        let plan = schedule.plan(seed).unwrap();
+        let plan = schedule.generate(seed).unwrap();
         let trial = trial(&plan, &[], None).await;
         let summary = &trial.summary;
         assert_eq!(summary.failed, [], "seed {seed}");
@@ -254,7 +254,7 @@ async fn healing_twice_does_nothing_the_second_time() {
     ] {
         let cluster = FakeCluster::new(5);
         let ctx = cluster.context(dir.path());
-        let mut nemesis = crate::create(&fault(1, kind, Target::Follower));
+        let mut nemesis = crate::create_nemesis(&fault(1, kind, Target::Follower));
         let view = View::take(&ctx).await;
         let planned = fault(1, kind, Target::Follower);
         let target = nemesis
@@ -271,10 +271,8 @@ async fn healing_twice_does_nothing_the_second_time() {
 
 #[tokio::test(start_paused = true)]
 async fn servers_that_a_fault_restarts_use_its_settings() {
-    let kill = PlannedFault {
-        settings: [("sync".to_owned(), "never".to_owned())].into(),
-        ..fault(1, Kind::Kill, Target::One)
-    };
+    let kill = fault(1, Kind::Kill, Target::One)
+        .with(|fault| fault.settings = [("sync".to_owned(), "never".to_owned())].into());
     let trial = trial(&plan(vec![kill]), &[], None).await;
     let done = trial.cluster.done();
     let at = |act: &str| done.find(act).unwrap_or_else(|| panic!("{act}: {done}"));
@@ -284,9 +282,8 @@ async fn servers_that_a_fault_restarts_use_its_settings() {
 
 #[tokio::test(start_paused = true)]
 async fn a_pause_that_begins_when_the_store_is_steady_has_its_limit() {
-    let paced = |number| PlannedFault {
-        steady_within_ms: Some(3_000),
-        ..fault(number, Kind::Pause, Target::One)
+    let paced = |number| {
+        fault(number, Kind::Pause, Target::One).with(|fault| fault.steady_within_ms = Some(3_000))
     };
     let faults = plan(vec![paced(1), paced(2)]);
     // Measures the time from one healing to the next fault, in milliseconds.

@@ -2,9 +2,9 @@
 
 use super::Scenario;
 use super::step::{ALL, FOLLOWERS, Inject, LEADER, Names, PlannedHit, Proof, Step, Wait};
-use crate::details::outside;
-use crate::explore::{Phase, fault};
-use crate::{Kind, Plan, PlannedFault, Target};
+use crate::explore::Phase;
+use crate::scheduled::outside;
+use crate::{FaultPlan, Kind, ScheduledFault, Target};
 use itertools::Itertools;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -100,7 +100,7 @@ impl Scope {
                     ));
                 }
                 self.servers(&[&step.target, &step.peers.clone().unwrap_or_default()])?;
-                let mut planned = fault(step.kind, Target::Leader, 0);
+                let mut planned = ScheduledFault::new(step.kind, Target::Leader, 0);
                 planned.variant = step.variant;
                 planned.details.peers = step.peers.as_ref().map(|_| Target::Follower);
                 check_fault(&planned)?;
@@ -272,16 +272,13 @@ fn in_range(field: &str, value: u64, min: u64, max: u64) -> Checked {
 fn check_hit(hit: &PlannedHit) -> Checked {
     in_range("duration_ms", hit.duration_ms, 0, MAX_WAIT_MS)?;
     let mut planned = hit.action.fault(hit.duration_ms, hit.variant);
-    (planned.details).wait_for(&hit.at, &Target::One, Duration::from_secs(1));
+    planned.wait_for(&hit.at, &Target::One, Duration::from_secs(1));
     check_fault(&planned)
 }
 
 /// Applies the checks of a schedule to one fault.
-fn check_fault(planned: &PlannedFault) -> Checked {
-    let faults = [PlannedFault {
-        start_ms: 0,
-        ..planned.clone()
-    }];
-    let plan = Plan::from_faults(0, MAX_NODES, Duration::from_secs(1), &faults);
+fn check_fault(planned: &ScheduledFault) -> Checked {
+    let faults = [planned.clone().with(|fault| fault.start_ms = 0)];
+    let plan = FaultPlan::from_faults(0, MAX_NODES, Duration::from_secs(1), &faults);
     plan.why_not(&plan.faults[0]).map_or(Ok(()), Err)
 }

@@ -2,6 +2,7 @@
 
 use super::Scenario;
 use super::step::{Fault, Load, Names, PlannedHit, RestartShortcut, Step, Wait};
+use crate::ScheduledFault;
 use crate::explore::Action;
 use crate::{Kind, Target};
 use itertools::Itertools;
@@ -124,7 +125,7 @@ fn healing(names: &Names) -> Option<String> {
 }
 
 fn describe_fault(fault: &Fault) -> String {
-    let mut planned = crate::explore::fault(fault.kind, Target::One, 0);
+    let mut planned = ScheduledFault::new(fault.kind, Target::One, 0);
     planned.variant = fault.variant;
     let label = fault.label.as_ref().map(|label| format!(" (`{label}`)"));
     let (title, target, label) = (planned.title(), &fault.target, label.unwrap_or_default());

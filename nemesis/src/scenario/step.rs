@@ -2,7 +2,7 @@
 
 use super::Scenario;
 use crate::explore::{Action, Phase, Role, Site};
-use crate::{Kind, PlannedFault, Variant};
+use crate::{Kind, ScheduledFault, Variant};
 use serde::de::{self, Deserializer};
 use serde::{Deserialize, Serialize, Serializer};
 use std::fmt;
@@ -28,7 +28,7 @@ pub(crate) enum Step {
     /// Runs the next of the round's other faults. It is filled in as `Scheduled`.
     RandomFault,
     /// Runs a fault of a schedule to its end.
-    Scheduled(Box<PlannedFault>),
+    Scheduled(Box<ScheduledFault>),
     Load(Load),
     Write(Write),
     Send(Send),

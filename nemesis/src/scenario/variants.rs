@@ -141,7 +141,9 @@ impl Scenario {
         for step in &mut steps {
             match step {
                 Step::Fault(fault) => replace(&mut fault.kind, &mut fault.variant),
-                Step::Scheduled(fault) => replace(&mut fault.kind, &mut fault.variant),
+                Step::Scheduled(scheduled) => {
+                    replace(&mut scheduled.fault.kind, &mut scheduled.fault.variant)
+                }
                 _ => {}
             }
             let hits = match step {
@@ -229,7 +231,7 @@ fn without_points(inject: &Inject) -> Option<Vec<Step>> {
             kind: planned.kind,
             variant: planned.variant,
             target: target.clone(),
-            peers: planned.details.peers.map(|_| Names::one(LEADER)),
+            peers: planned.details.peers.as_ref().map(|_| Names::one(LEADER)),
             label: label.clone(),
         }));
         if let Some(label) = label {

@@ -3,11 +3,11 @@
 //! A test adapts to its system: it omits unsupported faults and uses the workloads that the system supports. In a
 //! comparison, anything that one side has to omit is omitted on both sides.
 
-use super::interleaved::Pair;
+use super::interleaved::VariantPair;
 use crate::exit::{Failure, Result};
 use crate::run::prepare;
-use crate::spec::{Span, Spec};
-use nemesis::{Kind, PlannedFault, Target};
+use crate::spec::{Span, TestSpec};
+use nemesis::{Kind, ScheduledFault, Target};
 use std::time::Duration;
 
 #[doc(hidden)]
@@ -23,8 +23,12 @@ const PAUSE_MS: u64 = 1_200;
 const DEFAULT_DURATION: Duration = Duration::from_secs(20);
 
 /// Aligns both specs and returns a sentence for each omission. `keep_time` is set if the user has specified a duration.
-pub fn align(pair: &mut Pair, environment: &str, keep_time: bool) -> Result<Vec<String>> {
-    let Pair { a, b } = pair;
+pub(crate) fn align_variants(
+    pair: &mut VariantPair,
+    environment: &str,
+    keep_time: bool,
+) -> Result<Vec<String>> {
+    let VariantPair { a, b } = pair;
     let (validated_a, validated_b) = (a.checked()?, b.checked()?);
     let (a, b) = (&mut a.spec, &mut b.spec);
     let mut left_out = Vec::new();
@@ -43,18 +47,19 @@ pub fn align(pair: &mut Pair, environment: &str, keep_time: bool) -> Result<Vec<
         b.nemesis.clone_from(&a.nemesis);
         if !keep_time {
             // Leave time for each kind of fault once, and for a second leader kill.
-            let faults = faults(a, 0)?;
+            let faults = schedule(a, 0)?;
             let end = faults
                 .get(kinds.len())
                 .or(faults.last())
                 .map(|last| end_ms(last).div_ceil(1_000));
-            let fitted = Spec {
+            let fitted = TestSpec {
                 time: Span(end.map_or(DEFAULT_DURATION, Duration::from_secs)),
                 ..a.clone()
             };
             // A test with a low rate needs its full duration to reach `min_ops`.
-            let suffices = |spec: &Spec| spec.rate * fitted.time.0.as_secs() >= 2 * spec.min_ops;
-            if suffices(a) && suffices(b) && prepare::plan(&fitted, &kinds, 0).is_ok() {
+            let suffices =
+                |spec: &TestSpec| spec.rate * fitted.time.0.as_secs() >= 2 * spec.min_ops;
+            if suffices(a) && suffices(b) && prepare::fault_plan(&fitted, &kinds, 0).is_ok() {
                 (a.time, b.time) = (fitted.time, fitted.time);
             }
         }
@@ -90,43 +95,39 @@ pub fn align(pair: &mut Pair, environment: &str, keep_time: bool) -> Result<Vec<
 /// remains. This gives every pair of runs a recovery to compare.
 ///
 /// A run without kills keeps its own schedule. If that is empty, its faults are drawn from the seed as usual.
-pub fn faults(spec: &Spec, seed: u64) -> Result<Vec<PlannedFault>> {
+pub(crate) fn schedule(spec: &TestSpec, seed: u64) -> Result<Vec<ScheduledFault>> {
     let mut kinds: Vec<Kind> = spec.nemesis.iter().flat_map(|name| name.parse()).collect();
     if !spec.schedule.is_empty() || !kinds.contains(&Kind::Kill) {
         return Ok(spec.schedule.clone());
     }
     kinds.sort_by_key(|kind| *kind != Kind::Kill);
-    let default_length_spec = Spec {
-        time: Spec::default().time,
+    let default_length_spec = TestSpec {
+        time: TestSpec::default().time,
         ..spec.clone()
     };
-    let mut faults: Vec<PlannedFault> = Vec::new();
+    let mut faults: Vec<ScheduledFault> = Vec::new();
     for (number, kind) in (1..).zip(kinds.iter().cycle()) {
-        let drawn = prepare::plan(
+        let drawn = prepare::fault_plan(
             &default_length_spec,
             &[*kind],
             results::trials::seed(seed, number),
         )?
         .faults
         .swap_remove(0);
-        let fault = PlannedFault {
-            number,
-            start_ms: faults.last().map_or(LEAD_MS, end_ms),
-            pause_ms: PAUSE_MS,
-            ..match kind {
-                Kind::Kill => PlannedFault {
-                    target: Target::Leader,
-                    duration_ms: KILL_MS,
-                    ..drawn
-                },
-                // Faults that must last until they have had their effect keep their longer duration.
-                _ if drawn.duration_ms >= 2 * OTHER_MS => drawn,
-                _ => PlannedFault {
-                    duration_ms: OTHER_MS,
-                    ..drawn
-                },
-            }
-        };
+        let fault = match kind {
+            Kind::Kill => drawn.with(|fault| {
+                fault.target = Target::Leader;
+                fault.duration_ms = KILL_MS;
+            }),
+            // Faults that must last until they have had their effect keep their longer duration.
+            _ if drawn.duration_ms >= 2 * OTHER_MS => drawn,
+            _ => drawn.with(|fault| fault.duration_ms = OTHER_MS),
+        }
+        .with(|fault| {
+            fault.number = number;
+            fault.start_ms = faults.last().map_or(LEAD_MS, end_ms);
+            fault.pause_ms = PAUSE_MS;
+        });
         if end_ms(&fault) > spec.time.millis() {
             break;
         }
@@ -135,14 +136,14 @@ pub fn faults(spec: &Spec, seed: u64) -> Result<Vec<PlannedFault>> {
     Ok(faults)
 }
 
-fn end_ms(fault: &PlannedFault) -> u64 {
+fn end_ms(fault: &ScheduledFault) -> u64 {
     fault.start_ms + fault.duration_ms + fault.pause_ms
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::campaigns::compare::interleaved::Variant;
+    use crate::campaigns::compare::interleaved::ComparedVariant;
 
     #[test]
     fn unsupported_faults_are_omitted_on_both_sides_and_every_run_kills_its_leader() {
@@ -151,30 +152,30 @@ mod tests {
         let text = "{system: small, port: 1, server: {start: [sh], status: {get: /, leads: {text: a}}}, \
                     operations: {read: {get: /, value: text}, write: {put: /}, cas: {post: /}}}";
         std::fs::write(&file, text).unwrap();
-        let [a, b] = ["strata", file.to_str().unwrap()].map(|system| Variant {
+        let [a, b] = ["strata", file.to_str().unwrap()].map(|system| ComparedVariant {
             flags: String::new(),
-            spec: Spec {
+            spec: TestSpec {
                 system: system.into(),
-                ..Spec::default()
+                ..TestSpec::default()
             },
             binary: None,
         });
-        let mut pair = Pair { a, b };
-        let left_out = align(&mut pair, "netns", false).unwrap();
+        let mut pair = VariantPair { a, b };
+        let left_out = align_variants(&mut pair, "netns", false).unwrap();
         assert!(
             left_out.len() == 1 && left_out[0].contains("small does not support it, the fault lag"),
             "{left_out:?}"
         );
         assert_eq!(
             pair.a.spec,
-            Spec {
+            TestSpec {
                 system: "strata".into(),
                 ..pair.b.spec
             }
         );
         assert_eq!(pair.a.spec.workloads, ["register"]);
         for seed in 0..20 {
-            let faults = faults(&pair.a.spec, seed).unwrap();
+            let faults = schedule(&pair.a.spec, seed).unwrap();
             let kinds = Vec::from_iter(faults.iter().map(|fault| fault.kind));
             assert_eq!(
                 kinds,

@@ -7,10 +7,10 @@
 use super::{alignment, subject};
 use crate::campaigns::{expected_time, same_program};
 use crate::exit::{Failure, Result};
-use crate::run::prepare::{self, ValidatedSpec};
+use crate::run::prepare::{self, ValidatedTest};
 use crate::run::session::Session;
 use crate::run_store::remove_data;
-use crate::spec::Spec;
+use crate::spec::TestSpec;
 use checker::Validity;
 use results::Program;
 use results::compare::{self, Comparison, headline};
@@ -20,6 +20,9 @@ use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+#[doc(hidden)]
+pub use crate::compat::campaigns_compare_interleaved::*;
+
 /// Default time budget. Rounds beyond the minimum needed for a verdict run only within it.
 const DEFAULT_BUDGET: Duration = Duration::from_secs(600);
 /// Significance level once there are enough pairs. It is stricter than usual because the result is tested after every
@@ -28,23 +31,23 @@ const ALPHA: f64 = 0.02;
 
 /// One side of the comparison: flags of `shakedown test` and the spec that they resolve to.
 #[derive(Serialize, Deserialize)]
-pub struct Variant {
+pub(crate) struct ComparedVariant {
     pub flags: String,
     /// The resolved spec, named `a` or `b`.
-    pub spec: Spec,
+    pub spec: TestSpec,
     pub binary: Option<PathBuf>,
 }
 
 #[derive(Serialize, Deserialize)]
-pub struct Pair {
-    pub a: Variant,
-    pub b: Variant,
+pub(crate) struct VariantPair {
+    pub a: ComparedVariant,
+    pub b: ComparedVariant,
 }
 
 /// The configuration of a comparison, which is fixed before the first run.
 #[derive(Serialize, Deserialize)]
-pub struct Rounds {
-    pub pair: Pair,
+pub(crate) struct ComparisonPlan {
+    pub pair: VariantPair,
     /// Seed of the first round. Each further round increments it.
     pub seed: u64,
     /// Number of rounds, if the user has specified it. Likewise, `budget_s` is the user's time limit in seconds.
@@ -62,27 +65,27 @@ pub struct Round {
     pub seconds: f64,
 }
 
-pub type Store = Campaign<Rounds>;
+pub(crate) type ComparisonStore = Campaign<ComparisonPlan>;
 
-impl Header for Rounds {
+impl Header for ComparisonPlan {
     const NAME: &'static str = "rounds";
     const LINES: &'static str = "rounds.jsonl";
     type Line = Round;
 }
 
-impl Variant {
-    pub fn checked(&self) -> Result<ValidatedSpec> {
-        prepare::check(self.spec.clone(), self.binary.clone())
+impl ComparedVariant {
+    pub fn checked(&self) -> Result<ValidatedTest> {
+        prepare::validate(self.spec.clone(), self.binary.clone())
     }
 }
 
-impl Pair {
+impl VariantPair {
     pub fn programs(&self) -> Result<[Option<Program>; 2]> {
         Ok([self.a.checked()?.program()?, self.b.checked()?.program()?])
     }
 
     /// Returns the variant that determines the environment: the one with servers, if only one has any.
-    pub fn decisive(&self) -> Result<ValidatedSpec> {
+    pub fn decisive(&self) -> Result<ValidatedTest> {
         let [env, other] = [&self.a, &self.b].map(|variant| &variant.spec.env);
         if env != other {
             return Err(Failure::usage(format!(
@@ -128,7 +131,7 @@ impl Pair {
             if self.a.spec.nemesis == self.b.spec.nemesis
                 && self.a.spec.schedule == self.b.spec.schedule
             {
-                spec.schedule = alignment::faults(&spec, seed)?;
+                spec.schedule = alignment::schedule(&spec, seed)?;
             }
             let progress = session.progress();
             progress.note(&format!(
@@ -137,7 +140,9 @@ impl Pair {
                 spec.name,
                 variant.flags
             ));
-            let checked = session.run(spec, seed, variant.binary.clone(), dir).await?;
+            let checked = session
+                .execute(spec, seed, variant.binary.clone(), dir)
+                .await?;
             progress.note(&format!(
                 "{}: {}",
                 checked.results.valid, checked.results.reason
@@ -157,7 +162,7 @@ impl Pair {
     }
 }
 
-impl Rounds {
+impl ComparisonPlan {
     /// Describes how many rounds are planned and how long they will take.
     pub fn estimate(&self) -> String {
         let round = expected_time(&self.pair.a.spec) + expected_time(&self.pair.b.spec);
@@ -191,7 +196,7 @@ impl Rounds {
     }
 
     /// Runs rounds until the recovery result is conclusive, the time is up, or the user interrupts.
-    pub async fn run(&self, session: &Session, store: &Store) -> Result<()> {
+    pub async fn run(&self, session: &Session, store: &ComparisonStore) -> Result<()> {
         while !session.interrupt().happened() && self.needs_more_rounds(store)? {
             for (original, now) in self.programs.iter().zip(self.pair.programs()?) {
                 same_program(store.path(), original, &now, "start a new comparison")?;
@@ -208,7 +213,7 @@ impl Rounds {
         Ok(())
     }
 
-    fn needs_more_rounds(&self, store: &Store) -> Result<bool> {
+    fn needs_more_rounds(&self, store: &ComparisonStore) -> Result<bool> {
         let completed_rounds = store.lines()?;
         let seconds = || completed_rounds.iter().map(|round| round.seconds);
         let has_time =
@@ -231,9 +236,9 @@ impl Rounds {
     }
 
     /// Compares the completed rounds. With `recoveries`, also reads the histories to plot the recoveries.
-    pub fn comparison(&self, store: &Store, recoveries: bool) -> Result<Comparison> {
+    pub fn comparison(&self, store: &ComparisonStore, recoveries: bool) -> Result<Comparison> {
         let completed_rounds = store.lines()?;
-        let side = |at: usize, variant: &Variant| {
+        let side = |at: usize, variant: &ComparedVariant| {
             let paths = Vec::from_iter(
                 completed_rounds
                     .iter()

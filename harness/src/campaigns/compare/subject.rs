@@ -8,7 +8,7 @@ use super::origin::{CellInterval, Origin, Origins};
 use crate::exit::{At as _, Failure, Result};
 use crate::run::evaluation::{measure_interval, read_history};
 use crate::run_store::{self, Contents};
-use crate::spec::stored::{self, StoredSpec};
+use crate::spec::stored::{self, SavedSpec};
 use itertools::Itertools;
 use results::RunDir;
 use results::compare::aligned::{self};
@@ -158,7 +158,7 @@ fn entry(path: &Path, recoveries: bool, origin: &Origin) -> Result<Entry> {
         return Err(format!("{why} {}", path.display())).usage_at(path);
     }
     let mut results = directory.read_results().map_err(Failure::usage)?;
-    let stored = StoredSpec::read(&directory)?;
+    let stored = SavedSpec::read(&directory)?;
     let recoveries = if recoveries && !results.faults.is_empty() && directory.history().exists() {
         aligned::recoveries(&recorded(&directory, &results)?)
     } else {
@@ -184,7 +184,7 @@ fn recorded(directory: &RunDir, results: &results::Results) -> Result<results::R
     directory.recorded(results, history).map_err(Failure::usage)
 }
 
-fn circumstances(stored: &StoredSpec) -> Result<BTreeMap<String, String>> {
+fn circumstances(stored: &SavedSpec) -> Result<BTreeMap<String, String>> {
     let run = &stored.run;
     let mut facts = BTreeMap::new();
     for (name, value) in &run.machine {
@@ -225,7 +225,7 @@ fn circumstances(stored: &StoredSpec) -> Result<BTreeMap<String, String>> {
     Ok(facts)
 }
 
-fn subject(stored: &StoredSpec) -> BTreeMap<String, String> {
+fn subject(stored: &SavedSpec) -> BTreeMap<String, String> {
     let mut facts = stored.spec.system_settings();
     facts.insert("system".into(), stored.spec.system.clone());
     let machine = stored.run.machine.iter();
@@ -259,7 +259,7 @@ fn faults<'a>(kinds: impl Iterator<Item = &'a String>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::spec::Spec;
+    use crate::spec::TestSpec;
 
     #[test]
     fn a_directory_without_runs_is_a_usage_error() {
@@ -296,7 +296,7 @@ mod tests {
     fn the_store_version_is_part_of_the_subject_not_of_the_machine() {
         let text = "{spec: {system: etcd}, argv: [], host: {}, method: {}, run: {name: t, seed: 1, machine: [[cores, '2'], \
                     [version of etcd, '3.4']]}}";
-        let stored = StoredSpec::parse(text, "spec.yaml").unwrap();
+        let stored = SavedSpec::parse(text, "spec.yaml").unwrap();
         assert_eq!(subject(&stored)["version of etcd"], "3.4");
         let machine = circumstances(&stored).unwrap();
         let machine: Vec<_> = machine
@@ -309,7 +309,7 @@ mod tests {
     #[test]
     fn an_unsupported_fault_is_not_among_the_circumstances() {
         let text = "{spec: {}, argv: [], host: {}, method: {}, run: {name: t, seed: 1, not_exercised: ['Fault lag: no log.']}}";
-        let stored = StoredSpec::parse(text, "spec.yaml").unwrap();
+        let stored = SavedSpec::parse(text, "spec.yaml").unwrap();
         assert_eq!(
             circumstances(&stored).unwrap()["faults"],
             "kill+partition+pause"
@@ -318,12 +318,12 @@ mod tests {
 
     #[test]
     fn all_ignored_fields_exist_in_the_spec() {
-        let full = Spec {
+        let full = TestSpec {
             seed: Some(1),
             inventory: Some("hosts.yaml".into()),
             fail_fast: true,
             schedule: Vec::new(),
-            ..Spec::default()
+            ..TestSpec::default()
         };
         let fields = serde_json::to_value(full).unwrap();
         for name in IGNORED_FIELDS {

@@ -32,7 +32,7 @@ pub(super) fn describe(
     };
     finding.site = hit.map(|(site, _)| outcome::site(site));
     finding.action = hit.map(|(_, action)| action.to_string());
-    let faults = episode.map_or(&[][..], |episode| &episode.faults);
+    let faults = episode.map_or(&[][..], |episode| &episode.schedule);
     let (Some(episode), Some(first), Some(last)) = (episode, faults.first(), faults.last()) else {
         return finding;
     };

@@ -35,7 +35,7 @@ pub(crate) use variation::{base_spec, default_spec, make_faults_explicit};
 
 use crate::exit::{Failure, Result};
 use crate::run::session::Session;
-use crate::spec::Spec;
+use crate::spec::TestSpec;
 use itertools::Itertools;
 use nemesis::explore::Explorer;
 use nemesis::scenario::Scenario;
@@ -48,7 +48,7 @@ use systems::System;
 const MIN_INJECTIONS: usize = 10;
 
 /// Returns the header of a new exploration. The caller adds the user's options.
-pub(crate) fn header(spec: &Spec, system: &dyn System, seed: u64) -> Exploration {
+pub(crate) fn header(spec: &TestSpec, system: &dyn System, seed: u64) -> Exploration {
     use nemesis::explore::Phase;
     let is_possible = |phase: &Phase| match phase {
         Phase::Maintenance => !system.maintenance().is_empty(),
@@ -68,7 +68,7 @@ pub(crate) fn header(spec: &Spec, system: &dyn System, seed: u64) -> Exploration
     (header.seed, header.nodes) = (seed, spec.nodes);
     header.system = system.name().to_owned();
     header.filesystem = spec
-        .filesystem()
+        .filesystem
         .map(|level| level.name().to_owned())
         .unwrap_or_default();
     header.settings = spec.system_settings();
@@ -85,7 +85,7 @@ pub(crate) fn header(spec: &Spec, system: &dyn System, seed: u64) -> Exploration
 }
 
 /// Returns the excluded fault kinds and scenarios in the form that the header stores, or an error if one of them cannot be excluded.
-pub(crate) fn excluded_faults(names: &[String], spec: &Spec) -> Result<Vec<String>> {
+pub(crate) fn excluded_faults(names: &[String], spec: &TestSpec) -> Result<Vec<String>> {
     let excludable = Explorer::EXCLUDABLE.map(nemesis::Kind::name);
     for name in names {
         if !excludable.contains(&name.as_str())

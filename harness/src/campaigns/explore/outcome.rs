@@ -147,7 +147,7 @@ pub(super) fn suspects(checked: &CheckedRun, episodes: &[Episode]) -> Vec<usize>
         .or(first_bad_ms.filter(|_| !ended_early))
         .unwrap_or(f64::MAX);
     let before = episodes.iter().take_while(|episode| {
-        let first = episode.faults.first();
+        let first = episode.schedule.first();
         first.is_none_or(|fault| fault.start_ms as f64 <= limit_ms)
     });
     let count = before.count();
@@ -204,9 +204,9 @@ pub(super) fn round(checked: &CheckedRun, log: &RoundLog, culprit: Option<usize>
             injection
         }));
         for fault in episode
-            .faults
+            .schedule
             .iter()
-            .filter(|fault| fault.details.when_file().is_none())
+            .filter(|fault| fault.trigger.file.is_none())
         {
             *round
                 .other_faults

@@ -8,10 +8,11 @@ use super::replay::{Replay, Variant};
 use super::search::Launcher;
 use super::triage::Violation;
 use super::{finding, missing_sync, outcome};
+use crate::campaigns::reducer::{Effort, Outcome, Reducer, Reduction};
 use crate::exit::{At as _, Result};
 use crate::run::evaluation::CheckedRun;
 use crate::run_store::remove_data;
-use crate::spec::Spec;
+use crate::spec::TestSpec;
 use nemesis::explore::{Episode, Explorer};
 use results::explore::{Attempt, Finding};
 use std::sync::Arc;
@@ -33,6 +34,14 @@ pub(crate) const TIMED_SPEC: &str = "finding-timed.yaml";
 /// The scenario of the current attempt, in the directory of the exploration. Each run keeps a copy.
 const ATTEMPT_SCENARIO: &str = "attempt.yaml";
 
+const REDUCTIONS: &[Reduction<Variant>] = &[
+    ("fewer faults", |variant| variant.replay.shorter()),
+    ("no network faults", |variant| {
+        variant.replay.without_network_faults()
+    }),
+    ("milder conditions", |variant| variant.replay.milder()),
+];
+
 /// A replay, with the run and the episode in which it has failed.
 struct Failing {
     replay: Replay,
@@ -47,30 +56,31 @@ enum Trial {
     Undecided,
 }
 
-/// What one run of a variant has shown.
-#[derive(Clone, Copy, Debug, PartialEq)]
-enum RunOutcome {
-    Failed,
-    Passed,
-    Undecided,
-}
-
-impl RunOutcome {
-    /// A run has passed only if it completed its steps and every check found it correct. One with another symptom has
-    /// ended early, and might have gone on to fail.
-    fn new(results: &results::Results, symptoms: &[&str], is_exercised: bool) -> Self {
-        let shown = outcome::symptoms(results);
-        if shown.iter().any(|(symptom, _)| symptoms.contains(symptom)) {
-            Self::Failed
-        } else if is_exercised && shown.is_empty() && outcome::undecided_check(results).is_none() {
-            Self::Passed
-        } else {
-            Self::Undecided
+impl Trial {
+    fn outcome(&self) -> Outcome {
+        match self {
+            Self::Failed(_) => Outcome::Failed,
+            Self::Passed => Outcome::Passed,
+            Self::Undecided => Outcome::Undecided,
         }
     }
 }
 
-struct Reduction<'a> {
+/// Returns what one run of a variant has shown. It has passed only if it completed its steps and every check found it
+/// correct. One with another symptom has ended early, and might have gone on to fail.
+fn run_outcome(results: &results::Results, symptoms: &[&str], is_exercised: bool) -> Outcome {
+    let shown = outcome::symptoms(results);
+    if shown.iter().any(|(symptom, _)| symptoms.contains(symptom)) {
+        Outcome::Failed
+    } else if is_exercised && shown.is_empty() && outcome::undecided_check(results).is_none() {
+        Outcome::Passed
+    } else {
+        Outcome::Undecided
+    }
+}
+
+/// The runs that confirm and reduce one violation, and their controls.
+struct Investigation<'a> {
     launcher: &'a Launcher<'a>,
     violation: &'a Violation,
     attempts: Vec<Attempt>,
@@ -83,7 +93,7 @@ pub(super) async fn reduce(launcher: &Launcher<'_>, violation: Violation) -> Res
     let (began, suspects) = (Instant::now(), &violation.suspects[..]);
     let candidate = |change: &str, episodes| Variant {
         change: change.to_owned(),
-        replay: Replay::new(episodes, violation.round.filesystem()),
+        replay: Replay::new(episodes, violation.round.filesystem),
     };
     let mut candidates = vec![candidate(
         "the last episode alone",
@@ -99,22 +109,23 @@ pub(super) async fn reduce(launcher: &Launcher<'_>, violation: Violation) -> Res
             suspects,
         ));
     }
-    let mut reduction = Reduction {
+    let mut investigation = Investigation {
         launcher,
         violation: &violation,
         attempts: Vec::new(),
         repetitions_needed: 0,
     };
     let mut finding = violation.finding.clone();
-    if let Some(confirmed) = reduction
+    if let Some(confirmed) = investigation
         .first_failing(candidates, CONFIRMATION_BUDGET)
         .await?
     {
-        finding = reduction.simplify(confirmed).await?;
+        finding = investigation.simplify(confirmed).await?;
     } else if !launcher.session.interrupt().happened() {
         finding.spec = format!("{}/spec.yaml", finding.round);
     }
-    (finding.attempts, finding.reduction_s) = (reduction.attempts, began.elapsed().as_secs_f64());
+    (finding.attempts, finding.reduction_s) =
+        (investigation.attempts, began.elapsed().as_secs_f64());
     Ok(finding)
 }
 
@@ -123,7 +134,7 @@ impl Launcher<'_> {
     pub(super) fn write_finding_specs(
         &self,
         replay: &Replay,
-        round: &Spec,
+        round: &TestSpec,
         failed: &CheckedRun,
         episode: Option<&Episode>,
     ) -> Result<String> {
@@ -146,25 +157,27 @@ impl Launcher<'_> {
     }
 }
 
-impl Reduction<'_> {
+impl Investigation<'_> {
     async fn simplify(&mut self, mut failing: Failing) -> Result<Finding> {
         let (launcher, violation) = (self.launcher, self.violation);
-        for variants in [
-            Replay::shorter,
-            Replay::without_network_faults,
-            Replay::milder,
-        ] {
-            failing = self
-                .first_failing(variants(&failing.replay), VARIANT_BUDGET)
-                .await?
-                .unwrap_or(failing);
+        let confirmed = Variant {
+            change: String::new(),
+            replay: failing.replay.clone(),
+        };
+        let mut reducer = Reducer::new(confirmed, REDUCTIONS, Effort::OnePass);
+        while let Some((_, variant)) = reducer.next_candidate() {
+            let trial = self.trial(variant.clone(), VARIANT_BUDGET).await?;
+            reducer.record(variant, trial.outcome());
+            if let Trial::Failed(smaller) = trial {
+                failing = *smaller;
+            }
         }
         let Failing {
             replay,
             run,
             episode,
         } = failing;
-        let is_complete = !launcher.session.interrupt().happened() && self.are_all_decided();
+        let is_complete = !launcher.session.interrupt().happened() && !reducer.has_undecided();
         let mut finding = finding::describe(&replay, &run, episode.as_ref(), is_complete);
         (finding.round, finding.found_after_s) = (
             violation.finding.round.clone(),
@@ -202,16 +215,6 @@ impl Reduction<'_> {
             }
         }
         Ok(finding)
-    }
-
-    /// Returns whether every variant since the last one that failed has really been tried.
-    fn are_all_decided(&self) -> bool {
-        let mut since_failure = self
-            .attempts
-            .iter()
-            .rev()
-            .take_while(|attempt| !attempt.failed);
-        since_failure.all(|attempt| !attempt.is_undecided)
     }
 
     /// Tries variants until one shows a symptom of the violation.
@@ -260,9 +263,9 @@ impl Reduction<'_> {
             attempt.repetitions = completed.count() as u32;
             attempt.run = launcher.relative(run.folder.path());
             let is_exercised = attempt.repetitions > 0 || replay.scenario.is_empty();
-            let shown = RunOutcome::new(&run.results, &self.violation.symptoms, is_exercised);
-            attempt.is_undecided = shown == RunOutcome::Undecided;
-            if shown == RunOutcome::Failed {
+            let shown = run_outcome(&run.results, &self.violation.symptoms, is_exercised);
+            attempt.is_undecided = shown == Outcome::Undecided;
+            if shown == Outcome::Failed {
                 self.repetitions_needed = attempt.repetitions.min(CONFIRMATION_BUDGET.1);
                 attempt.failed = true;
                 self.attempts.push(attempt);
@@ -324,7 +327,7 @@ mod tests {
 
     #[test]
     fn a_run_has_passed_only_if_it_was_exercised_and_fully_checked() {
-        use RunOutcome::{Failed, Passed, Undecided};
+        use Outcome::{Failed, Passed, Undecided};
         for (check, verdict, is_exercised, expected) in [
             ("ledger", Verdict::valid(), true, Passed),
             ("ledger", Verdict::valid(), false, Undecided),
@@ -337,7 +340,7 @@ mod tests {
                 ..Default::default()
             });
             assert_eq!(
-                RunOutcome::new(&results, &["wrong-data"], is_exercised),
+                run_outcome(&results, &["wrong-data"], is_exercised),
                 expected,
                 "{check}"
             );

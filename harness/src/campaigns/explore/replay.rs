@@ -1,9 +1,9 @@
 //! The steps that lead to a violation, the specs that repeat them, and their milder variants. No I/O.
 
-use crate::spec::{Span, Spec};
+use crate::spec::{Span, TestSpec};
 use nemesis::explore::{Action, Episode, Site};
 use nemesis::scenario::Scenario;
-use nemesis::{Kind, PlannedFault};
+use nemesis::{Kind, ScheduledFault};
 use std::time::Duration;
 use testbed::disk::{Filesystem, Point};
 
@@ -26,6 +26,7 @@ pub(super) struct Replay {
 }
 
 /// A replay that differs from another in one respect.
+#[derive(Clone)]
 pub(super) struct Variant {
     pub change: String,
     pub replay: Replay,
@@ -34,10 +35,10 @@ pub(super) struct Variant {
 impl Replay {
     pub fn new(episodes: &[Episode], filesystem: Option<Filesystem>) -> Self {
         let duration_ms = |episode: &Episode| {
-            let (first, last) = episode.faults.first().zip(episode.faults.last())?;
+            let (first, last) = episode.schedule.first().zip(episode.schedule.last())?;
             let pause_ms = last.pause_ms.clamp(MIN_PAUSE_MS, MAX_VERIFICATION_MS);
             let end_ms = episode
-                .faults
+                .schedule
                 .iter()
                 .map(|fault| fault.start_ms + fault.duration_ms)
                 .max()?;
@@ -80,7 +81,13 @@ impl Replay {
     }
 
     /// Returns a spec that repeats the scenario in `file` for at least `time`, and about `min_repetitions` times or more.
-    pub fn spec(&self, round: &Spec, file: &str, time: Duration, min_repetitions: u32) -> Spec {
+    pub fn spec(
+        &self,
+        round: &TestSpec,
+        file: &str,
+        time: Duration,
+        min_repetitions: u32,
+    ) -> TestSpec {
         let mut spec = self.spec_without_faults(round);
         spec.nemesis
             .extend((!self.scenario.is_empty()).then(|| file.to_owned()));
@@ -90,21 +97,26 @@ impl Replay {
     }
 
     /// Returns a spec whose schedule repeats the faults of an episode by time, or `None` if no schedule can.
-    pub fn timed_spec(&self, round: &Spec, episode: &Episode, repetitions: u32) -> Option<Spec> {
-        if episode.needs_scenario || episode.faults.is_empty() {
+    pub fn timed_spec(
+        &self,
+        round: &TestSpec,
+        episode: &Episode,
+        repetitions: u32,
+    ) -> Option<TestSpec> {
+        if episode.needs_scenario || episode.schedule.is_empty() {
             return None;
         }
         let mut spec = self.spec_without_faults(round);
         let end_ms = (0..repetitions).fold(WARM_UP_MS, |now_ms, _| {
-            append_repetition(&mut spec.schedule, &episode.faults, now_ms)
+            append_repetition(&mut spec.schedule, &episode.schedule, now_ms)
         });
         spec.time = Span(Duration::from_secs(end_ms.div_ceil(1_000)));
         Some(spec)
     }
 
-    fn spec_without_faults(&self, round: &Spec) -> Spec {
+    fn spec_without_faults(&self, round: &TestSpec) -> TestSpec {
         let mut spec = round.clone();
-        spec.set_filesystem(self.filesystem.filter(|_| self.loses_power()));
+        spec.filesystem = self.filesystem.filter(|_| self.loses_power());
         (spec.name, spec.nemesis, spec.schedule) = ("finding".into(), Vec::new(), Vec::new());
         spec
     }
@@ -175,11 +187,11 @@ impl Replay {
 /// Appends one repetition of `faults`, and returns the earliest start of the next. Faults that overlap or interrupt each
 /// other keep their relative timing. The others follow after the pause.
 fn append_repetition(
-    schedule: &mut Vec<PlannedFault>,
-    faults: &[PlannedFault],
+    schedule: &mut Vec<ScheduledFault>,
+    faults: &[ScheduledFault],
     mut free_ms: u64,
 ) -> u64 {
-    let mut previous: Option<(&PlannedFault, u64)> = None;
+    let mut previous: Option<(&ScheduledFault, u64)> = None;
     for original in faults {
         let mut fault = original.clone();
         fault.start_ms = match previous {
@@ -205,7 +217,7 @@ fn append_repetition(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use nemesis::Plan;
+    use nemesis::FaultPlan;
     use serde_json::json;
 
     /// Returns an episode in which a follower lags, loses power with torn writes while catching up, is killed again,
@@ -228,7 +240,7 @@ mod tests {
             - verify
             - fault: {kind: transfer, peers: absent}";
         let mut episode = Episode::default();
-        episode.faults = serde_json::from_value(faults).unwrap();
+        episode.schedule = serde_json::from_value(faults).unwrap();
         episode.scenario = Some(Scenario::parse("catch-up", steps, "test").unwrap());
         episode
     }
@@ -239,7 +251,12 @@ mod tests {
 
     #[test]
     fn a_spec_names_the_scenario_and_lasts_for_its_repetitions() {
-        let spec = replay().spec(&Spec::default(), "steps.yaml", Duration::from_secs(1), 5);
+        let spec = replay().spec(
+            &TestSpec::default(),
+            "steps.yaml",
+            Duration::from_secs(1),
+            5,
+        );
         assert_eq!(
             (&spec.nemesis[..], spec.time.0.as_secs()),
             (&["steps.yaml".to_owned()][..], 20)
@@ -256,15 +273,15 @@ mod tests {
     #[test]
     fn a_timed_spec_keeps_the_faults_together_that_interrupt_each_other() {
         let spec = replay()
-            .timed_spec(&Spec::default(), &episode(), 2)
+            .timed_spec(&TestSpec::default(), &episode(), 2)
             .unwrap();
         let starts = Vec::from_iter(spec.schedule.iter().map(|fault| fault.start_ms));
         assert_eq!(starts, [2000, 3500, 3500, 4401, 5001, 6501, 6501, 7402]);
-        Plan::from_faults(1, 3, spec.time.0, &spec.schedule)
+        FaultPlan::from_faults(1, 3, spec.time.0, &spec.schedule)
             .check()
             .unwrap();
         let text = serde_yaml::to_string(&spec).unwrap();
-        assert_eq!(Spec::parse(&text, "timed.yaml").unwrap(), spec);
+        assert_eq!(TestSpec::parse(&text, "timed.yaml").unwrap(), spec);
 
         let mut with_election = episode();
         with_election.needs_scenario = true;

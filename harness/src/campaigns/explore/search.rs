@@ -13,7 +13,7 @@ use crate::progress::Progress;
 use crate::run::evaluation::CheckedRun;
 use crate::run::jobs::Jobs;
 use crate::run::session::Session;
-use crate::spec::{Span, Spec};
+use crate::spec::{Span, TestSpec};
 use futures::StreamExt;
 use futures::future::LocalBoxFuture;
 use futures::stream::FuturesUnordered;
@@ -54,7 +54,7 @@ impl Launcher<'_> {
     /// Executes one run without showing its progress.
     pub async fn run_once(
         &self,
-        spec: Spec,
+        spec: TestSpec,
         seed: u64,
         explorer: Option<Arc<Explorer>>,
     ) -> Result<CheckedRun> {
@@ -74,7 +74,7 @@ impl Launcher<'_> {
 pub(super) struct Search<'a> {
     pub launcher: &'a Launcher<'a>,
     pub header: Exploration,
-    spec: Spec,
+    spec: TestSpec,
     explorer: Explorer,
     entries: Vec<Entry>,
     /// The summary of `entries`.
@@ -98,7 +98,7 @@ pub(super) struct Search<'a> {
 struct Begun {
     index: usize,
     seed: u64,
-    spec: Spec,
+    spec: TestSpec,
     explorer: Arc<Explorer>,
     at: Instant,
 }
@@ -206,7 +206,7 @@ impl<'a> Search<'a> {
         let (header, entries) = (store.header()?, store.lines()?);
         let (summary, now) = (Summary::new(&header, &entries), Instant::now());
         Ok(Self {
-            spec: Spec::read(&Store::spec(store.path()))?,
+            spec: TestSpec::read(&Store::spec(store.path()))?,
             began: now
                 .checked_sub(Duration::from_secs_f64(summary.seconds))
                 .unwrap_or(now),
@@ -281,7 +281,7 @@ impl<'a> Search<'a> {
         } else {
             1
         };
-        let default_time = (ROUND_TIME * factor * spec.stretch.unwrap_or(1))
+        let default_time = (ROUND_TIME * factor * spec.fault_time_scale.unwrap_or(1))
             .max(self.overhead.unwrap_or_default() * LOAD_PER_OVERHEAD);
         spec.time = Span::whole_seconds(default_time.min(self.remaining()).max(MIN_ROUND_TIME));
         self.rounds_begun += 1;

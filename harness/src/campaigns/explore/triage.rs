@@ -10,7 +10,7 @@ use super::{finding, outcome};
 use crate::exit::Result;
 use crate::run::evaluation::CheckedRun;
 use crate::run_store::remove_data;
-use crate::spec::Spec;
+use crate::spec::TestSpec;
 use nemesis::explore::Episode;
 use results::explore::{Entry, Finding, Round};
 use std::time::Duration;
@@ -29,7 +29,7 @@ const PASSING_TIME: Duration = Duration::from_secs(20);
 /// A finding that has not been reduced.
 pub(super) struct Violation {
     pub finding: Finding,
-    pub round: Spec,
+    pub round: TestSpec,
     pub seed: u64,
     pub symptoms: Vec<&'static str>,
     /// The episodes that may have caused it, the most likely last.
@@ -109,18 +109,18 @@ impl Search<'_> {
         &mut self,
         round: Round,
         checked: &CheckedRun,
-        spec: Spec,
+        spec: TestSpec,
         suspects: Vec<Episode>,
     ) -> Result<()> {
         let last = &suspects[suspects.len().saturating_sub(1)..];
-        let replay = Replay::new(last, spec.filesystem());
+        let replay = Replay::new(last, spec.filesystem);
         let mut finding = finding::describe(&replay, checked, last.first(), false);
         (finding.round, finding.run) = (round.run.clone(), round.run.clone());
         finding.spec = self
             .launcher
             .write_finding_specs(&replay, &spec, checked, last.first())?;
         finding.found_after_s = self.began.elapsed().as_secs_f64();
-        let first_fault = last.first().and_then(|episode| episode.faults.first());
+        let first_fault = last.first().and_then(|episode| episode.schedule.first());
         let culprit_start_ms = first_fault.map_or(0, |fault| fault.start_ms);
         let time_to_fail = Duration::from_secs_f64(round.seconds)
             .saturating_sub(Duration::from_millis(culprit_start_ms));
@@ -222,7 +222,7 @@ mod tests {
             (symptom.into(), Some(Site::new("steady", "leader", point)));
         Violation {
             finding,
-            round: Spec::default(),
+            round: TestSpec::default(),
             seed: 1,
             symptoms: Vec::new(),
             suspects: Vec::new(),

@@ -7,7 +7,7 @@
 use crate::exit::{Failure, Result};
 use crate::run::{prefill, prepare};
 use crate::spec::load::{LoadRule, RECOVERING};
-use crate::spec::{Background, Setting, Size, Span, Spec};
+use crate::spec::{Background, Setting, Size, Span, TestSpec};
 use nemesis::Kind;
 use nemesis::explore::Explorer;
 use nemesis::stream::Stream;
@@ -48,21 +48,21 @@ const COVERAGE_INTERVAL_TENTHS: u64 = 3;
 const MIN_OPS: u64 = 10;
 
 /// Returns the spec of an exploration without a spec file: a small cluster with a light load, which recovers quickly.
-pub(crate) fn default_spec(system: Option<&str>) -> Result<Spec> {
-    let spec = Spec {
+pub(crate) fn default_spec(system: Option<&str>) -> Result<TestSpec> {
+    let spec = TestSpec {
         name: "explore".into(),
         nodes: 3,
         rate: 300,
         clients: 10,
         prefill: Size(128 << 10),
         probe_every: Span(Duration::from_millis(50)),
-        ..Spec::default()
+        ..TestSpec::default()
     };
     spec.with_defaults_of(system)
 }
 
 /// Returns the spec that all rounds derive from, or an error if the spec cannot be explored.
-pub(crate) fn base_spec(mut spec: Spec) -> Result<Spec> {
+pub(crate) fn base_spec(mut spec: TestSpec) -> Result<TestSpec> {
     if !spec.schedule.is_empty() {
         return Err(Failure::usage(
             "schedule: an exploration chooses its own faults. Remove the schedule, or run it with `shakedown test`",
@@ -83,8 +83,8 @@ pub(crate) fn base_spec(mut spec: Spec) -> Result<Spec> {
             "nemesis: an exploration begins with a whole cluster, so it cannot have `{name}`. With `wipe`, it crashes servers while they join"
         )));
     }
-    spec.set_filesystem(spec.filesystem().or(Some(Filesystem::Ordered)));
-    spec.quiet = Span(Duration::ZERO);
+    spec.filesystem = spec.filesystem.or(Some(Filesystem::Ordered));
+    spec.quiet_period = Span(Duration::ZERO);
     spec.min_ops = spec.min_ops.min(MIN_OPS);
     spec.fail_fast = true;
     spec.overlap = None;
@@ -93,8 +93,8 @@ pub(crate) fn base_spec(mut spec: Spec) -> Result<Spec> {
 }
 
 /// Makes a spec mean exactly the kinds of fault that it lists. The default list, in its order, means "whichever are possible".
-pub(crate) fn make_faults_explicit(spec: &mut Spec) {
-    if spec.nemesis == Spec::default().nemesis {
+pub(crate) fn make_faults_explicit(spec: &mut TestSpec) {
+    if spec.nemesis == TestSpec::default().nemesis {
         spec.nemesis.reverse();
     }
 }
@@ -109,20 +109,20 @@ pub(super) fn round_seed(header: &Exploration, index: usize) -> u64 {
 
 /// Draws the spec of the round with this index, with the rate of snapshots that the explorer chooses.
 pub(super) fn draw(
-    base: &Spec,
+    base: &TestSpec,
     binary: Option<PathBuf>,
     environment: &str,
     seed: u64,
     index: usize,
     explorer: &Explorer,
-) -> Result<Spec> {
-    let check = |spec: &Spec| prepare::check_explorable(spec.clone(), binary.clone());
+) -> Result<TestSpec> {
+    let check = |spec: &TestSpec| prepare::check_explorable(spec.clone(), binary.clone());
     let (mut spec, mut stream) = (base.clone(), Stream::derive(seed, "explore/variation"));
     spec.name = "round".into();
     let checked = check(&spec)?;
     let (system, is_for_coverage) = (checked.system.as_ref(), explorer.is_for_coverage());
 
-    let (requested, default_faults) = (&spec.nemesis, Spec::default().nemesis);
+    let (requested, default_faults) = (&spec.nemesis, TestSpec::default().nemesis);
     let kinds = Vec::from_iter(requested.iter().filter_map(|name| name.parse().ok()));
     let kinds = checked.available(
         if *requested == default_faults {
@@ -217,7 +217,7 @@ pub(super) fn draw(
     Ok(spec)
 }
 
-fn set_unless_given(spec: &mut Spec, key: &str, value: String) {
+fn set_unless_given(spec: &mut TestSpec, key: &str, value: String) {
     spec.settings
         .entry(key.to_owned())
         .or_insert(Setting(value));
@@ -271,7 +271,7 @@ mod tests {
 
     #[test]
     fn a_setting_of_the_user_is_kept() {
-        let mut spec = Spec::default();
+        let mut spec = TestSpec::default();
         spec.set("interval=7").unwrap();
         set_unless_given(&mut spec, "interval", "60".into());
         assert_eq!(spec.system_settings()["interval"], "7");

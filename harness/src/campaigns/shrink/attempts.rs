@@ -1,7 +1,7 @@
 //! Records the outcome of each candidate run in an append-only file.
 
 use crate::exit::Result;
-use crate::spec::Spec;
+use crate::spec::TestSpec;
 use results::lines::{self, Lines};
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
@@ -12,9 +12,9 @@ pub use crate::compat::campaigns_shrink_attempts::*;
 
 /// One run of a candidate.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Attempt {
+pub(crate) struct CandidateRun {
     /// The spec that was run, including its schedule and seed.
-    pub spec: Spec,
+    pub spec: TestSpec,
     pub ended: AttemptEnd,
     /// The checks that found a violation, or the reason why there is no verdict.
     pub because: String,
@@ -55,7 +55,7 @@ impl Rule {
 
 /// All attempts so far.
 pub struct Attempts {
-    lines: Lines<Attempt>,
+    lines: Lines<CandidateRun>,
     /// Whether each run failed, keyed by the serialized candidate.
     failures: HashMap<String, Vec<bool>>,
     runs: usize,
@@ -76,13 +76,13 @@ impl Attempts {
             failures: HashMap::new(),
             runs: 0,
         };
-        for attempt in lines::read_lines::<Attempt>(path)?.items {
+        for attempt in lines::read_lines::<CandidateRun>(path)?.items {
             attempts.record(&attempt)?;
         }
         Ok(attempts)
     }
 
-    pub fn append(&mut self, attempt: &Attempt) -> Result<()> {
+    pub(crate) fn add(&mut self, attempt: &CandidateRun) -> Result<()> {
         self.lines.append(attempt)?;
         self.lines.sync()?;
         self.record(attempt)
@@ -93,18 +93,18 @@ impl Attempts {
         self.runs
     }
 
-    pub fn count(&self, candidate: &Spec) -> Count {
+    pub(crate) fn count_of(&self, candidate: &TestSpec) -> Count {
         Count::from_failures(&self.failures(candidate))
     }
 
-    pub(super) fn failures(&self, candidate: &Spec) -> Vec<bool> {
+    pub(super) fn failures(&self, candidate: &TestSpec) -> Vec<bool> {
         key(candidate)
             .ok()
             .and_then(|key| self.failures.get(&key).cloned())
             .unwrap_or_default()
     }
 
-    fn record(&mut self, attempt: &Attempt) -> Result<()> {
+    fn record(&mut self, attempt: &CandidateRun) -> Result<()> {
         let failures = self.failures.entry(key(&attempt.spec)?).or_default();
         failures.push(attempt.ended == AttemptEnd::Failed);
         self.runs += 1;
@@ -130,7 +130,7 @@ impl Count {
     }
 }
 
-fn key(spec: &Spec) -> Result<String> {
+fn key(spec: &TestSpec) -> Result<String> {
     Ok(serde_json::to_string(spec)?)
 }
 
@@ -138,11 +138,11 @@ fn key(spec: &Spec) -> Result<String> {
 mod tests {
     use super::*;
 
-    fn attempt(rate: u64, ended: AttemptEnd) -> Attempt {
-        Attempt {
-            spec: Spec {
+    fn attempt(rate: u64, ended: AttemptEnd) -> CandidateRun {
+        CandidateRun {
+            spec: TestSpec {
                 rate,
-                ..Spec::default()
+                ..TestSpec::default()
             },
             ended,
             because: "register".into(),
@@ -169,10 +169,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("attempts.jsonl");
         let mut attempts = Attempts::open(&path).unwrap();
-        attempts.append(&attempt(100, AttemptEnd::Failed)).unwrap();
-        attempts.append(&attempt(100, AttemptEnd::Passed)).unwrap();
+        attempts.add(&attempt(100, AttemptEnd::Failed)).unwrap();
+        attempts.add(&attempt(100, AttemptEnd::Passed)).unwrap();
         attempts
-            .append(&attempt(50, AttemptEnd::FailedOtherwise))
+            .add(&attempt(50, AttemptEnd::FailedOtherwise))
             .unwrap();
         drop(attempts);
         let mut text = std::fs::read_to_string(&path).unwrap();
@@ -180,7 +180,7 @@ mod tests {
         std::fs::write(&path, text).unwrap();
 
         let again = Attempts::open(&path).unwrap();
-        let count = |rate| again.count(&attempt(rate, AttemptEnd::Passed).spec);
+        let count = |rate| again.count_of(&attempt(rate, AttemptEnd::Passed).spec);
         assert_eq!(again.made(), 3);
         assert_eq!(count(100), Count { failed: 1, runs: 2 });
         assert_eq!(count(50), Count { failed: 0, runs: 1 });

@@ -2,9 +2,9 @@
 //! candidate. This module does no I/O.
 
 use super::attempts::{Count, Rule};
-use super::reduce::{PendingCandidate, reduce_by};
+use super::reduce::{NextCandidate, reduce_by};
 use super::search::StopReason;
-use crate::spec::Spec;
+use crate::spec::TestSpec;
 
 /// The failure rate is estimated after this many failures, or after `MAX_ESTIMATE_RUNS` runs.
 const ESTIMATE_FAILURES: u32 = 3;
@@ -17,8 +17,8 @@ const MAX_REPEATS: u32 = 30;
 const FINAL_RUNS: u32 = 10;
 
 pub(super) enum NextStep {
-    Run(Box<PendingCandidate>),
-    End(StopReason, Box<Spec>),
+    Run(Box<NextCandidate>),
+    End(StopReason, Box<TestSpec>),
 }
 
 /// Returns a conservative estimate of the failure rate. Later runs do not change it, so that no decision is ever
@@ -32,7 +32,12 @@ fn frequency(failures: &[bool]) -> Option<f64> {
 
 /// Returns whether a candidate counts as failing. `frequency` is the failure rate of `from`, the spec that it was
 /// derived from.
-fn fails(from: &Spec, frequency: Option<f64>, candidate: &Spec, count: Count) -> Option<bool> {
+fn fails(
+    from: &TestSpec,
+    frequency: Option<f64>,
+    candidate: &TestSpec,
+    count: Count,
+) -> Option<bool> {
     let (retained, total) = (candidate.schedule.len(), from.schedule.len());
     let (min, share) = if retained < total {
         (1, retained as f64 / total as f64)
@@ -52,10 +57,14 @@ fn fails(from: &Spec, frequency: Option<f64>, candidate: &Spec, count: Count) ->
 }
 
 /// Returns the next step of the search. `failures` returns whether each past run of a spec failed.
-pub(super) fn next(base: &Spec, rule: Rule, failures: impl Fn(&Spec) -> Vec<bool>) -> NextStep {
-    let count = |spec: &Spec| Count::from_failures(&failures(spec));
-    let rerun = |smallest: Spec, trial| {
-        NextStep::Run(Box::new(PendingCandidate {
+pub(super) fn next(
+    base: &TestSpec,
+    rule: Rule,
+    failures: impl Fn(&TestSpec) -> Vec<bool>,
+) -> NextStep {
+    let count = |spec: &TestSpec| Count::from_failures(&failures(spec));
+    let rerun = |smallest: TestSpec, trial| {
+        NextStep::Run(Box::new(NextCandidate {
             candidate: smallest.clone(),
             smallest,
             trial,
@@ -90,7 +99,7 @@ pub(super) fn next(base: &Spec, rule: Rule, failures: impl Fn(&Spec) -> Vec<bool
             count(candidate).fails(rule)
         }
     });
-    let needs_frequency = |run: &PendingCandidate| {
+    let needs_frequency = |run: &NextCandidate| {
         count(&run.candidate).runs >= MIN_REPEATS && frequency(&failures(&run.smallest)).is_none()
     };
     match reduced {
@@ -122,11 +131,11 @@ mod tests {
             "{{time: 5s, rate: 20, clients: 2, schedule: [{}]}}",
             kills.join(",")
         );
-        let base = Spec::parse(&text, "test").unwrap();
+        let base = TestSpec::parse(&text, "test").unwrap();
         let mut rng = workloads::seed::stream(seed, "shrink");
         let mut runs_so_far = vec![(base.clone(), true)];
         loop {
-            let failures = |spec: &Spec| {
+            let failures = |spec: &TestSpec| {
                 Vec::from_iter(
                     runs_so_far
                         .iter()

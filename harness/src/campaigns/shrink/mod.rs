@@ -1,6 +1,6 @@
 //! Shrinks a failing run to a smaller one that still fails: fewer faults, less time, less load.
 //!
-//! [`reduce()`] is a pure function that chooses the next candidate from the outcomes so far. [`attempts`] records each
+//! [`reduce`](mod@reduce) chooses the next candidate from the outcomes so far. [`attempts`] records each
 //! outcome, so that an interrupted search can resume. [`search`] runs the candidates, and [`storage`] stores the
 //! result.
 
@@ -10,9 +10,9 @@ pub mod reduce;
 pub mod search;
 pub mod storage;
 
-pub use attempts::{Attempt, AttemptEnd, Attempts};
-pub use reduce::{PendingCandidate, reduce};
-pub use search::{Search, SearchLimits, Shrunk, StopReason};
+pub use attempts::{AttemptEnd, Attempts};
+pub use search::{SearchLimits, StopReason};
+pub(crate) use search::{ShrinkOutcome, ShrinkSearch};
 
 #[doc(hidden)]
 pub use crate::compat::campaigns_shrink::*;

@@ -1,12 +1,10 @@
-//! Chooses the next candidate, as a pure function of the outcomes of earlier candidates.
-//!
-//! This is delta debugging (Zeller and Hildebrandt 2002, "Simplifying and isolating failure-inducing input"), applied
-//! first to the faults and then to the load. It is greedy: a failing candidate replaces the spec that it was derived
-//! from. The result is 1-minimal: no single reduction of it fails, so removing each remaining fault has been tried.
+//! The reductions of a spec, first of its faults and then of its load, and the choice of the next candidate as a pure function
+//! of the outcomes of earlier ones.
 
-use crate::spec::{Size, Span, Spec};
+use crate::campaigns::reducer::{Effort, Outcome, Reducer, Reduction};
+use crate::spec::{Size, Span, TestSpec};
 use itertools::Itertools;
-use nemesis::PlannedFault;
+use nemesis::ScheduledFault;
 use std::time::Duration;
 
 #[doc(hidden)]
@@ -26,20 +24,16 @@ const MIN_FAULT_MS: u64 = 200;
 
 /// A candidate whose outcome is needed before the search can continue.
 #[derive(Clone, Debug, PartialEq)]
-pub struct PendingCandidate {
-    pub candidate: Spec,
+pub(crate) struct NextCandidate {
+    pub candidate: TestSpec,
     /// The smallest spec that is known to fail so far.
-    pub smallest: Spec,
+    pub smallest: TestSpec,
     /// Description of the reduction that produced the candidate.
     pub trial: &'static str,
 }
 
-/// The description of a reduction, and a function that returns the candidates one step smaller than a spec, smallest
-/// first.
-type Reduction = (&'static str, fn(&Spec) -> Vec<Spec>);
-
 /// The reductions, ordered by how much time they save in all later runs.
-const REDUCTIONS: &[Reduction] = &[
+const REDUCTIONS: &[Reduction<TestSpec>] = &[
     ("less time", less_time),
     ("fewer faults", fewer_faults),
     ("faults closer together", closer),
@@ -51,59 +45,32 @@ const REDUCTIONS: &[Reduction] = &[
     ("shorter faults", shorter_faults),
 ];
 
-/// Returns the smallest failing spec that is reachable from `base`, which is known to fail. `fails` returns whether a
-/// candidate fails, or `None` if that is not known yet.
-pub fn reduce(
-    base: &Spec,
-    fails: impl Fn(&Spec) -> Option<bool>,
-) -> Result<Spec, Box<PendingCandidate>> {
-    reduce_by(base, |_, candidate| fails(candidate))
-}
-
-/// Like [`reduce`], but `fails` also receives, as its first argument, the spec that the candidate was derived from.
-pub(super) fn reduce_by(
-    base: &Spec,
-    fails: impl Fn(&Spec, &Spec) -> Option<bool>,
-) -> Result<Spec, Box<PendingCandidate>> {
-    let mut smallest = base.clone();
-    loop {
-        let before = smallest.clone();
-        for step in REDUCTIONS {
-            while let Some(smaller) =
-                first_failing(step, &smallest, &|candidate| fails(&smallest, candidate))?
-            {
-                smallest = smaller;
-            }
-        }
-        if smallest == before {
-            return Ok(smallest);
-        }
-    }
-}
-
-fn first_failing(
-    (trial, smaller): &Reduction,
-    smallest: &Spec,
-    fails: &impl Fn(&Spec) -> Option<bool>,
-) -> Result<Option<Spec>, Box<PendingCandidate>> {
-    for candidate in smaller(smallest) {
-        match fails(&candidate) {
-            Some(true) => return Ok(Some(candidate)),
-            Some(false) => {}
+/// Returns the smallest failing spec that is reachable from `base`, which is known to fail. `fails` receives a spec and a
+/// candidate that was derived from it, and returns whether the candidate fails, or `None` if that is not known yet.
+pub(crate) fn reduce_by(
+    base: &TestSpec,
+    fails: impl Fn(&TestSpec, &TestSpec) -> Option<bool>,
+) -> Result<TestSpec, Box<NextCandidate>> {
+    let mut reducer = Reducer::new(base.clone(), REDUCTIONS, Effort::UntilMinimal);
+    while let Some((trial, candidate)) = reducer.next_candidate() {
+        match fails(reducer.smallest(), &candidate) {
+            Some(true) => reducer.record(candidate, Outcome::Failed),
+            Some(false) => reducer.record(candidate, Outcome::Passed),
             None => {
-                return Err(Box::new(PendingCandidate {
+                let smallest = reducer.into_smallest();
+                return Err(Box::new(NextCandidate {
                     candidate,
-                    smallest: smallest.clone(),
+                    smallest,
                     trial,
                 }));
             }
         }
     }
-    Ok(None)
+    Ok(reducer.into_smallest())
 }
 
 /// Returns a spec with exactly these faults. An empty schedule also clears `nemesis`, so that the seed adds no faults.
-fn with_faults(spec: &Spec, schedule: Vec<PlannedFault>) -> Spec {
+fn with_faults(spec: &TestSpec, schedule: Vec<ScheduledFault>) -> TestSpec {
     let nemesis = if schedule.is_empty() {
         Vec::new()
     } else {
@@ -122,9 +89,9 @@ fn with_faults(spec: &Spec, schedule: Vec<PlannedFault>) -> Spec {
     });
     let schedule = (1..)
         .zip(schedule)
-        .map(|(number, fault)| PlannedFault { number, ..fault })
+        .map(|(number, fault)| fault.with(|fault| fault.number = number))
         .collect();
-    Spec {
+    TestSpec {
         nemesis,
         schedule,
         load,
@@ -132,26 +99,26 @@ fn with_faults(spec: &Spec, schedule: Vec<PlannedFault>) -> Spec {
     }
 }
 
-fn ends_ms(fault: &PlannedFault) -> u64 {
+fn ends_ms(fault: &ScheduledFault) -> u64 {
     fault.start_ms + fault.duration_ms
 }
 
 /// Tries half of the duration, then three quarters, each with the faults that start within it.
-fn less_time(spec: &Spec) -> Vec<Spec> {
+fn less_time(spec: &TestSpec) -> Vec<TestSpec> {
     [(1, 2), (3, 4)]
         .into_iter()
         .map(|(part, of)| whole_seconds(spec.time.0 * part / of))
         .filter(|time| *time >= MIN_DURATION && *time < spec.time.0)
         .map(|time| {
             let starts_in_time =
-                |fault: &&PlannedFault| u128::from(fault.start_ms) < time.as_millis();
+                |fault: &&ScheduledFault| u128::from(fault.start_ms) < time.as_millis();
             let faults = spec
                 .schedule
                 .iter()
                 .filter(starts_in_time)
                 .cloned()
                 .collect();
-            Spec {
+            TestSpec {
                 time: Span(time),
                 ..with_faults(spec, faults)
             }
@@ -160,7 +127,7 @@ fn less_time(spec: &Spec) -> Vec<Spec> {
 }
 
 /// Tries no faults, then chunks of the schedule and their complements. The chunk size starts at half of the schedule.
-fn fewer_faults(spec: &Spec) -> Vec<Spec> {
+fn fewer_faults(spec: &TestSpec) -> Vec<TestSpec> {
     let count = spec.schedule.len();
     if count == 0 {
         return Vec::new();
@@ -194,7 +161,7 @@ fn fewer_faults(spec: &Spec) -> Vec<Spec> {
 }
 
 /// Moves each fault as early as the previous one allows, and ends the run soon after the last.
-fn closer(spec: &Spec) -> Vec<Spec> {
+fn closer(spec: &TestSpec) -> Vec<TestSpec> {
     let (mut free_from, mut latest_end_ms, mut shift_ms) = (LEAD_MS, 0, 0);
     let moved: Vec<_> = spec
         .schedule
@@ -206,10 +173,7 @@ fn closer(spec: &Spec) -> Vec<Spec> {
             }
             latest_end_ms = ends_ms(fault).max(latest_end_ms);
             let start_ms = fault.start_ms.saturating_sub(shift_ms);
-            let fault = PlannedFault {
-                start_ms,
-                ..fault.clone()
-            };
+            let fault = fault.clone().with(|fault| fault.start_ms = start_ms);
             free_from = free_from.max(ends_ms(&fault) + fault.pause_ms);
             fault
         })
@@ -220,7 +184,7 @@ fn closer(spec: &Spec) -> Vec<Spec> {
     let time = whole_seconds(Duration::from_millis(last + TAIL_MS)).max(MIN_DURATION);
     let saved = spec.time.0.saturating_sub(time);
     if saved >= Duration::from_millis(MIN_SAVING_MS) {
-        vec![Spec {
+        vec![TestSpec {
             time: Span(time),
             ..with_faults(spec, moved)
         }]
@@ -230,7 +194,7 @@ fn closer(spec: &Spec) -> Vec<Spec> {
 }
 
 /// Tries each workload alone, then all workloads but one.
-fn fewer_workloads(spec: &Spec) -> Vec<Spec> {
+fn fewer_workloads(spec: &TestSpec) -> Vec<TestSpec> {
     let all = 0..spec.workloads.len();
     let alone = |at| {
         changed(spec, |spec| {
@@ -245,37 +209,38 @@ fn fewer_workloads(spec: &Spec) -> Vec<Spec> {
     }
 }
 
-fn no_prefill(spec: &Spec) -> Vec<Spec> {
+fn no_prefill(spec: &TestSpec) -> Vec<TestSpec> {
     Vec::from_iter((spec.prefill.0 > 0).then(|| changed(spec, |spec| spec.prefill = Size(0))))
 }
 
-fn no_background(spec: &Spec) -> Vec<Spec> {
+fn no_background(spec: &TestSpec) -> Vec<TestSpec> {
     let without = |_| changed(spec, |spec| spec.background = None);
     spec.background.iter().map(without).collect()
 }
 
-fn fewer_clients(spec: &Spec) -> Vec<Spec> {
+fn fewer_clients(spec: &TestSpec) -> Vec<TestSpec> {
     fractions(spec.clients as u64, MIN_CLIENTS as u64)
         .map(|clients| changed(spec, |spec| spec.clients = clients as usize))
         .collect()
 }
 
-fn lower_rate(spec: &Spec) -> Vec<Spec> {
+fn lower_rate(spec: &TestSpec) -> Vec<TestSpec> {
     fractions(spec.rate, MIN_RATE)
         .map(|rate| changed(spec, |spec| spec.rate = rate))
         .collect()
 }
 
 /// Halves the duration of every fault.
-fn shorter_faults(spec: &Spec) -> Vec<Spec> {
+fn shorter_faults(spec: &TestSpec) -> Vec<TestSpec> {
     let faults: Vec<_> = spec
         .schedule
         .iter()
-        .map(|fault| PlannedFault {
-            duration_ms: (fault.duration_ms / 2)
-                .max(MIN_FAULT_MS)
-                .min(fault.duration_ms),
-            ..fault.clone()
+        .map(|fault| {
+            fault.clone().with(|changed| {
+                changed.duration_ms = (fault.duration_ms / 2)
+                    .max(MIN_FAULT_MS)
+                    .min(fault.duration_ms)
+            })
         })
         .collect();
     if faults == spec.schedule {
@@ -297,7 +262,7 @@ fn whole_seconds(time: Duration) -> Duration {
 }
 
 /// Returns a copy of a spec with one change applied.
-fn changed(spec: &Spec, change: impl FnOnce(&mut Spec)) -> Spec {
+fn changed(spec: &TestSpec, change: impl FnOnce(&mut TestSpec)) -> TestSpec {
     let mut spec = spec.clone();
     change(&mut spec);
     spec

@@ -1,12 +1,12 @@
 //! Runs candidates until no smaller one fails or the time is up.
 
-use super::attempts::{Attempt, AttemptEnd, Attempts, Count, Rule};
+use super::attempts::{AttemptEnd, Attempts, CandidateRun, Count, Rule};
 use super::frequency::{NextStep, next};
 use crate::campaigns::{ConsecutiveErrors, expected_time};
 use crate::exit::{Failure, Result};
 use crate::run::session::Session;
 use crate::run_store::remove_data;
-use crate::spec::Spec;
+use crate::spec::TestSpec;
 use checker::Validity;
 use itertools::Itertools;
 use results::Results;
@@ -20,9 +20,9 @@ use std::time::{Duration, Instant};
 pub use crate::compat::campaigns_shrink_search::*;
 
 /// A search for a smaller failing run.
-pub struct Search {
+pub(crate) struct ShrinkSearch {
     /// The spec of the run to shrink, with its seed and an explicit fault schedule.
-    pub base: Spec,
+    pub base: TestSpec,
     /// The checks that failed in the original run.
     pub checks: BTreeSet<String>,
     pub limits: SearchLimits,
@@ -41,10 +41,10 @@ pub struct SearchLimits {
 
 /// The result of a search.
 #[derive(Clone, Debug, Serialize)]
-pub struct Shrunk {
+pub(crate) struct ShrinkOutcome {
     pub ended: StopReason,
     /// The smallest spec that is known to fail, or the original spec if the failure did not reproduce.
-    pub smallest: Spec,
+    pub smallest: TestSpec,
     /// How often the smallest spec failed.
     pub reproduced: Count,
     /// Total number of runs, including those of earlier searches.
@@ -62,9 +62,9 @@ pub enum StopReason {
     NotReproduced,
 }
 
-impl Search {
+impl ShrinkSearch {
     /// Runs the search, resuming from `attempts`.
-    pub async fn run(&self, session: &Session, attempts: &mut Attempts) -> Result<Shrunk> {
+    pub async fn run(&self, session: &Session, attempts: &mut Attempts) -> Result<ShrinkOutcome> {
         let started = Instant::now();
         let mut errors = ConsecutiveErrors::default();
         let rule = self.limits.rule;
@@ -77,11 +77,11 @@ impl Search {
             if started.elapsed() + expected_time(&candidate) > self.limits.time {
                 break (StopReason::TimeIsUp, smallest);
             }
-            let count = attempts.count(&candidate);
+            let count = attempts.count_of(&candidate);
             session.progress().note(&format!(
                 "run {}: {trial}: {}",
                 attempts.made() + 1,
-                describe_size(&candidate)
+                summarize_size(&candidate)
             ));
             let attempt = self.attempt(session, candidate).await?;
             if session.interrupt().happened() {
@@ -100,20 +100,20 @@ impl Search {
                     attempt.because
                 )));
             }
-            attempts.append(&attempt)?;
+            attempts.add(&attempt)?;
         };
-        Ok(Shrunk {
+        Ok(ShrinkOutcome {
             ended,
-            reproduced: attempts.count(&smallest),
+            reproduced: attempts.count_of(&smallest),
             smallest,
             runs: attempts.made(),
         })
     }
 
-    async fn attempt(&self, session: &Session, candidate: Spec) -> Result<Attempt> {
+    async fn attempt(&self, session: &Session, candidate: TestSpec) -> Result<CandidateRun> {
         let seed = candidate.seed.unwrap_or_default();
         let checked = session
-            .run(candidate.clone(), seed, self.binary.clone(), &self.runs)
+            .execute(candidate.clone(), seed, self.binary.clone(), &self.runs)
             .await;
         let (ended, because, run) = match checked {
             Ok(checked) => {
@@ -129,7 +129,7 @@ impl Search {
             Err(failure @ Failure::Usage(_)) => return Err(failure),
             Err(failure) => (AttemptEnd::Broken, failure.to_string(), None),
         };
-        Ok(Attempt {
+        Ok(CandidateRun {
             spec: candidate,
             ended,
             because,
@@ -167,7 +167,7 @@ pub fn invalid_checks(results: &Results) -> BTreeSet<String> {
 }
 
 /// Describes the size of a run.
-pub fn describe_size(spec: &Spec) -> String {
+pub(crate) fn summarize_size(spec: &TestSpec) -> String {
     format!(
         "{}, {}, {} clients, {} ops/s, {}",
         pluralize(spec.schedule.len(), "fault"),

@@ -1,13 +1,13 @@
 //! Reads the input of shrinking from a run directory, and stores the results in its `shrink` subdirectory.
 
-use super::search::describe_size;
-use super::{Attempts, Search, Shrunk, StopReason};
+use super::search::summarize_size;
+use super::{Attempts, ShrinkOutcome, ShrinkSearch, StopReason};
 use crate::campaigns::command_line;
 use crate::campaigns::explore::TIMED_SPEC;
 use crate::exit::{At as _, Result};
-use crate::run::prepare::{self, ValidatedSpec};
-use crate::spec::Spec;
-use crate::spec::stored::StoredSpec;
+use crate::run::prepare::{self, ValidatedTest};
+use crate::spec::TestSpec;
+use crate::spec::stored::SavedSpec;
 use results::RunDir;
 use results::run_dir::replace;
 use results::suite::ShrinkResult;
@@ -20,10 +20,10 @@ const SHRINK_DIR: &str = "shrink";
 const RESULT: &str = "smallest.json";
 
 /// Returns the spec of the run, with its planned faults as an explicit schedule and `-shrink` appended to its name.
-pub fn base(directory: &RunDir, binary: Option<PathBuf>) -> Result<ValidatedSpec> {
-    let run = StoredSpec::read(directory)?.run;
+pub(crate) fn base_test(directory: &RunDir, binary: Option<PathBuf>) -> Result<ValidatedTest> {
+    let run = SavedSpec::read(directory)?.run;
     // Read the spec as a repeat would, with the store description that was saved with the run.
-    let mut spec = Spec::read(&directory.spec())?;
+    let mut spec = TestSpec::read(&directory.spec())?;
     spec.seed = Some(run.seed);
     if spec.scenario_entry().is_some() {
         let timed = directory.path().join(TIMED_SPEC);
@@ -32,17 +32,17 @@ pub fn base(directory: &RunDir, binary: Option<PathBuf>) -> Result<ValidatedSpec
                        reduces the violations that a scenario causes";
             return Err(why).usage_at(directory.path());
         }
-        let timed = Spec::read(&timed)?;
+        let timed = TestSpec::read(&timed)?;
         (spec.nemesis, spec.schedule, spec.time) = (Vec::new(), timed.schedule, timed.time);
     }
-    let checked = prepare::check(spec.clone(), binary.clone())?;
+    let checked = prepare::validate(spec.clone(), binary.clone())?;
     spec.schedule =
         prepare::plan_for(&spec, &checked.kinds, run.seed, checked.system.as_ref())?.faults;
     if !spec.name.ends_with("-shrink") {
         spec.name.push_str("-shrink");
     }
     spec.validate()?;
-    prepare::check(spec, binary)
+    prepare::validate(spec, binary)
 }
 
 /// Opens the record of the attempts to shrink this run.
@@ -53,13 +53,17 @@ pub fn attempts(run: &Path) -> Result<Attempts> {
 }
 
 /// Saves the smallest spec, provided that it has failed at least once, and returns its path.
-pub fn save(run: &Path, search: &Search, shrunk: &Shrunk) -> Result<PathBuf> {
+pub(crate) fn save_smallest(
+    run: &Path,
+    search: &ShrinkSearch,
+    shrunk: &ShrinkOutcome,
+) -> Result<PathBuf> {
     let spec = run.join(SHRINK_DIR).join("smallest.yaml");
     if shrunk.reproduced.failed > 0 {
-        write(&spec, &shrunk.smallest)?;
+        write_spec(&spec, &shrunk.smallest)?;
         let smallest = ShrinkResult {
-            from: describe_size(&search.base),
-            to: describe_size(&shrunk.smallest),
+            from: summarize_size(&search.base),
+            to: summarize_size(&shrunk.smallest),
             failed: shrunk.reproduced.failed,
             runs: shrunk.reproduced.runs,
             finished: shrunk.ended == StopReason::Smallest,
@@ -78,7 +82,7 @@ pub fn smallest(run: &Path) -> Option<ShrinkResult> {
     serde_json::from_slice(&std::fs::read(run.join(SHRINK_DIR).join(RESULT)).ok()?).ok()
 }
 
-pub fn write(path: &Path, spec: &Spec) -> Result<()> {
+pub(crate) fn write_spec(path: &Path, spec: &TestSpec) -> Result<()> {
     let text = serde_yaml::to_string(&spec.with_absolute_paths())?;
     Ok(replace(path, text.as_bytes())?)
 }

@@ -2,8 +2,8 @@
 
 use super::{TestCase, TestSuite, releases};
 use crate::exit::{Failure, Result};
-use crate::spec::Spec;
-use crate::spec::stored::StoredSpec;
+use crate::spec::TestSpec;
+use crate::spec::stored::SavedSpec;
 use itertools::Itertools;
 use results::amounts::pluralize;
 use results::explore::Store;
@@ -63,7 +63,9 @@ pub fn control_of(test: &str) -> String {
 
 /// Normalizes a planned spec for comparison. Returns it without its environment and, for an exploration, the excluded
 /// faults and the signature.
-fn comparable(mut planned: serde_json::Value) -> Option<(Spec, Option<[serde_json::Value; 2]>)> {
+fn comparable(
+    mut planned: serde_json::Value,
+) -> Option<(TestSpec, Option<[serde_json::Value; 2]>)> {
     let fields = planned.as_object_mut()?;
     fields.remove("env");
     let options = ["without", "signature"].map(|field| fields.remove(field).unwrap_or_default());
@@ -75,7 +77,7 @@ fn version(run: &Path) -> Option<String> {
     if Store::exists_at(run) {
         return version(&run.join(&Store::at(run).summary().ok()?.rounds.first()?.run));
     }
-    let stored = StoredSpec::read(&results::RunDir::open(run).ok()?).ok()?;
+    let stored = SavedSpec::read(&results::RunDir::open(run).ok()?).ok()?;
     let mut facts = stored.run.machine.into_iter();
     facts
         .find(|(name, _)| name.starts_with("version of"))

@@ -7,7 +7,7 @@ use crate::campaigns::explore;
 use crate::campaigns::vary::{self, Axes};
 use crate::spec::paths::{resolve_field, resolve_fields};
 use crate::spec::renamed::{RENAMED, replace_field};
-use crate::spec::{Span, Spec, check_name};
+use crate::spec::{Span, TestSpec, check_name};
 use itertools::Itertools;
 use results::metrics::Metric;
 use results::suite::Expectations;
@@ -453,7 +453,12 @@ impl File<'_> {
         Ok(tests)
     }
 
-    fn build_spec(&self, entry: &Entry, mut fields: Mapping, name: &str) -> Result<Spec, Error> {
+    fn build_spec(
+        &self,
+        entry: &Entry,
+        mut fields: Mapping,
+        name: &str,
+    ) -> Result<TestSpec, Error> {
         for field in ["name", "seed"] {
             if fields.contains_key(field) {
                 let explanation =
@@ -468,7 +473,7 @@ impl File<'_> {
             entry.path.clone(),
             "defaults".to_owned(),
         ];
-        let mut spec: Spec = (self.yaml)
+        let mut spec: TestSpec = (self.yaml)
             .read_merged(&Value::Mapping(fields), &parts)
             .map_err(|error| error.in_section(&entry.label))?;
         if let Some(env) = &self.overrides.env {
@@ -492,7 +497,7 @@ fn is_field(name: &str, test: &Mapping) -> bool {
         let description = system.and_then(|system| systems::registry::described(system).ok()?);
         field != name || description.is_some_and(|store| store.settings.contains_key(name))
     };
-    Spec::has_field(field) && !(RENAMED.former(field).is_some() && is_setting())
+    TestSpec::has_field(field) && !(RENAMED.former(field).is_some() && is_setting())
 }
 
 /// Returns the fields of a test over the defaults of `shakedown explore`.

@@ -1,7 +1,7 @@
 //! Finds the executables of the releases that tests specify. Users download them; this module never does.
 
 use super::spec::TestCase;
-use crate::spec::{Setting, Spec};
+use crate::spec::{Setting, TestSpec};
 use std::path::{Path, PathBuf};
 use systems::registry::{self, Options};
 
@@ -76,7 +76,7 @@ pub fn select(test: &mut TestCase, release: &str, releases: &Path) -> Result<(),
 }
 
 /// Removes the directory that [`select`] has set, which differs between machines.
-pub fn remove_directory(spec: &mut Spec, release: &str) {
+pub fn remove_directory(spec: &mut TestSpec, release: &str) {
     spec.settings.retain(|name, value| {
         let is_library =
             LIBRARY_SETTINGS.contains(&name.as_str()) && value.0.ends_with(&format!("-{release}"));

@@ -323,7 +323,7 @@ impl SuiteRunner<'_> {
             checked.map(|checked| self.record_results(&mut run, test, &checked))
         } else {
             let run_with_checks =
-                session.run(test.spec.clone(), next.seed, binary, self.directory.path());
+                session.execute(test.spec.clone(), next.seed, binary, self.directory.path());
             run_with_checks.await.map(|checked| {
                 run.measured(&checked.results);
                 self.record_results(&mut run, test, &checked)

@@ -1,7 +1,7 @@
 //! Shrinks one violation of each test, within the suite run that found it.
 
-use crate::campaigns::shrink::attempts::Rule;
-use crate::campaigns::shrink::{Attempt, AttemptEnd, Search, SearchLimits, storage};
+use crate::campaigns::shrink::attempts::{CandidateRun, Rule};
+use crate::campaigns::shrink::{AttemptEnd, SearchLimits, ShrinkSearch, storage};
 use crate::exit::{At as _, Result};
 use crate::run::session::Session;
 use results::RunDir;
@@ -47,8 +47,8 @@ pub async fn shrink(
     time: Duration,
 ) -> Result<()> {
     let run = suite_run.path().join(&violation.run);
-    let search = Search {
-        base: storage::base(&RunDir::open(&run)?, binary.clone())?.spec,
+    let search = ShrinkSearch {
+        base: storage::base_test(&RunDir::open(&run)?, binary.clone())?.spec,
         checks: violation.checks.iter().cloned().collect(),
         limits: SearchLimits {
             rule: Rule::BY_FREQUENCY,
@@ -59,7 +59,7 @@ pub async fn shrink(
     };
     let mut attempts = storage::attempts(&run)?;
     if attempts.made() == 0 {
-        attempts.append(&Attempt {
+        attempts.add(&CandidateRun {
             spec: search.base.clone(),
             ended: AttemptEnd::Failed,
             because: violation.reason.clone(),
@@ -68,7 +68,7 @@ pub async fn shrink(
     }
     let shrunk = search.run(session, &mut attempts).await;
     remove_candidates(suite_run.path())?;
-    storage::save(&run, &search, &shrunk?).map(drop)
+    storage::save_smallest(&run, &search, &shrunk?).map(drop)
 }
 
 /// Removes the candidate runs. They are not part of the suite, so only their outcomes are kept.

@@ -5,10 +5,10 @@ use super::signature::Signature;
 use crate::campaigns::explore;
 use crate::campaigns::part::Part;
 use crate::exit::{Failure, Result};
-use crate::run::prepare::{self, ValidatedSpec};
+use crate::run::prepare::{self, ValidatedTest};
 use crate::run::recovery;
 use crate::run::workload;
-use crate::spec::{Span, Spec};
+use crate::spec::{Span, TestSpec};
 use itertools::Itertools;
 use results::suite::Expectations;
 use std::path::{Path, PathBuf};
@@ -37,7 +37,7 @@ pub(crate) struct TestSuite {
 #[derive(Clone, Debug)]
 pub(crate) struct TestCase {
     /// The test spec, whose name is the name of the test.
-    pub spec: Spec,
+    pub spec: TestSpec,
     pub seeds: Seeds,
     pub expect: Expectations,
     /// The check that is expected to find a violation, for a store or settings with a known bug.
@@ -97,7 +97,7 @@ impl TestSuite {
 
     /// Validates every test as far as possible without starting anything. Returns the test that determines the
     /// environment: one with servers, if there is any.
-    pub fn check(&self, binary: Option<&PathBuf>, origin: &str) -> Result<ValidatedSpec> {
+    pub fn check(&self, binary: Option<&PathBuf>, origin: &str) -> Result<ValidatedTest> {
         let mut all = Vec::new();
         for test in &self.tests {
             test.check_finds(origin)?;
@@ -106,7 +106,7 @@ impl TestSuite {
                 let spec = test.exploration_spec();
                 spec.and_then(|spec| prepare::check_explorable(spec, binary))
             } else {
-                prepare::check(test.spec.clone(), binary)
+                prepare::validate(test.spec.clone(), binary)
             };
             let name = test.name();
             all.push(
@@ -114,7 +114,7 @@ impl TestSuite {
                     .map_err(|failure| failure.context(format_args!("{origin}: test {name}")))?,
             );
         }
-        let has_servers = |checked: &ValidatedSpec| checked.system.servers().is_some();
+        let has_servers = |checked: &ValidatedTest| checked.system.servers().is_some();
         let representative = all.into_iter().find_or_last(has_servers);
         representative
             .ok_or_else(|| Failure::usage(format!("{origin}: tests: there are no tests to run")))
@@ -131,7 +131,7 @@ impl TestCase {
     }
 
     /// Returns the base spec that the rounds of the exploration share.
-    pub(super) fn exploration_spec(&self) -> Result<Spec> {
+    pub(super) fn exploration_spec(&self) -> Result<TestSpec> {
         explore::base_spec(self.spec.clone())
     }
 
@@ -190,7 +190,7 @@ impl TestCase {
     /// Returns a hash of the load and the faults, as far as they affect metrics. The store's settings are excluded, so
     /// that their effect shows up in trends.
     pub fn load(&self) -> String {
-        let Spec {
+        let TestSpec {
             system,
             nodes,
             workloads,

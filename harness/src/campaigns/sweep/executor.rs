@@ -1,15 +1,15 @@
 //! Executes the runs of sweeps and tunings, and extracts the record of each.
 
-use super::grid::Point;
+use super::grid::GridPoint;
 use super::queue::Task;
 use super::schedule::Schedule;
-use super::shared::PlannedRun;
+use super::shared::SweepRun;
 use crate::campaigns::{ConsecutiveErrors, same_program};
 use crate::exit::{Failure, Result};
 use crate::run::evaluation::CheckedRun;
 use crate::run::session::Session;
 use crate::run_store::remove_data;
-use crate::spec::Spec;
+use crate::spec::TestSpec;
 use checker::Validity;
 use results::Program;
 use results::sweep::{Cell, Repeat};
@@ -64,9 +64,9 @@ impl RunExecutor {
     }
 
     /// Uses the mean prefill time of these specs for estimates until a run has finished.
-    pub fn expecting<'a>(
+    pub(crate) fn with_estimates_for<'a>(
         mut self,
-        specs: impl ExactSizeIterator<Item = &'a crate::spec::Spec>,
+        specs: impl ExactSizeIterator<Item = &'a crate::spec::TestSpec>,
     ) -> Self {
         let count = specs.len().max(1) as u32;
         self.prefill = specs
@@ -86,15 +86,15 @@ impl RunExecutor {
 
     /// Executes a run and returns a record for each of its cells, or `None` if it was interrupted. A run that fails to
     /// start is recorded without results; several such failures in a row are an error.
-    pub async fn make_shared(
+    pub(crate) async fn execute(
         &mut self,
         session: &Session,
-        planned: &PlannedRun<'_>,
+        planned: &SweepRun<'_>,
         seed: u64,
     ) -> Result<Option<Vec<Repeat>>> {
         let (spec, started_at) = (planned.spec.clone(), Instant::now());
         let checked = session
-            .run(spec, seed, self.binary.clone(), &self.runs)
+            .execute(spec, seed, self.binary.clone(), &self.runs)
             .await;
         if session.interrupt().happened() {
             return Ok(None);
@@ -137,7 +137,7 @@ impl RunExecutor {
     fn extract_records(
         &mut self,
         session: &Session,
-        planned: &PlannedRun<'_>,
+        planned: &SweepRun<'_>,
         checked: &CheckedRun,
         overhead: Duration,
     ) -> Result<Vec<Option<Repeat>>> {
@@ -173,16 +173,16 @@ impl RunExecutor {
         Ok(repeats)
     }
 
-    /// Like [`Self::make_shared`], for a run of a single cell with the faults of `spec`.
-    pub async fn make(
+    /// Like [`Self::execute`], for a run of a single cell with the faults of `spec`.
+    pub(crate) async fn execute_cell(
         &mut self,
         session: &Session,
-        spec: Spec,
+        spec: TestSpec,
         wanted: RunRequest<'_>,
     ) -> Result<Option<Repeat>> {
         let (cell, faults, seed) = (wanted.cell, wanted.faults, wanted.seed);
         let planned = Schedule {
-            faults: spec.schedule.clone(),
+            faults: spec.schedule.iter().cloned().map(Into::into).collect(),
             expected: wanted.expected,
             time: spec.time,
         };
@@ -192,7 +192,7 @@ impl RunExecutor {
             faults,
             seed,
         };
-        let point = Point {
+        let point = GridPoint {
             cell: cell.clone(),
             spec,
             recoveries: faults,
@@ -200,7 +200,7 @@ impl RunExecutor {
             common: None,
         };
         let records = self
-            .make_shared(session, &PlannedRun::own(&point, task, planned), seed)
+            .execute(session, &SweepRun::own(&point, task, planned), seed)
             .await?;
         Ok(records.and_then(|mut records| records.pop()))
     }

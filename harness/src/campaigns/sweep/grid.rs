@@ -6,31 +6,34 @@ use super::spec::{ScenarioSpec, SweepSpec};
 use crate::campaigns::part::Part;
 use crate::campaigns::vary::{self, Axes};
 use crate::exit::{Failure, Result};
-use crate::run::prepare::{self, ValidatedSpec};
-use crate::spec::Spec;
+use crate::run::prepare::{self, ValidatedTest};
+use crate::spec::TestSpec;
 use itertools::Itertools;
 use results::sweep::{Cell, Interval, Scenario};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use systems::System;
 
+#[doc(hidden)]
+pub use crate::compat::campaigns_sweep_grid::*;
+
 /// The cells of a sweep, and the spec that their runs derive from.
-pub struct Grid {
-    pub points: Vec<Point>,
+pub(crate) struct SweepGrid {
+    pub points: Vec<GridPoint>,
     /// Combinations that are skipped, each with the reason.
     pub left_out: Vec<String>,
     /// The names of the varied settings, in the order of the spec.
     pub varied: Vec<String>,
     /// The calibration cases, in the order of the spec.
-    pub cases: Vec<Point>,
-    pub base: ValidatedSpec,
+    pub cases: Vec<GridPoint>,
+    pub base: ValidatedTest,
 }
 
 /// A cell and the parameters of its runs.
-pub struct Point {
+pub(crate) struct GridPoint {
     pub cell: Cell,
     /// The spec of its runs, before their faults are scheduled.
-    pub spec: Spec,
+    pub spec: TestSpec,
     pub recoveries: u32,
     /// Number of faults in one run; 0 for a control.
     pub per_run: u32,
@@ -38,11 +41,16 @@ pub struct Point {
     pub common: Option<SharedSetup>,
 }
 
-impl Grid {
+impl SweepGrid {
     /// Returns the cell with this number.
-    pub fn point(&self, number: u32) -> Result<&Point> {
+    pub fn point(&self, number: u32) -> Result<&GridPoint> {
+        Ok(&self.points[self.position(number)?])
+    }
+
+    /// Returns the index of the cell with this number in `points`.
+    pub fn position(&self, number: u32) -> Result<usize> {
         let mut points = self.points.iter();
-        let found = points.find(|point| point.cell.number == number);
+        let found = points.position(|point| point.cell.number == number);
         found.ok_or_else(|| {
             // A part of a sweep has only some of the numbers.
             let numbers = self.points.iter().map(|point| point.cell.number);
@@ -58,7 +66,7 @@ impl Grid {
     }
 }
 
-impl Point {
+impl GridPoint {
     /// Returns the number of runs that are needed if every fault yields a recovery.
     pub fn runs(&self) -> u32 {
         match self.per_run {
@@ -69,10 +77,10 @@ impl Point {
 }
 
 /// Builds the grid. Anything that a run would reject is rejected here, with the name of its cell.
-pub fn grid(sweep: &SweepSpec, binary: &Option<PathBuf>) -> Result<Grid> {
+pub(crate) fn build(sweep: &SweepSpec, binary: &Option<PathBuf>) -> Result<SweepGrid> {
     sweep.validate()?;
-    let base = sweep.base()?;
-    let checked = prepare::check(base.clone(), binary.clone())?;
+    let base = sweep.base_spec()?;
+    let checked = prepare::validate(base.clone(), binary.clone())?;
     let system = checked.system.clone();
     let builder = Builder {
         sweep,
@@ -84,7 +92,7 @@ pub fn grid(sweep: &SweepSpec, binary: &Option<PathBuf>) -> Result<Grid> {
         .scenarios
         .iter()
         .flat_map(|scenario_spec| scenario_spec.vary.names());
-    let mut grid = Grid {
+    let mut grid = SweepGrid {
         points: Vec::new(),
         left_out: Vec::new(),
         varied: sweep
@@ -123,7 +131,7 @@ pub fn grid(sweep: &SweepSpec, binary: &Option<PathBuf>) -> Result<Grid> {
 
 /// Keeps only the cells of one part. Cells stay with their control, because they are only comparable on the same
 /// machine.
-fn retain_part(part: Part, points: &mut Vec<Point>) -> Result<()> {
+fn retain_part(part: Part, points: &mut Vec<GridPoint>) -> Result<()> {
     let cells: Vec<Cell> = points.iter().map(|point| point.cell.clone()).collect();
     let controls = cells
         .iter()
@@ -149,18 +157,18 @@ fn retain_part(part: Part, points: &mut Vec<Point>) -> Result<()> {
 
 struct Builder<'a> {
     sweep: &'a SweepSpec,
-    base: &'a Spec,
+    base: &'a TestSpec,
     system: &'a dyn System,
     binary: &'a Option<PathBuf>,
 }
 
 impl Builder<'_> {
-    fn add(&self, grid: &mut Grid, axes: &Axes, scenarios: &[&ScenarioSpec]) -> Result<()> {
+    fn add(&self, grid: &mut SweepGrid, axes: &Axes, scenarios: &[&ScenarioSpec]) -> Result<()> {
         for combination in axes.combinations() {
             let settings = combination.into_iter();
             let settings = settings.map(|(name, value)| (name.to_owned(), vary::text(value)));
             let settings: BTreeMap<String, String> = settings.collect();
-            let known = |point: &Point| {
+            let known = |point: &GridPoint| {
                 point.cell.scenario == Scenario::Control && point.cell.settings == settings
             };
             if self.sweep.controls > 0 && !grid.points.iter().any(known) {
@@ -179,7 +187,7 @@ impl Builder<'_> {
 
     fn push(
         &self,
-        grid: &mut Grid,
+        grid: &mut SweepGrid,
         planned: &ScenarioSpec,
         settings: &BTreeMap<String, String>,
     ) -> Result<()> {
@@ -209,17 +217,17 @@ impl Builder<'_> {
         scenario: Scenario,
         settings: &BTreeMap<String, String>,
         with: &BTreeMap<String, String>,
-    ) -> Result<Point> {
+    ) -> Result<GridPoint> {
         let mut spec = self.base.clone();
-        vary::apply(&mut spec, self.system, with)?;
-        vary::apply(&mut spec, self.system, settings)?;
+        vary::apply_values(&mut spec, self.system, with)?;
+        vary::apply_values(&mut spec, self.system, settings)?;
         spec.name = format!("{}-{number:03}", self.sweep.name);
-        spec.schedule = super::schedule::example(scenario);
+        spec.schedule = Vec::from_iter(super::schedule::bare(scenario).map(Into::into));
         spec.validate()?;
-        let checked = prepare::check(spec.clone(), self.binary.clone())?;
+        let checked = prepare::validate(spec.clone(), self.binary.clone())?;
         let guarantees = checked.system.guarantees();
         let common = if self.sweep.is_shared() {
-            SharedSetup::from_spec(&spec, scenario, checked.system.as_ref())
+            SharedSetup::new(&spec, scenario, checked.system.as_ref())
         } else {
             None
         };
@@ -235,7 +243,7 @@ impl Builder<'_> {
             .backup_interval_s()
             .map(Interval::Seconds)
             .or(cell.interval);
-        Ok(Point {
+        Ok(GridPoint {
             cell,
             spec,
             recoveries: self.sweep.recoveries,
@@ -271,13 +279,13 @@ mod tests {
     use super::*;
     use results::sweep::Durability;
 
-    fn build(text: &str) -> Result<Grid> {
+    fn build(text: &str) -> Result<SweepGrid> {
         let sweep = SweepSpec::parse(text, "my.yaml").unwrap();
         // Any executable can stand in for the server.
-        grid(&sweep, &Some("/bin/true".into()))
+        super::build(&sweep, &Some("/bin/true".into()))
     }
 
-    fn titles(grid: &Grid) -> Vec<String> {
+    fn titles(grid: &SweepGrid) -> Vec<String> {
         let cells = grid.points.iter().map(|point| &point.cell);
         cells
             .map(|cell| title(cell.scenario, &cell.settings))

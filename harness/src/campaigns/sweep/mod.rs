@@ -15,13 +15,13 @@ use crate::exit::Result;
 use crate::run::session::Session;
 use crate::spec::Span;
 use executor::RunExecutor;
-use grid::{Grid, Point};
+use grid::{GridPoint, SweepGrid};
 use queue::Task;
 use results::Program;
 use results::amounts::pluralize;
 use results::sweep::{Calibration, CalibrationRun, Repeat, Store};
 use schedule::Schedule;
-use shared::{MAX_LOAD_TIME, PlannedRun};
+use shared::{MAX_LOAD_TIME, SweepRun};
 use spec::SweepSpec;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -30,9 +30,9 @@ use std::time::{Duration, Instant};
 pub use crate::compat::campaigns_sweep::*;
 
 /// Runs or resumes the sweep in a directory.
-pub struct SweepEngine<'a> {
+pub(crate) struct SweepRunner<'a> {
     pub spec: &'a SweepSpec,
-    pub grid: &'a Grid,
+    pub grid: &'a SweepGrid,
     pub store: &'a Store,
     pub seed: u64,
     pub binary: Option<PathBuf>,
@@ -51,7 +51,7 @@ pub enum SweepEnd {
     Early,
 }
 
-impl SweepEngine<'_> {
+impl SweepRunner<'_> {
     /// Executes the remaining runs.
     pub async fn run(&self, session: &Session) -> Result<SweepEnd> {
         let mut executor = self.executor();
@@ -112,11 +112,11 @@ impl SweepEngine<'_> {
     }
 
     /// Executes one more run of a cell.
-    pub async fn again(&self, session: &Session, point: &Point) -> Result<SweepEnd> {
+    pub async fn again(&self, session: &Session, point: &GridPoint) -> Result<SweepEnd> {
         let done = Store::read(self.store.path())?.repeats;
-        let task = queue::next(point, &done, self.seed);
+        let task = queue::next_task(point, &done, self.seed);
         let planner = self.planner(self.write_rate()?);
-        let next = PlannedRun::own(point, task, planner.schedule(point, &task));
+        let next = SweepRun::own(point, task, planner.schedule(point, &task));
         let records = self.execute(session, &mut self.executor(), &next).await?;
         for repeat in records.iter().flatten() {
             self.store.append(repeat)?;
@@ -125,22 +125,22 @@ impl SweepEngine<'_> {
     }
 
     /// Returns the remaining tasks of the cells, in order.
-    fn tasks(&self, done: &[Repeat]) -> Vec<(&Point, Task)> {
+    fn tasks(&self, done: &[Repeat]) -> Vec<(&GridPoint, Task)> {
         let points = &self.grid.points;
-        let mut tasks = queue::planned(points, done, self.seed);
+        let mut tasks = queue::planned_tasks(points, done, self.seed);
         if tasks.is_empty() {
-            tasks = queue::extra_runs(points, done, self.seed);
+            tasks = queue::extra_tasks(points, done, self.seed);
         }
         if let Some(precision) = self.spec.precision {
-            tasks = queue::by_need(tasks, points, done, precision);
+            tasks = queue::sort_by_need(tasks, points, done, precision);
         }
         pair_with_points(tasks, points)
     }
 
     /// Returns the remaining calibration runs.
-    fn calibrations(&self) -> Result<Vec<(&Point, Task)>> {
+    fn calibrations(&self) -> Result<Vec<(&GridPoint, Task)>> {
         let done = self.store.calibrated()?;
-        let is_done = |case: &Point, number| {
+        let is_done = |case: &GridPoint, number| {
             done.iter()
                 .any(|run| run.case == case.cell.number && run.repeat.number == number)
         };
@@ -157,14 +157,14 @@ impl SweepEngine<'_> {
         &self,
         session: &Session,
         executor: &mut RunExecutor,
-        next: &PlannedRun<'_>,
+        next: &SweepRun<'_>,
     ) -> Result<Option<Vec<Repeat>>> {
         let end = Instant::now() + executor.total(next.expected);
         if session.interrupt().happened() || self.until.is_some_and(|until| end > until) {
             Ok(None)
         } else {
             executor
-                .make_shared(session, next, next.pieces[0].task.seed)
+                .execute(session, next, next.pieces[0].task.seed)
                 .await
         }
     }
@@ -192,7 +192,7 @@ impl SweepEngine<'_> {
     fn executor(&self) -> RunExecutor {
         let (runs, binary) = (self.store.runs(), self.binary.clone());
         RunExecutor::new(self.store.path(), runs, binary, self.program.clone())
-            .expecting(self.grid.points.iter().map(|point| &point.spec))
+            .with_estimates_for(self.grid.points.iter().map(|point| &point.spec))
     }
 }
 
@@ -209,15 +209,14 @@ impl Planner<'_> {
     ///
     /// # Panics
     /// If `tasks` is empty.
-    fn next<'a>(&self, tasks: &[(&'a Point, Task)]) -> PlannedRun<'a> {
+    fn next<'a>(&self, tasks: &[(&'a GridPoint, Task)]) -> SweepRun<'a> {
         let (point, task) = tasks[0];
-        let shared =
-            PlannedRun::shared(self.spec, tasks, self.write_per_s, self.max_load, task.seed);
-        shared.unwrap_or_else(|| PlannedRun::own(point, task, self.schedule(point, &task)))
+        let shared = SweepRun::shared(self.spec, tasks, self.write_per_s, self.max_load, task.seed);
+        shared.unwrap_or_else(|| SweepRun::own(point, task, self.schedule(point, &task)))
     }
 
     /// Returns the load duration of each run that these tasks need.
-    fn runs(&self, mut tasks: Vec<(&Point, Task)>) -> Vec<Duration> {
+    fn runs(&self, mut tasks: Vec<(&GridPoint, Task)>) -> Vec<Duration> {
         let mut runs = Vec::new();
         while !tasks.is_empty() {
             let next = self.next(&tasks);
@@ -228,7 +227,7 @@ impl Planner<'_> {
     }
 
     /// Returns the schedule of a task that has a run of its own.
-    fn schedule(&self, point: &Point, task: &Task) -> Schedule {
+    fn schedule(&self, point: &GridPoint, task: &Task) -> Schedule {
         // Losses must hit backups of every age, however long the interval is.
         let spread = match point.cell.backup_interval_s() {
             Some(seconds) => Duration::from_secs_f64(seconds),
@@ -245,14 +244,14 @@ impl Planner<'_> {
 }
 
 /// Returns a suffix such as `, and 5 others` for a shared run.
-fn others_suffix(next: &PlannedRun<'_>) -> String {
+fn others_suffix(next: &SweepRun<'_>) -> String {
     match next.pieces.len() {
         1 => String::new(),
         segments => format!(", and {}", pluralize(segments - 1, "other")),
     }
 }
 
-fn pair_with_points(tasks: Vec<Task>, points: &[Point]) -> Vec<(&Point, Task)> {
+fn pair_with_points(tasks: Vec<Task>, points: &[GridPoint]) -> Vec<(&GridPoint, Task)> {
     let with_point = |task: Task| {
         let mut points = points.iter();
         Some((points.find(|point| point.cell.number == task.cell)?, task))
@@ -260,7 +259,7 @@ fn pair_with_points(tasks: Vec<Task>, points: &[Point]) -> Vec<(&Point, Task)> {
     tasks.into_iter().filter_map(with_point).collect()
 }
 
-fn calibration(case: &Point, number: u32, seed: u64) -> Task {
+fn calibration(case: &GridPoint, number: u32, seed: u64) -> Task {
     let name = format!("calibration {}, run {number}", case.cell.number);
     Task {
         cell: case.cell.number,
@@ -271,14 +270,15 @@ fn calibration(case: &Point, number: u32, seed: u64) -> Task {
 }
 
 /// Returns the write rate of the spec, which is used until runs have measured the real one.
-fn target_rate(grid: &Grid) -> Option<f64> {
+fn target_rate(grid: &SweepGrid) -> Option<f64> {
     let background = grid.points.first()?.spec.background.as_ref()?;
     Some(background.rate as f64)
 }
 
 /// Estimates the number of runs for the cells, and the duration of the whole sweep.
-pub fn estimate(spec: &SweepSpec, grid: &Grid, seed: u64) -> (usize, Duration) {
-    let executor = RunExecutor::default().expecting(grid.points.iter().map(|point| &point.spec));
+pub(crate) fn estimate_runs(spec: &SweepSpec, grid: &SweepGrid, seed: u64) -> (usize, Duration) {
+    let executor =
+        RunExecutor::default().with_estimates_for(grid.points.iter().map(|point| &point.spec));
     let planner = Planner {
         spec,
         write_per_s: target_rate(grid),
@@ -290,7 +290,7 @@ pub fn estimate(spec: &SweepSpec, grid: &Grid, seed: u64) -> (usize, Duration) {
         cases.map(move |case| (case, calibration(case, number, seed)))
     });
     let calibration_runs = planner.runs(cases.collect());
-    let tasks = queue::planned(&grid.points, &[], seed);
+    let tasks = queue::planned_tasks(&grid.points, &[], seed);
     let runs = planner.runs(pair_with_points(tasks, &grid.points));
     let all = calibration_runs.iter().chain(&runs);
     let time: Duration = all.map(|load| executor.total(*load)).sum();

@@ -1,7 +1,7 @@
 //! Orders the remaining runs in [rounds](results::trials), each with one run of every cell. The order and the seeds
 //! derive from the sweep's seed, so an interruption does not change them.
 
-use super::grid::Point;
+use super::grid::GridPoint;
 use results::sweep::{Cell, Repeat, Scenario, Summary};
 use results::trials;
 
@@ -22,8 +22,8 @@ pub struct Task {
 const EXTRA_RUNS_SHARE: f64 = 0.5;
 
 /// Returns the planned runs that remain, in order.
-pub fn planned(points: &[Point], done: &[Repeat], seed: u64) -> Vec<Task> {
-    let rounds = 1..=points.iter().map(Point::runs).max().unwrap_or_default();
+pub(crate) fn planned_tasks(points: &[GridPoint], done: &[Repeat], seed: u64) -> Vec<Task> {
+    let rounds = 1..=points.iter().map(GridPoint::runs).max().unwrap_or_default();
     let mut tasks = Vec::from_iter(rounds.flat_map(|round| {
         let due = points.iter().filter(|point| round <= point.runs());
         trials::order(seed, round, due.map(|point| task(point, round, seed)))
@@ -41,7 +41,12 @@ const MIN_RECOVERIES: u64 = 5;
 
 /// Keeps the tasks whose cells have not [reached](relative_half_width) the precision, the least precise first. Controls
 /// are always kept.
-pub fn by_need(tasks: Vec<Task>, points: &[Point], done: &[Repeat], precision: f64) -> Vec<Task> {
+pub(crate) fn sort_by_need(
+    tasks: Vec<Task>,
+    points: &[GridPoint],
+    done: &[Repeat],
+    precision: f64,
+) -> Vec<Task> {
     let cell_width = |cell: u32| {
         let point = points.iter().find(|point| point.cell.number == cell);
         point.map_or(f64::INFINITY, |point| {
@@ -79,7 +84,7 @@ pub fn relative_half_width(cell: &Cell, done: &[Repeat]) -> f64 {
 }
 
 /// Returns an extra run for each cell that has had its planned runs and still lacks recoveries.
-pub fn extra_runs(points: &[Point], done: &[Repeat], seed: u64) -> Vec<Task> {
+pub(crate) fn extra_tasks(points: &[GridPoint], done: &[Repeat], seed: u64) -> Vec<Task> {
     let lacking = points.iter().filter(|point| {
         let of = done
             .iter()
@@ -90,11 +95,11 @@ pub fn extra_runs(points: &[Point], done: &[Repeat], seed: u64) -> Vec<Task> {
         });
         found < point.recoveries && runs < max
     });
-    lacking.map(|point| next(point, done, seed)).collect()
+    lacking.map(|point| next_task(point, done, seed)).collect()
 }
 
 /// Returns the next run of a cell.
-pub fn next(point: &Point, done: &[Repeat], seed: u64) -> Task {
+pub(crate) fn next_task(point: &GridPoint, done: &[Repeat], seed: u64) -> Task {
     let of = done
         .iter()
         .filter(|repeat| repeat.cell == point.cell.number);
@@ -110,7 +115,7 @@ pub fn contribution(scenario: Scenario, repeat: &Repeat) -> u32 {
     }
 }
 
-fn task(point: &Point, number: u32, seed: u64) -> Task {
+fn task(point: &GridPoint, number: u32, seed: u64) -> Task {
     let cell = point.cell.number;
     // The last planned run only needs the remaining faults.
     let before = point.per_run * (number - 1);
@@ -129,11 +134,11 @@ fn task(point: &Point, number: u32, seed: u64) -> Task {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::spec::Spec;
+    use crate::spec::TestSpec;
     use results::sweep::{Recovered, WaitTime};
 
-    fn point(number: u32, per_run: u32, recoveries: u32) -> Point {
-        Point {
+    fn point(number: u32, per_run: u32, recoveries: u32) -> GridPoint {
+        GridPoint {
             cell: Cell {
                 number,
                 scenario: match per_run {
@@ -145,7 +150,7 @@ mod tests {
                 durability: None,
                 wanted: 0,
             },
-            spec: Spec::default(),
+            spec: TestSpec::default(),
             recoveries,
             per_run,
             common: None,
@@ -165,7 +170,7 @@ mod tests {
     #[test]
     fn finished_runs_are_not_planned_again_and_the_rest_keep_their_order_and_seeds() {
         let points = [point(1, 0, 3), point(2, 5, 12)];
-        let all = planned(&points, &[], 42);
+        let all = planned_tasks(&points, &[], 42);
         assert_eq!(all.len(), 6);
         let faults: u32 = all.iter().map(|task| task.faults).sum();
         assert_eq!(faults, 12);
@@ -176,28 +181,28 @@ mod tests {
             );
         }
         let finished: Vec<Repeat> = all[..2].iter().map(|task| done(task, 5)).collect();
-        assert_eq!(planned(&points, &finished, 42), all[2..]);
-        assert_ne!(planned(&points, &[], 43), all);
+        assert_eq!(planned_tasks(&points, &finished, 42), all[2..]);
+        assert_ne!(planned_tasks(&points, &[], 43), all);
     }
 
     #[test]
     fn a_cell_that_lacks_recoveries_gets_more_runs_up_to_a_bound() {
         let points = [point(1, 5, 10)];
         let mut finished = Vec::new();
-        for task in planned(&points, &[], 42) {
+        for task in planned_tasks(&points, &[], 42) {
             finished.push(done(&task, 4));
         }
-        let more = extra_runs(&points, &finished, 42);
+        let more = extra_tasks(&points, &finished, 42);
         assert_eq!((more.len(), more[0].number), (1, 3));
         finished.push(done(&more[0], 0));
-        assert_eq!(extra_runs(&points, &finished, 42), []);
+        assert_eq!(extra_tasks(&points, &finished, 42), []);
     }
 
     #[test]
     fn imprecise_cells_run_first_and_precise_ones_are_skipped() {
         let points = [point(1, 5, 20), point(2, 5, 20), point(3, 5, 20)];
         let after = |cell: u32, times: [f64; 5]| {
-            let tasks = planned(&points, &[], 42);
+            let tasks = planned_tasks(&points, &[], 42);
             let task = tasks.iter().find(|task| task.cell == cell).unwrap();
             let mut repeat = done(task, 5);
             for (recovery, ms) in repeat.recoveries.iter_mut().zip(times) {
@@ -209,8 +214,8 @@ mod tests {
             after(1, [100.0, 101.0, 99.0, 100.0, 100.0]),
             after(2, [100.0, 300.0, 50.0, 90.0, 200.0]),
         ];
-        let tasks = planned(&points, &is_done, 42);
-        let needed = by_need(tasks, &points, &is_done, 0.1);
+        let tasks = planned_tasks(&points, &is_done, 42);
+        let needed = sort_by_need(tasks, &points, &is_done, 0.1);
         let cells: Vec<u32> = needed.iter().map(|task| task.cell).collect();
         assert_eq!(cells, [3, 3, 3, 3, 2, 2, 2]);
     }
@@ -218,11 +223,11 @@ mod tests {
     #[test]
     fn a_cell_with_enough_recoveries_gets_no_extra_runs() {
         let points = [point(1, 5, 10)];
-        let finished: Vec<Repeat> = planned(&points, &[], 42)
+        let finished: Vec<Repeat> = planned_tasks(&points, &[], 42)
             .iter()
             .map(|task| done(task, 5))
             .collect();
-        assert_eq!(extra_runs(&points, &finished, 42), []);
-        assert_eq!(next(&points[0], &finished, 42).number, 3);
+        assert_eq!(extra_tasks(&points, &finished, 42), []);
+        assert_eq!(next_task(&points[0], &finished, 42).number, 3);
     }
 }

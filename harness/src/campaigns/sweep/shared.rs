@@ -5,14 +5,14 @@
 //! control. The faults of its scenarios follow, each as soon as the store is steady again. A cell's part of the run is
 //! a [`RunInterval`], which is measured like a separate run.
 
-use super::grid::Point;
+use super::grid::GridPoint;
 use super::queue::Task;
 use super::schedule::{self, MARGIN, RECOVERY, STEADY, Schedule};
 use super::shared_setup::SharedSetup;
 use super::spec::SweepSpec;
 use crate::run::evaluation::{CheckedRun, ledgers_of, measure_interval};
-use crate::spec::{Span, Spec};
-use nemesis::PlannedFault;
+use crate::spec::{Span, TestSpec};
+use nemesis::ScheduledFault;
 use rand::RngExt;
 use results::sweep::{Interval, Repeat, Scenario, repeat};
 use results::{Results, RunInterval};
@@ -28,20 +28,26 @@ pub const MAX_LOAD_TIME: Duration = Duration::from_secs(240);
 const MIN_SPREAD_S: f64 = 0.5;
 
 /// A planned run, with a segment for each cell that it serves.
-pub struct PlannedRun<'a> {
+pub(crate) struct SweepRun<'a> {
     /// The segments of the run, one for each cell.
-    pub pieces: Vec<RunSegment<'a>>,
-    pub spec: Spec,
+    pub pieces: Vec<CellSegment<'a>>,
+    pub spec: TestSpec,
     /// Expected duration of the load.
     pub expected: Duration,
     /// Whether the whole run belongs to one cell.
-    is_own: bool,
+    pub is_own: bool,
 }
 
 /// The part of a run that belongs to one cell.
-pub struct RunSegment<'a> {
-    pub point: &'a Point,
+pub(crate) struct CellSegment<'a> {
+    pub point: &'a GridPoint,
     pub task: Task,
+    pub bounds: SegmentBounds,
+}
+
+/// The faults that delimit a segment.
+#[derive(Clone, Copy)]
+pub(crate) struct SegmentBounds {
     /// The fault that applied its settings, or `None` if the servers started with them.
     changed_by: Option<u32>,
     /// The numbers of its first and last fault.
@@ -54,22 +60,24 @@ pub struct RunSegment<'a> {
 /// The cells that have the same settings.
 struct Group<'a> {
     common: &'a SharedSetup,
-    members: Vec<(&'a Point, Task)>,
+    members: Vec<(&'a GridPoint, Task)>,
 }
 
-impl<'a> PlannedRun<'a> {
-    pub fn own(point: &'a Point, task: Task, planned: Schedule) -> Self {
+impl<'a> SweepRun<'a> {
+    pub fn own(point: &'a GridPoint, task: Task, planned: Schedule) -> Self {
         Self {
-            pieces: vec![RunSegment {
+            pieces: vec![CellSegment {
                 point,
                 task,
-                changed_by: None,
-                first: 1,
-                last: task.faults,
-                settling: Duration::ZERO,
+                bounds: SegmentBounds {
+                    changed_by: None,
+                    first: 1,
+                    last: task.faults,
+                    settling: Duration::ZERO,
+                },
             }],
-            spec: Spec {
-                schedule: planned.faults,
+            spec: TestSpec {
+                schedule: planned.faults.into_iter().map(Into::into).collect(),
                 time: planned.time,
                 ..point.spec.clone()
             },
@@ -82,7 +90,7 @@ impl<'a> PlannedRun<'a> {
     /// `None` if the first task needs a run of its own.
     pub fn shared(
         sweep: &SweepSpec,
-        tasks: &[(&'a Point, Task)],
+        tasks: &[(&'a GridPoint, Task)],
         write_per_s: Option<f64>,
         max: Duration,
         seed: u64,
@@ -112,7 +120,7 @@ impl<'a> PlannedRun<'a> {
         Some(Self {
             pieces: segments,
             expected,
-            spec: Spec {
+            spec: TestSpec {
                 name: format!("{}-shared", sweep.name),
                 schedule: faults,
                 time: Span(Duration::from_millis(time.as_millis() as u64)),
@@ -124,7 +132,7 @@ impl<'a> PlannedRun<'a> {
 
     /// Returns the record of each cell, or `None` for a cell whose settings were not applied.
     pub fn repeats(&self, checked: &CheckedRun) -> Vec<Option<Repeat>> {
-        let segment_record = |segment: &RunSegment| {
+        let segment_record = |segment: &CellSegment| {
             if self.is_own {
                 let scenario = segment.point.cell.scenario;
                 Some(repeat(scenario, &checked.recorded, &checked.results))
@@ -136,7 +144,7 @@ impl<'a> PlannedRun<'a> {
     }
 }
 
-impl RunSegment<'_> {
+impl CellSegment<'_> {
     /// Measures the segment as if it were a separate run.
     fn repeat(&self, checked: &CheckedRun) -> Option<Repeat> {
         let CheckedRun {
@@ -160,18 +168,22 @@ impl RunSegment<'_> {
             let fault = results.faults.iter().find(|fault| fault.id == number);
             fault.and_then(|fault| fault.healed_ms)
         };
-        if let Some(number) = self.changed_by {
+        if let Some(number) = self.bounds.changed_by {
             healed(number)?;
         }
-        let before = (1..self.first).filter_map(healed).reduce(f64::max);
+        let before = (1..self.bounds.first).filter_map(healed).reduce(f64::max);
         let from = before.map_or(results.marks.load_start, nanos);
-        let later = results.faults.iter().filter(|fault| fault.id > self.last);
+        let later = results
+            .faults
+            .iter()
+            .filter(|fault| fault.id > self.bounds.last);
         let next = later.filter_map(|fault| fault.effective_ms);
         let to = next.reduce(f64::min).map_or(results.marks.load_end, nanos);
         Some(RunInterval {
-            from: (from + self.settling.as_nanos() as u64).min(to),
+            from: (from + self.bounds.settling.as_nanos() as u64).min(to),
             to,
-            faults: (self.last >= self.first).then_some((self.first, self.last)),
+            faults: (self.bounds.last >= self.bounds.first)
+                .then_some((self.bounds.first, self.bounds.last)),
         })
     }
 
@@ -179,7 +191,9 @@ impl RunSegment<'_> {
     /// next power loss. Returns `None` if the cell has no power loss, or the fault had no effect.
     pub fn at_stake(&self, interval: &RunInterval, results: &Results) -> Option<RunInterval> {
         let mut faults = results.faults.iter();
-        let effective_at_ms = faults.find(|fault| fault.id == self.last)?.effective_ms?;
+        let effective_at_ms = faults
+            .find(|fault| fault.id == self.bounds.last)?
+            .effective_ms?;
         (self.point.cell.scenario == Scenario::PowerLoss).then_some(RunInterval {
             to: (effective_at_ms * 1e6) as u64,
             ..*interval
@@ -191,14 +205,14 @@ impl RunSegment<'_> {
 /// others, because only a new deployment has no checkpoint yet.
 fn groups<'a>(
     sweep: &SweepSpec,
-    tasks: &[(&'a Point, Task)],
+    tasks: &[(&'a GridPoint, Task)],
     write_per_s: Option<f64>,
     max: Duration,
 ) -> Option<Vec<Group<'a>>> {
     let common = tasks.first()?.0.common.as_ref()?;
     let mut groups: Vec<Group> = Vec::new();
     let mut length = Duration::ZERO;
-    let has_no_checkpoints = |point: &Point| point.cell.interval == Some(Interval::Never);
+    let has_no_checkpoints = |point: &GridPoint| point.cell.interval == Some(Interval::Never);
     for (point, _) in tasks {
         let Some(own) = point.common.as_ref().filter(|own| own.shares_with(common)) else {
             continue;
@@ -244,7 +258,12 @@ fn groups<'a>(
 }
 
 /// Returns the load time that a task needs, excluding the change of settings.
-fn duration(sweep: &SweepSpec, point: &Point, task: &Task, write_per_s: Option<f64>) -> Duration {
+fn duration(
+    sweep: &SweepSpec,
+    point: &GridPoint,
+    task: &Task,
+    write_per_s: Option<f64>,
+) -> Duration {
     if point.cell.scenario == Scenario::Control {
         return sweep.control_time.0;
     }
@@ -255,7 +274,7 @@ fn duration(sweep: &SweepSpec, point: &Point, task: &Task, write_per_s: Option<f
 
 /// Returns the range of the random pauses. The faults of a task, or of all tasks if each has only one, should together
 /// span a whole interval, so that they hit checkpoints of all ages.
-fn spread(sweep: &SweepSpec, point: &Point, task: &Task, write_per_s: Option<f64>) -> Duration {
+fn spread(sweep: &SweepSpec, point: &GridPoint, task: &Task, write_per_s: Option<f64>) -> Duration {
     let max = sweep.spread.0;
     let Some(period) = schedule::period(point.cell.interval, write_per_s) else {
         return max;
@@ -274,7 +293,7 @@ fn spread(sweep: &SweepSpec, point: &Point, task: &Task, write_per_s: Option<f64
 struct Layout<'a, R> {
     sweep: &'a SweepSpec,
     write_per_s: Option<f64>,
-    faults: Vec<PlannedFault>,
+    faults: Vec<ScheduledFault>,
     /// The earliest time of the next fault, assuming instant recoveries.
     earliest: Duration,
     /// The pause to insert before the next fault.
@@ -287,7 +306,7 @@ impl<R: RngExt> Layout<'_, R> {
         &mut self,
         before: Option<&SharedSetup>,
         group: &Group<'a>,
-        segments: &mut Vec<RunSegment<'a>>,
+        segments: &mut Vec<CellSegment<'a>>,
     ) {
         let changed_by = before
             .and_then(|before| self.push(Scenario::KillAll, group.common.changed_from(before)));
@@ -303,16 +322,18 @@ impl<R: RngExt> Layout<'_, R> {
                 self.pause += spread.mul_f64(self.rng.random());
                 self.push(point.cell.scenario, BTreeMap::new());
             }
-            segments.push(RunSegment {
+            segments.push(CellSegment {
                 point,
                 task: *task,
-                changed_by,
-                first,
-                last: self.faults.len() as u32,
-                settling: if is_control {
-                    self.sweep.warmup.0
-                } else {
-                    Duration::ZERO
+                bounds: SegmentBounds {
+                    changed_by,
+                    first,
+                    last: self.faults.len() as u32,
+                    settling: if is_control {
+                        self.sweep.warmup.0
+                    } else {
+                        Duration::ZERO
+                    },
                 },
             });
         }
@@ -320,18 +341,17 @@ impl<R: RngExt> Layout<'_, R> {
 
     /// Adds the fault of a scenario, if it has one, and returns its number.
     fn push(&mut self, scenario: Scenario, settings: BTreeMap<String, String>) -> Option<u32> {
-        let fault = schedule::bare(scenario)?;
+        let fault = ScheduledFault::from(schedule::bare(scenario)?);
         let duration = schedule::duration(self.sweep, scenario);
         self.take_pause();
         let number = self.faults.len() as u32 + 1;
-        self.faults.push(PlannedFault {
-            number,
-            start_ms: self.earliest.as_millis() as u64,
-            duration_ms: duration.as_millis() as u64,
-            steady_within_ms: Some(self.sweep.gap.millis()),
-            settings,
-            ..fault
-        });
+        self.faults.push(fault.with(|fault| {
+            fault.number = number;
+            fault.start_ms = self.earliest.as_millis() as u64;
+            fault.duration_ms = duration.as_millis() as u64;
+            fault.steady_within_ms = Some(self.sweep.gap.millis());
+            fault.settings = settings;
+        }));
         self.earliest += duration;
         Some(number)
     }
@@ -345,7 +365,7 @@ impl<R: RngExt> Layout<'_, R> {
     }
 
     /// Returns the faults and the expected duration.
-    fn end(mut self) -> (Vec<PlannedFault>, Duration) {
+    fn end(mut self) -> (Vec<ScheduledFault>, Duration) {
         self.take_pause();
         let recovering = (RECOVERY + STEADY) * self.faults.len() as u32;
         (self.faults, self.earliest + recovering)

@@ -1,6 +1,6 @@
 //! Decides which cells of a sweep can share a deployment: those that differ only in settings that a restart can change.
 
-use crate::spec::Spec;
+use crate::spec::TestSpec;
 use results::sweep::{Durability, Scenario};
 use std::collections::BTreeMap;
 use systems::{SERVER_DEFAULT, System};
@@ -11,7 +11,7 @@ pub use crate::compat::campaigns_sweep_shared_setup::*;
 #[derive(Clone, Debug, PartialEq)]
 pub struct SharedSetup {
     /// The spec without its name, its faults and the settings in `changing`.
-    fixed: Spec,
+    fixed: TestSpec,
     /// The settings that a restart can change, with defaults filled in.
     pub changing: BTreeMap<String, String>,
 }
@@ -19,7 +19,7 @@ pub struct SharedSetup {
 impl SharedSetup {
     /// Returns `None` if the cell needs runs of its own. That is the case if its faults, or the kill that changes the
     /// settings, may lose acknowledged writes, because later cells would start from an incomplete state.
-    pub fn from_spec(spec: &Spec, scenario: Scenario, system: &dyn System) -> Option<Self> {
+    pub(crate) fn new(spec: &TestSpec, scenario: Scenario, system: &dyn System) -> Option<Self> {
         let servers = system.servers()?;
         let guarantees = system.guarantees();
         let keeps_all = guarantees.durability == Some(Durability::Always);
@@ -27,7 +27,7 @@ impl SharedSetup {
         if loses_power && !keeps_all || scenario == Scenario::LoseEverything {
             return None;
         }
-        let mut fixed = Spec {
+        let mut fixed = TestSpec {
             name: String::new(),
             schedule: Vec::new(),
             ..spec.clone()

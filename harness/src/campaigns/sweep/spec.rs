@@ -5,7 +5,7 @@ use crate::campaigns::part::Part;
 use crate::campaigns::vary::Axes;
 use crate::exit::{Failure, Result};
 use crate::spec::renamed::RENAMED;
-use crate::spec::{Setting, Span, Spec};
+use crate::spec::{Setting, Span, TestSpec};
 use results::sweep::Scenario;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, IntoDeserializer, MapAccess, Visitor};
@@ -183,7 +183,7 @@ impl SweepSpec {
         // Parse the base here too, so that errors have line numbers.
         let base = serde_yaml::Value::Mapping(spec.base.clone());
         document
-            .read_merged::<Spec>(&base, &["base".to_owned()])
+            .read_merged::<TestSpec>(&base, &["base".to_owned()])
             .map_err(|error| Failure::usage(error.in_section("base")))?;
         Ok(spec)
     }
@@ -193,7 +193,7 @@ impl SweepSpec {
     }
 
     /// Returns the base as a test spec without faults.
-    pub fn base(&self) -> Result<Spec> {
+    pub(crate) fn base_spec(&self) -> Result<TestSpec> {
         if let Some(field) = RESERVED_FIELDS
             .iter()
             .find(|field| self.base.contains_key(**field))
@@ -203,17 +203,17 @@ impl SweepSpec {
             )));
         }
         let base = serde_yaml::Value::Mapping(self.base.clone());
-        let spec: Spec = serde_yaml::from_value(base)
+        let spec: TestSpec = serde_yaml::from_value(base)
             .map_err(|error| Failure::usage(format!("base: {error}")))?;
         let is_given = self.base.contains_key("quiet_period") || self.base.contains_key("quiet");
         let quiet = if self.is_shared() && !is_given {
             Span(QUIET)
         } else {
-            spec.quiet
+            spec.quiet_period
         };
-        Ok(Spec {
+        Ok(TestSpec {
             nemesis: Vec::new(),
-            quiet,
+            quiet_period: quiet,
             ..spec
         })
     }
@@ -285,7 +285,7 @@ mod tests {
     fn refusal(text: &str) -> String {
         let parsed = SweepSpec::parse(text, "my.yaml");
         let failure = parsed
-            .and_then(|spec| spec.validate().and_then(|()| spec.base()))
+            .and_then(|spec| spec.validate().and_then(|()| spec.base_spec()))
             .expect_err("it is refused");
         assert_eq!(failure.code(), crate::exit::USAGE);
         failure.to_string()

@@ -16,7 +16,7 @@ mod trials;
 
 use crate::exit::Result;
 use crate::run::session::Session;
-use crate::spec::Spec;
+use crate::spec::TestSpec;
 use results::tune::Store;
 use std::path::PathBuf;
 
@@ -24,16 +24,14 @@ use std::path::PathBuf;
 pub use crate::compat::campaigns_tune::*;
 
 /// Runs or resumes the tuning in a directory.
-pub struct TuneEngine<'a> {
+pub(crate) struct Tuner<'a> {
     /// The spec that all runs derive from.
-    pub base: &'a Spec,
-    /// Has no effect: the system reports which value of the interval disables checkpoints.
-    pub never: Option<String>,
+    pub base: &'a TestSpec,
     pub store: &'a Store,
     pub binary: Option<PathBuf>,
 }
 
-impl TuneEngine<'_> {
+impl Tuner<'_> {
     /// Runs until there is an answer, the time runs out, or it is interrupted.
     pub async fn run(&self, session: &Session) -> Result<()> {
         trials::run(self, session).await

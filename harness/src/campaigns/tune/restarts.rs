@@ -37,9 +37,9 @@ use super::{first_write, mirror};
 use crate::exit::{At as _, Failure, Result};
 use crate::progress::Progress;
 use crate::run::prefill::{VALUE, Writes};
-use crate::run::prepare::ValidatedSpec;
+use crate::run::prepare::ValidatedTest;
 use crate::run::{background, servers};
-use crate::spec::Spec;
+use crate::spec::TestSpec;
 use futures::future::try_join_all;
 use results::sweep::{Recovered, WaitTime};
 use results::tune::{Design, Sizing};
@@ -92,7 +92,7 @@ pub struct Restart {
 impl Restarts {
     pub async fn open(
         environment: &str,
-        checked: &ValidatedSpec,
+        checked: &ValidatedTest,
         directory: &Path,
         sizing: &Sizing,
         progress: &Progress,
@@ -168,7 +168,7 @@ impl Restarts {
     }
 
     /// Kills the cluster and moves its files to the slot's directory.
-    async fn keep(&mut self, slot: usize, checked: &ValidatedSpec) -> Result<()> {
+    async fn keep(&mut self, slot: usize, checked: &ValidatedTest) -> Result<()> {
         self.kill(checked.system.as_ref()).await?;
         self.disks.clear();
         files::create_dir(&self.path(slot, ""))?;
@@ -194,7 +194,7 @@ impl Restarts {
     pub async fn recover(
         &mut self,
         slot: usize,
-        checked: &ValidatedSpec,
+        checked: &ValidatedTest,
         cache: PageCache,
         limit: Duration,
     ) -> Result<Restart> {
@@ -241,7 +241,7 @@ impl Restarts {
 
     /// Returns the system of a slot, starting it once on empty nodes if needed. The first start writes files, so it
     /// must not run on the saved state.
-    async fn prepared(&mut self, slot: usize, checked: &ValidatedSpec) -> Result<Arc<dyn System>> {
+    async fn prepared(&mut self, slot: usize, checked: &ValidatedTest) -> Result<Arc<dyn System>> {
         if !self.systems.contains_key(&slot) {
             self.deploy(checked.system.as_ref()).await?;
             self.kill(checked.system.as_ref()).await?;
@@ -273,7 +273,7 @@ impl Restarts {
     }
 
     /// Starts the servers on existing data, and waits until all of them have caught up and are idle.
-    async fn resume(&self, checked: &ValidatedSpec) -> Result<()> {
+    async fn resume(&self, checked: &ValidatedTest) -> Result<()> {
         self.start_serving(checked).await?;
         self.settle(checked).await;
         Ok(())
@@ -345,7 +345,7 @@ async fn open_nodes(
 }
 
 /// Returns unpaced writes to random keys of the state, shaped like the background load of the spec.
-fn overwrites(spec: &Spec, count: u64, seed: u64) -> Writes {
+fn overwrites(spec: &TestSpec, count: u64, seed: u64) -> Writes {
     let load = spec.background.clone().unwrap_or_default();
     Writes {
         count,
@@ -367,7 +367,7 @@ fn nominal_time(writes: &Writes, design: &Design) -> Duration {
 }
 
 /// Returns the timeout for anything that processes the whole state, such as a restart.
-pub fn state_timeout(checked: &ValidatedSpec) -> Duration {
+pub fn state_timeout(checked: &ValidatedTest) -> Duration {
     2 * servers::startup_timeout(checked.system.as_ref())
         + Duration::from_secs(checked.spec.prefill.0 / MIN_BYTES_PER_S)
 }

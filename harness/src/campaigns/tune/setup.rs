@@ -1,11 +1,11 @@
 //! Creates the design and the sizing with which a tuning starts, and converts tunings that earlier releases stored without them.
 
-use super::TuneEngine;
+use super::Tuner;
 use super::design::writes_made;
 use crate::exit::Result;
 use crate::progress::Progress;
 use crate::run::prefill::{self, VALUE};
-use crate::run::prepare::{self, ValidatedSpec};
+use crate::run::prepare::{self, ValidatedTest};
 use crate::spec::Span;
 use results::sweep::Scenario;
 use results::tune::{Design, Method, Outcome, Sizing, Store, Tuning, TuningResult};
@@ -17,7 +17,7 @@ pub const MIN_TIME: Duration = Duration::from_secs(120);
 const CLUSTERS: u32 = 2;
 
 /// Returns what is missing to measure recoveries by restarting servers from copies of their files.
-pub fn restart_requirement(after: Scenario, checked: &ValidatedSpec) -> Option<&'static str> {
+pub fn restart_requirement(after: Scenario, checked: &ValidatedTest) -> Option<&'static str> {
     let system = checked.system.as_ref();
     if !matches!(after, Scenario::KillAll | Scenario::Lag) {
         Some("--after kill-all or lag")
@@ -31,7 +31,7 @@ pub fn restart_requirement(after: Scenario, checked: &ValidatedSpec) -> Option<&
 }
 
 /// Returns the part of the design that the spec determines.
-pub fn design(after: Scenario, checked: &ValidatedSpec) -> Design {
+pub fn design(after: Scenario, checked: &ValidatedTest) -> Design {
     let (system, spec) = (checked.system.as_ref(), &checked.spec);
     let mut conditions = system.versions();
     conditions.push(("nodes".into(), spec.nodes.to_string()));
@@ -41,7 +41,7 @@ pub fn design(after: Scenario, checked: &ValidatedSpec) -> Design {
             .iter()
             .map(|(task, every)| format!("{task} every {}", Span(*every))),
     );
-    if spec.upkeep == Some(true) && !maintenance.is_empty() {
+    if spec.maintenance == Some(true) && !maintenance.is_empty() {
         conditions.push((
             "maintenance".into(),
             format!("after the prefill, then {}", maintenance.join(", ")),
@@ -58,10 +58,10 @@ pub fn design(after: Scenario, checked: &ValidatedSpec) -> Design {
 }
 
 /// Returns the part of the sizing that the spec determines, for a tuning of the interval `key`.
-pub fn sizing(after: Scenario, checked: &ValidatedSpec, key: &str) -> Result<Sizing> {
+pub fn sizing(after: Scenario, checked: &ValidatedTest, key: &str) -> Result<Sizing> {
     let mut sizing = Sizing::default();
     sizing.state_bytes = checked.spec.prefill.0;
-    sizing.is_remote = prepare::requested_environment(&checked.spec)?.is_remote();
+    sizing.is_remote = prepare::requested_environment_kind(&checked.spec)?.is_remote();
     sizing.store_default = checked
         .system
         .tunable()
@@ -75,10 +75,7 @@ pub fn sizing(after: Scenario, checked: &ValidatedSpec, key: &str) -> Result<Siz
 }
 
 /// Reads a tuning of any release. Returns `None` if it has no plan, and either needs none or has no time for one.
-pub(super) fn open(
-    engine: &TuneEngine<'_>,
-    progress: &Progress,
-) -> Result<Option<(Tuning, Sizing)>> {
+pub(super) fn open(engine: &Tuner<'_>, progress: &Progress) -> Result<Option<(Tuning, Sizing)>> {
     let directory = engine.store.path();
     let mut tuning = Store::read(directory)?;
     match (&tuning.design, Sizing::read(directory)?) {
@@ -100,7 +97,7 @@ pub(super) fn open(
             progress.note("planning anew: the runs of the earlier version are kept, but cannot be compared with new trials");
         }
     }
-    let checked = prepare::check(engine.base.clone(), engine.binary.clone())?;
+    let checked = prepare::validate(engine.base.clone(), engine.binary.clone())?;
     let mut sizing = sizing(tuning.after, &checked, &tuning.setting)?;
     sizing.cache = directory.join("states/cache");
     tuning.design.get_or_insert_with(|| Design {

@@ -7,10 +7,10 @@ mod states;
 use super::design::{Candidates, Capacity, Planner, Speed, is_time};
 use super::restarts::Restarts;
 use super::steps::{self, TuningStep};
-use super::{TuneEngine, setup, why_no_disks};
+use super::{Tuner, setup, why_no_disks};
 use crate::campaigns::sweep::executor::RunExecutor;
 use crate::exit::{Failure, Result};
-use crate::run::prepare::{self, ValidatedSpec};
+use crate::run::prepare::{self, ValidatedTest};
 use crate::run::session::Session;
 use crate::spec::{Setting, Size, Span};
 use results::amounts::{assigned, duration, or_else};
@@ -26,7 +26,7 @@ use systems::IntervalSetting;
 const PILOT_LOAD_SHARE: f64 = 0.01;
 
 /// Runs until there is an answer, the time runs out, or it is interrupted.
-pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session) -> Result<()> {
+pub(super) async fn run(engine: &Tuner<'_>, session: &Session) -> Result<()> {
     let Some((tuning, sizing)) = setup::open(engine, session.progress())? else {
         return Ok(());
     };
@@ -95,7 +95,7 @@ pub(super) async fn run(engine: &TuneEngine<'_>, session: &Session) -> Result<()
 }
 
 struct Trials<'a> {
-    engine: &'a TuneEngine<'a>,
+    engine: &'a Tuner<'a>,
     session: &'a Session,
     executor: RunExecutor,
     tuning: Tuning,
@@ -207,7 +207,7 @@ impl Trials<'_> {
         Ok(self.engine.store.write_header(&self.tuning)?)
     }
 
-    fn interval_setting(&self, checked: &ValidatedSpec) -> Result<IntervalSetting> {
+    fn interval_setting(&self, checked: &ValidatedTest) -> Result<IntervalSetting> {
         let (key, mut intervals) = (&self.tuning.setting, checked.system.intervals().into_iter());
         let found = intervals.find(|setting| setting.key == key);
         found.ok_or_else(|| {
@@ -287,16 +287,16 @@ impl Trials<'_> {
     }
 
     /// Returns the spec of a variant with that many servers.
-    fn timed(&self, variant: usize) -> Result<ValidatedSpec> {
+    fn timed(&self, variant: usize) -> Result<ValidatedTest> {
         self.with_nodes(variant, self.timed_nodes())
     }
 
     /// Returns the spec of a variant with all servers.
-    fn checked(&self, variant: usize) -> Result<ValidatedSpec> {
+    fn checked(&self, variant: usize) -> Result<ValidatedTest> {
         self.with_nodes(variant, self.engine.base.nodes)
     }
 
-    fn with_nodes(&self, variant: usize, nodes: usize) -> Result<ValidatedSpec> {
+    fn with_nodes(&self, variant: usize, nodes: usize) -> Result<ValidatedTest> {
         let mut spec = self.engine.base.clone();
         spec.nodes = nodes;
         spec.prefill = Size(self.design.prefill_bytes);
@@ -306,7 +306,7 @@ impl Trials<'_> {
                 _ => drop(spec.settings.insert(key, Setting(value))),
             }
         }
-        prepare::check(spec, self.engine.binary.clone())
+        prepare::validate(spec, self.engine.binary.clone())
     }
 
     fn cell(&self, variant: usize) -> Cell {

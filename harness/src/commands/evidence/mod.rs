@@ -9,7 +9,7 @@ mod summary;
 use crate::campaigns::shrink::search::invalid_checks;
 use crate::exit::{At as _, Failure, Result, VALID};
 use crate::flags::Output;
-use crate::spec::stored::StoredSpec;
+use crate::spec::stored::SavedSpec;
 use checker::history::faults::FaultRecord;
 use checker::{History, ProcessId};
 use clap::Args;
@@ -37,7 +37,7 @@ struct Case {
     directory: PathBuf,
     /// The files to archive, relative to the run directory.
     files: Vec<PathBuf>,
-    stored: StoredSpec,
+    stored: SavedSpec,
     results: Results,
     history: History,
     faults: Vec<FaultRecord>,
@@ -58,7 +58,7 @@ impl Case {
             ))
             .usage_at(run);
         }
-        let stored = StoredSpec::read(&directory)?;
+        let stored = SavedSpec::read(&directory)?;
         let described = Some(directory.path().join("system.yaml")).filter(|path| path.exists());
         let description = described.map(|path| Description::open(&path)).transpose()?;
         let chosen = stored.spec.system_settings();

@@ -19,7 +19,7 @@ pub(super) struct Home {
 }
 
 impl Home {
-    pub fn find(stored: &crate::spec::stored::StoredSpec) -> Option<Self> {
+    pub fn find(stored: &crate::spec::stored::SavedSpec) -> Option<Self> {
         let file = stored.files.iter().find(|file| file.copy.is_some())?;
         Some(Self {
             original: file.path.parent()?.to_owned(),

@@ -253,7 +253,7 @@ fn tested_section(case: &Case) -> Section {
         )
         .with(
             "load",
-            crate::campaigns::shrink::search::describe_size(spec)
+            crate::campaigns::shrink::search::summarize_size(spec)
                 .split_once(", ")
                 .unwrap_or_default()
                 .1,

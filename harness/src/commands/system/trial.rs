@@ -12,7 +12,7 @@ mod storage;
 use super::{Try, scratch::Scratch};
 use crate::exit::{Failure, INVALID, Result, VALID};
 use crate::run::{servers, session};
-use crate::spec::Spec;
+use crate::spec::TestSpec;
 use checker::store::Store;
 use checker::{Op, Outcome};
 use itertools::Itertools;
@@ -42,10 +42,10 @@ const HELPER_FAILURE_WAIT: Duration = Duration::from_secs(4);
 
 /// Tries the description and returns the exit code.
 pub fn run(args: &Try) -> Result<u8> {
-    let mut spec = Spec {
+    let mut spec = TestSpec {
         system: args.system.clone(),
         nodes: DEFAULT_NODES,
-        ..Spec::default()
+        ..TestSpec::default()
     }
     .with_defaults_of(Some(&args.system))?;
     let nodes = args.nodes.unwrap_or(spec.nodes);

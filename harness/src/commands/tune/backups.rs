@@ -6,7 +6,7 @@ use crate::commands::sweep::{self, SweepArgs};
 use crate::exit::{Failure, Result};
 use crate::flags::RunsDir;
 use crate::run::prepare;
-use crate::spec::{Span, Spec};
+use crate::spec::{Span, TestSpec};
 use itertools::Itertools;
 use serde_json::json;
 use std::time::Duration;
@@ -22,8 +22,8 @@ const MIN_INTERVALS_IN_TIME: f64 = 12.0;
 const RUN_OVERHEAD_S: f64 = 20.0;
 const CONTROL_S: f64 = 25.0;
 
-pub(super) fn run(args: &TuneArgs, mut base: Spec) -> Result<u8> {
-    if prepare::check(base.clone(), args.binary.clone())?
+pub(super) fn run(args: &TuneArgs, mut base: TestSpec) -> Result<u8> {
+    if prepare::validate(base.clone(), args.binary.clone())?
         .system
         .backups()
         .is_none()
@@ -84,7 +84,7 @@ pub(super) fn run(args: &TuneArgs, mut base: Spec) -> Result<u8> {
     let mut fields: serde_yaml::Mapping = serde_yaml::from_value(serde_yaml::to_value(&base)?)?;
     fields.retain(|field, _| !RESERVED_FIELDS.iter().any(|own| field == own));
     let spec = json!({
-        "name": format!("tune-backups-{}", prepare::check(base, args.binary.clone())?.system.name()),
+        "name": format!("tune-backups-{}", prepare::validate(base, args.binary.clone())?.system.name()),
         "vary": {INTERVAL_SETTING: intervals},
         "scenarios": ["lose-everything"],
         "recoveries": recoveries(&intervals, time),

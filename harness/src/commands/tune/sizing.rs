@@ -3,8 +3,8 @@
 use super::{TuneArgs, fixes_prefill};
 use crate::campaigns::tune::{setup, why_no_disks};
 use crate::exit::{At as _, Failure, Result};
-use crate::run::prepare::ValidatedSpec;
-use crate::spec::{Background, Size, Span, Spec};
+use crate::run::prepare::ValidatedTest;
+use crate::spec::{Background, Size, Span, TestSpec};
 use clap::Args;
 use results::sweep::Scenario;
 use results::tune::Sizing;
@@ -56,7 +56,7 @@ impl SizingArgs {
         *self != Self::default()
     }
 
-    pub fn apply(&self, spec: &mut Spec) -> Result<()> {
+    pub(crate) fn apply(&self, spec: &mut TestSpec) -> Result<()> {
         spec.prefill = self.state.unwrap_or(spec.prefill);
         if let Some(rate) = self.write_rate {
             spec.background.get_or_insert_with(Background::default).rate = rate;
@@ -106,7 +106,7 @@ impl SizingArgs {
 }
 
 /// Returns the sizing of a new tuning.
-pub fn new(args: &TuneArgs, checked: &ValidatedSpec, setting: IntervalSetting) -> Result<Sizing> {
+pub fn new(args: &TuneArgs, checked: &ValidatedTest, setting: IntervalSetting) -> Result<Sizing> {
     let (flags, spec) = (&args.sizing, &checked.spec);
     let is_lag = args.after == Scenario::Lag;
     if flags.away.is_some() && !is_lag {
@@ -151,7 +151,7 @@ fn check_source(
     source: &Path,
     sizing: &Sizing,
     args: &TuneArgs,
-    checked: &ValidatedSpec,
+    checked: &ValidatedTest,
 ) -> Result<PathBuf> {
     let refuse = |why: &str| {
         Err(Failure::usage(format!(

@@ -14,11 +14,11 @@ mod verification;
 pub(super) use verdict::check;
 pub(super) use verification::verify;
 
-use super::prepare::Prepared;
+use super::prepare::PreparedRun;
 use crate::exit::Result;
 use crate::interpreter::Clock;
 use crate::progress::Progress;
-use crate::spec::Spec;
+use crate::spec::TestSpec;
 use nemesis::Kind;
 use results::RunDir;
 use results::lines::{Lines, read_lines};
@@ -78,7 +78,7 @@ struct Verified {
 
 /// Returns the system's backup interface if the run needs backups: a fault restores them, or their interval is set.
 pub(super) fn wanted<'a>(
-    spec: &Spec,
+    spec: &TestSpec,
     kinds: &[Kind],
     system: &'a dyn System,
 ) -> Option<&'a dyn Backups> {
@@ -87,7 +87,7 @@ pub(super) fn wanted<'a>(
     system.backups().filter(|_| is_wanted)
 }
 
-impl Prepared {
+impl PreparedRun {
     pub(super) fn backups(&self) -> Option<&dyn Backups> {
         wanted(
             &self.spec,
@@ -99,7 +99,7 @@ impl Prepared {
 
 /// Takes backups until `load` completes. Fails if they cannot be recorded.
 pub(super) async fn run_during<T>(
-    prepared: &Prepared,
+    prepared: &PreparedRun,
     directory: &RunDir,
     clock: Clock,
     progress: &Progress,

@@ -6,7 +6,7 @@ use crate::exit::{Failure, Result};
 use crate::interrupt::Interrupt;
 use crate::progress::Progress;
 use crate::run::evaluation::read_history;
-use crate::run::prepare::Prepared;
+use crate::run::prepare::PreparedRun;
 use checker::history::faults::{FaultRecord, Step};
 use checker::history::rollback;
 use checker::{Op, Outcome, Ret, Validity};
@@ -30,7 +30,7 @@ const MAX_CONTROLS: usize = 3;
 /// Verifies the backups up to the first that is invalid or is not restored, since a failed restore may take long.
 /// Keeps that backup and removes the rest.
 pub async fn verify(
-    prepared: &Prepared,
+    prepared: &PreparedRun,
     directory: &RunDir,
     processes: Arc<ProcessJournal>,
     progress: &Progress,

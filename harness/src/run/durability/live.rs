@@ -5,7 +5,7 @@ use super::fates::{Observations, Read};
 use super::{FILE, Record, rules};
 use crate::exit::{Failure, Result};
 use crate::interpreter::Clock;
-use crate::run::prepare::Prepared;
+use crate::run::prepare::PreparedRun;
 use checker::Event;
 use parking_lot::Mutex;
 use rand::RngExt;
@@ -34,7 +34,7 @@ pub struct LossWatch {
 }
 
 impl LossWatch {
-    pub async fn start(prepared: &Prepared, directory: &RunDir) -> Result<Option<Arc<Self>>> {
+    pub async fn start(prepared: &PreparedRun, directory: &RunDir) -> Result<Option<Arc<Self>>> {
         let Some(storage) = prepared.system.storage() else {
             return Ok(None);
         };
@@ -81,7 +81,7 @@ impl LossWatch {
     /// shorten its RPO.
     pub async fn sync_during<T>(
         watch: Option<&Self>,
-        prepared: &Prepared,
+        prepared: &PreparedRun,
         clock: Clock,
         load: impl Future<Output = T>,
     ) -> Result<T> {

@@ -11,7 +11,7 @@ use super::observer::Observer;
 use crate::exit::{Failure, Result};
 use crate::interrupt::Interrupt;
 use crate::run::durability::LossWatch;
-use crate::run::prepare::Prepared;
+use crate::run::prepare::PreparedRun;
 use crate::run::replicas::{LiveComparison, Written};
 use crate::watch::recent::Recent;
 use checker::history::faults::FaultRecord;
@@ -117,7 +117,7 @@ pub struct RecoveryMonitor {
 impl RecoveryMonitor {
     /// Starts the task. It sets `violated` as soon as the run is certain to be invalid.
     pub fn start(
-        prepared: &Prepared,
+        prepared: &PreparedRun,
         ctx: Context,
         directory: &RunDir,
         (recent, written, losses): (Recent, Written, Option<Arc<LossWatch>>),

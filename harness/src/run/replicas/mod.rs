@@ -12,7 +12,7 @@ pub use live::{Comparison, LiveComparison};
 pub use verdict::{check, final_finding};
 pub use written::{Object, WriteTracker, Written};
 
-use super::prepare::Prepared;
+use super::prepare::PreparedRun;
 use super::{background, prefill};
 use crate::exit::Result;
 use crate::interrupt::Interrupt;
@@ -88,7 +88,7 @@ enum Held {
 }
 
 /// Selects the written and prefilled objects to compare.
-pub fn chosen(prepared: &Prepared, written: &Written) -> Vec<Object> {
+pub fn chosen(prepared: &PreparedRun, written: &Written) -> Vec<Object> {
     let written = Vec::from_iter(written.lock().keys().cloned());
     let (spec, system) = (&prepared.spec, prepared.system.as_ref());
     let (prefilled_keys, max_keys) = match &spec.background {
@@ -108,7 +108,7 @@ pub fn chosen(prepared: &Prepared, written: &Written) -> Vec<Object> {
 
 /// Compares the replicas and saves the result in the run directory. Returns the reason if they could not be compared.
 pub async fn compare(
-    prepared: &Prepared,
+    prepared: &PreparedRun,
     objects: &[Object],
     end: EndOfRun<'_>,
     directory: &results::RunDir,
@@ -195,7 +195,7 @@ impl Copies {
 }
 
 struct Replicas<'a> {
-    prepared: &'a Prepared,
+    prepared: &'a PreparedRun,
     /// Clients of the servers that are still responding.
     clients: BTreeMap<NodeId, Box<dyn Client>>,
     copies: Copies,

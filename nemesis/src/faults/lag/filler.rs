@@ -4,7 +4,7 @@
 //! lets the switch prove that a follower has not received them.
 
 use crate::catch_up::{FIRST_KEY, request_timeout};
-use crate::details::outside;
+use crate::scheduled::outside;
 use crate::{Context, Stream};
 use checker::{Key, Op, Outcome, Ret, Value};
 use futures::future::join_all;

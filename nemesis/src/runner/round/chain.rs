@@ -4,11 +4,11 @@ use super::Round;
 use super::sequel::{self, Persistence};
 use super::window::{Armed, Reached, Window};
 use crate::crash_point::trap::Trap;
-use crate::explore::{Action, Hit, Phase, Role, fault};
+use crate::explore::{Action, Hit, Phase, Role};
 use crate::runner::injection::Injection;
 use crate::runner::targeting::WHEN;
 use crate::scenario::step::PlannedHit;
-use crate::{Error, FaultTarget, Kind, PlannedFault, Result, Target, View};
+use crate::{Error, FaultTarget, Kind, Result, ScheduledFault, Target, View};
 use std::collections::VecDeque;
 use std::time::Duration;
 use testbed::NodeId;
@@ -218,7 +218,7 @@ impl Round<'_, '_> {
                     replace_leader,
                 };
                 let mut fault = at_site(fault, &reached, window, follows_fault, began.elapsed());
-                fault.details.set_when_skip(trap.skips);
+                fault.trigger.skip = Some(trap.skips).filter(|skips| *skips > 0);
                 let target = self
                     .select_target_at(&fault, &reached, view, &mut trap)
                     .await?;
@@ -249,7 +249,7 @@ impl Round<'_, '_> {
         healed.and(injected)
     }
 
-    fn draw_fault(&self, reached: &Reached) -> PlannedFault {
+    fn draw_fault(&self, reached: &Reached) -> ScheduledFault {
         let carries_on = self
             .explorer
             .state()
@@ -284,7 +284,7 @@ impl Round<'_, '_> {
 
     async fn select_target_at(
         &self,
-        fault: &PlannedFault,
+        fault: &ScheduledFault,
         reached: &Reached,
         view: &View,
         trap: &mut Trap<'_>,
@@ -299,7 +299,8 @@ impl Round<'_, '_> {
         if resolved.target == Target::Matched {
             resolved.target = Target::Node(node.clone());
         }
-        let mut target = crate::create(&resolved).aim(&resolved, &view, &mut self.stream.lock())?;
+        let mut target =
+            crate::create_nemesis(&resolved).aim(&resolved, &view, &mut self.stream.lock())?;
         trap.close(&mut target, node, point).await?;
         target
             .shape
@@ -310,7 +311,7 @@ impl Round<'_, '_> {
     async fn inject_at(
         &self,
         reached: &Reached,
-        fault: &PlannedFault,
+        fault: &ScheduledFault,
         target: FaultTarget,
     ) -> Result<Option<(Injection, Instant)>> {
         if fault.traits().ends_servers {
@@ -341,7 +342,7 @@ impl Round<'_, '_> {
     /// Replaces the leader while the fault on its follower is active: by a transfer if possible, otherwise by a kill.
     async fn change_sender(&self, reached: &Reached) -> Result<Option<Injection>> {
         let view = View::without(self.run.ctx, std::slice::from_ref(&reached.node)).await;
-        let mut change = fault(
+        let mut change = ScheduledFault::new(
             if self.can_transfer() {
                 Kind::Transfer
             } else {
@@ -359,7 +360,8 @@ impl Round<'_, '_> {
             (change.details.peers, resolved.details.peers) =
                 (Some(Target::Others), Some(Target::Nodes(others.collect())));
         }
-        let target = crate::create(&resolved).aim(&resolved, &view, &mut self.stream.lock());
+        let target =
+            crate::create_nemesis(&resolved).aim(&resolved, &view, &mut self.stream.lock());
         let Some(target) = target
             .ok()
             .filter(|target| !target.nodes.contains(&reached.node))
@@ -367,7 +369,7 @@ impl Round<'_, '_> {
             return Ok(None);
         };
         let change = self.schedule(change, false);
-        if let [.., first, change] = &mut self.episode.lock().faults[..] {
+        if let [.., first, change] = &mut self.episode.lock().schedule[..] {
             // A schedule heals a fault only after those that start within it.
             first.duration_ms = first.duration_ms.max(2);
             change.start_ms = first.start_ms + 1;
@@ -385,12 +387,12 @@ impl Round<'_, '_> {
 
 /// Adds a site to a fault, in the form used by schedules.
 fn at_site(
-    mut fault: PlannedFault,
+    mut fault: ScheduledFault,
     reached: &Reached,
     window: &Window,
     follows_fault: bool,
     waited: Duration,
-) -> PlannedFault {
+) -> ScheduledFault {
     let role = window.nodes.iter().find(|(node, _)| *node == reached.node);
     let on = match role.map(|(_, role)| role) {
         _ if follows_fault || window.is_on_victim => Target::Same,
@@ -400,6 +402,6 @@ fn at_site(
         _ => Target::One,
     };
     let within = MIN_REPLAY_WAIT.max(waited * REPLAY_WAIT_FACTOR);
-    fault.details.wait_for(&reached.site.point, &on, within);
+    fault.wait_for(&reached.site.point, &on, within);
     fault
 }

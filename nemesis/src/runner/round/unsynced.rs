@@ -56,7 +56,7 @@ impl Round<'_, '_> {
         is_victim: bool,
         view: &View,
     ) -> Result<Chained> {
-        let faults = self.episode.lock().faults.len();
+        let faults = self.episode.lock().schedule.len();
         let window = Window::next_point(view, node, action, is_victim);
         let only_this = Chain {
             actions: Vec::new(),
@@ -81,13 +81,11 @@ impl Round<'_, '_> {
             return;
         };
         let episode = &mut *self.episode.lock();
-        let Some([.., previous, power_loss]) = episode.faults.get_mut(..=faults) else {
+        let Some([.., previous, power_loss]) = episode.schedule.get_mut(..=faults) else {
             return;
         };
         power_loss.start_ms = previous.end_ms();
-        power_loss
-            .details
-            .wait_for(&site.point, &Target::Same, REPLAY_WAIT);
+        power_loss.wait_for(&site.point, &Target::Same, REPLAY_WAIT);
         if let Some(hit) = episode
             .hits
             .iter_mut()

@@ -269,7 +269,10 @@ impl Round<'_, '_> {
         let passes_before = self.explorer.state().sites.passes(window.phase);
         let last_rare = self.record_passes(window.phase, &window.nodes).await;
         if window.phase == Phase::CatchUp {
-            let (node, faults) = (window.nodes[0].0.clone(), self.episode.lock().faults.len());
+            let (node, faults) = (
+                window.nodes[0].0.clone(),
+                self.episode.lock().schedule.len(),
+            );
             *self.caught_up.lock() =
                 last_rare
                     .filter(|_| frozen.is_none())

@@ -2,7 +2,7 @@ use super::*;
 use std::cell::RefCell;
 
 /// Returns a 60 s spec whose faults start 5 s apart and cycle through the first three nodes.
-fn spec(faults: u64) -> Spec {
+fn spec(faults: u64) -> TestSpec {
     let lines: String = (0..faults)
         .map(|at| {
             format!(
@@ -17,12 +17,12 @@ fn spec(faults: u64) -> Spec {
         0 => "nemesis: []".to_owned(),
         _ => format!("schedule:\n{lines}"),
     };
-    Spec::parse(&text, "test").unwrap()
+    TestSpec::parse(&text, "test").unwrap()
 }
 
-fn reduce_with(base: &Spec, fails: impl Fn(&Spec) -> bool) -> (Spec, usize) {
+fn reduce_with(base: &TestSpec, fails: impl Fn(&TestSpec) -> bool) -> (TestSpec, usize) {
     let calls = RefCell::new(0);
-    let smallest = reduce(base, |candidate| {
+    let smallest = reduce_by(base, |_, candidate| {
         *calls.borrow_mut() += 1;
         Some(fails(candidate))
     });
@@ -42,7 +42,7 @@ fn an_unconditional_failure_shrinks_to_the_minimum() {
 #[test]
 fn only_the_two_necessary_faults_remain() {
     // Identify the faults by their nodes, because shrinking moves and renumbers them.
-    let needed = |spec: &Spec| {
+    let needed = |spec: &TestSpec| {
         let n3 = spec
             .schedule
             .iter()
@@ -66,13 +66,13 @@ fn only_the_two_necessary_faults_remain() {
     assert_eq!(smallest.schedule[1].number, 2);
 }
 
-fn targets_node(fault: &PlannedFault, node: &str) -> bool {
+fn targets_node(fault: &ScheduledFault, node: &str) -> bool {
     serde_json::to_string(&fault.target).unwrap().contains(node)
 }
 
 #[test]
 fn no_single_reduction_of_the_result_fails() {
-    let fails = |spec: &Spec| spec.schedule.len() >= 3 && spec.rate >= 100 && spec.clients >= 5;
+    let fails = |spec: &TestSpec| spec.schedule.len() >= 3 && spec.rate >= 100 && spec.clients >= 5;
     let (smallest, _) = reduce_with(&spec(8), fails);
     assert_eq!(smallest.schedule.len(), 3);
     for (trial, smaller) in REDUCTIONS {
@@ -92,7 +92,7 @@ fn the_base_is_unchanged_if_no_reduction_fails() {
 #[test]
 fn the_search_stops_at_the_first_candidate_with_an_unknown_outcome() {
     let base = spec(4);
-    let pending = reduce(&base, |_| None).unwrap_err();
+    let pending = reduce_by(&base, |_, _| None).unwrap_err();
     assert_eq!(pending.smallest, base);
     assert_eq!(pending.trial, "less time");
     assert_eq!(pending.candidate.time.to_string(), "30s");

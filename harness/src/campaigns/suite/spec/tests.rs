@@ -27,7 +27,10 @@ fn a_test_overrides_a_default_that_has_the_other_name_of_its_field() {
         let suite = parsed(&format!(
             "{{name: s, defaults: {{{default}: 1s}}, tests: [{{name: a, {own}: 2s}}, {{vary: {{{own}: [4s]}}}}]}}"
         ));
-        let periods = suite.tests.iter().map(|test| test.spec.quiet.to_string());
+        let periods = suite
+            .tests
+            .iter()
+            .map(|test| test.spec.quiet_period.to_string());
         assert_eq!(Vec::from_iter(periods), ["2s", "4s"]);
     }
 }

@@ -1,8 +1,8 @@
 use super::*;
-use crate::campaigns::sweep::grid::{Grid, grid};
+use crate::campaigns::sweep::grid::{self, SweepGrid};
 use crate::campaigns::sweep::queue;
 use checker::history::faults::{FaultRecord, Step};
-use nemesis::Plan;
+use nemesis::FaultPlan;
 use results::Recorded;
 
 const SPEC: &str = "
@@ -16,15 +16,15 @@ controls: 1
 control_time: 5s
 ";
 
-fn build(text: &str) -> (SweepSpec, Grid) {
+fn build(text: &str) -> (SweepSpec, SweepGrid) {
     let sweep = SweepSpec::parse(text, "my.yaml").unwrap();
     // Any executable can stand in for the server.
-    let grid = grid(&sweep, &Some("/bin/true".into())).unwrap();
+    let grid = grid::build(&sweep, &Some("/bin/true".into())).unwrap();
     (sweep, grid)
 }
 
-fn tasks(grid: &Grid) -> Vec<(&Point, Task)> {
-    let tasks = queue::planned(&grid.points, &[], 7).into_iter();
+fn tasks(grid: &SweepGrid) -> Vec<(&GridPoint, Task)> {
+    let tasks = queue::planned_tasks(&grid.points, &[], 7).into_iter();
     let point = |task: &Task| &grid.points[task.cell as usize - 1];
     let mut tasks: Vec<_> = tasks.map(|task| (point(&task), task)).collect();
     // Start with a task that can share its run.
@@ -32,8 +32,8 @@ fn tasks(grid: &Grid) -> Vec<(&Point, Task)> {
     tasks
 }
 
-fn choose<'a>(sweep: &SweepSpec, tasks: &[(&'a Point, Task)], max: Duration) -> PlannedRun<'a> {
-    PlannedRun::shared(sweep, tasks, Some(1_000.0), max, 3).unwrap()
+fn choose<'a>(sweep: &SweepSpec, tasks: &[(&'a GridPoint, Task)], max: Duration) -> SweepRun<'a> {
+    SweepRun::shared(sweep, tasks, Some(1_000.0), max, 3).unwrap()
 }
 
 #[test]
@@ -41,11 +41,11 @@ fn a_run_serves_all_cells_whose_settings_a_restart_can_apply() {
     let (sweep, grid) = build(SPEC);
     let tasks = tasks(&grid);
     let run = choose(&sweep, &tasks, Duration::from_secs(600));
-    let never = |segment: &RunSegment| segment.point.cell.interval == Some(Interval::Never);
+    let never = |segment: &CellSegment| segment.point.cell.interval == Some(Interval::Never);
     // Only one setting without checkpoints fits: a second would inherit the log of the first.
     assert_eq!(run.pieces.len(), 2 * 5);
     assert!(run.pieces[..2].iter().all(never) && !run.pieces[2..].iter().any(never));
-    let power_loss = |segment: &RunSegment| segment.point.cell.scenario == Scenario::PowerLoss;
+    let power_loss = |segment: &CellSegment| segment.point.cell.scenario == Scenario::PowerLoss;
     assert!(!run.pieces.iter().any(power_loss));
     let changes = run
         .spec
@@ -60,12 +60,12 @@ fn a_run_serves_all_cells_whose_settings_a_restart_can_apply() {
         assert_eq!(control.point.cell.scenario, Scenario::Control);
         assert_eq!(control.point.cell.settings, faults.point.cell.settings);
         assert_eq!(
-            (control.first, control.last + 1),
-            (faults.first, faults.first)
+            (control.bounds.first, control.bounds.last + 1),
+            (faults.bounds.first, faults.bounds.first)
         );
-        assert_eq!(faults.last + 1 - faults.first, 4);
+        assert_eq!(faults.bounds.last + 1 - faults.bounds.first, 4);
     }
-    let plan = Plan::from_faults(3, 3, run.spec.time.0, &run.spec.schedule);
+    let plan = FaultPlan::from_faults(3, 3, run.spec.time.0, &run.spec.schedule);
     plan.check().unwrap();
     assert!(plan.paces_itself());
 }
@@ -77,7 +77,7 @@ fn each_restart_applies_the_settings_that_changed() {
     let run = choose(&sweep, &tasks, Duration::from_secs(600));
     let mut now = run.spec.system_settings();
     for segment in &run.pieces {
-        if let Some(number) = segment.changed_by {
+        if let Some(number) = segment.bounds.changed_by {
             now.extend(run.spec.schedule[number as usize - 1].settings.clone());
         }
         for (name, value) in &segment.point.cell.settings {
@@ -112,7 +112,7 @@ fn each_lossless_power_loss_is_a_task_of_a_shared_run() {
     assert!(
         run.pieces
             .iter()
-            .all(|segment| segment.first == segment.last)
+            .all(|segment| segment.bounds.first == segment.bounds.last)
     );
 }
 
@@ -161,13 +161,13 @@ fn lossy_power_losses_and_older_sweeps_do_not_share_runs() {
     let max = Duration::from_secs(600);
     let loses = "{disk: power-loss, sync: never}";
     let (sweep, grid) = build(&SPEC.replace("{disk: power-loss}", loses));
-    assert!(PlannedRun::shared(&sweep, &losses(&grid), None, max, 3).is_none());
+    assert!(SweepRun::shared(&sweep, &losses(&grid), None, max, 3).is_none());
     let (sweep, grid) = build(&SPEC.replace("shared: true", ""));
-    assert!(PlannedRun::shared(&sweep, &tasks(&grid), None, max, 3).is_none());
+    assert!(SweepRun::shared(&sweep, &tasks(&grid), None, max, 3).is_none());
 }
 
-fn losses(grid: &Grid) -> Vec<(&Point, Task)> {
-    let power_loss = |(point, _): &(&Point, Task)| point.cell.scenario == Scenario::PowerLoss;
+fn losses(grid: &SweepGrid) -> Vec<(&GridPoint, Task)> {
+    let power_loss = |(point, _): &(&GridPoint, Task)| point.cell.scenario == Scenario::PowerLoss;
     tasks(grid).into_iter().filter(power_loss).collect()
 }
 
@@ -176,7 +176,7 @@ fn the_faults_of_a_task_span_one_interval() {
     let (sweep, grid) = build(SPEC);
     let point = &grid.points[0];
     let spread = |every: u64, faults: u32| {
-        let mut point = Point {
+        let mut point = GridPoint {
             cell: point.cell.clone(),
             spec: point.spec.clone(),
             common: None,

@@ -9,7 +9,7 @@ use crate::progress::Progress;
 use crate::run::READY_TIMEOUT;
 use crate::run::maintenance::Maintenance;
 use crate::run::prefill::{VALUE, Writes};
-use crate::run::prepare::ValidatedSpec;
+use crate::run::prepare::ValidatedTest;
 use crate::spec::Size;
 use futures::future::try_join_all;
 use results::amounts::size;
@@ -33,7 +33,7 @@ impl Restarts {
     /// of `smaller_bytes`. `flush_writes` single writes are enough to trigger a checkpoint.
     pub async fn provide_base(
         &self,
-        checked: &ValidatedSpec,
+        checked: &ValidatedTest,
         smaller_bytes: Option<u64>,
         flush_writes: u64,
         cache: &Cache<'_>,
@@ -81,7 +81,7 @@ impl Restarts {
     /// Like [`Self::provide_base`], from the user's data. They are not cached, so that no copy outlives the tuning.
     pub async fn import_base(
         &self,
-        checked: &ValidatedSpec,
+        checked: &ValidatedTest,
         source: &Path,
         flush_writes: u64,
         progress: &Progress,
@@ -105,7 +105,7 @@ impl Restarts {
     }
 
     /// Kills the cluster, and moves its data directories to `base`.
-    async fn keep_base(&self, checked: &ValidatedSpec, key: &Key, base: &Path) -> Result<()> {
+    async fn keep_base(&self, checked: &ValidatedTest, key: &Key, base: &Path) -> Result<()> {
         self.kill(checked.system.as_ref()).await?;
         files::create_dir(base)?;
         if let Some(machines) = self.machines() {
@@ -125,7 +125,7 @@ impl Restarts {
     /// Grows the state of the running cluster from `present_bytes` to the size in the spec.
     pub(super) async fn fill(
         &self,
-        checked: &ValidatedSpec,
+        checked: &ValidatedTest,
         present_bytes: u64,
         flush_writes: u64,
         progress: &Progress,
@@ -161,7 +161,7 @@ impl Restarts {
     }
 
     /// Sends the writes of a state as fast as the store accepts them.
-    pub(super) async fn load(&self, checked: &ValidatedSpec, writes: &Writes) -> Result<()> {
+    pub(super) async fn load(&self, checked: &ValidatedTest, writes: &Writes) -> Result<()> {
         let system = checked.system.as_ref();
         if let Some(tunable) = system.tunable()
             && let Some(batch_size) = tunable.batch_size()
@@ -217,7 +217,7 @@ impl Restarts {
     }
 
     /// Starts a cluster with the settings of `checked` on a copy of a base state.
-    pub(super) async fn clone_base(&self, checked: &ValidatedSpec, bytes: u64) -> Result<()> {
+    pub(super) async fn clone_base(&self, checked: &ValidatedTest, bytes: u64) -> Result<()> {
         // A first start on empty nodes writes the configuration files, which contain the settings.
         let system: &dyn System = checked.system.as_ref();
         self.deploy(system).await?;
@@ -255,13 +255,16 @@ impl Restarts {
     }
 
     /// Describes everything that the base state of `checked` depends on.
-    fn key(&self, checked: &ValidatedSpec) -> Result<Key> {
+    fn key(&self, checked: &ValidatedTest) -> Result<Key> {
         let (system, spec) = (checked.system.as_ref(), &checked.spec);
         let mut facts = vec![
             ("format".to_owned(), FORMAT.to_string()),
             ("system".into(), system.name().into()),
             ("state".into(), spec.prefill.0.to_string()),
-            ("upkeep".into(), (spec.upkeep == Some(true)).to_string()),
+            (
+                "upkeep".into(),
+                (spec.maintenance == Some(true)).to_string(),
+            ),
             ("environment".into(), self.environment().name().into()),
         ];
         let load = spec.background.clone().unwrap_or_default();

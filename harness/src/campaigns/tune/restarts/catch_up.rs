@@ -8,7 +8,7 @@ use crate::campaigns::tune::page_cache::PageCache;
 use crate::exit::{At as _, Failure, Result};
 use crate::progress::Progress;
 use crate::run::maintenance::Maintenance;
-use crate::run::prepare::ValidatedSpec;
+use crate::run::prepare::ValidatedTest;
 use crate::run::servers;
 use results::sweep::WaitTime;
 use results::tune::Design;
@@ -36,7 +36,7 @@ impl Restarts {
     pub async fn catch_up(
         &mut self,
         slot: usize,
-        checked: &mut ValidatedSpec,
+        checked: &mut ValidatedTest,
         absence: &Absence<'_>,
         progress: &Progress,
     ) -> Result<(WaitTime, Option<bool>)> {

@@ -4,7 +4,7 @@ use super::{Restarts, overwrites, state_timeout};
 use crate::campaigns::tune::design::LOG_FILL;
 use crate::exit::Result;
 use crate::run::prefill::Writes;
-use crate::run::prepare::ValidatedSpec;
+use crate::run::prepare::ValidatedTest;
 use results::sweep::Interval;
 use std::time::Duration;
 use systems::System;
@@ -42,7 +42,7 @@ impl Restarts {
 
     /// If the store checkpoints on a timer and reveals no log, waits for a checkpoint that began after the last write. A kill
     /// might otherwise take a part of the state.
-    pub(super) async fn await_timed_checkpoint(&self, checked: &ValidatedSpec) -> Result<()> {
+    pub(super) async fn await_timed_checkpoint(&self, checked: &ValidatedTest) -> Result<()> {
         let system = checked.system.as_ref();
         if let Some(Interval::Seconds(seconds)) = system.guarantees().interval
             && system.tunable().is_some()
@@ -63,7 +63,7 @@ impl Restarts {
     /// Writes at `rate` until `wait` completes. Returns its output, and the number of writes.
     pub(super) async fn write_during<T>(
         &self,
-        checked: &ValidatedSpec,
+        checked: &ValidatedTest,
         rate: f64,
         wait: impl Future<Output = T>,
     ) -> Result<(T, u64)> {

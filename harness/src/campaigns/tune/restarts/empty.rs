@@ -3,7 +3,7 @@
 use super::{Restarts, state_timeout};
 use crate::campaigns::tune::first_write;
 use crate::exit::{Failure, Result};
-use crate::run::prepare::ValidatedSpec;
+use crate::run::prepare::ValidatedTest;
 use crate::run::{READY_TIMEOUT, servers};
 use results::sweep::WaitTime;
 use std::time::Duration;
@@ -27,7 +27,7 @@ impl Restarts {
     }
 
     /// Returns the milliseconds to the first write of as many restarts as fit into `budget`.
-    pub async fn time_empty(&self, checked: &ValidatedSpec, budget: Duration) -> Result<Vec<f64>> {
+    pub async fn time_empty(&self, checked: &ValidatedTest, budget: Duration) -> Result<Vec<f64>> {
         self.bootstrap(checked.system.as_ref()).await?;
         let (start, mut times) = (Instant::now(), Vec::new());
         while times.len() < MIN_RESTARTS || times.len() < MAX_RESTARTS && start.elapsed() < budget {
@@ -38,7 +38,7 @@ impl Restarts {
     }
 
     /// Starts the servers on existing data, and returns the milliseconds to the first write. A timeout is an error.
-    pub(super) async fn start_serving(&self, checked: &ValidatedSpec) -> Result<f64> {
+    pub(super) async fn start_serving(&self, checked: &ValidatedTest) -> Result<f64> {
         let (system, limit) = (checked.system.as_ref(), state_timeout(checked));
         if let WaitTime::Ms(ms) = self.time_to_serve(system, limit).await? {
             return Ok(ms);

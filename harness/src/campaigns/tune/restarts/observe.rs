@@ -3,7 +3,7 @@
 use super::{IDLE, Restarts, SAMPLE_INTERVAL, applied, state_timeout, status};
 use crate::campaigns::tune::design::writes_in;
 use crate::exit::Result;
-use crate::run::prepare::ValidatedSpec;
+use crate::run::prepare::ValidatedTest;
 use crate::run::servers;
 use futures::future::join_all;
 use results::sweep::Cost;
@@ -92,7 +92,7 @@ impl Restarts {
     }
 
     /// Returns the leader's log, from its status, its files or its count of checkpoints.
-    pub(super) async fn log(&self, checked: &ValidatedSpec) -> Option<Log> {
+    pub(super) async fn log(&self, checked: &ValidatedTest) -> Option<Log> {
         let (status, files) = self.inspect_leader(checked.system.as_ref()).await?;
         let checkpoint = status
             .checkpoint_index
@@ -114,7 +114,7 @@ impl Restarts {
     }
 
     /// Waits, for a limited time, until the followers have caught up and the servers are idle.
-    pub(super) async fn settle(&self, checked: &ValidatedSpec) {
+    pub(super) async fn settle(&self, checked: &ValidatedTest) {
         let (system, limit) = (checked.system.as_ref(), state_timeout(checked));
         if let Some(index) = self
             .leader(system)
@@ -131,7 +131,7 @@ impl Restarts {
     }
 
     /// Waits, for a limited time, until no server is writing a checkpoint.
-    pub(super) async fn await_idle(&self, checked: &ValidatedSpec) {
+    pub(super) async fn await_idle(&self, checked: &ValidatedTest) {
         let (system, limit) = (checked.system.as_ref(), state_timeout(checked));
         let activity = async || {
             let stored: u64 = self.data_bytes().await.iter().sum();

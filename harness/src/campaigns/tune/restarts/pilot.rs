@@ -6,7 +6,7 @@ use crate::campaigns::tune::page_cache::{self, PageCache};
 use crate::campaigns::tune::{first_write, mirror};
 use crate::exit::{At as _, Failure, Result};
 use crate::run::prefill::{VALUE, Writes};
-use crate::run::prepare::ValidatedSpec;
+use crate::run::prepare::ValidatedTest;
 use crate::run::{READY_TIMEOUT, machine};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -26,7 +26,7 @@ const AMPLIFICATION: (f64, f64) = (1.1, 2.0);
 
 impl Restarts {
     /// Starts a cluster, and measures how long that takes and how fast it accepts writes.
-    async fn measure_speed(&self, checked: &ValidatedSpec) -> Result<Speed> {
+    async fn measure_speed(&self, checked: &ValidatedTest) -> Result<Speed> {
         let (system, start) = (checked.system.as_ref(), Instant::now());
         self.deploy(system).await?;
         system.ready(READY_TIMEOUT).await?;
@@ -55,7 +55,7 @@ impl Restarts {
     /// `load_time`, and the cluster is restarted on it.
     pub async fn measure_capacity(
         &self,
-        checked: &ValidatedSpec,
+        checked: &ValidatedTest,
         load_time: Duration,
     ) -> Result<Capacity> {
         let (system, spec) = (checked.system.as_ref(), &checked.spec);

@@ -4,7 +4,7 @@
 use super::{POLL_INTERVAL, Restarts};
 use crate::exit::{Failure, Result};
 use crate::run::READY_TIMEOUT;
-use crate::run::prepare::ValidatedSpec;
+use crate::run::prepare::ValidatedTest;
 use checker::{Key, Op, Outcome, Ret, Value};
 use results::sweep::WaitTime;
 use std::convert::Infallible;
@@ -36,7 +36,7 @@ impl Restarts {
     /// Runs a new cluster at `rate` writes per second, and cuts its power.
     pub async fn lose_power(
         &mut self,
-        checked: &ValidatedSpec,
+        checked: &ValidatedTest,
         rate: f64,
         moment: Moment,
     ) -> Result<Loss> {
@@ -100,7 +100,7 @@ impl Restarts {
     /// Writes 0, 1, 2 and so on, and records when each was acknowledged.
     async fn count(
         &self,
-        checked: &ValidatedSpec,
+        checked: &ValidatedTest,
         acknowledged: &mut Vec<Instant>,
     ) -> Result<Infallible> {
         let mut client = None;
@@ -116,7 +116,7 @@ impl Restarts {
     /// Tries an operation on one server after the other until it succeeds. The caller must set a timeout.
     async fn retry(
         &self,
-        checked: &ValidatedSpec,
+        checked: &ValidatedTest,
         client: &mut Option<Box<dyn Client>>,
         op: &Op,
     ) -> Result<Ret> {

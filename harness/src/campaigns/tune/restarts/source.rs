@@ -2,7 +2,7 @@
 
 use super::{Restarts, state_timeout};
 use crate::exit::{At as _, Failure, Result};
-use crate::run::prepare::ValidatedSpec;
+use crate::run::prepare::ValidatedTest;
 use itertools::Itertools;
 use std::fs::{self, File};
 use std::io;
@@ -10,7 +10,7 @@ use std::path::Path;
 use testbed::files;
 
 impl Restarts {
-    pub(super) async fn start_from(&self, checked: &ValidatedSpec, source: &Path) -> Result<()> {
+    pub(super) async fn start_from(&self, checked: &ValidatedTest, source: &Path) -> Result<()> {
         self.bootstrap(checked.system.as_ref()).await?;
         let started = if source.is_dir() {
             self.start_from_directory(checked, source).await
@@ -20,7 +20,7 @@ impl Restarts {
         started.map_err(|failure| failure.context(format!("--from {}", source.display())))
     }
 
-    async fn start_from_backup(&self, checked: &ValidatedSpec, file: &Path) -> Result<()> {
+    async fn start_from_backup(&self, checked: &ValidatedTest, file: &Path) -> Result<()> {
         let system = checked.system.as_ref();
         let (tunable, backups) = (system.tunable().zip(system.backups()))
             .ok_or_else(|| Failure::usage("the store has no backups"))?;
@@ -33,7 +33,7 @@ impl Restarts {
         Ok(system.ready(state_timeout(checked)).await?)
     }
 
-    async fn start_from_directory(&self, checked: &ValidatedSpec, source: &Path) -> Result<()> {
+    async fn start_from_directory(&self, checked: &ValidatedTest, source: &Path) -> Result<()> {
         let [node] = self.environment().nodes() else {
             return Err(Failure::usage(
                 "a data directory starts only one server; pass a backup file instead",

@@ -14,7 +14,7 @@ use crate::progress::Progress;
 use crate::run::READY_TIMEOUT;
 use crate::run::maintenance::Maintenance;
 use crate::run::prefill::Writes;
-use crate::run::prepare::ValidatedSpec;
+use crate::run::prepare::ValidatedTest;
 use results::amounts::count;
 use results::statistics::{median, quantile};
 use results::sweep::{Cost, Scenario};
@@ -69,7 +69,7 @@ struct Mark {
 struct Writer<'a> {
     restarts: &'a Restarts,
     tail: &'a Tail<'a>,
-    checked: &'a ValidatedSpec,
+    checked: &'a ValidatedTest,
     maintenance: Maintenance<'a>,
     /// Number of writes so far.
     written: Cell<u64>,
@@ -80,7 +80,7 @@ impl Restarts {
     pub async fn write_tail(
         &mut self,
         slot: usize,
-        checked: &ValidatedSpec,
+        checked: &ValidatedTest,
         tail: &Tail<'_>,
     ) -> Result<(Cost, LoadCosts, Option<u64>)> {
         let (system, bytes) = (checked.system.as_ref(), checked.spec.prefill.0);

@@ -102,8 +102,9 @@ impl Trials<'_> {
             ..SweepSpec::default()
         };
         let planned = schedule::schedule(&pace, cell.scenario, cell.wanted, spread, seed);
-        spec.quiet.0 = spec.quiet.0.min(QUIET);
-        (spec.schedule, spec.time) = (planned.faults, planned.time);
+        spec.quiet_period.0 = spec.quiet_period.0.min(QUIET);
+        spec.schedule = planned.faults.into_iter().map(Into::into).collect();
+        spec.time = planned.time;
         let wanted = RunRequest {
             cell: &cell,
             number: 1,
@@ -111,7 +112,10 @@ impl Trials<'_> {
             seed,
             expected: planned.expected,
         };
-        let repeat = self.executor.make(self.session, spec, wanted).await?;
+        let repeat = self
+            .executor
+            .execute_cell(self.session, spec, wanted)
+            .await?;
         repeat.map_or(Ok(()), |repeat| self.append(purpose, variant, cell, repeat))
     }
 }

@@ -6,7 +6,7 @@ use crate::campaigns::tune::design::is_time;
 use crate::campaigns::tune::page_cache::PageCache;
 use crate::campaigns::tune::restarts::{Absence, Restart, Restarts, Tail, state_timeout};
 use crate::exit::Result;
-use crate::run::prepare::{self, ValidatedSpec};
+use crate::run::prepare::{self, ValidatedTest};
 use crate::spec::{Setting, Size, Span};
 use itertools::Itertools;
 use results::sweep::{Recovered, Repeat, Scenario, WaitTime};
@@ -28,7 +28,7 @@ impl Trials<'_> {
     }
 
     /// Returns whether all variants can start from one base state.
-    pub(super) fn is_clonable(&self, checked: &ValidatedSpec) -> bool {
+    pub(super) fn is_clonable(&self, checked: &ValidatedTest) -> bool {
         let varied = self.design.only.as_deref().unwrap_or(&self.tuning.setting);
         !self.sizing.is_converted
             && checked
@@ -42,7 +42,7 @@ impl Trials<'_> {
         &self,
         setting: IntervalSetting,
         bytes: u64,
-    ) -> Result<(ValidatedSpec, u64)> {
+    ) -> Result<(ValidatedTest, u64)> {
         let (mut spec, mut flush_writes) = (self.engine.base.clone(), 0);
         (spec.nodes, spec.prefill) = (self.timed_nodes(), Size(bytes));
         let mut set = |number| {
@@ -57,7 +57,7 @@ impl Trials<'_> {
             set(setting.from);
         }
         Ok((
-            prepare::check(spec, self.engine.binary.clone())?,
+            prepare::validate(spec, self.engine.binary.clone())?,
             flush_writes,
         ))
     }

@@ -116,7 +116,7 @@ fn recorded(case: &Case) -> Result<Value, String> {
     {
         return Err("the script does not look for this kind of violation".into());
     }
-    if spec.background.is_some() || spec.upkeep == Some(true) {
+    if spec.background.is_some() || spec.maintenance == Some(true) {
         return Err("the script supports neither background writes nor maintenance tasks".into());
     }
     let invoked = case

@@ -4,7 +4,7 @@ use super::super::Case;
 use crate::campaigns::explore::FINDING_SCENARIO;
 use crate::campaigns::shrink::search::invalid_checks;
 use crate::run::recovery::STATUS_CHECK;
-use crate::spec::{self, Spec};
+use crate::spec::{self, TestSpec};
 use nemesis::Kind;
 use nemesis::scenario::Scenario;
 use serde_json::{Value, json};
@@ -13,7 +13,7 @@ const NETWORK_FAULTS: [Kind; 3] = [Kind::Partition, Kind::Hold, Kind::SlowLink];
 const PROCESS_FAULTS: [Kind; 4] = [Kind::Kill, Kind::PowerLoss, Kind::Pause, Kind::Transfer];
 const READ_CHECK: &str = "linearizable";
 
-pub(super) fn plan(case: &Case, spec: &Spec, description: &Value) -> Result<Value, String> {
+pub(super) fn plan(case: &Case, spec: &TestSpec, description: &Value) -> Result<Value, String> {
     let mut copies = [FINDING_SCENARIO, spec::scenario::STORED]
         .map(|name| case.directory.join(name))
         .into_iter();

@@ -3,8 +3,8 @@
 use super::super::Case;
 use crate::campaigns::explore::{FINDING_SPEC, TIMED_SPEC};
 use crate::campaigns::shrink::search::invalid_checks;
-use crate::spec::Spec;
-use nemesis::{Kind, PlannedFault, Target};
+use crate::spec::TestSpec;
+use nemesis::{Kind, ScheduledFault, Target};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -14,11 +14,11 @@ const CHECKS: [&str; 4] = ["ledger", "replicas", "recovery", "crashes"];
 const CATCH_UP_TIME: Duration = Duration::from_secs(30);
 
 /// Returns the spec whose schedule or scenario the script should follow, unless the recorded requests and faults can be repeated by time.
-pub(super) fn spec(case: &Case) -> Result<Option<Spec>, String> {
+pub(super) fn spec(case: &Case) -> Result<Option<TestSpec>, String> {
     // The findings of earlier releases have their schedule in the second file.
     let stored = [TIMED_SPEC, FINDING_SPEC].into_iter().find_map(|name| {
         let text = std::fs::read_to_string(case.directory.join(name)).ok()?;
-        Some(Spec::parse(&text, name).map_err(|error| error.to_string()))
+        Some(TestSpec::parse(&text, name).map_err(|error| error.to_string()))
     });
     let spec = stored
         .transpose()?
@@ -27,11 +27,11 @@ pub(super) fn spec(case: &Case) -> Result<Option<Spec>, String> {
         return Ok(Some(spec));
     }
     let needs_tracer =
-        |fault: &PlannedFault| fault.kind == Kind::PowerLoss || fault.details.when_file().is_some();
+        |fault: &ScheduledFault| fault.kind == Kind::PowerLoss || fault.trigger.file.is_some();
     Ok(spec.schedule.iter().any(needs_tracer).then_some(spec))
 }
 
-pub(super) fn plan(case: &Case, spec: &Spec, description: &Value) -> Result<Value, String> {
+pub(super) fn plan(case: &Case, spec: &TestSpec, description: &Value) -> Result<Value, String> {
     if let Some(why) = spec.schedule.iter().find_map(why_unsupported) {
         return Err(why);
     }
@@ -43,12 +43,12 @@ pub(super) fn plan(case: &Case, spec: &Spec, description: &Value) -> Result<Valu
 /// Returns the script's own load and timeout, if it can detect the violation with them. It also knows `more_checks`.
 pub(super) fn load(
     case: &Case,
-    spec: &Spec,
+    spec: &TestSpec,
     description: &Value,
     more_checks: &[&str],
 ) -> Result<Value, String> {
     let is_reduced = (case.finding.as_ref()).is_some_and(|merged| merged.finding.is_reproduced);
-    if let Some(level) = spec.filesystem().filter(|_| is_reduced) {
+    if let Some(level) = spec.filesystem.filter(|_| is_reduced) {
         return Err(format!(
             "the script cannot undo directory operations, as the file system `{}` does",
             level.name()
@@ -82,8 +82,8 @@ pub(super) fn load(
     }))
 }
 
-fn why_unsupported(fault: &PlannedFault) -> Option<String> {
-    let (kind, at_point) = (fault.kind, fault.details.when_file().is_some());
+fn why_unsupported(fault: &ScheduledFault) -> Option<String> {
+    let (kind, at_point) = (fault.kind, fault.trigger.file.is_some());
     let is_supported = match kind {
         Kind::Kill | Kind::PowerLoss => true,
         Kind::Pause | Kind::Transfer => !at_point,

@@ -4,7 +4,7 @@ use super::{RETRY_PAUSE, Trial};
 use crate::exit::Result;
 use itertools::Itertools;
 use nemesis::stream::Stream;
-use nemesis::{Context, Kind, PlannedFault, Target, View};
+use nemesis::{Context, Kind, ScheduledFault, Target, View};
 use serde_json::json;
 use std::time::{Duration, Instant};
 use systems::{Backups, ServerStatus, Snapshots};
@@ -153,7 +153,7 @@ fn follower(view: &View) -> NodeId {
 }
 
 async fn inject_and_heal(context: &Context, kind: Kind, view: &View) -> anyhow::Result<()> {
-    let mut fault: PlannedFault = serde_json::from_value(
+    let mut fault: ScheduledFault = serde_json::from_value(
         json!({"kind": kind, "target": [follower(view)], "start_ms": 0, "duration_ms": 0}),
     )?;
     if kind == Kind::Transfer {

@@ -4,7 +4,6 @@
 //! healed when a later step sees a response, or at the end of the episode.
 
 use super::{Acted, Halt, Play, Played};
-use crate::explore::fault;
 use crate::faults::hold_requests::{self, HoldRequests};
 use crate::links::Link;
 use crate::members::Change;
@@ -13,7 +12,7 @@ use crate::runner::injection::Injection;
 use crate::scenario::RequestKind;
 use crate::scenario::load::Goal;
 use crate::scenario::step::{self, Names};
-use crate::{FaultTarget, Kind, PlannedFault, Result, Target};
+use crate::{FaultTarget, Kind, Result, ScheduledFault, Target};
 use std::time::Duration;
 use systems::RemovedMember;
 use testbed::NodeId;
@@ -49,7 +48,7 @@ impl Play<'_, '_, '_> {
             }
             (step.kind, step.variant) = (Kind::Kill, None);
         }
-        let mut planned = fault(step.kind, Target::One, 0);
+        let mut planned = ScheduledFault::new(step.kind, Target::One, 0);
         planned.variant = step.variant.or_else(|| self.default_variant(step.kind));
         let mut peers = None;
         if let Some(names) = &step.peers {
@@ -72,7 +71,8 @@ impl Play<'_, '_, '_> {
         let mut resolved = planned.clone();
         resolved.target = Target::Nodes(nodes.clone());
         resolved.details.peers = peers.clone().map(Target::Nodes);
-        let target = crate::create(&resolved).aim(&resolved, &self.view, &mut round.stream.lock());
+        let target =
+            crate::create_nemesis(&resolved).aim(&resolved, &self.view, &mut round.stream.lock());
         let target = target.map_err(|error| Halt::Abandoned(error.to_string()))?;
 
         planned.target = match step.kind {
@@ -97,7 +97,7 @@ impl Play<'_, '_, '_> {
 
     /// Returns the target with which a schedule hits the corresponding servers of another cluster.
     fn relative_target(&self, nodes: &[NodeId]) -> Target {
-        let has_earlier_fault = !self.round.episode.lock().faults.is_empty();
+        let has_earlier_fault = !self.round.episode.lock().schedule.is_empty();
         match nodes {
             _ if has_earlier_fault && *self.round.run.last_hit.lock() == nodes => Target::Same,
             _ if nodes.len() == self.order.len() => Target::All,
@@ -108,7 +108,7 @@ impl Play<'_, '_, '_> {
     }
 
     /// Numbers a fault that is about to be injected.
-    fn begin(&mut self, planned: PlannedFault, target: &FaultTarget) -> PlannedFault {
+    fn begin(&mut self, planned: ScheduledFault, target: &FaultTarget) -> ScheduledFault {
         if !self.active.is_empty() {
             self.needs_scenario();
         }
@@ -158,7 +158,10 @@ impl Play<'_, '_, '_> {
         };
         self.needs_scenario();
         let injection = Injection {
-            fault: self.begin(fault(Kind::Hold, Target::Follower, 0), &target),
+            fault: self.begin(
+                ScheduledFault::new(Kind::Hold, Target::Follower, 0),
+                &target,
+            ),
             nemesis: Box::new(HoldRequests {
                 link: link.clone(),
                 min_bytes: step.min_bytes.max(1),
@@ -190,7 +193,7 @@ impl Play<'_, '_, '_> {
     }
 
     /// Returns the next of the plan's own faults, unless the round leaves its kind out.
-    pub(super) fn next_other_fault(&self) -> Option<PlannedFault> {
+    pub(super) fn next_other_fault(&self) -> Option<ScheduledFault> {
         let (round, used) = (self.round, &mut *self.round.other_faults_used.lock());
         let mut fault = round.run.plan.faults.iter().cycle().nth(*used)?.clone();
         *used += 1;
@@ -203,7 +206,7 @@ impl Play<'_, '_, '_> {
         Some(fault).filter(|fault| !round.omitted.in_steps.contains(&fault.kind))
     }
 
-    pub(super) async fn run_scheduled(&mut self, fault: PlannedFault) -> Played {
+    pub(super) async fn run_scheduled(&mut self, fault: ScheduledFault) -> Played {
         if !self.is_view_current {
             self.refresh().await?;
         }
@@ -241,7 +244,7 @@ impl Play<'_, '_, '_> {
         };
         let taken = Vec::from_iter(self.active.extract_if(.., is_named));
         for active in &taken {
-            let faults = &mut self.round.episode.lock().faults;
+            let faults = &mut self.round.episode.lock().schedule;
             let number = active.injection.fault.number;
             if let Some(fault) = faults.iter_mut().find(|fault| fault.number == number) {
                 fault.duration_ms = fault

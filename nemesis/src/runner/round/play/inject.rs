@@ -3,8 +3,9 @@
 use super::super::chain::{Chain, Chained};
 use super::super::window::{Window, roles};
 use super::{Acted, Halt, Play, Played};
+use crate::ScheduledFault;
 use crate::catch_up::highest_index;
-use crate::explore::{Action, Phase, fault};
+use crate::explore::{Action, Phase};
 use crate::runner::injection::Injection;
 use crate::scenario::step::{Inject, LoseUnsyncedFiles, PlannedHit};
 use crate::{Kind, Target};
@@ -231,7 +232,7 @@ impl Play<'_, '_, '_> {
         if !(task.as_ref()).is_some_and(|task| round.explorer.state().coverage.has_sites(task)) {
             chain.actions.clear();
         }
-        let mut maintenance = fault(Kind::Maintenance, Target::All, 0);
+        let mut maintenance = ScheduledFault::new(Kind::Maintenance, Target::All, 0);
         maintenance.details.task.clone_from(task);
         let ((done, is_done), (armed, is_armed)) = (watch::channel(false), oneshot::channel());
         let group = [round.schedule(maintenance, false)];

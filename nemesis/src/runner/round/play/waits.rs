@@ -243,7 +243,7 @@ impl Play<'_, '_, '_> {
         }
         self.round.explorer.state().pace.last_absence = began.elapsed();
         // A schedule cannot wait for the compaction, so its fault lasts longer.
-        if let Some(absence) = self.round.episode.lock().faults.last_mut() {
+        if let Some(absence) = self.round.episode.lock().schedule.last_mut() {
             absence.duration_ms = began.elapsed().as_millis() as u64 * 3 / 2;
         }
         Ok(())
@@ -260,8 +260,8 @@ impl Play<'_, '_, '_> {
         let Some((amount, absent)) = amount.zip(absent) else {
             return;
         };
-        if let Some(absence) = self.round.episode.lock().faults.last_mut() {
-            absence.details.set_filler(Some(amount));
+        if let Some(absence) = self.round.episode.lock().schedule.last_mut() {
+            absence.filler = Some(amount);
         }
         tokio::select! {
             () = stopped(run.stop.clone()) => {}

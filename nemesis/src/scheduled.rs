@@ -1,0 +1,95 @@
+//! A fault as a plan holds it: what to inject, and what the runner does around the injection.
+//!
+//! A [`Nemesis`](crate::Nemesis) sees only the [`PlannedFault`]. Waiting for a crash point and writing filler are the work of
+//! the runner. `written` has the serialized form, in which all fields are side by side.
+
+mod validation;
+pub(crate) mod written;
+
+use crate::lag::FillerAmount;
+use crate::{Details, Kind, PlannedFault, Target, When};
+use serde::{Deserialize, Serialize};
+use std::ops::{Deref, DerefMut};
+use std::time::Duration;
+use testbed::disk::Point;
+use written::WrittenFault;
+
+pub(crate) use validation::outside;
+
+/// An entry of a [`FaultPlan`](crate::FaultPlan). It dereferences to the fault that is injected.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "WrittenFault", into = "WrittenFault")]
+#[non_exhaustive]
+pub struct ScheduledFault {
+    pub(crate) fault: PlannedFault,
+    pub trigger: FileTrigger,
+    /// The amount that is written to the other servers before the fault is healed.
+    pub(crate) filler: Option<FillerAmount>,
+}
+
+/// The fields of `when` that make a fault wait for a crash point. They are set only if [`Details::when`] is.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FileTrigger {
+    /// The name of the crash point.
+    pub file: Option<String>,
+    /// The nodes on which the point is armed, if they are not the fault's target.
+    pub on: Option<Target>,
+    /// How often a node passes the point before the fault is injected there.
+    pub skip: Option<u64>,
+}
+
+impl ScheduledFault {
+    /// Returns a fault without a number, which starts at once and waits for nothing.
+    pub fn new(kind: Kind, target: Target, duration_ms: u64) -> Self {
+        let fault = PlannedFault {
+            number: 0,
+            kind,
+            variant: None,
+            target,
+            start_ms: 0,
+            duration_ms,
+            pause_ms: 0,
+            steady_within_ms: None,
+            settings: Default::default(),
+            details: Details::default(),
+        };
+        Self {
+            fault,
+            trigger: FileTrigger::default(),
+            filler: None,
+        }
+    }
+
+    /// Returns the fault with a change applied.
+    #[must_use]
+    pub fn with(mut self, change: impl FnOnce(&mut Self)) -> Self {
+        change(&mut self);
+        self
+    }
+
+    /// Makes the fault wait until one of the nodes `on` reaches the point. The fault is skipped if none does in time.
+    pub(crate) fn wait_for(&mut self, point: &Point, on: &Target, within: Duration) {
+        self.details.when = Some(When {
+            within_ms: Some(within.as_millis() as u64),
+            optional: true,
+            ..When::default()
+        });
+        self.trigger.file = Some(point.to_string());
+        self.trigger.on = Some(on.clone());
+    }
+}
+
+impl Deref for ScheduledFault {
+    type Target = PlannedFault;
+
+    fn deref(&self) -> &PlannedFault {
+        &self.fault
+    }
+}
+
+impl DerefMut for ScheduledFault {
+    fn deref_mut(&mut self) -> &mut PlannedFault {
+        &mut self.fault
+    }
+}
