@@ -99,6 +99,11 @@ pub(crate) enum Fault {
     RemoteArchive,
     /// The archive never catches up.
     StaleArchive,
+    /// Snapshots can be requested. `kills` and `strands` are as in a description's `absence` and `stranded`.
+    SnapshotsOnRequest {
+        kills: bool,
+        strands: bool,
+    },
 }
 
 /// Checkpoint interval and trailing entries of the fake's log.

@@ -58,9 +58,39 @@ impl System for FakeSystem {
         (!missing).then_some(self)
     }
 
+    fn snapshots(&self) -> Option<&dyn systems::Snapshots> {
+        systems::Snapshots::rules(self).can_take.then_some(self)
+    }
+
     fn archive(&self) -> Option<&dyn Archive> {
         let missing = self.0.lock().has(Fault::NoArchive);
         (!missing).then_some(self)
+    }
+}
+
+#[async_trait]
+impl systems::Snapshots for FakeSystem {
+    fn rules(&self) -> systems::SnapshotRules {
+        let mut rules = systems::SnapshotRules::default();
+        for fault in &self.0.lock().faults {
+            if let Fault::SnapshotsOnRequest { kills, strands } = *fault {
+                (rules.can_take, rules.kills) = (true, kills);
+                rules
+                    .stranded
+                    .extend(strands.then(|| "too stale".to_owned()));
+            }
+        }
+        rules
+    }
+
+    async fn take(&self, node: &NodeId) -> systems::Result<()> {
+        self.0.lock().record_action(format!("snapshot {node}"));
+        Ok(())
+    }
+
+    async fn repair(&self, node: &NodeId) -> systems::Result<()> {
+        self.0.lock().record_action(format!("repair {node}"));
+        Ok(())
     }
 }
 

@@ -21,6 +21,7 @@ mod witness;
 
 pub(crate) use compaction::by_amount as write_filler;
 pub(crate) use filler::Amount as FillerAmount;
+pub(crate) use witness::Witness;
 #[doc(hidden)]
 pub use witness::stranded_line;
 
@@ -45,7 +46,6 @@ use std::time::Duration;
 use systems::{ServerStatus, System};
 use testbed::NodeId;
 use tokio::time::Instant;
-use witness::Witness;
 
 /// Maximum time for the follower to catch up, for a store with a typical startup time.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);

@@ -6,8 +6,17 @@ use crate::scenario::tests::parse;
 
 /// Plays one episode, and returns it with the faults that took effect.
 async fn play(steps: &str, flaws: &[Fault], stop_after: Duration) -> (Episode, Vec<FaultRecord>) {
-    let (cluster, dir) = (FakeCluster::new(5), tempfile::tempdir().unwrap());
+    let cluster = FakeCluster::new(5);
     flaws.iter().for_each(|flaw| cluster.enable_flaw(*flaw));
+    play_on(&cluster, steps, stop_after).await
+}
+
+async fn play_on(
+    cluster: &FakeCluster,
+    steps: &str,
+    stop_after: Duration,
+) -> (Episode, Vec<FaultRecord>) {
+    let dir = tempfile::tempdir().unwrap();
     let (ctx, explorer) = (
         cluster.context(dir.path()),
         Explorer::repeating(parse(steps)),
@@ -88,4 +97,31 @@ async fn a_stopped_episode_is_healed_and_neither_verified_nor_abandoned() {
     let steps = "[{fault: {kind: kill, target: all}}, {wait: {ms: 60000}}]";
     let (episode, _) = play(steps, &[], Duration::from_secs(5)).await;
     assert!(!episode.is_verified && episode.abandoned.is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_absence_requests_snapshots_only_if_the_follower_can_return_by_itself() {
+    for (absence, kills, strands, requests) in [
+        ("partition", false, false, 4),
+        ("kill", true, false, 4),
+        ("partition", true, false, 0),
+        ("kill", false, true, 0),
+    ] {
+        let cluster = FakeCluster::new(5);
+        cluster.enable_flaw(Fault::NeverCompacts);
+        cluster.enable_flaw(Fault::SnapshotsOnRequest { kills, strands });
+        let steps = format!(
+            "[{{name: {{as: absent, from: followers}}}},
+              {{fault: {{kind: {absence}, target: absent}}}},
+              {{name: {{as: others, except: absent, count: all}}}},
+              {{wait: {{compaction: {{on: others}}}}}}]"
+        );
+        let (_, faults) = play_on(&cluster, &steps, NEVER).await;
+        let done = cluster.done();
+        assert_eq!(done.matches("snapshot n").count(), requests, "{done}");
+        assert!(
+            !done.contains(&format!("snapshot {}", faults[0].targets[0])),
+            "{done}"
+        );
+    }
 }

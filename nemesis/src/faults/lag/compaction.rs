@@ -129,7 +129,7 @@ pub(crate) async fn by_amount(ctx: &Context, absent: &NodeId, amount: Amount) {
 
 /// Requests a snapshot from each other server. An error does not fail the fault: a server may be writing one already, or
 /// have no new data.
-async fn take_snapshots(ctx: &Context, follower: &NodeId) {
+pub(crate) async fn take_snapshots(ctx: &Context, follower: &NodeId) {
     let Some(snapshots) = ctx.system.snapshots() else {
         return;
     };

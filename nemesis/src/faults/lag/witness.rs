@@ -12,9 +12,9 @@ const MAX_LOG_BYTES: u64 = 8 << 20;
 const MAX_LINE_CHARS: usize = 200;
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-pub(super) struct Witness<'a> {
+pub(crate) struct Witness<'a> {
     ctx: &'a Context,
-    follower: &'a NodeId,
+    pub follower: NodeId,
     /// The follower's logs, with their lengths before it rejoined.
     logs: Vec<(PathBuf, u64)>,
     bytes_before: Option<u64>,
@@ -22,7 +22,7 @@ pub(super) struct Witness<'a> {
 
 impl<'a> Witness<'a> {
     /// Starts observing. Must be called just before the follower rejoins.
-    pub async fn new(ctx: &'a Context, follower: &'a NodeId) -> Result<Self> {
+    pub async fn new(ctx: &'a Context, follower: &NodeId) -> Result<Self> {
         let mut logs = Vec::new();
         for log in self::logs(ctx, follower)? {
             let length = ctx.node(follower)?.bytes(&log).await.unwrap_or(0);
@@ -30,7 +30,7 @@ impl<'a> Witness<'a> {
         }
         Ok(Self {
             ctx,
-            follower,
+            follower: follower.clone(),
             logs,
             bytes_before: bytes_to(ctx, follower),
         })
@@ -42,13 +42,20 @@ impl<'a> Witness<'a> {
         let before = self
             .bytes_before
             .filter(|_| !self.ctx.system.shares_folder())?;
-        Some(bytes_to(self.ctx, self.follower)? - before)
+        Some(bytes_to(self.ctx, &self.follower)? - before)
     }
 
     /// Returns a new line in which the follower reports that it has installed a snapshot.
     pub async fn installed_line(&self) -> Option<String> {
         self.find(&self.ctx.system.snapshots()?.rules().installed)
             .await
+    }
+
+    /// Returns 1 if the follower has logged a snapshot and 0 if not, or `None` if the store logs none.
+    pub async fn installed_count(&self) -> Option<u64> {
+        let patterns = self.ctx.system.snapshots()?.rules().installed;
+        let is_logged = self.find(&patterns).await.is_some();
+        (!patterns.is_empty()).then_some(is_logged.into())
     }
 
     /// Waits until the follower logs that it cannot catch up by itself, and returns that line.
@@ -68,7 +75,7 @@ impl<'a> Witness<'a> {
     async fn find(&self, patterns: &[String]) -> Option<String> {
         let node = self
             .ctx
-            .node(self.follower)
+            .node(&self.follower)
             .ok()
             .filter(|_| !patterns.is_empty())?;
         for (log, offset) in &self.logs {

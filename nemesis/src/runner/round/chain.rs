@@ -11,6 +11,7 @@ use crate::scenario::step::PlannedHit;
 use crate::{Error, FaultTarget, Kind, Result, ScheduledFault, Target, View};
 use std::collections::VecDeque;
 use std::time::Duration;
+use systems::Restart;
 use testbed::NodeId;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -115,21 +116,36 @@ impl Round<'_, '_> {
             chained.hits.push(hit);
             run.wait(end, None).await?;
         }
+        let mut killed_sender = None;
         if let Some(change) = change {
             run.announce_healing(&change).await?;
-            // A transfer is healed last, because it waits for the whole cluster.
-            interrupted.insert(0, change);
+            if change.fault.kind == Kind::Kill && run.ctx.system.restart() == Restart::AllNodes {
+                // The follower may not respond until its sender runs again.
+                killed_sender = Some(change);
+            } else {
+                // A transfer is healed last, because it waits for the whole cluster.
+                interrupted.insert(0, change);
+            }
         }
         if let Some(injection) = in_force {
             run.announce_healing(&injection).await?;
             interrupted.push(injection);
         }
-        // The newest fault restarts the server. The earlier ones then find it running.
-        for injection in interrupted.into_iter().rev() {
-            if let Some((unhealed, error)) = run.heal(injection, None).await? {
-                run.leave_unhealed(unhealed, &error).await?;
+        let heal_in_turn = async |injections: Vec<Injection>| {
+            for injection in injections {
+                if let Some((unhealed, error)) = run.heal(injection, None).await? {
+                    run.leave_unhealed(unhealed, &error).await?;
+                }
             }
-        }
+            Ok::<_, Error>(())
+        };
+        // The newest fault restarts the server. The earlier ones then find it running.
+        interrupted.reverse();
+        let (victim, sender) = tokio::join!(
+            heal_in_turn(interrupted),
+            heal_in_turn(Vec::from_iter(killed_sender))
+        );
+        victim.and(sender)?;
         run.unwatched.lock().clear();
         chained.has_survived_error = process_with_error
             .is_some_and(|process| run.ctx.process(&process.node) == Some(process));

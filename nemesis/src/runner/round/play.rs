@@ -20,6 +20,7 @@ mod waits;
 
 use super::Round;
 use crate::explore::Phase;
+use crate::lag::Witness;
 use crate::runner::Flow;
 use crate::scenario::Scenario;
 use crate::scenario::step::{ALL, Count, FOLLOWERS, LEADER, Names, Naming, Step, Wait};
@@ -52,6 +53,8 @@ pub(super) struct Play<'p, 'r, 'a> {
     /// Whether servers were restarted to discard their logs.
     has_compacted_by_restart: bool,
     evidence: Evidence,
+    /// Watches the log of the server that caught up last.
+    witness: Option<Witness<'a>>,
     /// The writes of `fill` that are in flight.
     fillers: JoinSet<()>,
 }
@@ -96,6 +99,7 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             restarting: Vec::new(),
             needs_verification: false,
             has_compacted_by_restart: false,
+            witness: None,
             fillers: JoinSet::new(),
         }
     }

@@ -6,6 +6,7 @@ use super::{Acted, Halt, Play, Played};
 use crate::ScheduledFault;
 use crate::catch_up::highest_index;
 use crate::explore::{Action, Phase};
+use crate::lag::Witness;
 use crate::runner::injection::Injection;
 use crate::scenario::step::{Inject, LoseUnsyncedFiles, PlannedHit};
 use crate::{Kind, Target};
@@ -71,13 +72,17 @@ impl Play<'_, '_, '_> {
             stays_down: step.stay_down,
             stall: Duration::from_millis(step.stall_ms),
         };
+        let is_catch_up = matches!(step.phase, Phase::CatchUp | Phase::Truncation);
+        if is_catch_up {
+            self.witness = Witness::new(round.run.ctx, &nodes[0]).await.ok();
+        }
         let chained = if step.phase == Phase::Maintenance {
             self.during_maintenance(&mut step.task, window, chain)
                 .await?
         } else {
             round.chain(window, in_force, &self.view, chain).await?
         };
-        if matches!(step.phase, Phase::CatchUp | Phase::Truncation) {
+        if is_catch_up {
             self.count_snapshots(&nodes[0], step.phase, !chained.hits.is_empty())
                 .await;
         }
@@ -258,8 +263,12 @@ impl Play<'_, '_, '_> {
     /// Counts the snapshots that a server has installed since the episode began, and adapts the next absence to that.
     async fn count_snapshots(&mut self, node: &NodeId, phase: Phase, was_hit: bool) {
         let installed = self.installed_snapshots(node).await;
+        let known = match installed {
+            None => self.logged_snapshots(node).await,
+            counted => counted,
+        };
         let state = &mut *self.round.explorer.state();
-        if let Some(installed) = installed {
+        if let Some(installed) = known {
             let log = &mut self.round.explorer.round().log;
             *log.snapshots_installed.get_or_insert(0) += installed;
         }

@@ -126,10 +126,11 @@ impl Play<'_, '_, '_> {
             Proof::OverwrittenBySnapshot(server) => self.overwritten(server, true).await?,
             Proof::InstalledSnapshot(server) => {
                 let node = self.server(server).await?;
-                let installed = self
-                    .installed_snapshots(&node)
-                    .await
-                    .filter(|count| *count > 0);
+                let installed = match self.installed_snapshots(&node).await {
+                    None => self.logged_snapshots(&node).await,
+                    counted => counted,
+                };
+                let installed = installed.filter(|count| *count > 0);
                 installed.map(|count| format!("{node} installed {}", counted(count, "snapshot")))
             }
             Proof::Deposed(server) => {
@@ -251,6 +252,15 @@ impl Play<'_, '_, '_> {
             before.snapshots_installed = Some(0);
         }
         Some(SnapshotCounter::new(&before).observe(&status))
+    }
+
+    /// Like [`Self::installed_snapshots`], from the log of a server that has caught up. It counts at most one.
+    pub(super) async fn logged_snapshots(&self, node: &NodeId) -> Option<u64> {
+        let witness = self
+            .witness
+            .as_ref()
+            .filter(|witness| witness.follower == *node)?;
+        witness.installed_count().await
     }
 
     async fn deposed(&self, node: &NodeId) -> Option<String> {

@@ -6,6 +6,7 @@ use crate::catch_up::highest_index;
 use crate::explore::pace::MAX_ABSENCE;
 use crate::lag::FillerAmount;
 use crate::lag::compaction::have_discarded;
+use crate::lag::compaction::take_snapshots;
 use crate::runner::{SETTLE_POLL_INTERVAL, stopped};
 use crate::scenario::step::{Fault, Names, RestartShortcut, Wait};
 use std::time::Duration;
@@ -218,7 +219,13 @@ impl Play<'_, '_, '_> {
             .system
             .monitor()
             .and_then(|monitor| monitor.entries_kept());
+        let mut absent = self.absent_for_requested_snapshots();
         loop {
+            if let Some(absent) = absent.take_if(|_| began.elapsed() >= blind) {
+                // No schedule can request a snapshot.
+                self.needs_scenario();
+                take_snapshots(ctx, &absent).await;
+            }
             self.query(nodes).await?;
             let (index, elapsed) = (highest_index(&self.view), began.elapsed());
             let statuses = self.view.responses().map(|(_, status)| status);
@@ -247,6 +254,19 @@ impl Play<'_, '_, '_> {
             absence.duration_ms = began.elapsed().as_millis() as u64 * 3 / 2;
         }
         Ok(())
+    }
+
+    /// Returns the server that the newest fault has hit, if the others should be asked for a snapshot meanwhile. They are not
+    /// if that server would then need what only `lag` does: a repair, or a restart.
+    fn absent_for_requested_snapshots(&self) -> Option<NodeId> {
+        let rules = self.round.run.ctx.system.snapshots()?.rules();
+        let absence = &self.active.last()?.injection;
+        let can_return =
+            rules.stranded.is_empty() && (!rules.kills || absence.fault.traits().ends_servers);
+        match &absence.target.nodes[..] {
+            [absent] if rules.can_take && can_return => Some(absent.clone()),
+            _ => None,
+        }
     }
 
     /// Writes more than the store retains of its log, to the servers that the newest fault has not hit.
