@@ -24,7 +24,6 @@ pub(crate) mod scenario;
 pub mod stored;
 mod system_defaults;
 
-#[doc(hidden)]
 pub use crate::compat::spec::Spec;
 
 /// Maximum number of nodes of a run.

@@ -145,8 +145,5 @@ fn describe_cycle<'a>(cycle: &[ReadOrWrite<'a>], writers: &Writers<'a>) -> Case 
             named.push(read);
         }
     }
-    Case::new(
-        Anomaly::LongFork.seen(format!("{}", texts.join(", and "))),
-        named,
-    )
+    Case::new(Anomaly::LongFork.seen(texts.join(", and ")), named)
 }

@@ -106,7 +106,6 @@ pub struct Hit {
 pub struct Episode {
     /// Its faults as a schedule, with the times and numbers of its run.
     pub schedule: Vec<ScheduledFault>,
-    #[doc(hidden)]
     #[deprecated(note = "use `schedule`")]
     pub faults: Vec<crate::PlannedFault>,
     /// Whether that schedule does not repeat it, because it has also steered the clients or waited for an election.

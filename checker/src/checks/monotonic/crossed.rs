@@ -146,6 +146,6 @@ fn describe_cycle<'a>(operations: &'a [Operation<'a>], reads: &[&Observation<'a>
             None => format!("{first_reader} completed before {second_reader} began"),
         });
     }
-    let violation = Anomaly::CrossedReads.seen(format!("{}", reasons.join("; ")));
+    let violation = Anomaly::CrossedReads.seen(reasons.join("; "));
     Case::new(violation, reads.iter().map(|read| operation(read)))
 }
