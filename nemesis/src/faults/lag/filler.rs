@@ -44,11 +44,14 @@ impl Amount {
     /// Returns an amount that exceeds the system's retained log, or `None` if it declares none or the load is enough.
     pub fn beyond_retained_log(system: &dyn System) -> Option<Self> {
         let entries = system.monitor().and_then(|monitor| monitor.entries_kept());
-        let retained_bytes = system
+        let rules = system
             .snapshots()
-            .map_or(0, |snapshots| snapshots.rules().retained_bytes);
+            .map(|snapshots| snapshots.rules())
+            .unwrap_or_default();
+        let retained_bytes = rules.retained_bytes;
         let (writes, bytes) = match entries {
-            _ if !is_supported(system) => return None,
+            // A scenario does not repair a follower that this would strand.
+            _ if !is_supported(system) || !rules.stranded.is_empty() => return None,
             Some(entries) if entries > FEW_ENTRIES => (entries, SMALL_VALUE_BYTES),
             _ if retained_bytes > 0 => {
                 let bytes = Filler::new(retained_bytes).value_bytes;

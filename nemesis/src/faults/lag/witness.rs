@@ -9,6 +9,8 @@ use testbed::NodeId;
 
 /// Maximum number of bytes of one log that are searched.
 const MAX_LOG_BYTES: u64 = 8 << 20;
+/// Size of each read of a search from the end. An agent returns no more at once.
+const CHUNK_BYTES: u64 = testbed::remote::protocol::MAX_READ_BYTES;
 const MAX_LINE_CHARS: usize = 200;
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -93,18 +95,53 @@ impl<'a> Witness<'a> {
     }
 }
 
-/// Returns the line in which a server has recently reported that it needs an operator's repair, unless it has installed a
-/// snapshot since.
+/// Returns the line in which a server has reported that it needs an operator's repair, unless it has installed a snapshot
+/// since.
 pub async fn stranded_line(ctx: &Context, server: &NodeId) -> Option<String> {
     let (rules, node) = (ctx.system.snapshots()?.rules(), ctx.node(server).ok()?);
+    if rules.stranded.is_empty() {
+        return None;
+    }
     let has = |line: &str, patterns: &[String]| patterns.iter().any(|part| line.contains(part));
+    let is_relevant = |line: &str| has(line, &rules.installed) || has(line, &rules.stranded);
     for log in logs(ctx, server).ok()? {
-        let tail = node.read(&log, None, log_excerpt::BYTES).await;
-        let tail = String::from_utf8_lossy(&tail.unwrap_or_default()).into_owned();
-        let mut recent = (tail.lines().rev()).take_while(|line| !has(line, &rules.installed));
-        if let Some(line) = recent.find(|line| has(line, &rules.stranded)) {
-            return Some(quote(line));
+        let length = node.bytes(&log).await.unwrap_or(0);
+        let read = |offset, bytes| node.read(&log, Some(offset), bytes);
+        let newest = newest_line(length, read, is_relevant).await;
+        if let Some(line) = newest.filter(|line| !has(line, &rules.installed)) {
+            return Some(quote(&line));
         }
+    }
+    None
+}
+
+/// Searches a log of this length from its end. A server may log megabytes while it waits for a repair, so the tail is not
+/// enough.
+async fn newest_line<F>(
+    length: u64,
+    read: impl Fn(u64, u64) -> F,
+    matches: impl Fn(&str) -> bool,
+) -> Option<String>
+where
+    F: Future<Output = testbed::Result<Vec<u8>>>,
+{
+    let mut end = length;
+    while end > 0 {
+        let start = end.saturating_sub(CHUNK_BYTES);
+        let chunk = read(start, end - start).await.ok()?;
+        // The first line may begin in the previous chunk, which is then read up to the end of that line.
+        let partial = chunk
+            .iter()
+            .position(|byte| *byte == b'\n')
+            .map(|newline| newline + 1);
+        let skipped = partial
+            .filter(|bytes| start > 0 && *bytes < chunk.len())
+            .unwrap_or(0);
+        let text = String::from_utf8_lossy(&chunk[skipped..]);
+        if let Some(line) = text.lines().rev().find(|line| matches(line)) {
+            return Some(line.to_owned());
+        }
+        end = start + skipped as u64;
     }
     None
 }
@@ -129,4 +166,37 @@ fn bytes_to(ctx: &Context, follower: &NodeId) -> Option<u64> {
     others
         .map(|node| network.bytes_carried(node, follower))
         .sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_newest_line_is_found_behind_any_amount_of_noise() {
+        let chunk = CHUNK_BYTES as usize;
+        // The line ends just before the boundary of a chunk, crosses it, or lies several chunks back.
+        for noise_bytes in [0, chunk - 20, chunk - 6, chunk, 3 * chunk + 7] {
+            for line_bytes in [100, 2 * chunk] {
+                let noise = String::from_iter(
+                    (1..=noise_bytes).map(|at| if at % line_bytes == 0 { '\n' } else { 'x' }),
+                );
+                let log = format!("too stale 1\ntoo stale 2\n{noise}");
+                let read = |offset: u64, bytes: u64| {
+                    std::future::ready(Ok(
+                        log.as_bytes()[offset as usize..][..bytes as usize].to_vec()
+                    ))
+                };
+                let find = |text: &'static str| {
+                    newest_line(log.len() as u64, read, move |line| line.contains(text))
+                };
+                assert_eq!(
+                    find("too stale").await.as_deref(),
+                    Some("too stale 2"),
+                    "{noise_bytes}"
+                );
+                assert_eq!(find("installed").await, None);
+            }
+        }
+    }
 }
