@@ -22,6 +22,7 @@ lists_are_messages = sys.argv[2:] == ["messages"]
 WRONG_LAST_SEQUENCE = (10071, 10164)
 BATCH = 1000
 NO_SUITABLE_PEERS, UNAVAILABLE, NOT_IN_STREAM, NOT_IN_CLUSTER, NO_REPLACEMENT = 10005, 10008, 10040, 10044, 10075
+NAME_IN_USE, NO_SUCH_STREAM = 10130, 10059
 MAX_REPLICAS = 5
 # Without a leader, most requests get no response at all.
 SILENCE_SECONDS = 3
@@ -284,7 +285,10 @@ def restore(connection: Connection, directory: str) -> None:
     # Unpacking takes as long as the stream is large; the step's timeout still applies.
     connection.socket.settimeout(None)
     # A new leader takes a moment to learn of the other servers.
-    while "error" in (response := call(connection, "STREAM.RESTORE.KV_b", request, (NO_SUITABLE_PEERS, UNAVAILABLE))):
+    while "error" in (response := call(connection, "STREAM.RESTORE.KV_b", request, (NO_SUITABLE_PEERS, UNAVAILABLE, NAME_IN_USE))):
+        # An earlier attempt that has stalled leaves the name behind.
+        if error_code(response) == NAME_IN_USE:
+            call(connection, "STREAM.DELETE.KV_b", None, (NO_SUCH_STREAM, UNAVAILABLE))
         time.sleep(POLL_SECONDS)
     with open(f"{directory}/stream.tar.s2", "rb") as archive:
         while chunk := archive.read(CHUNK_BYTES):

@@ -11,6 +11,7 @@ use checker::history::observed::{Probe, Sample};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fs::{self, File};
+use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
@@ -244,14 +245,14 @@ fn holds_suite_runs(path: &Path) -> bool {
 
 fn point_latest(root: &Path, target: &Path) -> Result<()> {
     let link = root.join("latest");
-    let temporary = root.join(format!(
-        ".latest-{}-{:?}",
-        std::process::id(),
-        std::thread::current().id()
-    ));
-    let _ = fs::remove_file(&temporary);
+    let temporary = root.join(temporary_link_name());
     std::os::unix::fs::symlink(target, &temporary).map_err(io_error("link", &temporary))?;
     fs::rename(&temporary, &link).map_err(io_error("link", &link))
+}
+
+/// Returns a name that no concurrent run uses. A process id would not do: each run in `netns` has its own PID namespace.
+fn temporary_link_name() -> String {
+    format!(".latest-{:016x}", RandomState::new().hash_one(()))
 }
 
 pub(crate) fn io_error(verb: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
@@ -263,6 +264,11 @@ pub(crate) fn io_error(verb: &'static str, path: &Path) -> impl FnOnce(io::Error
 mod tests {
     use super::*;
     use checker::history::observed::Connection;
+
+    #[test]
+    fn runs_with_the_same_process_and_thread_ids_use_different_temporary_links() {
+        assert_ne!(temporary_link_name(), temporary_link_name());
+    }
 
     fn probe(intended: u64) -> Probe {
         Probe {

@@ -19,7 +19,7 @@ use futures::future::LocalBoxFuture;
 use futures::stream::FuturesUnordered;
 use nemesis::explore::{Action, Explorer, Site};
 use results::amounts::pluralize;
-use results::explore::{Entry, Exploration, Finding, Store, Summary};
+use results::explore::{Entry, Exploration, Finding, Store, Summary, Tally};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -347,20 +347,33 @@ fn resume_explorer(store: &Store, header: &Exploration, summary: &Summary) -> Re
         let Ok(site) = serde_json::from_value::<Site>(serde_json::json!(known.site)) else {
             continue;
         };
-        let tries = |action: Action| {
-            known
-                .actions
-                .get(action.name())
-                .map_or(0, |tally| tally.tried)
-        };
-        let tries = Action::ALL.map(|action| (action, tries(action)));
-        explorer.remember(
-            site.clone(),
-            tries.into_iter().filter(|(_, tries)| *tries > 0),
-        );
+        explorer.remember(site.clone(), decided_tries(&known.actions));
         if header.earlier.iter().any(|old| old.site == known.site) {
             explorer.mark_as_old(&site);
         }
     }
     Ok(explorer)
+}
+
+/// Returns how often each action has had a verdict. An undecided injection has shown nothing, so a later search repeats it.
+fn decided_tries(tallies: &BTreeMap<String, Tally>) -> impl Iterator<Item = (Action, u32)> {
+    Action::ALL.into_iter().filter_map(|action| {
+        let tally = tallies.get(action.name())?;
+        Some((action, tally.survived + tally.failed)).filter(|(_, tries)| *tries > 0)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_undecided_injection_is_not_remembered_as_tried() {
+        let tallies = serde_json::json!({
+            "kill": {"tried": 4, "survived": 2, "failed": 1},
+            "power-loss": {"tried": 2, "survived": 0, "failed": 0},
+        });
+        let tallies = serde_json::from_value(tallies).unwrap();
+        assert_eq!(Vec::from_iter(decided_tries(&tallies)), [(Action::Kill, 3)]);
+    }
 }
