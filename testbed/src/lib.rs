@@ -278,7 +278,11 @@ pub trait Node: Send + Sync {
     }
     /// Returns the size in bytes of a file, or of all files in a directory.
     async fn bytes(&self, path: &Path) -> Result<u64> {
-        files::bytes(path)
+        // A disk that is frozen at a crash point may hold the lock of a directory. Listing it on the runtime would block the
+        // task that has to resume the disk.
+        let path = path.to_owned();
+        let measured = tokio::task::spawn_blocking(move || files::bytes(&path)).await;
+        measured.map_err(|error| Error::Failed(format!("cannot measure a directory: {error}")))?
     }
     /// Returns the resident memory of a process in bytes, or 0 if it has exited.
     async fn resident(&self, process: &Process) -> Result<u64> {
