@@ -7,6 +7,11 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
+use std::time::{Duration, Instant};
+
+/// Maximum time for an agent to exit. It responds to the controller first, so it may outlive the run by a moment. This is
+/// far below the idle timeout, after which an agent would clean up without a request.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Runs the ignored test `inner_test` in a lab with this many machines, or reports why it is skipped.
 pub fn in_lab(machines: usize, inner_test: &str) {
@@ -208,12 +213,33 @@ impl Machine {
         )
     }
 
-    /// Lists the processes, firewall rules and files that a run has left behind.
+    /// Returns the [`Self::listing`] once no process of an earlier run or login is still exiting.
+    pub fn idle_listing(&self) -> String {
+        assert_eq!(self.left(), "", "{}", self.name);
+        let deadline = Instant::now() + EXIT_TIMEOUT;
+        let mut previous = self.listing();
+        loop {
+            let current = self.listing();
+            if current == previous && !current.contains("<defunct>") {
+                return current;
+            }
+            assert!(Instant::now() < deadline, "{previous}\n{current}");
+            previous = current;
+        }
+    }
+
+    /// Lists the processes, firewall rules and files that a run has left behind, after its agent had time to exit.
     pub fn left(&self) -> String {
-        self.run(
-            "ps -eo args --no-headers | grep -e '[s]trata' -e '[s]hakedown-agent' || :; nft list tables; \
-             find /var/lib/shakedown 2> /dev/null || :",
-        )
+        let deadline = Instant::now() + EXIT_TIMEOUT;
+        loop {
+            let left = self.run(
+                "ps -eo args --no-headers | grep -e '[s]trata' -e '[s]hakedown-agent' || :; nft list tables; \
+                 find /var/lib/shakedown 2> /dev/null || :",
+            );
+            if left.is_empty() || Instant::now() >= deadline {
+                return left;
+            }
+        }
     }
 
     /// Like [`Self::left`], for an unreachable machine: inspects its namespaces from outside.

@@ -288,7 +288,7 @@ fn killed_controller() {
     .unwrap();
     assert!(first.status.code().is_some(), "{}", output_text(&first));
     let list = || Vec::from_iter(machines.iter().map(Machine::listing));
-    let before = list();
+    let before = Vec::from_iter(machines.iter().map(Machine::idle_listing));
     let spec = lab().join("three.yaml");
     std::fs::write(
         &spec,
