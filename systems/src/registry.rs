@@ -84,7 +84,7 @@ pub fn file(name: &str) -> Option<&Path> {
 pub fn described(name: &str) -> Result<Option<&'static Description>> {
     match file(name) {
         Some(path) => Description::open(path).map(Some),
-        None => Ok(shipped::all().iter().find(|known| known.system == name)),
+        None => Ok(shipped::find(name)),
     }
 }
 
@@ -94,12 +94,11 @@ pub fn by_name(name: &str, options: Options) -> Result<Arc<dyn System>> {
     if let Some(description) = described(name)? {
         return Ok(Arc::new(Described::new(description, options)?));
     }
-    let shipped = shipped::all().iter().map(|known| known.system.as_str());
     let names = || {
         SYSTEMS
             .iter()
             .map(|system| system.name)
-            .chain(shipped.clone())
+            .chain(shipped::names())
     };
     let Some(system) = SYSTEMS.iter().find(|system| system.name == name) else {
         return Err(Error::Setting(format!(

@@ -3,7 +3,7 @@
 use super::Description;
 use crate::Result;
 use std::path::PathBuf;
-use std::sync::LazyLock;
+use std::sync::{LazyLock, OnceLock};
 
 struct Shipped {
     /// The name of the system.
@@ -55,6 +55,21 @@ pub fn all() -> &'static [Description] {
     &PARSED
 }
 
+/// Returns the names of the built-in descriptions, without parsing them.
+pub(crate) fn names() -> impl Iterator<Item = &'static str> + Clone {
+    ALL.iter().map(|shipped| shipped.name)
+}
+
+/// Returns one built-in description. Unlike [`all`], it parses no other, which would delay the start of every command.
+pub(crate) fn find(name: &str) -> Option<&'static Description> {
+    static PARSED: [OnceLock<Option<Description>>; ALL.len()] =
+        [const { OnceLock::new() }; ALL.len()];
+    let index = names().position(|known| known == name)?;
+    PARSED[index]
+        .get_or_init(|| ALL[index].read().ok())
+        .as_ref()
+}
+
 /// Returns each system's name with its local server program, or with an error that says how to install it.
 pub fn installed() -> Vec<(&'static str, Result<PathBuf>)> {
     let all = all().iter();
@@ -100,6 +115,7 @@ mod tests {
         for shipped in ALL {
             let description = shipped.read().unwrap();
             assert_eq!(description.system, shipped.name);
+            assert_eq!(find(shipped.name).unwrap().about, description.about);
             let client = description.client.iter();
             for command in client
                 .map(|client| &client.program)
@@ -120,10 +136,7 @@ mod tests {
     }
 
     fn shipped_description(system: &str) -> &'static Description {
-        all()
-            .iter()
-            .find(|candidate| candidate.system == system)
-            .unwrap()
+        find(system).unwrap()
     }
 
     #[test]
