@@ -12,11 +12,11 @@ fn quick_spec() -> String {
     format!("name: quick\nseed: 7\n{base}\n{grid}\n")
 }
 
-/// Returns the directory of the only sweep.
+/// Returns the directory of the only sweep, once it exists.
 fn sweep_dir(sandbox: &Sandbox) -> Option<PathBuf> {
     let sweeps = std::fs::read_dir(sandbox.dir.path().join("runs/sweep/quick")).ok()?;
     let mut found: Vec<PathBuf> = sweeps.map(|entry| entry.unwrap().path()).collect();
-    assert_eq!(found.len(), 1, "{found:?}");
+    assert!(found.len() <= 1, "{found:?}");
     found.pop()
 }
 
