@@ -149,16 +149,18 @@ impl model::Visitor for Compare {
 
 #[test]
 fn every_model_matches_the_definition() {
-    for (kind, values) in MODELS {
-        for values in values {
-            let argument = match kind {
-                Kind::Semaphore(_) => Some("2"),
-                _ => None,
-            };
-            let compare = Compare { kind, values };
-            model::visit_by_name(kind.name(), argument, compare).expect("the model exists");
+    let compare_model = |kind: Kind, values| {
+        let argument = matches!(kind, Kind::Semaphore(_)).then_some("2");
+        model::visit_by_name(kind.name(), argument, Compare { kind, values })
+            .expect("the model exists");
+    };
+    std::thread::scope(|scope| {
+        for (kind, values) in MODELS {
+            for values in values {
+                scope.spawn(move || compare_model(kind, values));
+            }
         }
-    }
+    });
 }
 
 /// Compares the optimized check with the plain search, on histories too large for the brute-force definition.

@@ -32,7 +32,7 @@ const TOTAL: i64 = 800;
 /// Runs a `lose-everything` test and asserts that the cluster is restored.
 fn assert_restores(sandbox: &Sandbox, args: &str, environment: &[(&str, &str)]) {
     let args = format!(
-        "test --nemesis lose-everything --nodes 3 --time 16s --rate 300 --min-ops 200 --seed 3 --quiet {args}"
+        "test --nemesis lose-everything --nodes 3 --time 16s --quiet-period 0s --rate 300 --min-ops 200 --seed 3 --quiet {args}"
     );
     let args: Vec<&str> = args.split_whitespace().collect();
     let mut command = sandbox.command(&args);

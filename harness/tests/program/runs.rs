@@ -113,6 +113,8 @@ fn servers_transfer_leadership_leave_and_join_under_load() {
         "checkpoint.every=200",
         "--nemesis",
         "transfer,members",
+        "--quiet-period",
+        "0s",
         "--quiet",
     ];
     let (code, stdout, stderr) = sandbox.run(&args);
@@ -142,7 +144,8 @@ fn servers_transfer_leadership_leave_and_join_under_load() {
 fn reads_from_stale_servers_are_found() {
     let _permit = cluster_permit();
     let sandbox = Sandbox::new();
-    let unsafe_args = "test --time 15s --set reads=local --nemesis partition,pause -q";
+    let unsafe_args =
+        "test --time 15s --quiet-period 0s --set reads=local --nemesis partition,pause -q";
     let unsafe_args: Vec<&str> = unsafe_args.split(' ').collect();
     let mut output = String::new();
     // With some seeds, no client happens to read a stale value from a partitioned server.
@@ -240,11 +243,12 @@ fn an_interrupted_run_is_healed_checked_and_saved() {
     let _permit = cluster_permit();
     let sandbox = Sandbox::new();
     let mut child = sandbox
-        .command(&["test", "--time", "60s", "--seed", "6", "-q"])
+        .command(&["test", "--min-ops", "100", "--seed", "6", "-q"])
         .spawn()
         .unwrap();
-    // Wait long enough for one fault and for `min_ops` operations.
-    sandbox.await_history(1_000_000);
+    // A valid run needs one fault and `min_ops` operations.
+    crate::faults::await_faults(&mut child, sandbox.dir.path(), 2);
+    sandbox.await_history(200_000);
     let pid = nix::unistd::Pid::from_raw(child.id() as i32);
     nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGINT).unwrap();
     let status = child.wait().unwrap();

@@ -81,7 +81,7 @@ fn a_cluster_that_cannot_carry_the_load_is_reported_before_the_load() {
         return;
     }
     let (_permit, sandbox) = (cluster_permit(), with_client("python"));
-    sandbox.write("spec.yaml", "{system: db.yaml, nodes: 1, clients: 8, prefill: 0B, nemesis: [pause], time: 8s, quiet: 0s, seed: 1, settings: {sync: never}}");
+    sandbox.write("spec.yaml", "{system: db.yaml, nodes: 1, clients: 8, prefill: 0B, nemesis: [pause], time: 8s, quiet: 0s, probe_every: 1s, seed: 1, settings: {sync: never}}");
     let (_, stdout, stderr) = sandbox.run(&["test", "spec.yaml"]);
     let (before, _) = stderr.split_once(" planned").expect(&stderr);
     for output in [before, &stdout] {

@@ -17,6 +17,7 @@ use checker::{Event, Op, Phase, ProcessId, Reason, Ret, Value, Verdict};
 use results::observe::{Connection, Probe, Sample, ServerStatus};
 use results::{LedgerMetrics, Marks, Recorded, Run};
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 pub const MS: u64 = 1_000_000;
 const NODES: [&str; 5] = ["n1", "n2", "n3", "n4", "n5"];
@@ -113,6 +114,9 @@ const LEADERS: [(u64, &str, u64); 4] = [
     (54_000, "n4", 5),
 ];
 
+/// The history, which takes much longer to generate than to copy.
+static EVENTS: LazyLock<Vec<Event>> = LazyLock::new(events);
+
 pub fn recorded() -> Recorded {
     Recorded {
         run: run(),
@@ -122,7 +126,7 @@ pub fn recorded() -> Recorded {
                 workload: "register+ledger".into(),
                 model: "cas-register".into(),
             }),
-            events: events(),
+            events: EVENTS.clone(),
             nemesis: Vec::new(),
             truncated: false,
             sessions_only: false,
@@ -449,7 +453,7 @@ fn events() -> Vec<Event> {
             if crashed {
                 process += 20;
             }
-            at = done + 5_000_000 + rng.below(1_000_000);
+            at = done + 20_000_000 + rng.below(1_000_000);
         }
     }
     events.sort_by_key(|(time, ..)| *time);

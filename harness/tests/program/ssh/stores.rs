@@ -136,8 +136,6 @@ fn described_stores() {
     let machines = lab::machines(3);
     let assert_clean = || {
         for machine in &machines {
-            // The agent exits shortly after its last response.
-            machine.run("for i in $(seq 100); do pgrep -f '[s]hakedown-agent' > /dev/null || break; sleep 0.1; done");
             assert_eq!(
                 machine.left() + &machine.run("pgrep -l 'server|python' || :"),
                 ""
