@@ -1,7 +1,7 @@
 # Describes how to run your store and how to send it requests. Validate it before the first test:
-#   shakedown system try mystore.yaml
+#   shakedown system try THIS-FILE
 # then:
-#   shakedown test --system mystore.yaml
+#   shakedown test --system THIS-FILE
 # Names in braces are placeholders: {node} is n1, {addr} the node's address, {data} its data directory. Double a brace to
 # escape it. docs/your-store.md is the guide, and docs/description.md has all fields.
 # The faults `members`, `wipe` and `join` need the section `members` or `wipe` (docs/membership.md), and `lose-everything` needs
