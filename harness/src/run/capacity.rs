@@ -7,6 +7,8 @@ use super::prepare::PreparedRun;
 use crate::spec::TestSpec;
 use checker::Outcome;
 use futures::future::join_all;
+use itertools::Itertools;
+use nemesis::Kind;
 use std::time::{Duration, Instant};
 
 /// Number of consecutive bursts that must be slow. The first may only be opening connections.
@@ -48,10 +50,18 @@ pub(super) async fn advice(prepared: &PreparedRun) -> Option<String> {
 fn describe(spec: &TestSpec, served_per_s: f64) -> String {
     let rate = (served_per_s as u64 / 2).max(1);
     let min_ops = spec.min_ops.min(rate * spec.time.0.as_secs() / 4).max(1);
+    // At a low rate, the log is not compacted before `lag` gives up.
+    let lag = Kind::Lag.to_string();
+    let nemesis = if spec.nemesis.contains(&lag) {
+        let others = spec.nemesis.iter().filter(|kind| **kind != lag);
+        format!(", nemesis: [{}]", others.format(", "))
+    } else {
+        String::new()
+    };
     format!(
         "The cluster is overloaded before any fault: it serves about {served_per_s:.0} operations a second, and the test sends {}. \
          Recoveries may go unnoticed, which makes the verdict unknown. Run `shakedown test FILE` with this in the file: \
-         {{rate: {rate}, clients: {}, min_ops: {min_ops}, probe_every: 1s, status_every: 1s, deadline: 10s, fault_time_scale: 4}}",
+         {{rate: {rate}, clients: {}, min_ops: {min_ops}, probe_every: 1s, status_every: 1s, deadline: 10s, fault_time_scale: 4{nemesis}}}",
         spec.rate,
         spec.nodes.min(spec.clients),
     )
@@ -67,5 +77,6 @@ mod tests {
         let spec = TestSpec::parse(&advice[advice.find('{').unwrap()..], "advice").unwrap();
         spec.validate().unwrap();
         assert_eq!((spec.rate, spec.clients, spec.min_ops), (5, 5, 75));
+        assert_eq!(spec.nemesis, ["kill", "pause", "partition"]);
     }
 }
