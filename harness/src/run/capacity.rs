@@ -50,9 +50,9 @@ pub(super) async fn advice(prepared: &PreparedRun) -> Option<String> {
 fn describe(spec: &TestSpec, served_per_s: f64) -> String {
     let rate = (served_per_s as u64 / 2).max(1);
     let min_ops = spec.min_ops.min(rate * spec.time.0.as_secs() / 4).max(1);
-    // At a low rate, the log is not compacted before `lag` gives up.
+    // At a low rate, the log is not compacted before `lag` gives up. A test of nothing else keeps it, or it would have no fault.
     let lag = Kind::Lag.to_string();
-    let nemesis = if spec.nemesis.contains(&lag) {
+    let nemesis = if spec.nemesis.contains(&lag) && spec.nemesis.len() > 1 {
         let others = spec.nemesis.iter().filter(|kind| **kind != lag);
         format!(", nemesis: [{}]", others.format(", "))
     } else {
@@ -78,5 +78,11 @@ mod tests {
         spec.validate().unwrap();
         assert_eq!((spec.rate, spec.clients, spec.min_ops), (5, 5, 75));
         assert_eq!(spec.nemesis, ["kill", "pause", "partition"]);
+    }
+
+    #[test]
+    fn the_advice_keeps_lag_if_it_is_the_only_fault() {
+        let spec = TestSpec::parse("nemesis: [lag]", "lag.yaml").unwrap();
+        assert!(!describe(&spec, 11.0).contains("nemesis"));
     }
 }

@@ -246,7 +246,7 @@ fn an_interrupted_run_is_healed_checked_and_saved() {
         .command(&["test", "--min-ops", "100", "--seed", "6", "-q"])
         .spawn()
         .unwrap();
-    // A valid run needs one fault and `min_ops` operations.
+    // A valid run needs `min_ops` operations and a fault. The first one has been healed when the second takes effect.
     crate::faults::await_faults(&mut child, sandbox.dir.path(), 2);
     sandbox.await_history(200_000);
     let pid = nix::unistd::Pid::from_raw(child.id() as i32);
