@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 /// Maximum number of ignored files that are listed.
 const MAX_IGNORED_FILES: usize = 5;
 /// Number of bytes at the start of a write that are examined.
-const SAMPLE_BYTES: usize = 256;
+pub(crate) const SAMPLE_BYTES: usize = 256;
 
 const MARKER_NAMES: [&str; 5] = ["pid", "pidfile", "lock", "lockfile", "lck"];
 const LOG_EXTENSIONS: [&str; 3] = ["log", "out", "err"];
@@ -39,6 +39,8 @@ pub enum Role {
     Marker,
     /// Presumably a diagnostic log, with the bytes written to it since it was classified.
     Log(u64),
+    /// A file from `O_TMPFILE`, with the bytes written to it. They count once it gets a name.
+    Temporary(u64),
 }
 
 impl Role {
@@ -71,6 +73,7 @@ impl Activity {
         match role {
             Role::Data => self.data_bytes += data.len() as u64,
             Role::Marker => {}
+            Role::Temporary(bytes) => *bytes += data.len() as u64,
             Role::Log(bytes) => {
                 *bytes += data.len() as u64;
                 if !is_text(data) {
@@ -83,6 +86,14 @@ impl Activity {
     /// Counts a presumed diagnostic log as data from now on, including what it already holds.
     pub(crate) fn count_as_data(&mut self, role: &mut Role) {
         if let Role::Log(bytes) = *role {
+            self.data_bytes += bytes;
+            *role = Role::Data;
+        }
+    }
+
+    /// Records that a file has got a name.
+    pub(crate) fn record_link(&mut self, role: &mut Role) {
+        if let Role::Temporary(bytes) = *role {
             self.data_bytes += bytes;
             *role = Role::Data;
         }

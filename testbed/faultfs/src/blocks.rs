@@ -11,6 +11,19 @@ pub fn round_out(range: Range<u64>) -> Range<u64> {
     range.start - range.start % BLOCK_BYTES..range.end.next_multiple_of(BLOCK_BYTES)
 }
 
+/// Returns the whole blocks within a range of bytes. If there are none, returns the empty range at its end.
+pub fn round_in(range: Range<u64>) -> Range<u64> {
+    let (start, end) = (
+        range.start.next_multiple_of(BLOCK_BYTES),
+        range.end - range.end % BLOCK_BYTES,
+    );
+    if start < end {
+        start..end
+    } else {
+        range.end..range.end
+    }
+}
+
 #[derive(Default)]
 pub struct Blocks {
     /// The ends of the allocated ranges by their starts. The ranges neither overlap nor touch.
@@ -56,10 +69,19 @@ impl Blocks {
 
     /// Releases the blocks beyond `len`, as truncating a file does.
     pub fn truncate(&mut self, len: u64) {
-        let limit = len.next_multiple_of(BLOCK_BYTES);
-        self.ranges.split_off(&limit);
-        if let Some(mut last) = self.ranges.last_entry() {
-            *last.get_mut() = limit.min(*last.get());
+        self.release(len.next_multiple_of(BLOCK_BYTES)..u64::MAX);
+    }
+
+    /// Releases a range of whole blocks.
+    pub fn release(&mut self, range: Range<u64>) {
+        while let Some((&start, &end)) = self.ranges.range(..range.end).next_back()
+            && end > range.start
+            && !range.is_empty()
+        {
+            self.ranges.remove(&start);
+            let rests = [(start, range.start), (range.end, end)];
+            self.ranges
+                .extend(rests.into_iter().filter(|(start, end)| start < end));
         }
     }
 }
@@ -77,6 +99,10 @@ mod tests {
         assert_eq!(blocks.allocated_prefix(4096..4097), 0);
         blocks.allocate(5000..5001);
         assert_eq!(blocks.allocated_prefix(0..20_000), 12_288);
+        blocks.release(round_in(1..12_287));
+        assert_eq!(blocks.allocated_prefix(0..20_000), 4096);
+        assert_eq!(blocks.allocated_prefix(8192..20_000), 4096);
+        blocks.allocate(5000..5001);
         blocks.truncate(4097);
         assert_eq!(blocks.allocated_prefix(0..20_000), 8192);
     }

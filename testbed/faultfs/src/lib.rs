@@ -4,18 +4,21 @@
 //! The file system is mounted over its backing directory, so every file has the same path before, during and after the
 //! mount. Writes go to the backing files immediately. A power loss discards the changes since each file's last sync or
 //! writeback, and the data that a failed sync has dropped. Name operations (creating, renaming, removing and resizing
-//! files) are durable immediately, unless [`Disk::set_filesystem`] lets a power loss undo them.
+//! files, punching holes and setting extended attributes) are durable immediately, unless [`Disk::set_filesystem`] lets a power loss undo them.
 //!
 //! | module | purpose |
 //! |---|---|
 //! | `serve` | file operations; `requests` maps the kernel's FUSE requests to them |
 //! | `tree` | the mapping between inode numbers and paths |
+//! | `inode`, `sparse` | backing files: their extended attributes, and their holes |
 //! | `unsynced` | the data of a file that a power loss would discard; the model of writeback and of failed syncs |
 //! | `names` | which name operations would be lost, and undoing them |
 //! | `points` | crash points: their names, their counts, and freezing the disk at one |
 //! | `process` | which process received an error, and whether it has exited |
 //! | `blocks` | which parts of a file need no new space |
 //! | `activity` | whether a store writes its data through the disk |
+//! | `links` | whether it writes data through a symbolic link that leaves the disk |
+//! | `refusals` | the calls that were refused although ext4 accepts them |
 //! | `corrupt` | flipping bits and restoring them |
 //!
 //! The file system stops with the process, but a dead entry stays in the mount table. Mount it only in a private mount
@@ -26,19 +29,25 @@ mod blocks;
 #[doc(hidden)]
 mod compat;
 mod corrupt;
+mod inode;
+mod links;
 mod names;
 mod points;
 mod process;
+mod refusals;
 mod serve;
+mod sparse;
 mod throttle;
 mod tree;
 mod unsynced;
 
 pub use activity::Activity;
 pub use corrupt::Flip;
+pub use links::ExternalLink;
 pub use names::Filesystem;
 pub use points::gate::{Freeze, PointAction};
 pub use points::{ParsePointError, Point};
+pub use refusals::Refusal;
 pub use unsynced::TornWrite;
 
 use fuser::{BackgroundSession, Config, INodeNo, MountOption, Session, SessionACL};
@@ -49,7 +58,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 #[doc(hidden)]
 pub use crate::compat::root::*;
@@ -93,6 +102,7 @@ pub struct Disk {
     session: BackgroundSession,
     flipped: parking_lot::Mutex<corrupt::FlippedBits>,
     lost_operations: parking_lot::Mutex<Vec<String>>,
+    setup_finished_at: parking_lot::Mutex<SystemTime>,
 }
 
 /// Returns why a [`Disk`] cannot be mounted on this machine, or `None` if it can.
@@ -121,12 +131,14 @@ impl Disk {
         config.n_threads = Some(THREADS);
         let session = Session::new(Server(Arc::clone(&state)), dir, &config);
         let session = session.and_then(Session::spawn).map_err(io_error)?;
+        state.kernel.get_or_init(|| session.notifier());
         Ok(Self {
             dir: dir.to_owned(),
             state,
             session,
             flipped: Default::default(),
             lost_operations: Default::default(),
+            setup_finished_at: SystemTime::now().into(),
         })
     }
 
@@ -155,6 +167,7 @@ impl Disk {
         // This also makes the kernel flush changes to mapped memory.
         self.invalidate_cache();
         self.state.finish_setup();
+        *self.setup_finished_at.lock() = SystemTime::now();
     }
 
     /// Lets power losses undo name operations from now on. Earlier ones are durable. `seed` decides how many survive.
@@ -186,6 +199,22 @@ impl Disk {
             self.invalidate_cache();
         }
         self.state.activity()
+    }
+
+    /// Returns the first refusal of each call that ext4 accepts, oldest first. The kernel refuses a few more calls without
+    /// telling the disk, such as `fallocate` with `FALLOC_FL_COLLAPSE_RANGE`.
+    pub fn refusals(&self) -> Vec<Refusal> {
+        self.state.refusals.lock().list()
+    }
+
+    /// Returns the symbolic links that leave the disk and behind which data has changed since the setup. The disk must not
+    /// be frozen.
+    pub fn external_links(&self) -> Vec<ExternalLink> {
+        let (mut followed, since) = (self.state.followed_links(), *self.setup_finished_at.lock());
+        followed.sort();
+        let examine =
+            |(path, thread): &(PathBuf, u32)| links::examine(&self.dir, path, *thread, since);
+        followed.iter().filter_map(examine).collect()
     }
 
     /// Returns how often the disk has passed each crash point.

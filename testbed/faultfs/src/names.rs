@@ -1,11 +1,14 @@
 //! Tracks the name operations that have not reached the disk, and decides which of them a power loss undoes.
 //!
-//! Name operations are create, mkdir, link, rename, unlink, rmdir and changes of length. They are applied to the backing directory
-//! at once. The [`Journal`] keeps what is needed to undo each of them until a sync or its age makes it durable, and `undo`
+//! Name operations are create, mkdir, link, rename, unlink, rmdir, changes of length, punched holes and changes of extended
+//! attributes. They are applied to the backing directory at once.
+//!
+//! The [`Journal`] keeps what is needed to undo each of them until a sync or its age makes it durable, and `undo`
 //! does that after a power loss. Making an operation durable early is always allowed, so that is how the journal stays bounded.
 
 pub(crate) mod undo;
 
+use crate::inode::Inode;
 use crate::points::OperationKind;
 use crate::unsynced::Resize;
 use rand::{RngExt, SeedableRng};
@@ -30,10 +33,10 @@ const POSIX_SURVIVORS: [Survivors; 4] = [
 ];
 /// Maximum number of operations that are not durable.
 const MAX_OPERATIONS: usize = 1000;
-/// Maximum number of removed or resized files that are kept open. A process serves the disks of up to nine nodes.
+/// Maximum number of removed or changed files that are kept open. A process serves the disks of up to nine nodes.
 const MAX_OPEN_FILES: usize = 64;
-/// Maximum number of truncated bytes that are kept in memory.
-pub const MAX_TAIL_BYTES: u64 = 64 << 20;
+/// Maximum number of truncated or punched bytes that are kept in memory.
+pub const MAX_REMOVED_BYTES: u64 = 64 << 20;
 
 /// The guarantees of a file system for name operations at a power loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,6 +83,8 @@ pub enum Change {
     },
     Exchange(Entry, Entry),
     Resize(File, Resize),
+    /// A file, the name of an extended attribute, and its old value.
+    Xattr(Inode, OsString, Option<Vec<u8>>),
 }
 
 /// A name operation that is not durable.
@@ -87,7 +92,7 @@ pub struct NameOperation {
     /// How the operation appears in the report of a power loss, such as `rename a -> b`.
     pub description: String,
     pub kind: OperationKind,
-    /// Inode number of the file or directory that was created, linked, renamed, removed or resized.
+    /// Inode number of the file or directory that was created, linked, renamed, removed or changed.
     pub subject: u64,
     pub is_directory: bool,
     pub change: Change,
@@ -110,7 +115,7 @@ impl NameOperation {
     /// Returns whether it only destroys data.
     fn is_removal(&self) -> bool {
         matches!(self.change, Change::Remove(..))
-            || (self.change.resize()).is_some_and(|resize| resize.tail_bytes() > 0)
+            || (self.change.resize()).is_some_and(|resize| resize.removed_bytes() > 0)
     }
 }
 
@@ -119,7 +124,7 @@ impl Change {
         let entries = match self {
             Self::Add(entry) | Self::Remove(entry, _) => [Some(entry), None],
             Self::Rename { from, to, .. } | Self::Exchange(from, to) => [Some(from), Some(to)],
-            Self::Resize(..) => [None, None],
+            Self::Resize(..) | Self::Xattr(..) => [None, None],
         };
         entries.into_iter().flatten()
     }
@@ -137,6 +142,11 @@ impl Change {
             Self::Resize(_, resize) => Some(resize),
             _ => None,
         }
+    }
+
+    /// Returns whether it changes a file itself, and none of its names.
+    fn is_of_inode(&self) -> bool {
+        matches!(self, Self::Resize(..) | Self::Xattr(..))
     }
 
     fn is_in(&self, directory: u64) -> bool {
@@ -168,9 +178,9 @@ impl Journal {
         let (mut files, mut bytes) = (0, 0);
         let excess = self.pending.iter().rposition(|pending| {
             let change = &pending.operation.change;
-            files += usize::from(change.removed().is_some() || change.resize().is_some());
-            bytes += change.resize().map_or(0, Resize::tail_bytes);
-            files > MAX_OPEN_FILES || bytes > MAX_TAIL_BYTES
+            files += usize::from(change.removed().is_some() || change.is_of_inode());
+            bytes += change.resize().map_or(0, Resize::removed_bytes);
+            files > MAX_OPEN_FILES || bytes > MAX_REMOVED_BYTES
         });
         self.commit_through(excess.max(self.pending.len().checked_sub(MAX_OPERATIONS + 1)));
     }
@@ -207,9 +217,11 @@ impl Journal {
                 || pending.operation.subject == file
                 || removed.is_some_and(|removed| removed.number == file)
         });
+        self.commit_xattrs(file);
     }
 
     pub fn directory_synced(&mut self, directory: u64) {
+        self.commit_xattrs(directory);
         match self.filesystem {
             Filesystem::Ordered => self.commit_through_last(|Pending { operation, .. }| {
                 operation.subject == directory || operation.change.is_in(directory)
@@ -255,6 +267,15 @@ impl Journal {
         self.pending.retain(|pending| !is_durable(pending));
     }
 
+    /// Makes the extended attributes of a file durable, which even POSIX promises of a sync.
+    fn commit_xattrs(&mut self, file: u64) {
+        let is_covered = |Pending { operation, .. }: &Pending| {
+            operation.subject == file && operation.kind == OperationKind::Xattr
+        };
+        self.commit_journal(is_covered);
+        self.pending.retain(|pending| !is_covered(pending));
+    }
+
     /// Commits the journal of ext4, or forces the log of xfs, up to the last covered operation. POSIX promises no such thing.
     fn commit_journal(&mut self, is_covered: impl Fn(&Pending) -> bool) {
         if self.filesystem == Filesystem::Ordered {
@@ -274,7 +295,7 @@ impl Journal {
     /// operations can then still be undone in reverse order, even though some later ones are durable.
     fn commit_each(&mut self, mut is_selected: impl FnMut(&NameOperation) -> bool) {
         let (mut directories, mut entries) = (HashSet::new(), HashSet::new());
-        let mut resized = HashSet::new();
+        let mut inodes = HashSet::new();
         // A durable move between directories must not target a directory that is lost, or one in its own subtree.
         let mut needs_hierarchy = false;
         let mut remaining = VecDeque::new();
@@ -282,12 +303,12 @@ impl Journal {
             let (operation, change) = (&pending.operation, &pending.operation.change);
             let is_durable = is_selected(operation)
                 || (needs_hierarchy && operation.is_directory)
-                || (change.resize().is_some() && resized.contains(&operation.subject))
+                || (change.is_of_inode() && inodes.contains(&operation.subject))
                 || (change.entries())
                     .any(|entry| directories.contains(&entry.0) || entries.contains(entry));
             if is_durable {
                 entries.extend(change.entries().cloned());
-                resized.extend(change.resize().map(|_| operation.subject));
+                inodes.extend(change.is_of_inode().then_some(operation.subject));
                 // A directory can only be removed after it has been emptied.
                 directories.extend(change.removed().map(|removed| removed.number));
                 needs_hierarchy |= change.crosses_directories();

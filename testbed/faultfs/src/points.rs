@@ -53,6 +53,7 @@ pub(crate) enum OperationKind {
     Link,
     Unlink,
     Rmdir,
+    Xattr,
 }
 
 impl Side {
@@ -67,7 +68,7 @@ impl Side {
 }
 
 impl OperationKind {
-    const ALL: [Self; 11] = [
+    const ALL: [Self; 12] = [
         Self::Create,
         Self::Mkdir,
         Self::Write,
@@ -79,9 +80,10 @@ impl OperationKind {
         Self::Link,
         Self::Unlink,
         Self::Rmdir,
+        Self::Xattr,
     ];
 
-    fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Create => "create",
             Self::Mkdir => "mkdir",
@@ -94,6 +96,7 @@ impl OperationKind {
             Self::Link => "link",
             Self::Unlink => "unlink",
             Self::Rmdir => "rmdir",
+            Self::Xattr => "xattr",
         }
     }
 }

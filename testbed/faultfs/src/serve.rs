@@ -1,32 +1,40 @@
 //! Applies file operations to the backing directory, subject to the current disk fault.
 
 mod data;
+mod ioctl;
+mod listing;
+mod metadata;
 mod mutation;
 mod names;
 mod power_loss;
 mod requests;
+mod space;
 
 pub use requests::Server;
 
 use crate::activity::Activity;
+use crate::inode::Inode;
 use crate::names::Journal;
 use crate::points::gate::{Gate, PointAction};
 use crate::process::Process;
+use crate::refusals::{Call, Refusals, is_unsupported};
 use crate::tree::{Content, FileState, Tree};
 use crate::{DiskFault, Point, WRITEBACK_DELAY};
-use fuser::{FileAttr, FileHandle, FileType, INodeNo, OpenAccMode, OpenFlags, Owner, TimeOrNow};
+use fuser::{FileAttr, FileHandle, INodeNo, Notifier, OpenAccMode, OpenFlags};
+use listing::Listing;
+use metadata::Ownership;
 use nix::libc;
 use parking_lot::{Condvar, Mutex, MutexGuard, RwLock, RwLockReadGuard};
 use std::collections::{HashMap, HashSet};
-use std::ffi::{OsStr, OsString};
-use std::fs::{self, File, FileTimes, Metadata, OpenOptions, Permissions};
+use std::ffi::OsStr;
+use std::fs::{self, File, Metadata, OpenOptions};
 use std::io;
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt, lchown};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, SystemTime};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 /// The state of one mounted disk.
 pub struct DiskState {
@@ -58,6 +66,11 @@ pub struct DiskState {
     next_sequence: AtomicU64,
     /// The points at which the disk performs a sync that the store has not asked for.
     pub added_syncs: RwLock<Vec<Point>>,
+    pub refusals: Mutex<Refusals>,
+    /// The symbolic links that were followed, each with the last thread that did so.
+    followed_links: Mutex<HashMap<u64, u32>>,
+    /// Set once the disk is mounted.
+    pub kernel: OnceLock<Notifier>,
 }
 
 /// A path that refers to the same file for as long as this guard lives.
@@ -81,9 +94,6 @@ struct OpenFile {
     /// The threads whose next sync is only the kernel's completion of a write with `O_DSYNC`.
     synchronous_writers: Mutex<HashSet<u32>>,
 }
-
-/// The entries of a directory at the time it was opened.
-type Listing = Vec<(u64, FileType, OsString)>;
 
 fn not_found() -> io::Error {
     io::Error::from_raw_os_error(libc::ENOENT)
@@ -112,6 +122,9 @@ impl DiskState {
             journal: Mutex::default(),
             next_sequence: AtomicU64::new(0),
             added_syncs: RwLock::default(),
+            refusals: Mutex::default(),
+            followed_links: Mutex::default(),
+            kernel: OnceLock::new(),
         })
     }
 
@@ -239,20 +252,57 @@ impl DiskState {
     fn attributes(&self, number: u64) -> io::Result<FileAttr> {
         let found = match self.path(number).ok() {
             Some(path) => fs::symlink_metadata(path)?,
-            // The file has been removed but is still open.
-            None => self.clone_open_file(number)?.metadata()?,
+            None => self.inode(number)?.metadata()?,
         };
         attributes(number, &found)
     }
 
-    fn clone_open_file(&self, number: u64) -> io::Result<File> {
+    /// Returns the backing file of a file, which need not have a name.
+    fn inode(&self, number: u64) -> io::Result<Inode> {
+        if let Ok(path) = self.path(number) {
+            return Inode::open(&path);
+        }
+        if let Some(orphan) = self.tree.lock().orphan(number) {
+            return Ok(orphan);
+        }
+        // A power loss has taken its name, but it is still open.
         let all = self.open.lock();
         let open = all.values().find(|open| open.number == number);
-        open.ok_or_else(not_found)?.file.try_clone()
+        Ok(open.ok_or_else(not_found)?.file.try_clone()?.into())
+    }
+
+    fn content(&self, number: u64) -> io::Result<Content> {
+        self.tree.lock().content(number).ok_or_else(not_found)
+    }
+
+    /// Returns the symbolic links that were followed, each with the last thread that did so.
+    pub fn followed_links(&self) -> Vec<(PathBuf, u32)> {
+        let (links, tree) = (self.followed_links.lock(), self.tree.lock());
+        let named = links
+            .iter()
+            .filter_map(|(link, thread)| Some((tree.path(*link)?, *thread)));
+        named.collect()
+    }
+
+    /// Records that a call on a file is refused, and returns the error.
+    fn refuse(&self, call: Call, number: u64, errno: i32) -> io::Error {
+        let path = self.tree.lock().path(number);
+        self.refusals.lock().record(call, path, errno);
+        io::Error::from_raw_os_error(errno)
+    }
+
+    /// Records a refusal if the backing file system lacks a call.
+    fn note_unsupported<T>(&self, call: Call, number: u64, result: io::Result<T>) -> io::Result<T> {
+        match result {
+            Err(error) if is_unsupported(&error) => {
+                Err(self.refuse(call, number, libc::EOPNOTSUPP))
+            }
+            result => result,
+        }
     }
 
     fn opened(&self, number: u64, file: File) -> io::Result<Arc<OpenFile>> {
-        let content = self.tree.lock().content(number).ok_or_else(not_found)?;
+        let content = self.content(number)?;
         self.state(&content).unsynced.forgive_exited(&file)?;
         Ok(Arc::new(OpenFile {
             number,
@@ -263,10 +313,14 @@ impl DiskState {
         }))
     }
 
-    fn register_handle<T>(&self, table: &Mutex<HashMap<u64, T>>, open: T) -> FileHandle {
-        let handle = self.handles.fetch_add(1, Ordering::Relaxed);
-        table.lock().insert(handle, open);
-        FileHandle(handle)
+    fn new_handle(&self) -> FileHandle {
+        FileHandle(self.handles.fetch_add(1, Ordering::Relaxed))
+    }
+
+    fn register_handle(&self, open: Arc<OpenFile>) -> FileHandle {
+        let handle = self.new_handle();
+        self.open.lock().insert(handle.0, open);
+        handle
     }
 
     fn handle(&self, handle: FileHandle) -> io::Result<Arc<OpenFile>> {
@@ -298,21 +352,19 @@ impl DiskState {
         }
     }
 
-    /// Creates a file with `make` unless the disk is full, and assigns it to `owner`.
+    /// Creates a file with `make` unless the disk is full.
     fn make<T>(
         &self,
         dir: INodeNo,
         name: &OsStr,
-        owner: Owner,
+        ownership: Ownership,
         make: impl FnOnce(&Path) -> io::Result<T>,
     ) -> io::Result<(FileAttr, T)> {
         self.check_space()?;
-        let path = self.entry(dir, name)?;
-        let created = make(path.as_ref())?;
-        let found = fs::symlink_metadata(&path)?;
-        if (found.uid(), found.gid()) != (owner.uid, owner.gid) {
-            lchown(&path, Some(owner.uid), Some(owner.gid))?;
-        }
+        let directory = self.path(dir.0)?;
+        let path = directory.path.join(name);
+        let created = make(&path)?;
+        ownership.apply(&Inode::open(&path)?, &directory.path)?;
         let found = self.lookup_entry(dir, name)?;
         self.record_creation((dir, name), &found);
         Ok((found, created))
@@ -322,26 +374,49 @@ impl DiskState {
         &self,
         dir: INodeNo,
         name: &OsStr,
-        owner: Owner,
+        ownership: Ownership,
         options: &OpenOptions,
     ) -> io::Result<(FileAttr, FileHandle)> {
-        let (found, file) = self.make(dir, name, owner, |path| options.open(path))?;
-        Ok((
-            found,
-            self.register_handle(&self.open, self.opened(found.ino.0, file)?),
-        ))
+        let (found, file) = self.make(dir, name, ownership, |path| options.open(path))?;
+        Ok((found, self.register_handle(self.opened(found.ino.0, file)?)))
+    }
+
+    /// Executes an `open` with `O_TMPFILE`. A power loss leaves nothing of such a file until it is linked.
+    fn create_temporary(
+        &self,
+        dir: INodeNo,
+        ownership: Ownership,
+    ) -> io::Result<(FileAttr, FileHandle)> {
+        self.check_space()?;
+        let directory = self.path(dir.0)?;
+        let mut options = options(OpenFlags(libc::O_RDWR));
+        options
+            .custom_flags(libc::O_TMPFILE)
+            .mode(ownership.mode.unwrap_or(0));
+        let file = self.note_unsupported(
+            Call::optional("open(O_TMPFILE)"),
+            dir.0,
+            options.open(&directory),
+        )?;
+        let inode = Inode::from(file.try_clone()?);
+        ownership.apply(&inode, &directory.path)?;
+        let number = self.tree.lock().add_temporary(inode);
+        let found = attributes(number, &file.metadata()?)?;
+        Ok((found, self.register_handle(self.opened(number, file)?)))
     }
 
     fn open(&self, number: u64, flags: OpenFlags, caller: u32) -> io::Result<FileHandle> {
         let file = match self.path(number).ok() {
             Some(path) => options(flags).open(path)?,
-            None => self.clone_open_file(number)?,
+            None => options(flags)
+                .custom_flags(0)
+                .open(self.inode(number)?.path())?,
         };
         let open = self.opened(number, file)?;
         if flags.acc_mode() == OpenAccMode::O_RDONLY && open.content.lock().unsynced.has_failed() {
             *open.reader.lock() = Process::from_thread(caller);
         }
-        Ok(self.register_handle(&self.open, open))
+        Ok(self.register_handle(open))
     }
 
     /// Called while a program closes a descriptor. The handle is released later.
@@ -370,60 +445,9 @@ impl DiskState {
         data.truncate(filled);
         Ok((delay, data))
     }
-
-    fn list(&self, dir: INodeNo) -> io::Result<FileHandle> {
-        let mut entries = vec![
-            (dir.0, FileType::Directory, ".".into()),
-            (dir.0, FileType::Directory, "..".into()),
-        ];
-        let path = self.path(dir.0)?;
-        for entry in fs::read_dir(&path)? {
-            let entry = entry?;
-            let name = entry.file_name();
-            let kind = FileType::from_std(entry.file_type()?).unwrap_or(FileType::RegularFile);
-            let found = fs::symlink_metadata(entry.path());
-            // The entry may have been removed already.
-            let Ok(found) = found else { continue };
-            let number = self.tree.lock().found(dir.0, &name, found.ino());
-            entries.push((number, kind, name));
-        }
-        Ok(self.register_handle(&self.listings, entries))
-    }
-
-    /// Sets the mode, owner and timestamps of a file.
-    fn change(
-        &self,
-        number: u64,
-        mode: Option<u32>,
-        owner: (Option<u32>, Option<u32>),
-        times: (Option<TimeOrNow>, Option<TimeOrNow>),
-    ) -> io::Result<()> {
-        let path = self.path(number)?;
-        if owner != (None, None) {
-            lchown(&path, owner.0, owner.1)?;
-        }
-        if let Some(mode) = mode {
-            fs::set_permissions(&path, Permissions::from_mode(mode & 0o7777))?;
-        }
-        if times.0.is_some() || times.1.is_some() {
-            let to_system_time = |time| match time {
-                TimeOrNow::SpecificTime(time) => time,
-                TimeOrNow::Now => SystemTime::now(),
-            };
-            let mut set = FileTimes::new();
-            if let Some(time) = times.0 {
-                set = set.set_accessed(to_system_time(time));
-            }
-            if let Some(time) = times.1 {
-                set = set.set_modified(to_system_time(time));
-            }
-            File::open(&path)?.set_times(set)?;
-        }
-        Ok(())
-    }
 }
 
-fn writable(path: Pinned<'_>) -> io::Result<File> {
+fn writable(path: impl AsRef<Path>) -> io::Result<File> {
     OpenOptions::new().read(true).write(true).open(path)
 }
 
@@ -476,8 +500,8 @@ mod tests {
             });
             while !renaming.is_finished() {
                 let _ = disk.lookup_entry(root, a);
-                disk.listings.lock().clear();
-                disk.list(root).unwrap();
+                disk.list(root, FileHandle(0), 0, |_, _, _, _| false)
+                    .unwrap();
                 assert_eq!(disk.attributes(file.0).unwrap().size, 4);
             }
         });

@@ -2,6 +2,7 @@
 
 use crate::activity::Role;
 use crate::blocks::Blocks;
+use crate::inode::Inode;
 use crate::unsynced::Unsynced;
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -22,8 +23,10 @@ pub struct FileState {
     pub blocks: Blocks,
     /// Set at the first write.
     pub role: Option<Role>,
-    /// Sequence number of the first name operation after the last change of its content.
+    /// Sequence number of the first name operation after the last change of its content, mode, owner or times.
     pub written_at: u64,
+    /// Bytes of extended attributes that were set since the last sync. They count as data once they are synced.
+    pub unsynced_xattr_bytes: u64,
 }
 
 pub struct Tree {
@@ -41,6 +44,10 @@ struct File {
     names: Vec<(u64, OsString)>,
     inode: u64,
     content: Content,
+    /// Keeps a file without a name reachable for as long as the kernel knows it.
+    orphan: Option<Inode>,
+    /// Whether it comes from `O_TMPFILE` and has never had a name.
+    is_temporary: bool,
 }
 
 impl Tree {
@@ -65,6 +72,56 @@ impl Tree {
             self.give_name(number, (dir, name));
         }
         number
+    }
+
+    /// Adds a file from `O_TMPFILE`, and returns its number.
+    pub fn add_temporary(&mut self, inode: Inode) -> u64 {
+        let state = FileState {
+            role: Some(Role::Temporary(0)),
+            ..FileState::default()
+        };
+        let file = File {
+            content: Arc::new(Mutex::new(state)),
+            orphan: Some(inode),
+            is_temporary: true,
+            ..File::default()
+        };
+        self.files.insert(self.next, file);
+        self.next += 1;
+        self.next - 1
+    }
+
+    pub fn is_temporary(&self, number: u64) -> bool {
+        self.files
+            .get(&number)
+            .is_some_and(|file| file.is_temporary)
+    }
+
+    /// Records a new name of a file, which may be its first.
+    pub fn linked(&mut self, number: u64, (dir, name): (u64, &OsStr), inode: u64) {
+        self.numbers.insert(inode, number);
+        self.found(dir, name, inode);
+    }
+
+    /// Keeps the backing file of a file that has just lost a name, if that was its last.
+    pub fn keep_orphan(&mut self, number: u64, inode: Inode) {
+        if let Some(file) = self
+            .files
+            .get_mut(&number)
+            .filter(|file| file.names.is_empty())
+        {
+            file.orphan = Some(inode);
+        }
+    }
+
+    pub fn orphan(&self, number: u64) -> Option<Inode> {
+        self.files.get(&number)?.orphan.clone()
+    }
+
+    /// Returns the directory that contains a directory. The root is its own parent.
+    pub fn parent(&self, dir: u64) -> u64 {
+        let name = self.files.get(&dir).and_then(|file| file.names.first());
+        name.map_or(dir, |(parent, _)| *parent)
     }
 
     /// Records that a name was removed.
@@ -113,6 +170,7 @@ impl Tree {
         self.names.insert((dir, name.to_owned()), number);
         let file = self.files.entry(number).or_default();
         file.names.push((dir, name.to_owned()));
+        (file.orphan, file.is_temporary) = (None, false);
     }
 
     /// Records that the kernel has forgotten this number, and will not use it again without a new lookup.

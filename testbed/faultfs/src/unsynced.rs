@@ -191,20 +191,30 @@ impl Unsynced {
         Ok(())
     }
 
-    /// Returns what undoes a change to the length `len`. Fails if that removes more than `max_bytes` durable bytes.
-    pub fn resize(&mut self, file: &File, len: u64, max_bytes: u64) -> io::Result<Resize> {
+    /// Records that whole blocks become a hole, and must be called before that. The hole survives a power loss unless its
+    /// [`Resize`] is undone.
+    pub fn before_punch(&mut self, blocks: Range<u64>) {
+        self.split(blocks.start);
+        self.split(blocks.end);
+        self.extents.retain(|start, _| !blocks.contains(start));
+    }
+
+    /// Returns what undoes a change of length or a hole that removes this range. Fails if the range has more than `max_bytes`
+    /// durable bytes.
+    pub fn resize(&mut self, file: &File, range: Range<u64>, max_bytes: u64) -> io::Result<Resize> {
         let pending = self.pending(file)?;
         let (disk_len, fate) = (pending.disk_len, Arc::clone(&pending.fate));
-        let removed = disk_len.saturating_sub(len);
+        let removed = range.end.min(disk_len).saturating_sub(range.start);
         if removed > max_bytes {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
         let mut current = vec![0; removed as usize];
-        file.read_exact_at(&mut current, len)?;
+        file.read_exact_at(&mut current, range.start)?;
         Ok(Resize {
             disk_len,
             visible_len: file.metadata()?.len(),
-            tail: self.disk_content(len, &current),
+            removed: self.disk_content(range.start, &current),
+            offset: range.start,
             fate,
         })
     }

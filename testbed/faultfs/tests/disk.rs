@@ -1,7 +1,13 @@
 //! Tests the disk as programs see it, in a private mount namespace.
 
+#[path = "disk/calls.rs"]
+mod calls;
 #[path = "disk/kernel/mod.rs"]
 mod kernel;
+#[path = "disk/limitations.rs"]
+mod limitations;
+#[path = "disk/metadata.rs"]
+mod metadata;
 #[path = "disk/model.rs"]
 mod model;
 #[path = "disk/names.rs"]

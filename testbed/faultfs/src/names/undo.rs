@@ -4,6 +4,8 @@
 //! but the store could notice it, and it would outlive a harness that is killed.
 
 use super::{Change, Entry, NameOperation};
+use crate::inode::Inode;
+use crate::sparse;
 use crate::tree::{Content, Tree};
 use nix::fcntl::{AT_FDCWD, AtFlags};
 use nix::sys::stat::{Mode, SFlag, mknod};
@@ -11,23 +13,22 @@ use nix::unistd::linkat;
 use rustix::fs::{RenameFlags, renameat_with};
 use std::collections::HashMap;
 use std::fs::{self, File, Metadata, OpenOptions};
-use std::io::{self, Seek};
+use std::io;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{MetadataExt, lchown, symlink};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 /// A file or directory that has lost a name.
 #[derive(Clone)]
 pub struct Removed {
     pub number: u64,
-    metadata: Metadata,
+    inode: Inode,
     body: Body,
 }
 
 #[derive(Clone)]
 enum Body {
-    Regular(Arc<File>, Content),
+    Regular(Content),
     Directory,
     Symlink(PathBuf),
     /// A socket, a pipe or a device.
@@ -37,10 +38,11 @@ enum Body {
 impl Removed {
     /// Retains the file at `path`, which is about to lose that name.
     pub fn retain(path: &Path, number: u64, content: Content) -> io::Result<Self> {
-        let metadata = fs::symlink_metadata(path)?;
+        let mut inode = Inode::open(path)?;
+        let metadata = inode.metadata()?;
         let body = if metadata.is_file() {
-            let file = OpenOptions::new().read(true).write(true).open(path)?;
-            Body::Regular(Arc::new(file), content)
+            inode = OpenOptions::new().read(true).write(true).open(path)?.into();
+            Body::Regular(content)
         } else if metadata.is_dir() {
             Body::Directory
         } else if metadata.is_symlink() {
@@ -50,7 +52,7 @@ impl Removed {
         };
         Ok(Self {
             number,
-            metadata,
+            inode,
             body,
         })
     }
@@ -58,7 +60,7 @@ impl Removed {
     /// Returns the descriptor and the state of a regular file.
     pub fn regular(&self) -> Option<(&File, &Content)> {
         match &self.body {
-            Body::Regular(file, content) => Some((file, content)),
+            Body::Regular(content) => Some((&self.inode.0, content)),
             _ => None,
         }
     }
@@ -67,10 +69,12 @@ impl Removed {
 /// Undoes operations, which are given oldest first. Returns the entries that the kernel must look up again.
 pub fn undo(root: &Path, tree: &mut Tree, lost: &[NameOperation]) -> io::Result<Vec<Entry>> {
     let changes = lost.iter().rev().map(|operation| &operation.change);
-    // Lengths come first, so that a file has its content when it is copied back.
+    // Changes of the files themselves come first, so that a file has its content when it is copied back.
     for change in changes.clone() {
-        if let Change::Resize(file, resize) = change {
-            resize.undo(file)?;
+        match change {
+            Change::Resize(file, resize) => resize.undo(file)?,
+            Change::Xattr(file, name, old) => file.restore_xattr(name, old.as_deref())?,
+            _ => {}
         }
     }
     let mut undoer = Undoer {
@@ -111,6 +115,10 @@ impl Undoer<'_> {
             Change::Remove(entry, removed) => self.restore(&self.locate(entry)?, removed)?,
             Change::Rename { from, to, replaced } => {
                 let (from, to) = (self.locate(from)?, self.locate(to)?);
+                // `RENAME_WHITEOUT` has left a device there.
+                if from.path.symlink_metadata().is_ok() {
+                    self.remove(&from)?;
+                }
                 fs::rename(&to.path, &from.path)?;
                 self.tree.renamed(to.key(), from.key());
                 if let Some(replaced) = replaced {
@@ -123,7 +131,7 @@ impl Undoer<'_> {
                 renameat_with(AT_FDCWD, &one.path, AT_FDCWD, &other.path, flags)?;
                 self.tree.exchanged(one.key(), other.key());
             }
-            Change::Resize(..) => {}
+            Change::Resize(..) | Change::Xattr(..) => {}
         }
         Ok(())
     }
@@ -155,9 +163,9 @@ impl Undoer<'_> {
     }
 
     fn restore(&mut self, at: &Located, removed: &Removed) -> io::Result<()> {
-        let (path, old) = (&at.path, &removed.metadata);
+        let (path, old) = (&at.path, &removed.inode.metadata()?);
         match &removed.body {
-            Body::Regular(file, _) => self.restore_file(path, file, old)?,
+            Body::Regular(_) => self.restore_file(path, &removed.inode.0, old)?,
             Body::Directory => fs::create_dir(path)?,
             Body::Symlink(target) => symlink(target, path)?,
             Body::Special => {
@@ -169,6 +177,7 @@ impl Undoer<'_> {
         if !old.is_symlink() {
             fs::set_permissions(path, old.permissions())?;
         }
+        removed.inode.copy_xattrs_to(&Inode::open(path)?)?;
         let (parent, name) = at.key();
         let number = (self.tree).found(parent, name, fs::symlink_metadata(path)?.ino());
         if old.is_dir() {
@@ -178,15 +187,14 @@ impl Undoer<'_> {
     }
 
     fn restore_file(&mut self, path: &Path, file: &File, old: &Metadata) -> io::Result<()> {
-        let mut source = self.copies.get(&old.ino()).unwrap_or(file);
+        let source = self.copies.get(&old.ino()).unwrap_or(file);
         if source.metadata()?.nlink() > 0 {
             let open = PathBuf::from(format!("/proc/self/fd/{}", source.as_raw_fd()));
             let flags = AtFlags::AT_SYMLINK_FOLLOW;
             return Ok(linkat(AT_FDCWD, &open, AT_FDCWD, path, flags)?);
         }
-        let mut copy = File::create_new(path)?;
-        source.rewind()?;
-        io::copy(&mut source, &mut copy)?;
+        let copy = File::create_new(path)?;
+        sparse::copy(source, &copy)?;
         copy.set_modified(old.modified()?)?;
         self.copies.insert(old.ino(), copy);
         Ok(())

@@ -131,7 +131,11 @@ impl Trace {
         if side == Side::Before {
             return;
         }
-        if let OperationKind::Rename | OperationKind::Unlink | OperationKind::Rmdir = kind {
+        if let OperationKind::Rename
+        | OperationKind::Link
+        | OperationKind::Unlink
+        | OperationKind::Rmdir = kind
+        {
             self.forget_labels();
         }
         // Between two name operations, only the last write and the last sync of each file are kept. Otherwise the appends to a

@@ -7,7 +7,6 @@ use crate::points::OperationKind;
 use crate::process::Process;
 use crate::tree::FileState;
 use fuser::{FileHandle, INodeNo};
-use nix::fcntl::{FallocateFlags, fallocate};
 use nix::libc;
 use std::io;
 use std::ops::Range;
@@ -67,7 +66,7 @@ impl DiskState {
     }
 
     /// Records which name operations precede a change of a file, and returns the sequence number of the next one.
-    fn record_change(&self, state: &mut FileState) -> u64 {
+    pub(super) fn record_change(&self, state: &mut FileState) -> u64 {
         state.written_at = self.next_sequence.load(Ordering::Relaxed);
         state.written_at
     }
@@ -135,6 +134,7 @@ impl DiskState {
         if let Some(role) = &mut state.role {
             self.activity.lock().count_as_data(role);
         }
+        self.count_xattrs(&mut state);
         state.unsynced.forgive_exited(file)?;
         let delay = self.access().inspect_err(|_| {
             // The data stays dirty if a retry by the caller could not be recognized.
@@ -166,8 +166,18 @@ impl DiskState {
 
     pub(super) fn sync_directory(&self, directory: INodeNo) -> io::Result<Duration> {
         let delay = self.access()?;
-        self.with_journal(|journal| journal.directory_synced(directory.0));
+        let content = self.content(directory.0)?;
+        let mut state = content.lock();
+        self.count_xattrs(&mut state);
+        self.with_journal(|journal| {
+            journal.data_saved(state.written_at);
+            journal.directory_synced(directory.0);
+        });
         Ok(delay)
+    }
+
+    fn count_xattrs(&self, state: &mut FileState) {
+        self.activity.lock().data_bytes += std::mem::take(&mut state.unsynced_xattr_bytes);
     }
 
     /// Performs the sync that makes an operation on these files durable, although the store has not asked for it.
@@ -206,7 +216,7 @@ impl DiskState {
     ) -> io::Result<()> {
         let open = match handle {
             Some(handle) => self.handle(handle)?,
-            None => self.opened(number, writable(self.path(number)?)?)?,
+            None => self.opened(number, writable(self.inode(number)?.path())?)?,
         };
         let mut state = self.state(&open.content);
         let old_len = open.file.metadata()?.len();
@@ -215,53 +225,11 @@ impl DiskState {
             state.blocks.truncate(len);
         }
         if len != old_len {
-            self.before_resize(OperationKind::Truncate, &open, &mut state, len)?;
+            self.record_resize(OperationKind::Truncate, &open, &mut state, len..u64::MAX);
+            state.unsynced.before_resize(&open.file, len)?;
         }
         self.record_change(&mut state);
         open.file.set_len(len)
-    }
-
-    /// Executes an `fallocate`.
-    pub(super) fn reserve(
-        &self,
-        handle: FileHandle,
-        offset: u64,
-        bytes: u64,
-        mode: i32,
-    ) -> io::Result<()> {
-        let mode = FallocateFlags::from_bits_truncate(mode);
-        if !(mode - FallocateFlags::FALLOC_FL_KEEP_SIZE).is_empty() {
-            // Programs then fall back to ordinary writes.
-            return Err(io::Error::from_raw_os_error(libc::EOPNOTSUPP));
-        }
-        let open = self.handle(handle)?;
-        let mut state = self.state(&open.content);
-        let (old_len, end) = (open.file.metadata()?.len(), offset + bytes);
-        state.blocks.before_change(old_len);
-        if state.blocks.allocated_prefix(offset..end) < bytes {
-            self.check_space()?;
-        }
-        // The real disk may refuse, so the length changes only after it has reserved the space.
-        let keep_size = FallocateFlags::FALLOC_FL_KEEP_SIZE;
-        fallocate(&open.file, keep_size, offset as i64, bytes as i64)?;
-        state.blocks.allocate(offset..end);
-        if mode.is_empty() && end > old_len {
-            self.before_resize(OperationKind::Fallocate, &open, &mut state, end)?;
-            open.file.set_len(end)?;
-        }
-        self.record_change(&mut state);
-        Ok(())
-    }
-
-    fn before_resize(
-        &self,
-        kind: OperationKind,
-        open: &OpenFile,
-        state: &mut FileState,
-        len: u64,
-    ) -> io::Result<()> {
-        self.record_resize(kind, open, state, len);
-        state.unsynced.before_resize(&open.file, len)
     }
 }
 

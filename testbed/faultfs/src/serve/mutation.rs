@@ -14,6 +14,9 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
+/// Stands for the path of a file from `O_TMPFILE` that has no name yet.
+const TEMPORARY_PATH: &str = "(tmpfile)";
+
 /// A file as a request refers to it.
 #[derive(Clone, Copy)]
 pub enum Subject<'a> {
@@ -37,7 +40,11 @@ pub struct Mutation<'a> {
 impl DiskState {
     fn relative_path(&self, subject: Subject<'_>) -> Option<PathBuf> {
         let path = match subject {
-            Subject::File(file) => self.tree.lock().path(file.0)?,
+            Subject::File(file) => {
+                let tree = self.tree.lock();
+                let temporary = || tree.is_temporary(file.0).then(|| TEMPORARY_PATH.into());
+                tree.path(file.0).or_else(temporary)?
+            }
             Subject::Entry(directory, name) => self.tree.lock().path(directory.0)?.join(name),
         };
         let is_probe = (path.as_os_str().as_bytes()).starts_with(PROBE_PREFIX.as_bytes());

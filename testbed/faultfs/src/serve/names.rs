@@ -2,13 +2,18 @@
 
 use super::mutation::Subject;
 use super::{DiskState, OpenFile};
+use crate::inode::Inode;
 use crate::names::undo::Removed;
-use crate::names::{Change, Entry, Filesystem, Journal, MAX_TAIL_BYTES, NameOperation};
+use crate::names::{Change, Entry, Filesystem, Journal, MAX_REMOVED_BYTES, NameOperation};
 use crate::points::OperationKind;
+use crate::refusals::Call;
 use crate::tree::FileState;
 use fuser::{FileAttr, FileType, INodeNo, RenameFlags};
-use rustix::fs::{CWD, RenameFlags as Flags, renameat_with};
+use nix::libc;
+use rustix::fs::{AtFlags, CWD, RenameFlags as Flags, linkat, renameat_with};
 use std::ffi::OsStr;
+use std::ops::Range;
+use std::os::unix::fs::MetadataExt;
 use std::sync::atomic::Ordering;
 use std::{fs, io};
 
@@ -45,8 +50,15 @@ impl DiskState {
         Some(self.operation(kind, subjects)?.to_string())
     }
 
+    /// Describes a change of a file itself. An unlinked file may be restored by a power loss, so it is journaled too.
+    pub(super) fn describe_change(&self, kind: OperationKind, file: Subject<'_>) -> Option<String> {
+        self.filesystem()?;
+        let description = self.describe(kind, &[file]);
+        Some(description.unwrap_or_else(|| format!("{} a removed file", kind.name())))
+    }
+
     /// Journals an operation. One that cannot be undone is made durable, together with all earlier ones.
-    fn record(&self, operation: io::Result<NameOperation>) {
+    pub(super) fn record(&self, operation: io::Result<NameOperation>) {
         self.with_journal(|journal| match operation {
             Ok(operation) => {
                 let sequence = self.next_sequence.fetch_add(1, Ordering::Relaxed);
@@ -72,17 +84,17 @@ impl DiskState {
             FileType::Directory => OperationKind::Mkdir,
             _ => OperationKind::Create,
         };
-        self.record_addition(kind, &[subject(name)], name, created);
+        self.record_addition(kind, self.describe(kind, &[subject(name)]), name, created);
     }
 
     fn record_addition(
         &self,
         kind: OperationKind,
-        subjects: &[Subject<'_>],
+        description: Option<String>,
         name: Name<'_>,
         file: &FileAttr,
     ) {
-        if let Some(description) = self.describe(kind, subjects) {
+        if let Some(description) = description {
             self.record(Ok(NameOperation {
                 description,
                 kind,
@@ -93,21 +105,21 @@ impl DiskState {
         }
     }
 
-    /// Journals that a file is about to get the length `len`.
+    /// Journals that a file is about to change its length or get a hole, and to lose the bytes in `removed`.
     pub(super) fn record_resize(
         &self,
         kind: OperationKind,
         open: &OpenFile,
         state: &mut FileState,
-        len: u64,
+        removed: Range<u64>,
     ) {
-        if self.filesystem().is_none() {
+        let Some(description) = self.describe_change(kind, Subject::File(INodeNo(open.number)))
+        else {
             return;
-        }
-        // An unlinked file may be restored by a power loss, so it is journaled too.
-        let description = (self.describe(kind, &[Subject::File(INodeNo(open.number))]))
-            .unwrap_or_else(|| "truncate a removed file".into());
-        let resize = state.unsynced.resize(&open.file, len, MAX_TAIL_BYTES);
+        };
+        let resize = state
+            .unsynced
+            .resize(&open.file, removed, MAX_REMOVED_BYTES);
         self.record(resize.and_then(|resize| {
             Ok(NameOperation {
                 description,
@@ -120,14 +132,30 @@ impl DiskState {
     }
 
     pub(super) fn link(&self, file: INodeNo, to: Name<'_>) -> io::Result<FileAttr> {
-        fs::hard_link(self.path(file.0)?, self.entry(to.0, to.1)?)?;
+        let description = self.describe(OperationKind::Link, &[Subject::File(file), subject(to)]);
+        let (source, path) = (self.inode(file.0)?, self.entry(to.0, to.1)?);
+        // A listing must not find the new name before the tree knows which file it is.
+        let mut tree = self.tree.lock();
+        // For a sync, the first link of a temporary file is its creation.
+        let kind = if tree.is_temporary(file.0) {
+            OperationKind::Create
+        } else {
+            OperationKind::Link
+        };
+        linkat(
+            CWD,
+            source.path(),
+            CWD,
+            path.as_ref(),
+            AtFlags::SYMLINK_FOLLOW,
+        )?;
+        tree.linked(file.0, (to.0.0, to.1), source.metadata()?.ino());
+        drop((tree, path));
+        if let Some(role) = &mut self.content(file.0)?.lock().role {
+            self.activity.lock().record_link(role);
+        }
         let found = self.lookup_entry(to.0, to.1)?;
-        self.record_addition(
-            OperationKind::Link,
-            &[Subject::File(file), subject(to)],
-            to,
-            &found,
-        );
+        self.record_addition(kind, description, to, &found);
         Ok(found)
     }
 
@@ -147,16 +175,27 @@ impl DiskState {
 
         let mut tree = self.tree.lock();
         let moved = tree.named(source);
+        let displaced =
+            (tree.named(target)).and_then(|number| Some((number, Inode::open(&new).ok()?)));
         if flags.is_empty() {
             fs::rename(&old, &new)?;
         } else {
             let flags = Flags::from_bits_truncate(flags.bits());
-            renameat_with(CWD, &old, CWD, &new, flags)?;
+            let renamed = renameat_with(CWD, &old, CWD, &new, flags);
+            // The kernel has checked the arguments, so the backing file system lacks the flag.
+            if renamed == Err(rustix::io::Errno::INVAL) {
+                drop(tree);
+                return Err(self.refuse(Call::optional("renameat2"), source.0, libc::EINVAL));
+            }
+            renamed?;
         }
         if is_exchange {
             tree.exchanged(source, target);
         } else {
             tree.renamed(source, target);
+        }
+        if let Some((number, inode)) = displaced {
+            tree.keep_orphan(number, inode);
         }
         drop(tree);
 
@@ -188,12 +227,19 @@ impl DiskState {
         let description = self.describe(kind, &[subject(name)]);
         let journaled = description.map(|description| (description, self.retain(name)));
         let is_directory = kind == OperationKind::Rmdir;
+        let inode = Inode::open(&path);
         if is_directory {
             fs::remove_dir(path)?;
         } else {
             fs::remove_file(path)?;
         }
-        self.tree.lock().removed(name.0.0, name.1);
+        let mut tree = self.tree.lock();
+        let number = tree.named((name.0.0, name.1));
+        tree.removed(name.0.0, name.1);
+        if let (Some(number), Ok(inode)) = (number, inode) {
+            tree.keep_orphan(number, inode);
+        }
+        drop(tree);
         if let Some((description, removed)) = journaled {
             self.record(removed.and_then(|removed| {
                 let removed = removed.ok_or(io::ErrorKind::NotFound)?;

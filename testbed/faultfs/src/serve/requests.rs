@@ -1,23 +1,27 @@
 //! Translates the kernel's FUSE requests into file operations, and sends the replies.
 
+use super::metadata::{Ownership, drop_privileges};
 use super::mutation::Mutation;
 use super::mutation::Subject::{Entry, File};
 use super::{DiskState, options};
 use crate::DiskFault;
 use crate::points::OperationKind as Kind;
 use fuser::{
-    Errno, FileAttr, FileHandle, Filesystem, FopenFlags, Generation, INodeNo, LockOwner, OpenFlags,
-    Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry,
-    ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags,
+    Errno, FileAttr, FileHandle, Filesystem, FopenFlags, Generation, INodeNo, InitFlags,
+    IoctlFlags, KernelConfig, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate,
+    ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyLseek, ReplyOpen,
+    ReplyStatfs, ReplyStatx, ReplyWrite, ReplyXattr, Request, StatxAttr, StatxMask, TimeOrNow,
+    WriteFlags,
 };
 use nix::libc;
 use nix::sys::stat::{Mode, SFlag, mknod};
+use rustix::fs::XattrFlags;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, symlink};
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use std::{fs, io, thread};
 
 /// How long the kernel may cache entries and attributes. Only this crate changes the backing files, and it invalidates
@@ -50,15 +54,33 @@ impl Server {
         &self,
         mutation: Mutation<'_>,
         (parent, name): (INodeNo, &OsStr),
-        owner: Owner,
+        ownership: Ownership,
         reply: ReplyEntry,
         make: impl FnOnce(&Path) -> io::Result<()> + Send + 'static,
     ) {
         let name = name.to_owned();
         self.mutate(
             mutation,
-            move |disk, _| disk.make(parent, &name, owner, make),
+            move |disk, _| disk.make(parent, &name, ownership, make),
             |_, created| entry(reply, created.map(|(found, ())| found)),
+        );
+    }
+
+    /// Sets an extended attribute, or removes it if `value` is `None`.
+    fn change_xattr(
+        &self,
+        request: &Request,
+        (file, name): (INodeNo, &OsStr),
+        value: Option<&[u8]>,
+        flags: XattrFlags,
+        reply: ReplyEmpty,
+    ) {
+        let mutation = Mutation::new(self, request, Kind::Xattr, &[File(file)]);
+        let (name, value) = (name.to_owned(), value.map(<[u8]>::to_vec));
+        self.mutate(
+            mutation,
+            move |disk, _| disk.set_xattr(file.0, &name, value.as_deref(), flags),
+            |_, outcome| empty(reply, outcome),
         );
     }
 
@@ -91,17 +113,88 @@ fn attr(reply: ReplyAttr, found: io::Result<FileAttr>) {
     }
 }
 
+fn created(reply: ReplyCreate, file: io::Result<(FileAttr, FileHandle)>) {
+    match file {
+        Ok((found, handle)) => reply.created(
+            &CACHE_TTL,
+            &found,
+            GENERATION,
+            handle,
+            FopenFlags::FOPEN_KEEP_CACHE,
+        ),
+        Err(error) => reply.error(error.into()),
+    }
+}
+
+/// A caller whose buffer has no capacity asks for the size.
+fn xattr(reply: ReplyXattr, capacity: u32, bytes: io::Result<Option<Vec<u8>>>) {
+    match bytes {
+        Ok(Some(bytes)) if capacity == 0 => reply.size(bytes.len() as u32),
+        Ok(Some(bytes)) if bytes.len() > capacity as usize => reply.error(Errno::ERANGE),
+        Ok(Some(bytes)) => reply.data(&bytes),
+        Ok(None) => reply.error(Errno::ENODATA),
+        Err(error) => reply.error(error.into()),
+    }
+}
+
+fn ownership(owner: Owner, mode: u32, umask: u32) -> Ownership {
+    let mode = Some(mode & !umask);
+    Ownership { owner, mode }
+}
+
+/// The kernel itself implements locks and `copy_file_range`, in terms of the other requests.
 impl Filesystem for Server {
+    fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
+        // Unless we clear the privileges of a changed file, the kernel requests an extended attribute before every write.
+        for capability in [
+            InitFlags::FUSE_HANDLE_KILLPRIV_V2,
+            InitFlags::FUSE_POSIX_ACL,
+        ] {
+            // An old kernel works without it.
+            let _ = config.add_capabilities(capability);
+        }
+        Ok(())
+    }
+
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         entry(reply, self.0.lookup_entry(parent, name));
     }
 
     fn forget(&self, _: &Request, ino: INodeNo, _: u64) {
-        self.0.tree.lock().forgotten(ino.0);
+        let mut links = self.0.followed_links.lock();
+        let mut tree = self.0.tree.lock();
+        tree.forgotten(ino.0);
+        if tree.content(ino.0).is_none() {
+            links.remove(&ino.0);
+        }
     }
 
     fn getattr(&self, _: &Request, ino: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
         attr(reply, self.0.attributes(ino.0));
+    }
+
+    fn statx(
+        &self,
+        _: &Request,
+        ino: INodeNo,
+        _: Option<FileHandle>,
+        _: u32,
+        _: StatxMask,
+        reply: ReplyStatx,
+    ) {
+        match self.0.attributes(ino.0) {
+            Ok(found) => {
+                let btime = Some(found.crtime).filter(|time| *time != UNIX_EPOCH);
+                reply.statx(
+                    &CACHE_TTL,
+                    &StatxAttr {
+                        btime,
+                        ..found.into()
+                    },
+                );
+            }
+            Err(error) => reply.error(error.into()),
+        }
     }
 
     fn setattr(
@@ -120,10 +213,13 @@ impl Filesystem for Server {
         _: Option<SystemTime>,
         _: Option<SystemTime>,
         _: Option<fuser::BsdFileFlags>,
-        _: bool,
+        drops_privileges: bool,
         reply: ReplyAttr,
     ) {
         let change = move |disk: &DiskState, _: &[u8]| {
+            if drops_privileges {
+                drop_privileges(&disk.inode(ino.0)?.0)?;
+            }
             if let Some(bytes) = size {
                 disk.resize(ino.0, fh, bytes)?;
             }
@@ -139,7 +235,39 @@ impl Filesystem for Server {
         self.mutate(mutation, change, |_, found| attr(reply, found));
     }
 
-    fn readlink(&self, _: &Request, ino: INodeNo, reply: ReplyData) {
+    fn setxattr(
+        &self,
+        request: &Request,
+        ino: INodeNo,
+        name: &OsStr,
+        value: &[u8],
+        flags: i32,
+        _: u32,
+        reply: ReplyEmpty,
+    ) {
+        let flags = XattrFlags::from_bits_retain(flags as u32);
+        self.change_xattr(request, (ino, name), Some(value), flags, reply);
+    }
+
+    fn removexattr(&self, request: &Request, ino: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        self.change_xattr(request, (ino, name), None, XattrFlags::empty(), reply);
+    }
+
+    fn getxattr(&self, _: &Request, ino: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {
+        xattr(
+            reply,
+            size,
+            self.0.inode(ino.0).and_then(|file| file.xattr(name)),
+        );
+    }
+
+    fn listxattr(&self, _: &Request, ino: INodeNo, size: u32, reply: ReplyXattr) {
+        let names = self.0.inode(ino.0).and_then(|file| file.xattr_names());
+        xattr(reply, size, names.map(Some));
+    }
+
+    fn readlink(&self, request: &Request, ino: INodeNo, reply: ReplyData) {
+        self.0.followed_links.lock().insert(ino.0, request.pid());
         match self.0.path(ino.0).and_then(fs::read_link) {
             Ok(target) => reply.data(target.as_os_str().as_bytes()),
             Err(error) => reply.error(error.into()),
@@ -158,10 +286,11 @@ impl Filesystem for Server {
         reply: ReplyEntry,
     ) {
         let kind = SFlag::from_bits_truncate(mode & libc::S_IFMT);
+        let ownership = ownership(owner, mode, umask);
         let mode = Mode::from_bits_truncate(mode & !umask);
         let make = move |path: &Path| Ok(mknod(path, kind, mode, rdev.into())?);
         let mutation = Mutation::new(self, request, Kind::Create, &[Entry(parent, name)]);
-        self.make(mutation, (parent, name), owner, reply, make);
+        self.make(mutation, (parent, name), ownership, reply, make);
     }
 
     fn mkdir(
@@ -176,7 +305,13 @@ impl Filesystem for Server {
     ) {
         let make = move |path: &Path| fs::DirBuilder::new().mode(mode & !umask).create(path);
         let mutation = Mutation::new(self, request, Kind::Mkdir, &[Entry(parent, name)]);
-        self.make(mutation, (parent, name), owner, reply, make);
+        self.make(
+            mutation,
+            (parent, name),
+            ownership(owner, mode, umask),
+            reply,
+            make,
+        );
     }
 
     fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
@@ -211,7 +346,13 @@ impl Filesystem for Server {
         let target = target.to_owned();
         let make = move |path: &Path| symlink(target, path);
         let mutation = Mutation::new(self, request, Kind::Create, &[Entry(parent, link_name)]);
-        self.make(mutation, (parent, link_name), owner, reply, make);
+        self.make(
+            mutation,
+            (parent, link_name),
+            Ownership { owner, mode: None },
+            reply,
+            make,
+        );
     }
 
     fn rename(
@@ -274,17 +415,28 @@ impl Filesystem for Server {
         options.create_new(flags & libc::O_EXCL != 0);
         let mutation = Mutation::new(self, request, Kind::Create, &[Entry(parent, name)]);
         let name = name.to_owned();
-        let create = move |disk: &DiskState, _: &[u8]| disk.create(parent, &name, owner, &options);
-        self.mutate(mutation, create, |_, created| match created {
-            Ok((found, handle)) => reply.created(
-                &CACHE_TTL,
-                &found,
-                GENERATION,
-                handle,
-                FopenFlags::FOPEN_KEEP_CACHE,
-            ),
-            Err(error) => reply.error(error.into()),
-        });
+        let ownership = ownership(owner, mode, umask);
+        let create =
+            move |disk: &DiskState, _: &[u8]| disk.create(parent, &name, ownership, &options);
+        self.mutate(mutation, create, |_, file| created(reply, file));
+    }
+
+    fn tmpfile(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        mode: u32,
+        umask: u32,
+        _: i32,
+        _: bool,
+        owner: Owner,
+        reply: ReplyCreate,
+    ) {
+        created(
+            reply,
+            self.0
+                .create_temporary(parent, ownership(owner, mode, umask)),
+        );
     }
 
     fn read(
@@ -322,6 +474,9 @@ impl Filesystem for Server {
         let caller = request.pid();
         let is_writeback = write_flags.contains(WriteFlags::FUSE_WRITE_CACHE);
         let write = move |disk: &DiskState, data: &[u8]| {
+            if write_flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
+                drop_privileges(&disk.handle(fh)?.file)?;
+            }
             let written = disk.write(fh, offset, data, is_writeback)?;
             disk.throttle.enqueue(written as usize);
             if flags.0 & libc::O_DSYNC == 0 {
@@ -381,31 +536,23 @@ impl Filesystem for Server {
         self.mutate(mutation.syncing(fh), sync, respond);
     }
 
-    fn opendir(&self, _: &Request, ino: INodeNo, _: OpenFlags, reply: ReplyOpen) {
-        match self.0.list(ino) {
-            Ok(handle) => reply.opened(handle, FopenFlags::empty()),
-            Err(error) => reply.error(error.into()),
-        }
+    fn opendir(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+        reply.opened(self.0.new_handle(), FopenFlags::empty());
     }
 
     fn readdir(
         &self,
         _: &Request,
-        _: INodeNo,
+        ino: INodeNo,
         fh: FileHandle,
         offset: u64,
         mut reply: ReplyDirectory,
     ) {
-        let listings = self.0.listings.lock();
-        let Some(entries) = listings.get(&fh.0) else {
-            return reply.error(Errno::EBADF);
-        };
-        for (i, (number, kind, name)) in entries.iter().enumerate().skip(offset as usize) {
-            if reply.add(INodeNo(*number), i as u64 + 1, *kind, name) {
-                break;
-            }
+        let add = |number, next, kind, name: &OsStr| reply.add(number, next, kind, name);
+        match self.0.list(ino, fh, offset, add) {
+            Ok(()) => reply.ok(),
+            Err(error) => reply.error(error.into()),
         }
-        reply.ok();
     }
 
     fn releasedir(&self, _: &Request, _: INodeNo, fh: FileHandle, _: OpenFlags, reply: ReplyEmpty) {
@@ -455,8 +602,49 @@ impl Filesystem for Server {
         let mutation = Mutation::new(self, request, Kind::Fallocate, &[File(ino)]);
         self.mutate(
             mutation,
-            move |disk, _| disk.reserve(fh, offset, length, mode),
+            move |disk, _| disk.fallocate(fh, offset..offset + length, mode),
             |_, outcome| empty(reply, outcome),
         );
+    }
+
+    fn lseek(
+        &self,
+        _: &Request,
+        ino: INodeNo,
+        fh: FileHandle,
+        offset: i64,
+        whence: i32,
+        reply: ReplyLseek,
+    ) {
+        let disk = Arc::clone(&self.0);
+        // Changes to mapped memory may have filled holes. Flushing them sends more requests, which need the FUSE threads.
+        thread::spawn(move || {
+            if disk.files_open_for_writing().contains(&ino.0)
+                && let Some(kernel) = disk.kernel.get()
+            {
+                let _ = kernel.inval_inode(ino, 0, 0);
+            }
+            match disk.seek(fh, offset, whence) {
+                Ok(found) => reply.offset(found),
+                Err(error) => reply.error(error.into()),
+            }
+        });
+    }
+
+    fn ioctl(
+        &self,
+        _: &Request,
+        ino: INodeNo,
+        _: FileHandle,
+        _: IoctlFlags,
+        request: u32,
+        input: &[u8],
+        output_bytes: u32,
+        reply: ReplyIoctl,
+    ) {
+        match self.0.ioctl(ino.0, request, input, output_bytes) {
+            Ok(output) => reply.ioctl(0, &output),
+            Err(error) => reply.error(error.into()),
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! Name operations at a power loss: examples, and random programs compared with the reference in `model`.
 
+use super::calls::xattr;
 use super::disk;
 use super::model::{Model, Snapshot};
 use faultfs::Filesystem;
@@ -14,14 +15,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// A seed with which the first power loss at `posix` keeps no unsynced operation.
-const LOSE_ALL: u64 = 1;
+pub const LOSE_ALL: u64 = 1;
 
-/// Reads all files below a directory.
+/// Reads all files below a directory. A file's extended attribute appears as another file, `NAME.xattr`.
 pub fn snapshot(root: &Path) -> Snapshot {
     let (mut files, mut directories) = (Snapshot::new(), vec![PathBuf::new()]);
     while let Some(directory) = directories.pop() {
         for entry in fs::read_dir(root.join(&directory)).unwrap() {
             let path = directory.join(entry.unwrap().file_name());
+            if let Some(value) = xattr(&root.join(&path)) {
+                files.insert(path.with_extension("xattr"), Some(value));
+            }
             if root.join(&path).is_dir() {
                 directories.push(path.clone());
                 files.insert(path, None);
@@ -88,6 +92,8 @@ fn removed_files_return_with_their_kinds_modes_and_links() {
         return;
     };
     let path = |name: &str| dir.path().join(name);
+    // A file with several names goes by the one that was looked up first.
+    assert!(path("dir/file").exists());
     let before = snapshot(dir.path());
     disk.set_filesystem(Filesystem::Posix, LOSE_ALL);
     fs::write(path("dir/file"), "unsynced").unwrap();

@@ -54,6 +54,10 @@ fn every_operation_that_changes_the_disk_is_a_point() {
     fallocate(&file, FallocateFlags::empty(), 0, 10).unwrap();
     file.write_all(&vec![1; 3 << 20]).unwrap();
     file.set_len(5).unwrap();
+    super::calls::set_xattr(&path("snap/17.tmp"), b"checksum");
+    let temporary = super::calls::temporary(dir.path(), b"new");
+    super::calls::link(&temporary, &path("manifest"));
+    temporary.sync_all().unwrap();
     fs::rename(path("snap/17.tmp"), path("snap/17.db")).unwrap();
     file.sync_all().unwrap();
     fs::hard_link(path("snap/17.db"), path("current")).unwrap();
@@ -68,6 +72,10 @@ fn every_operation_that_changes_the_disk_is_a_point() {
         "fallocate snap/*.tmp",
         "write snap/*.tmp",
         "truncate snap/*.tmp",
+        "xattr snap/*.tmp",
+        "write (tmpfile)",
+        "link (tmpfile) -> manifest",
+        "sync manifest",
         "rename snap/*.tmp -> snap/*.db",
         "sync snap/*.db",
         "link snap/*.db -> current",

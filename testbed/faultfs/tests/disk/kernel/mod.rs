@@ -5,7 +5,7 @@
 //! | no missed state | runs a sequence on the kernel with random writebacks and journal commits, and shuts the file system down. Some power loss of the model must leave the same files |
 //! | no invented state | runs a sequence on the model, and cuts its power. It then chooses the writebacks and the commit that should lead there. ext4 or xfs must leave the same files |
 
-mod real;
+pub mod real;
 mod sequence;
 
 use super::model::Snapshot;

@@ -62,7 +62,7 @@ impl RealDisk {
         self.dir.path().join("image")
     }
 
-    fn mount_point(&self) -> PathBuf {
+    pub fn mount_point(&self) -> PathBuf {
         self.dir.path().join("mount")
     }
 

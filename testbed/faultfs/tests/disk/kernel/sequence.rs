@@ -1,5 +1,6 @@
 //! Sequences of file operations. Each write fills one block with a byte of its own, so a state shows which writes survived.
 
+use super::super::calls::{self, PUNCH, ZERO};
 use nix::fcntl::{FallocateFlags, fallocate};
 use nix::libc;
 use rand::seq::IndexedRandom;
@@ -16,6 +17,8 @@ const NAMES: [Name; 4] = ["a", "b", "c", "sub/d"];
 /// The files that exist at first, with their lengths in blocks.
 const INITIAL: [(Name, u64); 2] = [("a", 2), ("b", 1)];
 const INITIAL_TAG: u8 = 255;
+/// The values of extended attributes are at least this, so that none is the byte of a write.
+const FIRST_XATTR: u8 = 100;
 /// Limits the number of states that a sequence can leave.
 const MAX_WRITES: u8 = 4;
 
@@ -31,6 +34,12 @@ pub enum Operation {
     SyncWrite(Name, u64, u8),
     Truncate(Name, u64),
     Fallocate(Name, u64),
+    /// `FALLOC_FL_PUNCH_HOLE` and `FALLOC_FL_ZERO_RANGE`, for one block.
+    Punch(Name, u64),
+    Zero(Name, u64),
+    SetXattr(Name, u8),
+    /// Writes one block to a file from `O_TMPFILE`, and links it.
+    Publish(Name, u8),
     Rename(Name, Name),
     Link(Name, Name),
     Unlink(Name),
@@ -64,7 +73,15 @@ impl Operation {
         };
         let write =
             |file: File, block, tag| file.write_all_at(&[tag; BLOCK as usize], block * BLOCK);
+        let clear = |name, mode, block| calls::allocate(&open(name, 0), mode, block * BLOCK, BLOCK);
         match *self {
+            Punch(name, block) => clear(name, PUNCH, block),
+            Zero(name, block) => clear(name, ZERO, block),
+            SetXattr(name, value) => return calls::set_xattr(&root.join(name), &[value]),
+            Publish(name, tag) => {
+                let file = calls::temporary(root, &[tag; BLOCK as usize]);
+                return calls::link(&file, &root.join(name));
+            }
             Create(name) => File::create_new(root.join(name)).map(drop),
             Write(name, block, tag) => write(open(name, 0), block, tag),
             SyncWrite(name, block, tag) => write(open(name, libc::O_DSYNC), block, tag),
@@ -86,9 +103,20 @@ impl Operation {
         .unwrap();
     }
 
+    /// Returns the block that it leaves dirty.
+    fn dirty_block(&self) -> Option<(Name, u64)> {
+        match *self {
+            Write(name, block, _) => Some((name, block)),
+            Publish(name, _) => Some((name, 0)),
+            _ => None,
+        }
+    }
+
     /// If it is a write, makes the kernel write its block to the disk, as background writeback does. This commits nothing.
     pub fn write_back(&self, root: &Path) {
-        let Write(name, block, _) = *self else { return };
+        let Some((name, block)) = self.dirty_block() else {
+            return;
+        };
         let file = File::open(root.join(name)).unwrap();
         let flags = libc::SYNC_FILE_RANGE_WAIT_BEFORE
             | libc::SYNC_FILE_RANGE_WRITE
@@ -109,23 +137,23 @@ impl Operation {
     /// Returns the byte that it writes.
     pub fn tag(&self) -> Option<u8> {
         match *self {
-            Write(.., tag) | SyncWrite(.., tag) => Some(tag),
+            Write(.., tag) | SyncWrite(.., tag) | Publish(_, tag) => Some(tag),
             _ => None,
         }
     }
 
     /// Returns whether the model counts it as a name operation.
     pub fn is_journaled(&self) -> bool {
-        matches!(
+        !matches!(
             self,
-            Create(_) | Truncate(..) | Fallocate(..) | Rename(..) | Link(..) | Unlink(_)
+            Write(..) | SyncWrite(..) | Fsync(_) | Fdatasync(_) | SyncDir(_)
         )
     }
 }
 
 /// Returns whether the operation at this index is a write to a file that is synced later.
 pub fn is_synced_later(sequence: &[Operation], at: usize) -> bool {
-    let Write(name, ..) = sequence[at] else {
+    let Some((name, _)) = sequence[at].dirty_block() else {
         return false;
     };
     let mut files = Files::new();
@@ -163,7 +191,11 @@ impl Files {
                 self.names.insert(name, self.lengths.len());
                 self.lengths.push(0);
             }
-            Write(name, block, _) | SyncWrite(name, block, _) => {
+            Publish(name, tag) => {
+                self.apply(&Create(name));
+                self.apply(&Write(name, 0, tag));
+            }
+            Write(name, block, _) | SyncWrite(name, block, _) | Zero(name, block) => {
                 let file = self.names[name];
                 self.lengths[file] = self.lengths[file].max(block + 1);
                 (self.dirty).extend(matches!(operation, Write(..)).then_some((file, block)));
@@ -180,14 +212,17 @@ impl Files {
             Fsync(name) | Fdatasync(name) => {
                 self.dirty.retain(|(file, _)| *file != self.names[name])
             }
-            SyncDir(_) => {}
+            SyncDir(_) | Punch(..) | SetXattr(..) => {}
         }
     }
 
     /// Returns whether the operation overwrites or removes a block that is not synced.
     fn replaces_unsynced(&self, operation: &Operation) -> bool {
         let (name, blocks) = match *operation {
-            Write(name, block, _) | SyncWrite(name, block, _) => (name, block..block + 1),
+            Write(name, block, _)
+            | SyncWrite(name, block, _)
+            | Punch(name, block)
+            | Zero(name, block) => (name, block..block + 1),
             Truncate(name, blocks) => (name, blocks..u64::MAX),
             _ => return false,
         };
@@ -206,8 +241,9 @@ pub fn random(seed: u64, replaces_unsynced: bool) -> Sequence {
         let file = files.names.get(name);
         let blocks = file.map_or(0, |file| files.lengths[*file]);
         let block = random.random_range(0..=blocks + 1);
-        let operation = match random.random_range(0..20) {
+        let operation = match random.random_range(0..25) {
             0..6 if file.is_none() => Create(name),
+            20..23 if file.is_none() && tag <= MAX_WRITES => Publish(name, tag),
             _ if file.is_none() => continue,
             0..6 if tag <= MAX_WRITES => Write(name, block, tag),
             6..8 if tag <= MAX_WRITES => SyncWrite(name, block, tag),
@@ -219,6 +255,9 @@ pub fn random(seed: u64, replaces_unsynced: bool) -> Sequence {
             16 => Fsync(name),
             17..19 => Fdatasync(name),
             19 => SyncDir([".", "sub"].choose(&mut random).unwrap()),
+            20..22 if block < blocks => Punch(name, block),
+            22 => Zero(name, block),
+            23..25 => SetXattr(name, FIRST_XATTR + sequence.len() as u8),
             _ => continue,
         };
         if replaces_unsynced || !files.replaces_unsynced(&operation) {
@@ -247,5 +286,24 @@ pub fn known() -> Vec<Sequence> {
         vec![Write("a", 1, 1), SyncWrite("a", 0, 2)],
         // An overwrite needs no metadata, so `fdatasync` commits nothing.
         vec![Rename("a", "c"), Write("b", 0, 1), Fdatasync("b")],
+        // A hole is journaled in order with a rename, and even `fdatasync` waits for it.
+        vec![Punch("a", 0), Rename("b", "c"), Zero("a", 2)],
+        vec![Rename("b", "c"), Punch("a", 1), Fdatasync("a")],
+        // Only `fsync` waits for an extended attribute.
+        vec![
+            SetXattr("a", 100),
+            Fsync("a"),
+            SetXattr("a", 101),
+            Fdatasync("a"),
+        ],
+        vec![
+            SetXattr("a", 100),
+            SyncDir("."),
+            SetXattr("a", 101),
+            Unlink("a"),
+        ],
+        // Linking a temporary file does not save its data.
+        vec![Publish("c", 1), SyncDir(".")],
+        vec![Publish("c", 1), Fdatasync("c")],
     ]
 }
