@@ -129,6 +129,18 @@ tuning:
   store-defaults-since: {"3.6": {snapshot.count: 10000}}
   checkpoint-files: "member/snap/*-{index|hex}.snap"
   backup-file: snapshot.db
+  # Without --mark-compacted, which discards the history. A start indexes every revision, so that would shorten it.
+  restore:
+    - command:
+        - sh
+        - -c
+        - '"$(command -v etcdutl || command -v etcdctl)" snapshot restore "$@" --data-dir="$0/new" && mv "$0/new/member" "$0" && rmdir "$0/new"'
+        - "{data}"
+        - "{backup}/snapshot.db"
+        - --name={node}
+        - --initial-advertise-peer-urls=http://{addr:2380}
+        - --initial-cluster={members}
+        - --initial-cluster-token={run}
   batch:
     # A transaction may have 128 operations.
     size: 128

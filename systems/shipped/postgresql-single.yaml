@@ -26,6 +26,8 @@ server:
     - postgres
     - -D
     - "{data}/postgresql"
+    # The configuration in a directory of `tune --from` may name the original.
+    - --data-directory={data}/postgresql
     - --listen-addresses={addr}
     - --unix-socket-directories=
     - --hba-file={dir}/pg_hba.conf
@@ -59,6 +61,32 @@ tuning:
     - --username=postgres
     - -XAtc
     - SELECT pg_current_wal_insert_lsn() - redo_lsn FROM pg_control_checkpoint()
+  # The copy must not archive, log or wait for anything outside its directory. initdb names the superuser after whoever runs it,
+  # so the clients' role may be missing. A statement that fails, because its object exists, does not end the session.
+  prepare-copy:
+    command:
+      - sh
+      - -ec
+      - |
+        cd "$0"
+        rm -f postmaster.pid standby.signal recovery.signal
+        touch postgresql.conf
+        cat >> postgresql.auto.conf <<END
+
+        port = {port}
+        ssl = off
+        archive_mode = off
+        logging_collector = off
+        external_pid_file = 'external.pid'
+        synchronous_standby_names = ''
+        END
+        postgres --single -D "$0" --data-directory="$0" --shared-buffers="$1" --dynamic-shared-memory-type=sysv template1 <<END
+        CREATE ROLE postgres
+        ALTER ROLE postgres SUPERUSER LOGIN
+        CREATE DATABASE postgres
+        END
+      - "{data}/postgresql"
+      - "{set.shared_buffers}"
   batch: {size: 4000, each: ["{key}", "{value}"], request: {client: [write-batch, "{batch}"]}}
 
 client:

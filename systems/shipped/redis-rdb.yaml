@@ -42,6 +42,10 @@ durability:
 tuning:
   checkpoint-files: dump.rdb
   backup-file: dump.rdb
+  # DBSIZE would count only the first database.
+  key-count:
+    redis: [EVAL, "local n = 0 for keys in redis.call('INFO', 'keyspace'):gmatch(':keys=(%d+)') do n = n + keys end return n", 0]
+    value: json
   batch: {size: 256, each: ["{key}", "{value}"], request: {redis: [MSET]}}
 
 operations:

@@ -56,6 +56,25 @@ pub trait Tunable: Send + Sync {
         Err(Error::Failed("backups cannot be imported".into()))
     }
 
+    /// Restores an imported backup without the changes that an ordinary restore makes to the data, such as a compaction. Returns
+    /// `false`, and does nothing, if the ordinary restore makes none.
+    #[doc(hidden)]
+    async fn restore_unchanged(&self, _backup: &Backup) -> Result<bool> {
+        Ok(false)
+    }
+
+    /// Adapts a copy of a foreign data directory, so that the stopped server of this node can start on it and accept its clients.
+    #[doc(hidden)]
+    async fn prepare_copy(&self, _node: &NodeId, _timeout: Duration) -> Result<()> {
+        Ok(())
+    }
+
+    /// Returns the number of keys on a server, if the store loads all of them when it starts and can count them.
+    #[doc(hidden)]
+    async fn count_keys(&self, _node: &NodeId) -> Result<Option<u64>> {
+        Ok(None)
+    }
+
     /// Returns the maximum number of writes in a batch, or `None` if batches are not supported.
     fn batch_size(&self) -> Option<usize> {
         None

@@ -248,6 +248,37 @@ impl Described {
         })
     }
 
+    /// Wipes all nodes, and fills their data directories from a backup with the procedure at `path`.
+    pub(super) async fn restore_with(
+        &self,
+        backup: &Backup,
+        path: &str,
+        steps: &[Request],
+    ) -> std::result::Result<(), RestoreError> {
+        let (section, env) = (self.backup_section()?, self.deployment.env()?);
+        self.catalog.begin_restore();
+        try_join_all(env.nodes().iter().map(|node| self.wipe(node.id()))).await?;
+        self.deployment.forget_cluster();
+        let restoring = env.nodes().iter().map(|node| async move {
+            let node = self.deployment.on(node.id())?;
+            node.prepare().await?;
+            if !steps.is_empty() {
+                let node = self.with_copy(node, backup).await?;
+                self.perform(node, path, steps, self.policy().timeout)
+                    .await?;
+            }
+            Ok::<_, RestoreError>(())
+        });
+        join_all(restoring)
+            .await
+            .into_iter()
+            .collect::<std::result::Result<(), _>>()?;
+        if section.load.0.is_empty() {
+            self.catalog.admit_clients();
+        }
+        Ok(())
+    }
+
     async fn load_into_leader(
         &self,
         backup: &Backup,
@@ -356,33 +387,8 @@ impl Backups for Described {
     }
 
     async fn restore(&self, backup: &Backup) -> std::result::Result<(), RestoreError> {
-        let (section, env) = (self.backup_section()?, self.deployment.env()?);
-        self.catalog.begin_restore();
-        try_join_all(env.nodes().iter().map(|node| self.wipe(node.id()))).await?;
-        self.deployment.forget_cluster();
-        let restoring = env.nodes().iter().map(|node| async move {
-            let node = self.deployment.on(node.id())?;
-            node.prepare().await?;
-            if !section.restore.0.is_empty() {
-                let node = self.with_copy(node, backup).await?;
-                self.perform(
-                    node,
-                    "backup.restore",
-                    &section.restore.0,
-                    self.policy().timeout,
-                )
-                .await?;
-            }
-            Ok::<_, RestoreError>(())
-        });
-        join_all(restoring)
-            .await
-            .into_iter()
-            .collect::<std::result::Result<(), _>>()?;
-        if section.load.0.is_empty() {
-            self.catalog.admit_clients();
-        }
-        Ok(())
+        let steps = &self.backup_section()?.restore.0;
+        self.restore_with(backup, "backup.restore", steps).await
     }
 
     async fn bootstrap(&self) -> std::result::Result<(), RestoreError> {

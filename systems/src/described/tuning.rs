@@ -1,10 +1,13 @@
-//! The section `tuning` of a description: the store's own defaults, its log and checkpoint files, and batch loading.
+//! The section `tuning` of a description: the store's own defaults, its log and checkpoint files, batch loading, and how to
+//! start on the user's data.
 
 mod files;
 
 use super::body::Body;
 use super::description::{Setting, for_version};
 use super::request::Request;
+use super::response::plain;
+use super::steps::{self, Steps};
 use super::template::{Check, Placeholder, Resolver, Template, fill_all};
 use super::{Described, NodeContext, operations, redis};
 use crate::backups::Backup;
@@ -21,6 +24,10 @@ use std::time::Duration;
 use testbed::NodeId;
 
 const MAX_BATCH_SIZE: usize = 10_000;
+const COUNT_TIMEOUT: Duration = Duration::from_secs(60);
+const RESTORE: &str = "tuning.restore";
+const PREPARE_COPY: &str = "tuning.prepare-copy";
+const KEY_COUNT: &str = "tuning.key-count";
 
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
@@ -40,6 +47,12 @@ pub(crate) struct Section {
     log_files: Option<FilePattern>,
     /// The only file in `{backup}` that a restore reads. `tune --from FILE` provides it.
     backup_file: Option<String>,
+    /// Commands that replace `backup.restore` for `tune --from FILE`, if that would change the data.
+    restore: Steps,
+    /// Commands that adapt the copy in `{data}` before a server first starts on it, for `tune --from DIR`.
+    prepare_copy: Steps,
+    /// A request whose `value` is the number of keys, for a store that loads all of them when it starts.
+    key_count: Option<Request>,
     /// How to load many writes with one request.
     batch: Option<Batch>,
 }
@@ -89,6 +102,26 @@ impl Section {
                 "tuning.backup-file",
                 "expected a file name without a directory".into(),
             ));
+        }
+        let with_backup: Check<'_> = &|name| match name.name.as_str() {
+            "backup" => Ok(()),
+            _ => known(name),
+        };
+        for (path, commands, known) in [
+            (RESTORE, &self.restore.0, with_backup),
+            (PREPARE_COPY, &self.prepare_copy.0, known),
+        ] {
+            if commands.iter().any(|step| step.command.is_empty()) {
+                let problem = "it runs before the server starts, so each step must be a `command`";
+                return Err((path, problem.into()));
+            }
+            steps::check(commands, known).map_err(|problem| (path, problem))?;
+        }
+        if let Some(request) = &self.key_count {
+            if request.value.is_none() || !request.command.is_empty() {
+                return Err((KEY_COUNT, "expected a request with a `value`".into()));
+            }
+            request.check(known).map_err(|why| (KEY_COUNT, why))?;
         }
         let batch = self.batch.as_ref();
         batch.map_or(Ok(()), |batch| {
@@ -274,6 +307,43 @@ impl Tunable for Described {
         self.backup_from_file(file, name).await
     }
 
+    async fn restore_unchanged(&self, backup: &Backup) -> Result<bool> {
+        let section = self.extensions.tuning.as_ref();
+        let Some(section) = section.filter(|section| !section.restore.0.is_empty()) else {
+            return Ok(false);
+        };
+        let restored = self.restore_with(backup, RESTORE, &section.restore.0).await;
+        restored.map_err(|error| Error::Failed(error.to_string()))?;
+        Ok(true)
+    }
+
+    async fn prepare_copy(&self, id: &NodeId, timeout: Duration) -> Result<()> {
+        let section = self.extensions.tuning.as_ref();
+        let commands = section.map_or(&[][..], |section| &section.prepare_copy.0);
+        let node = self.deployment.on(id)?;
+        Ok(self.perform(node, PREPARE_COPY, commands, timeout).await?)
+    }
+
+    async fn count_keys(&self, id: &NodeId) -> Result<Option<u64>> {
+        let section = self.extensions.tuning.as_ref();
+        let request = section.and_then(|section| section.key_count.as_ref());
+        let Some((request, selector)) =
+            request.and_then(|request| Some((request, request.value.as_ref()?)))
+        else {
+            return Ok(None);
+        };
+        let failed = |why: String| Error::Failed(format!("{id}: {KEY_COUNT}: {why}"));
+        let node = self.deployment.on(id)?;
+        let response = self.send(request, &node, &node, COUNT_TIMEOUT).await;
+        let response = response.map_err(failed)?;
+        let value = selector.read(&response).ok();
+        let count = value.and_then(|value| plain(&value)?.parse().ok());
+        let count = count.filter(|_| request.is_success(&response, &node));
+        count
+            .map(Some)
+            .ok_or_else(|| failed(format!("expected a number: {}", response.in_short())))
+    }
+
     fn batch_size(&self) -> Option<usize> {
         Some(self.extensions.tuning.as_ref()?.batch.as_ref()?.size)
     }
@@ -389,6 +459,12 @@ mod tests {
             ("{store-defaults: {other: 1}}", "no such setting"),
             ("{store-defaults: {every: 10}}", "not allowed"),
             ("{backup-file: ../a}", "without a directory"),
+            ("{restore: {get: /}}", "must be a `command`"),
+            (
+                "{prepare-copy: {command: ['{backup}']}}",
+                "tuning.prepare-copy",
+            ),
+            ("{key-count: {redis: [DBSIZE]}}", "with a `value`"),
             ("{log-files: ../a}", "below the data directory"),
             ("{log-files: '*/a'}", "only its file name"),
             (
