@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use faultfs::{
-    Activity, DiskFault, Filesystem, Flip, Freeze, ParsePointError, Point, PointAction, TornWrite,
+    Activity, DiskFault, ExternalLink, Filesystem, Flip, Freeze, ParsePointError, Point,
+    PointAction, Refusal, TornWrite,
 };
 
 #[doc(hidden)]
@@ -98,6 +99,15 @@ pub trait Disk: Send + Sync {
     }
     /// Returns the name operations that the last power loss has undone, oldest first.
     fn lost_operations(&self) -> Result<Vec<String>> {
+        Ok(Vec::new())
+    }
+    /// Returns the first refusal of each call that ext4 accepts, oldest first.
+    fn refusals(&self) -> Result<Vec<Refusal>> {
+        Ok(Vec::new())
+    }
+    /// Returns the symbolic links that leave the disk and behind which data has changed since the setup. The disk must not
+    /// be frozen.
+    fn external_links(&self) -> Result<Vec<ExternalLink>> {
         Ok(Vec::new())
     }
 }
@@ -270,5 +280,13 @@ impl Disk for faultfs::Disk {
 
     fn lost_operations(&self) -> Result<Vec<String>> {
         Ok(self.lost_operations())
+    }
+
+    fn refusals(&self) -> Result<Vec<Refusal>> {
+        Ok(self.refusals())
+    }
+
+    fn external_links(&self) -> Result<Vec<ExternalLink>> {
+        Ok(self.external_links())
     }
 }

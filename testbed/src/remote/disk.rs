@@ -3,7 +3,8 @@
 use super::channel::{Channel, request_as};
 use super::protocol::{AgentCommand, AgentResponse};
 use crate::disk::{
-    Activity, Disk, DiskFault, Filesystem, Flip, Freeze, Point, PointAction, TornWrite,
+    Activity, Disk, DiskFault, ExternalLink, Filesystem, Flip, Freeze, Point, PointAction, Refusal,
+    TornWrite,
 };
 use crate::process::lock;
 use crate::{Error, Result, files};
@@ -71,6 +72,8 @@ enum Method {
     AddSyncs(Vec<Point>),
     WriteBackNames,
     LostOperations,
+    Refusals,
+    ExternalLinks,
 }
 
 /// The agent's side of a remote disk.
@@ -162,6 +165,8 @@ impl AgentDisk {
             Method::AddSyncs(points) => json!(disk.add_syncs(&points)?),
             Method::WriteBackNames => json!(disk.write_back_names()?),
             Method::LostOperations => json!(disk.lost_operations()?),
+            Method::Refusals => json!(disk.refusals()?),
+            Method::ExternalLinks => json!(disk.external_links()?),
         })
     }
 
@@ -378,5 +383,13 @@ impl Disk for RemoteDisk {
 
     fn lost_operations(&self) -> Result<Vec<String>> {
         self.call(Method::LostOperations)
+    }
+
+    fn refusals(&self) -> Result<Vec<Refusal>> {
+        self.call(Method::Refusals)
+    }
+
+    fn external_links(&self) -> Result<Vec<ExternalLink>> {
+        self.call(Method::ExternalLinks)
     }
 }
