@@ -376,9 +376,7 @@ impl std::str::FromStr for Span {
     type Err = String;
 
     fn from_str(text: &str) -> std::result::Result<Self, String> {
-        humantime::parse_duration(text).map(Span).map_err(|_| {
-            format!("{text:?} is not a duration; write it with its unit, for example 30s or 50ms")
-        })
+        text::units::parse_duration(text).map(Span)
     }
 }
 
@@ -386,9 +384,7 @@ impl std::str::FromStr for Size {
     type Err = String;
 
     fn from_str(text: &str) -> std::result::Result<Self, String> {
-        text::units::size(text).map(Size).ok_or_else(|| {
-            format!("{text:?} is not a size; write it with its unit, for example 64MiB")
-        })
+        text::units::parse_size(text).map(Size)
     }
 }
 
@@ -453,6 +449,35 @@ mod tests {
         assert!(
             text.starts_with("my.yaml:2:1") && text.contains("nemisis"),
             "{text}"
+        );
+    }
+
+    #[test]
+    fn a_duration_is_read_as_it_is_written() {
+        for nanos in [
+            0,
+            1,
+            1_500_000_000,
+            3_661_001_001_001,
+            99_999_999_999_999_999,
+        ] {
+            let span = Span(Duration::from_nanos(nanos));
+            assert_eq!(span.to_string().parse(), Ok(span));
+        }
+    }
+
+    #[test]
+    fn every_size_and_duration_of_a_spec_takes_the_same_spelling() {
+        let parse = |text| TestSpec::parse(text, "my.yaml").unwrap();
+        assert_eq!(
+            parse(
+                "{time: 1.5m, quiet_period: 0, prefill: 1.5MiB, schedule: [{kind: power-loss, variant: torn, target: one,
+                start_ms: 1.5s, duration_ms: 1m, sector_bytes: 4KiB, when: {election: true, within_ms: 2s}}]}"
+            ),
+            parse(
+                "{time: 90s, quiet_period: 0s, prefill: 1536KiB, schedule: [{kind: power-loss, variant: torn, target: one,
+                start_ms: 1500, duration_ms: 60000, sector_bytes: 4096, when: {election: true, within_ms: 2000}}]}"
+            )
         );
     }
 

@@ -34,13 +34,13 @@ impl<T: FromStr<Err = String>> Visitor<'_> for WithUnit<T> {
 
     fn visit_str<E: Error>(self, text: &str) -> Result<T, E> {
         match text.parse::<f64>() {
-            Ok(number) => self.no_unit(number),
-            Err(_) => text.parse().map_err(E::custom),
+            Ok(number) if text != "0" => self.no_unit(number),
+            _ => text.parse().map_err(E::custom),
         }
     }
 
     fn visit_u64<E: Error>(self, number: u64) -> Result<T, E> {
-        self.no_unit(number)
+        self.visit_str(&number.to_string())
     }
 
     fn visit_i64<E: Error>(self, number: i64) -> Result<T, E> {

@@ -9,6 +9,7 @@
 //! | module | job |
 //! |---|---|
 //! | `step` | the steps, as they are written |
+//! | `syntax` | reads a step, and shows how to write one that lacks its value |
 //! | `check` | rejects undefined names and values out of range |
 //! | `draw` | what a scenario needs, and the choice among its alternatives |
 //! | `format` | steps as YAML and as sentences |
@@ -20,6 +21,7 @@ pub(crate) mod draw;
 pub(crate) mod format;
 pub(crate) mod load;
 pub(crate) mod step;
+mod syntax;
 mod variants;
 
 pub use load::{LoadControl, RequestKind};

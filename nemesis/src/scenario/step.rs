@@ -8,14 +8,16 @@ use serde::{Deserialize, Serialize, Serializer};
 use std::fmt;
 use std::ops::Not;
 use testbed::disk::Point;
+use text::units::field;
 
 /// The names that every scenario has. The last two follow the current roles.
 pub(crate) const ALL: &str = "all";
 pub(crate) const LEADER: &str = "leader";
 pub(crate) const FOLLOWERS: &str = "followers";
 
+/// One step. [`super::syntax`] wraps the derived serde functions.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(remote = "Self", rename_all = "kebab-case")]
 pub(crate) enum Step {
     Needs(Vec<Need>),
     Name(Naming),
@@ -33,7 +35,7 @@ pub(crate) enum Step {
     Write(Write),
     Send(Send),
     Fill(Fill),
-    Wait(Wait),
+    Wait(#[serde(deserialize_with = "super::syntax::wait")] Wait),
     Situation(Situation),
     /// Heals all faults, and waits until the servers have recovered and their data is checked.
     Verify,
@@ -120,6 +122,7 @@ pub(crate) struct HoldRequests {
     pub to: Names,
     /// Connections pass until they carry a segment of this size.
     #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(deserialize_with = "field::bytes")]
     pub min_bytes: u64,
     /// What is healed once the link is armed.
     #[serde(default, skip_serializing_if = "Names::is_empty")]
@@ -152,12 +155,14 @@ pub(crate) struct Inject {
     pub stay_down: bool,
     /// If a point after a rename is hit, that rename is first delayed for this long.
     #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(deserialize_with = "field::millis")]
     pub stall_ms: u64,
     /// The actions to choose from, if not all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub actions: Vec<Action>,
     /// If set, only new and rare points are armed, or those of `hits`, for this long.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "field::optional_millis")]
     pub observe_ms: Option<u64>,
     /// The maintenance task, unless it is drawn.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -185,6 +190,7 @@ pub(crate) struct PlannedHit {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub variant: Option<Variant>,
     #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(deserialize_with = "field::millis")]
     pub duration_ms: u64,
     /// Whether the leader is replaced while the fault is active.
     #[serde(default, skip_serializing_if = "Not::not")]
@@ -234,6 +240,7 @@ pub(crate) struct Send {
     pub reads: u64,
     /// Maximum time to wait for the responses.
     #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(deserialize_with = "field::millis")]
     pub wait_ms: u64,
 }
 
@@ -248,7 +255,7 @@ pub(crate) struct Fill {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub(crate) enum Wait {
-    Ms(u64),
+    Ms(#[serde(deserialize_with = "field::millis")] u64),
     /// Until one of these servers has been elected.
     Leader {
         among: Names,
@@ -270,6 +277,7 @@ pub(crate) enum Wait {
     Compaction {
         on: Names,
         #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[serde(deserialize_with = "field::optional_millis")]
         blind_ms: Option<u64>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         restart: Option<RestartShortcut>,

@@ -8,6 +8,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt;
 use testbed::NodeId;
+use text::units::field;
 
 #[derive(Serialize, Deserialize)]
 #[serde(expecting = "a fault")]
@@ -18,11 +19,15 @@ pub(super) struct WrittenFault {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     variant: Option<Variant>,
     target: Target,
+    #[serde(deserialize_with = "field::millis")]
     start_ms: u64,
+    #[serde(deserialize_with = "field::millis")]
     duration_ms: u64,
     #[serde(default)]
+    #[serde(deserialize_with = "field::millis")]
     pause_ms: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "field::optional_millis")]
     steady_within_ms: Option<u64>,
     #[serde(
         default,
@@ -48,9 +53,11 @@ pub(crate) struct WrittenDetails {
     #[serde(skip_serializing_if = "Option::is_none")]
     bits: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "field::optional_millis")]
     delay_ms: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename(deserialize = "sector_bytes"), alias = "piece")]
+    #[serde(default, deserialize_with = "field::optional_bytes")]
     piece: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     task: Option<String>,
@@ -81,6 +88,7 @@ struct WrittenWhen {
     #[serde(skip_serializing_if = "Option::is_none")]
     committed: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "field::optional_millis")]
     within_ms: Option<u64>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     optional: bool,

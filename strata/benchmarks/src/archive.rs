@@ -5,6 +5,7 @@ use super::engine::Engine;
 use super::report::{Report, Samples, named};
 use super::scratch::{Scratch, read_all};
 use super::{Common, unexpected};
+use crate::amount::{Unit, amount};
 use anyhow::Result;
 use clap::Args;
 use std::io::Write;
@@ -27,14 +28,14 @@ use strata::types::{ClusterId, Lineage, ServerId};
 #[derive(Debug, Args)]
 pub struct Archive {
     /// Size of the state in MiB
-    #[arg(long, default_value_t = 1024)]
+    #[arg(long, default_value_t = 1024, value_parser = amount::<u64>(Unit::Mebibytes, ..))]
     mib: u64,
     /// Percentage of the pages to change
     #[arg(long, default_value_t = 1.0)]
     percent: f64,
     #[arg(long, default_value_t = 5)]
     repeats: u64,
-    #[arg(long, default_value_t = 256)]
+    #[arg(long, default_value_t = 256, value_parser = amount::<usize>(Unit::Bytes, ..))]
     value_bytes: usize,
     /// Archive location, as for `strata serve --archive`; must be empty [default: a temporary directory]
     #[arg(long, value_name = "URL")]

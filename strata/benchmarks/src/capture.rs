@@ -3,6 +3,7 @@
 use super::Common;
 use super::engine::Engine;
 use super::report::{Report, named};
+use crate::amount::{Unit, amount};
 use anyhow::Result;
 use clap::Args;
 use hdrhistogram::Histogram;
@@ -11,7 +12,7 @@ use std::time::Instant;
 #[derive(Debug, Args)]
 pub struct Capture {
     /// Sizes of the state in MiB
-    #[arg(long, value_delimiter = ',', default_values_t = [64u64, 1024, 4096])]
+    #[arg(long, value_delimiter = ',', default_values_t = [64u64, 1024, 4096], value_parser = amount::<u64>(Unit::Mebibytes, ..))]
     mib: Vec<u64>,
     /// Captures per size
     #[arg(long, default_value_t = 2_000)]
@@ -19,7 +20,7 @@ pub struct Capture {
     /// Writes between two captures
     #[arg(long, default_value_t = 100)]
     writes: u64,
-    #[arg(long, default_value_t = 256)]
+    #[arg(long, default_value_t = 256, value_parser = amount::<usize>(Unit::Bytes, ..))]
     value_bytes: usize,
     #[command(flatten)]
     pub(super) common: Common,

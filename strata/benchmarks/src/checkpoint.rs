@@ -11,6 +11,7 @@ use super::scratch::{Scratch, copy_dir, settle};
 use super::server::{self, Server};
 use super::state::State;
 use super::{Common, usage};
+use crate::amount::{Unit, amount};
 use anyhow::{Context, Result};
 use clap::{Args, ValueEnum};
 use std::path::{Path, PathBuf};
@@ -21,9 +22,9 @@ const WARM_UP: Duration = Duration::from_secs(1);
 #[derive(Debug, Args)]
 pub struct Checkpoint {
     /// Size of the preloaded values in MiB
-    #[arg(long, default_value_t = 1_024, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 1_024, value_parser = amount::<u64>(Unit::Mebibytes, 1..))]
     state_mib: u64,
-    #[arg(long, default_value_t = 256)]
+    #[arg(long, default_value_t = 256, value_parser = amount::<usize>(Unit::Bytes, ..))]
     value_bytes: usize,
     /// Number of strata shards, each of which writes a checkpoint
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=64))]
@@ -32,7 +33,7 @@ pub struct Checkpoint {
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     clients: u64,
     /// Seconds to measure before and again after the checkpoint
-    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 5, value_parser = amount::<u64>(Unit::Seconds, 1..))]
     seconds: u64,
     /// Sync policy: always, interval=1s or never (for Redis: appendfsync always, everysec or no)
     #[arg(long, default_value = "always")]

@@ -11,6 +11,7 @@ use super::scratch::{Scratch, copy_dir, settle as sync_all};
 use super::server::{self, Cluster, READY_TIMEOUT, Server};
 use super::state::State;
 use super::{Common, until, usage};
+use crate::amount::{Unit, amount};
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use rand::{RngExt, SeedableRng};
@@ -36,14 +37,14 @@ pub struct Failover {
     #[arg(long, default_value_t = 15, value_parser = clap::value_parser!(u64).range(1..))]
     repeats: u64,
     /// Election timeout of both systems; the actual timeout is randomized up to twice this value
-    #[arg(long, default_value_t = 300, value_parser = clap::value_parser!(u64).range(50..=10_000))]
+    #[arg(long, default_value_t = 300, value_parser = amount::<u64>(Unit::Milliseconds, 50..=10_000))]
     election_ms: u64,
     /// Heartbeat interval of both systems; at most a fifth of the election timeout
-    #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u64).range(10..))]
+    #[arg(long, default_value_t = 50, value_parser = amount::<u64>(Unit::Milliseconds, 10..))]
     heartbeat_ms: u64,
     /// Size in MiB of the values held in memory, which the kernel frees before it closes a killed server's sockets
     /// (strata only)
-    #[arg(long, default_value_t = 0, conflicts_with = "against")]
+    #[arg(long, default_value_t = 0, conflicts_with = "against", value_parser = amount::<u64>(Unit::Mebibytes, ..))]
     state_mib: u64,
     /// Number of strata shards; the shard that recovers last determines the result
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=64), conflicts_with_all = ["against", "state_mib"])]

@@ -4,6 +4,7 @@ use super::Common;
 use super::engine::{Engine, checkpoints};
 use super::report::{Report, named};
 use super::scratch::Scratch;
+use crate::amount::{Unit, amount};
 use anyhow::{Context, Result};
 use clap::Args;
 use std::time::Instant;
@@ -12,12 +13,12 @@ use strata::checkpoint::chain::{Mode, Plan};
 #[derive(Debug, Args)]
 pub struct Increment {
     /// Size of the state in MiB
-    #[arg(long, default_value_t = 256)]
+    #[arg(long, default_value_t = 256, value_parser = amount::<u64>(Unit::Mebibytes, ..))]
     mib: u64,
     /// Percentages of the pages to change
     #[arg(long, value_delimiter = ',', default_values_t = [0.1, 1.0, 10.0, 100.0])]
     percent: Vec<f64>,
-    #[arg(long, default_value_t = 256)]
+    #[arg(long, default_value_t = 256, value_parser = amount::<usize>(Unit::Bytes, ..))]
     value_bytes: usize,
     #[command(flatten)]
     pub(super) common: Common,

@@ -8,6 +8,7 @@ use super::Common;
 use super::engine::{Engine, checkpoints, meta, raft_config};
 use super::report::{Report, Samples, named};
 use super::scratch::Scratch;
+use crate::amount::{Unit, amount};
 use anyhow::{Result, bail};
 use clap::Args;
 use std::collections::VecDeque;
@@ -23,12 +24,12 @@ use strata::types::{HardState, ServerId};
 #[derive(Debug, Args)]
 pub struct Install {
     /// Size of the state in MiB
-    #[arg(long, default_value_t = 256)]
+    #[arg(long, default_value_t = 256, value_parser = amount::<u64>(Unit::Mebibytes, ..))]
     mib: u64,
     /// Percentages of the pages to change while the follower is away
     #[arg(long, value_delimiter = ',', default_values_t = [0.1, 1.0, 10.0])]
     percent: Vec<f64>,
-    #[arg(long, default_value_t = 256)]
+    #[arg(long, default_value_t = 256, value_parser = amount::<usize>(Unit::Bytes, ..))]
     value_bytes: usize,
     #[command(flatten)]
     pub(super) common: Common,

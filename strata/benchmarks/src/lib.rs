@@ -13,6 +13,7 @@
 //! result is the median and range of the ratios. To add a subcommand, write a file with an `Args` struct and a `run`
 //! that returns a [`report::Report`], and add it to [`Bench`] and [`run`].
 
+mod amount;
 mod archive;
 mod capture;
 mod checkpoint;

@@ -3,18 +3,19 @@
 use super::Common;
 use super::engine::Engine;
 use super::report::{Report, Samples, named};
+use crate::amount::{Unit, amount};
 use anyhow::{Context, Result};
 use clap::Args;
 
 #[derive(Debug, Args)]
 pub struct Memory {
     /// Size of the state in MiB
-    #[arg(long, default_value_t = 1024)]
+    #[arg(long, default_value_t = 1024, value_parser = amount::<u64>(Unit::Mebibytes, ..))]
     mib: u64,
     /// Percentage of the pages to change while the checkpoint is held
     #[arg(long, default_value_t = 10.0)]
     percent: f64,
-    #[arg(long, default_value_t = 256)]
+    #[arg(long, default_value_t = 256, value_parser = amount::<usize>(Unit::Bytes, ..))]
     value_bytes: usize,
     #[command(flatten)]
     pub(super) common: Common,

@@ -7,6 +7,7 @@ use super::scratch::Scratch;
 use super::server::{self, Cluster, READY_TIMEOUT, Server};
 use super::state::Values;
 use super::{Common, usage};
+use crate::amount::{Unit, amount};
 use anyhow::Result;
 use clap::{Args, ValueEnum};
 use std::time::Duration;
@@ -28,10 +29,10 @@ pub struct Puts {
     /// Number of closed-loop clients, each with its own connection
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     clients: u64,
-    #[arg(long, default_value_t = 256)]
+    #[arg(long, default_value_t = 256, value_parser = amount::<usize>(Unit::Bytes, ..))]
     value_bytes: usize,
     /// Duration of each run
-    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 10, value_parser = amount::<u64>(Unit::Seconds, 1..))]
     seconds: u64,
     /// Sync policy of the servers
     #[arg(long, default_value = "always")]

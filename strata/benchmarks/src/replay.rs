@@ -4,6 +4,7 @@ use super::Common;
 use super::engine::{Engine, replica};
 use super::report::{Report, Samples, named};
 use super::scratch::Scratch;
+use crate::amount::{Unit, amount};
 use anyhow::{Result, ensure};
 use clap::Args;
 use std::sync::Arc;
@@ -19,7 +20,7 @@ pub struct Replay {
     /// Number of entries in the log
     #[arg(long, default_value_t = 1_000_000)]
     entries: u64,
-    #[arg(long, default_value_t = 100)]
+    #[arg(long, default_value_t = 100, value_parser = amount::<usize>(Unit::Bytes, ..))]
     value_bytes: usize,
     /// Number of distinct keys in those entries
     #[arg(long, default_value_t = 100_000)]

@@ -10,6 +10,7 @@ use super::scratch::{Scratch, copy_dir, read_all, settle};
 use super::server::{self, POLL_INTERVAL, Server, TIMEOUT};
 use super::state::State;
 use super::{Common, until, usage};
+use crate::amount::{Unit, amount};
 use anyhow::Result;
 use clap::Args;
 use std::path::Path;
@@ -17,10 +18,10 @@ use std::path::Path;
 #[derive(Debug, Args)]
 pub struct Restart {
     /// Size of the stored values in MiB
-    #[arg(long, default_value_t = 1_024, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 1_024, value_parser = amount::<u64>(Unit::Mebibytes, 1..))]
     state_mib: u64,
     /// How many MiB of them were written after the checkpoint, in variants that have one
-    #[arg(long, default_value_t = 128)]
+    #[arg(long, default_value_t = 128, value_parser = amount::<u64>(Unit::Mebibytes, ..))]
     tail_mib: u64,
     /// Like --tail-mib, as a number of entries
     #[arg(long, conflicts_with = "tail_mib")]
@@ -40,7 +41,7 @@ pub struct Restart {
     /// Number of strata shards, each of which must serve a read
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=64), conflicts_with = "offline")]
     shards: u64,
-    #[arg(long, default_value_t = 256)]
+    #[arg(long, default_value_t = 256, value_parser = amount::<usize>(Unit::Bytes, ..))]
     value_bytes: usize,
     /// Also measure this store, in alternating runs
     #[arg(long, value_enum)]

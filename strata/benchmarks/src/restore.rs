@@ -4,6 +4,7 @@ use super::Common;
 use super::engine::{Engine, checkpoints};
 use super::report::{Report, named};
 use super::scratch::Scratch;
+use crate::amount::{Unit, amount};
 use anyhow::Result;
 use clap::Args;
 use std::time::Instant;
@@ -12,7 +13,7 @@ use strata::checkpoint::chain::{Mode, plan};
 #[derive(Debug, Args)]
 pub struct Restore {
     /// Size of the state in MiB
-    #[arg(long, default_value_t = 1024)]
+    #[arg(long, default_value_t = 1024, value_parser = amount::<u64>(Unit::Mebibytes, ..))]
     mib: u64,
     /// Numbers of threads to try
     #[arg(long, value_delimiter = ',', default_values_t = [1usize, 2])]
@@ -22,7 +23,7 @@ pub struct Restore {
     increments: u64,
     #[arg(long, default_value_t = 5)]
     repeats: u64,
-    #[arg(long, default_value_t = 256)]
+    #[arg(long, default_value_t = 256, value_parser = amount::<usize>(Unit::Bytes, ..))]
     value_bytes: usize,
     #[command(flatten)]
     pub(super) common: Common,

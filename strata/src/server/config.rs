@@ -237,14 +237,12 @@ pub fn is_address(text: &str) -> bool {
 
 /// Parses a duration with its unit: `50ms`, `2s`, `1m`.
 pub fn duration(text: &str) -> Result<Duration, String> {
-    text::units::duration(text)
-        .ok_or_else(|| format!("{text:?} is not a duration; use for example 50ms or 2s"))
+    text::units::parse_duration(text)
 }
 
 /// Parses a size, in bytes or with its unit: `4096`, `64MiB`, `4KiB`.
 pub fn size(text: &str) -> Result<u64, String> {
-    let bytes = text.parse().ok().or_else(|| text::units::size(text));
-    bytes.ok_or_else(|| format!("{text:?} is not a size; use for example 64MiB"))
+    text::units::Unit::Bytes.count(text)
 }
 
 impl FromStr for SyncPolicy {

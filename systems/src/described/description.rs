@@ -190,16 +190,14 @@ pub(super) fn for_version<'a, T>(since: &'a BTreeMap<String, T>, version: &str) 
 /// A duration that is parsed from a number and a unit, such as `30s`.
 #[derive(Clone, Copy, Debug, Deserialize, JsonSchema)]
 #[serde(try_from = "String")]
-#[schemars(rename = "Duration", extend("pattern" = "^[0-9.]+ *[a-z]+$"))]
+#[schemars(rename = "Duration", extend("pattern" = "^(0|([0-9. ]+[a-zµM]+)+) *$"))]
 pub struct DurationField(pub Duration);
 
 impl TryFrom<String> for DurationField {
     type Error = String;
 
     fn try_from(text: String) -> std::result::Result<Self, String> {
-        let time = text::units::duration(&text);
-        time.map(Self)
-            .ok_or_else(|| format!("{text:?} is not a duration, such as 30s"))
+        text::units::parse_duration(&text).map(Self)
     }
 }
 
@@ -353,10 +351,9 @@ impl Description {
             description.server.addresses = Addresses::Own;
             description.port = maelstrom::PORT;
         }
-        description
-            .settings
-            .values_mut()
-            .for_each(|setting| setting.complete("."));
+        for (name, setting) in &mut description.settings {
+            setting.complete(name, ".");
+        }
         match (description.check()).and_then(|()| description.check_extensions(&extensions)) {
             Ok(()) => Ok(description),
             Err((path, problem)) => {

@@ -91,8 +91,8 @@ impl Description {
     /// Expands `{here}` in the fields that are read before placeholders are resolved: setting defaults and plain paths.
     pub(super) fn expand_here(&mut self) {
         let here = self.folder.display().to_string();
-        for setting in self.settings.values_mut() {
-            setting.complete(&here);
+        for (name, setting) in &mut self.settings {
+            setting.complete(name, &here);
         }
         let server = &mut self.server;
         for path in &mut server.paths {

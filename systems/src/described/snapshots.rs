@@ -144,7 +144,7 @@ impl Section {
 }
 
 fn parse_size(text: &str) -> Option<u64> {
-    text.parse().ok().or_else(|| text::units::size(text))
+    text::units::Unit::Bytes.count(text).ok()
 }
 
 #[async_trait]

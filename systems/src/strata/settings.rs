@@ -453,7 +453,7 @@ impl Form {
 
 /// Parses a size, which is a plain number of bytes or a number with a unit.
 fn bytes(value: &str) -> Option<u64> {
-    value.parse().ok().or_else(|| units::size(value))
+    units::Unit::Bytes.count(value).ok()
 }
 
 #[cfg(test)]

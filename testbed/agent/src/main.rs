@@ -86,9 +86,10 @@ pub struct RunArgs {
         long = "idle-timeout",
         alias = "patience",
         value_name = "TIME",
-        default_value = "45s"
+        default_value = "45s",
+        value_parser = text::units::parse_duration
     )]
-    patience: humantime::Duration,
+    patience: Duration,
     /// Keep the uploaded programs for the next run
     #[arg(long)]
     keep_programs: bool,
@@ -104,7 +105,7 @@ impl RunArgs {
             "--run",
             &self.run,
             "--idle-timeout",
-            &self.patience.to_string(),
+            &format!("{}ns", self.patience.as_nanos()),
         ]);
         command.args(self.keep_programs.then_some("--keep-programs"));
         testbed::process::close_files_on_exec(command.process_group(0));
@@ -148,7 +149,7 @@ fn run() -> Result<()> {
             tracing_subscriber::fmt().with_ansi(false).init();
             let _host_lock = leftovers::hold(&args.base, &args.run)?;
             let dir = leftovers::run_dir(&args.base, &args.run)?;
-            let idle_timeout: Duration = args.patience.into();
+            let idle_timeout = args.patience;
             let run_daemon = || -> Result<()> {
                 leftovers::undo(&args.base)?;
                 leftovers::remove_others(&args.base, &dir)?;

@@ -8,3 +8,5 @@ pub mod input;
 pub mod shown;
 #[cfg(feature = "input")]
 pub mod similar;
+#[doc(hidden)]
+pub mod units;

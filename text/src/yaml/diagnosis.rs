@@ -31,6 +31,8 @@ pub enum Problem {
         is_string: bool,
         expected: String,
     },
+    /// A variant that has a value is written as a bare name. The name is filled in with the position.
+    MissingValue(String),
     Other(String),
 }
 
@@ -72,6 +74,9 @@ impl de::Error for Diagnosis {
     }
 
     fn invalid_type(found: Unexpected<'_>, expected: &dyn Expected) -> Self {
+        if found == Unexpected::UnitVariant {
+            return Problem::MissingValue(String::new()).into();
+        }
         let problem = Problem::Mismatch {
             found: super::messages::describe_value(found),
             is_string: matches!(found, Unexpected::Str(_)),
@@ -98,6 +103,9 @@ impl Reader<'_> {
         if error.position.is_none() {
             error.position = Some(self.node.position);
             error.path = self.path.to_owned();
+            if let Problem::MissingValue(name) = &mut error.problem {
+                name.push_str(self.node.text().unwrap_or_default());
+            }
         }
         error
     }

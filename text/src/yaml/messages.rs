@@ -6,7 +6,8 @@ use crate::similar;
 use serde::de::Unexpected;
 
 /// Maps serde's names for expected types to user-facing ones.
-const EXPECTED: [(&str, &str); 14] = [
+const EXPECTED: [(&str, &str); 15] = [
+    ("unit", "only the name, without a value"),
     ("usize", "a whole number"),
     ("u64", "a whole number"),
     ("u32", "a whole number"),
@@ -42,6 +43,7 @@ pub fn explain(problem: &Problem, renamed: Renamed) -> String {
         Problem::Mismatch {
             found, expected, ..
         } => format!("{found}; expected {}", describe_type(expected)),
+        Problem::MissingValue(name) => format!("`{name}` needs a value, as in `{name}: ...`"),
         Problem::Other(message) => message.clone(),
     }
 }

@@ -21,6 +21,7 @@ use crate::Op;
 use crate::model::{self, Model};
 use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::verdict::Checker;
+use shakedown_text::units::duration;
 use std::time::Duration;
 
 pub(super) static BOUNDED_STALENESS: Definition = Definition {
@@ -109,22 +110,6 @@ impl model::Visitor for MakeBoundedStaleness {
     fn visit<M: Model + 'static>(self, initial: M, owns: fn(&Op) -> bool) -> Box<dyn Checker> {
         Box::new(BoundedStaleness::new(self.0, initial, owns))
     }
-}
-
-/// Parses an integer with a unit, such as `500ms`, `5s` or `1m`.
-fn duration(text: &str) -> Option<Duration> {
-    let digits = text.find(|c: char| !c.is_ascii_digit())?;
-    let number: u64 = text[..digits].parse().ok()?;
-    let unit = match &text[digits..] {
-        "ns" => 1,
-        "us" => 1_000,
-        "ms" => 1_000_000,
-        "s" => 1_000_000_000,
-        "m" | "min" => 60_000_000_000,
-        "h" => 3_600_000_000_000,
-        _ => return None,
-    };
-    number.checked_mul(unit).map(Duration::from_nanos)
 }
 
 #[cfg(test)]

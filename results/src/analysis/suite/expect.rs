@@ -210,21 +210,18 @@ impl fmt::Display for ThresholdResult {
 fn amount_in(text: &str, unit: Unit) -> Option<f64> {
     let (digits, suffix) = units::number_and_unit(text);
     let number: f64 = digits.parse().ok()?;
-    // Zero needs no unit.
-    let unitless_zero = (number == 0.0 && suffix.is_empty()).then_some(1.0);
-    let microseconds = || units::microseconds_in(suffix).map(|factor| factor as f64);
-    let require_suffix = |expected: &str| (suffix == expected).then_some(1.0);
-    let factor = match unit {
-        Unit::Time => microseconds().map(|factor| factor / 1e3),
-        Unit::Seconds => microseconds().map(|factor| factor / 1e6),
-        Unit::Bytes => units::bytes_in(suffix).map(|factor| factor as f64),
-        Unit::Count => require_suffix(""),
-        Unit::PerSecond => require_suffix("/s"),
+    let nanos = || units::duration(text).map(|time| time.as_nanos() as f64);
+    match (unit, suffix) {
+        // Zero needs no unit.
+        (_, "") if number == 0.0 => Some(number),
+        (Unit::Time, _) => Some(nanos()? / 1e6),
+        (Unit::Seconds, _) => Some(nanos()? / 1e9),
+        (Unit::Bytes, _) => units::size(text).map(|bytes| bytes as f64),
+        (Unit::Count | Unit::Ratio, "") | (Unit::PerSecond, "/s") => Some(number),
         // Parse as a decimal, because 99.9 / 100 is not exactly 0.999 in floating point.
-        Unit::Ratio if suffix == "%" => return format!("{digits}e-2").parse().ok(),
-        Unit::Ratio => require_suffix(""),
-    };
-    Some(number * factor.or(unitless_zero)?)
+        (Unit::Ratio, "%") => format!("{digits}e-2").parse().ok(),
+        (Unit::Count | Unit::Ratio | Unit::PerSecond, _) => None,
+    }
 }
 
 fn expected(unit: Unit) -> String {

@@ -30,7 +30,9 @@ pub(crate) struct BackupCell<'a> {
 impl Cell {
     /// Returns the seconds between two backups, if the sweep varies them.
     pub fn backup_interval_s(&self) -> Option<f64> {
-        self.settings.get(BACKUP_INTERVAL)?.parse().ok()
+        let interval = self.settings.get(BACKUP_INTERVAL)?;
+        let with_unit = || Some(text::units::duration(interval)?.as_secs_f64());
+        interval.parse().ok().or_else(with_unit)
     }
 }
 

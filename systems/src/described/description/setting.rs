@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use text::similar;
+use text::units::Unit;
 
 /// A setting of the store.
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
@@ -34,6 +35,9 @@ pub struct Setting {
     pub(in crate::described) default_text: String,
     #[serde(skip)]
     allowed_text: String,
+    /// The unit of a numeric setting, if `means` or its name gives one.
+    #[serde(skip)]
+    unit: Option<Unit>,
 }
 
 /// The meaning of a setting, in system-independent terms.
@@ -75,16 +79,33 @@ impl Setting {
             to_try: Vec::new(),
             default_text: String::new(),
             allowed_text: String::new(),
+            unit: None,
         }
     }
 
     /// Computes the effective default and the text that lists the allowed values. `here` is the value of `{here}` in
     /// the default.
-    pub(in crate::described) fn complete(&mut self, here: &str) {
+    pub(in crate::described) fn complete(&mut self, name: &str, here: &str) {
+        let is_numeric = self.one_of.is_empty() && self.from.or(self.to).is_some();
+        self.unit = match self.means {
+            _ if !is_numeric => None,
+            Some(SettingMeaning::IntervalBytes) => Some(Unit::Bytes),
+            Some(SettingMeaning::IntervalSeconds) => Some(Unit::Seconds),
+            _ => Unit::from_name(name),
+        };
         let mut result = self.variable.iter().flat_map(std::env::var);
         let result = result.find(|value| !value.is_empty());
-        self.default_text = result.or(self.default_in(here).ok()).unwrap_or_default();
+        let default = result.or(self.default_in(here).ok()).unwrap_or_default();
+        self.default_text = self.without_unit(&default);
         self.allowed_text = self.allowed();
+    }
+
+    /// Converts a value such as `1.5s` to the plain number that the store expects. Other values are unchanged.
+    fn without_unit(&self, value: &str) -> String {
+        match self.unit.map(|unit| unit.count(value)) {
+            Some(Ok(number)) if value.parse::<u64>().is_err() => number.to_string(),
+            _ => value.to_owned(),
+        }
     }
 
     /// Returns the default for a description in the directory `here`.
@@ -94,7 +115,8 @@ impl Setting {
     }
 
     pub(crate) fn values_to_try(&self) -> Vec<String> {
-        self.to_try.iter().filter_map(Template::literal).collect()
+        let values = self.to_try.iter().filter_map(Template::literal);
+        values.map(|value| self.without_unit(&value)).collect()
     }
 
     fn choices(&self) -> Vec<String> {
@@ -116,7 +138,7 @@ impl Setting {
         let is_allowed = match (choices.is_empty(), self.from, self.to) {
             (false, ..) => choices.iter().any(|choice| choice == value),
             (true, None, None) => true,
-            (true, from, to) => value.parse::<u64>().is_ok_and(|number| {
+            (true, from, to) => self.without_unit(value).parse::<u64>().is_ok_and(|number| {
                 number >= from.unwrap_or_default() && to.is_none_or(|to| number <= to)
             }),
         };
@@ -156,7 +178,7 @@ impl Description {
         }
         let all = self.settings.iter().map(|(key, setting)| {
             let value = chosen.get(key).unwrap_or(&setting.default_text);
-            (key.clone(), value.clone())
+            (key.clone(), setting.without_unit(value))
         });
         Ok(all.collect())
     }
@@ -182,5 +204,35 @@ impl Description {
             help: &setting.help,
         });
         docs.collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_numeric_setting_with_a_unit_takes_a_size_or_a_duration() {
+        let text =
+            "{system: a, port: 1, server: {start: [a]}, operations: {read: {get: /}}, settings: {
+            election.ms: {default: 1.5s, from: 10, to: 5000, help: a},
+            wal: {default: 1, from: 1, means: interval-bytes, help: a},
+            items: {default: 1, from: 1, help: a},
+            free.ms: {default: 1s, help: a}}}";
+        let description = Description::parse(text, "a.yaml").unwrap();
+        let resolve = |key: &str, value: &str| {
+            let chosen = BTreeMap::from([(key.to_owned(), value.to_owned())]);
+            description.resolve_settings(&chosen)
+        };
+        let settings = resolve("wal", "1.5KiB").unwrap();
+        let values = ["election.ms", "wal", "free.ms"].map(|key| &settings[key]);
+        assert_eq!(values, ["1500", "1536", "1s"]);
+        for (key, value) in [
+            ("election.ms", "6s"),
+            ("election.ms", "10.5ms"),
+            ("items", "1KiB"),
+        ] {
+            assert!(resolve(key, value).is_err(), "{key}={value}");
+        }
     }
 }
