@@ -3,8 +3,12 @@
 //! `shakedown library-node ADDRESS PROGRAM...` starts a relay, and then becomes the program. The process that a fault kills and
 //! waits for is therefore the one that has the files open. The relay passes lines between TCP connections and the program, and
 //! exits with it. It listens only once the program has responded, so a store that is recovering refuses connections.
+//! `output` separates the responses from what else the program prints.
+
+mod output;
 
 use crate::maelstrom::BUILT_IN;
+use output::Output;
 use parking_lot::Mutex;
 use serde::Deserialize;
 use std::collections::HashMap;
@@ -21,6 +25,7 @@ pub(crate) const COMMAND: &str = "library-node";
 const RELAY_COMMAND: &str = "library-relay";
 /// Any response to this first request shows that the program has opened its store.
 const PING: &str = r#"{"id":0,"f":"ping","key":null,"value":null}"#;
+const PING_ID: u64 = 0;
 /// The relay of a killed program may hold the port for a moment.
 const BIND_TIMEOUT: Duration = Duration::from_secs(5);
 const BIND_PAUSE: Duration = Duration::from_millis(2);
@@ -60,8 +65,9 @@ fn become_program(address: &OsString, program: &OsString, args: &[OsString]) -> 
 }
 
 fn relay(address: &str) -> io::Result<()> {
-    let mut responses = lines_with_ids(io::stdin().lock());
-    if writeln!(io::stdout(), "{PING}").is_err() || responses.next().is_none() {
+    let (mut lines, mut output) = (lines(io::stdin().lock()), Output::new(io::stderr()));
+    let is_ping = |line: Vec<u8>| !output.responses(&line, |id| id == PING_ID).is_empty();
+    if writeln!(io::stdout(), "{PING}").is_err() || !lines.any(is_ping) {
         return Ok(());
     }
     let (listener, pending) = (bind(address)?, Pending::default());
@@ -72,12 +78,19 @@ fn relay(address: &str) -> io::Result<()> {
             thread::spawn(move || forward_requests(Arc::new(stream), &pending));
         }
     });
-    for (id, line) in responses {
-        let client = pending.lock().remove(&id);
-        match client {
+    for line in lines {
+        for (id, response) in output.responses(&line, |id| pending.lock().contains_key(&id)) {
+            let client = pending.lock().remove(&id);
             // The client may have given up.
-            Some(client) => drop((&*client).write_all(&line)),
-            None => eprintln!("ignoring a response with the unknown `id` {id}"),
+            drop(client.map(|client| {
+                (&*client).write_all(
+                    &[
+                        response, b"
+",
+                    ]
+                    .concat(),
+                )
+            }));
         }
     }
     Ok(())
@@ -98,28 +111,21 @@ fn bind(address: &str) -> io::Result<TcpListener> {
 }
 
 fn forward_requests(stream: Arc<TcpStream>, pending: &Pending) -> io::Result<()> {
+    #[derive(Deserialize)]
+    struct Request {
+        id: u64,
+    }
     stream.set_nodelay(true)?;
     stream.set_write_timeout(Some(WRITE_TIMEOUT))?;
-    for (id, line) in lines_with_ids(BufReader::new(&*stream)) {
+    for mut line in lines(BufReader::new(&*stream)) {
+        let Request { id } = serde_json::from_slice(&line)?;
         pending.lock().insert(id, stream.clone());
+        line.push(b'\n');
         io::stdout().lock().write_all(&line)?;
     }
     Ok(())
 }
 
-/// Returns the lines that are JSON objects with an `id`. The others go to the server's log, since libraries print messages.
-fn lines_with_ids(input: impl BufRead) -> impl Iterator<Item = (u64, Vec<u8>)> {
-    #[derive(Deserialize)]
-    struct Message {
-        id: u64,
-    }
-    input
-        .split(b'\n')
-        .map_while(Result::ok)
-        .filter_map(|mut line| {
-            line.push(b'\n');
-            let message = serde_json::from_slice::<Message>(&line)
-                .inspect_err(|_| eprint!("{}", String::from_utf8_lossy(&line)));
-            Some((message.ok()?.id, line))
-        })
+fn lines(input: impl BufRead) -> impl Iterator<Item = Vec<u8>> {
+    input.split(b'\n').map_while(Result::ok)
 }

@@ -42,6 +42,11 @@ pub fn readable(line: &str) -> Cow<'_, str> {
     format!("{level}{}", record.text).into()
 }
 
+/// Returns whether a line is a JSON record of a logging library, with a message.
+pub(crate) fn is_record(line: &str) -> bool {
+    json::Record::parse(line).is_some()
+}
+
 /// Returns the last lines of a log, preceded by the first lines of a crash report, because the end of a backtrace is
 /// uninformative.
 pub fn excerpt(log: &str) -> String {

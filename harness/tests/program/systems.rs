@@ -1,5 +1,7 @@
 //! Tests third-party stores that a description file defines.
 
+mod inputs;
+
 use crate::runs::cluster_permit;
 use crate::sandbox::Sandbox;
 use crate::tools::skip;

@@ -174,9 +174,7 @@ impl NodeContext {
             args.insert(0, path.display().to_string());
             args.splice(0..0, prefix);
             let remote_paths = self.deployment.installation.remote_paths(self.node.id());
-            path = remote_paths
-                .shakedown
-                .unwrap_or(maelstrom::BUILT_IN.1.into());
+            path = remote_paths.shakedown.unwrap_or_else(|| self.own_program());
         }
         if !server.helpers.is_empty() {
             let mut script = String::new();
@@ -195,6 +193,15 @@ impl NodeContext {
             env: self.environment()?,
             log: log(&description.system),
         }))
+    }
+
+    /// Returns a path by which this node can start `shakedown`. To a shell that wraps the server, `/proc/self/exe` is that
+    /// shell. Otherwise it is the better path, because it survives a rebuild during the run.
+    fn own_program(&self) -> PathBuf {
+        let server = &self.deployment.description.server;
+        let is_wrapped = !server.helpers.is_empty() || server.user == User::Ordinary;
+        let path = std::env::current_exe().ok().filter(|_| is_wrapped);
+        path.unwrap_or_else(|| maelstrom::BUILT_IN.1.into())
     }
 
     /// Returns the arguments of `shakedown` that connect a program's standard input and output to the network, if it needs that.

@@ -22,6 +22,9 @@ pub use crate::compat::described_request::*;
 /// Maximum size of a response over plain TCP.
 const MAX_TCP_RESPONSE_BYTES: u64 = 1 << 20;
 
+/// The placeholders that stand for a server or a key, which cannot begin the path of a URL.
+const NOT_PATHS: [&str; 7] = ["addr", "first", "leader", "target", "node", "port", "key"];
+
 /// A request to a server. Exactly one of `get`, `post`, `put`, `delete`, `redis`, `tcp`, `command` and `client` must be
 /// set.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
@@ -130,7 +133,7 @@ impl Request {
     /// Checks that the request is well-formed and that all its placeholders are known.
     pub fn check(&self, known: Check<'_>) -> Result<(), String> {
         match self.methods().as_slice() {
-            [Method::Http(..)] => {}
+            [Method::Http(method, path)] => self.check_path(method, path)?,
             [_] if self.body.is_some() || !self.headers.is_empty() => {
                 return Err("only HTTP requests can have a body or headers".into());
             }
@@ -168,6 +171,21 @@ impl Request {
         match &self.body {
             Some(body) => body.check(&local),
             None => Ok(()),
+        }
+    }
+
+    /// Rejects a path that cannot follow the server's address in a URL.
+    fn check_path(&self, method: &reqwest::Method, path: &Template) -> Result<(), String> {
+        let may_be_path = |name: &Placeholder| {
+            let root = name.name.split('.').next().unwrap_or_default();
+            self.names.contains_key(&name.name) || !NOT_PATHS.contains(&root)
+        };
+        match path.first_placeholder() {
+            Some(name) if may_be_path(name) => Ok(()),
+            _ => check_path(
+                method,
+                &path.fill(&|_: &Placeholder| Some("name".to_owned()))?,
+            ),
         }
     }
 
@@ -239,7 +257,9 @@ impl Request {
             return Ok(None);
         };
         let scope = self.scope(resolver).map_err(unsupported)?;
-        let url = format!("http://{server}{}", path.fill(&scope).map_err(unsupported)?);
+        let path = path.fill(&scope).map_err(unsupported)?;
+        check_path(&method, &path).map_err(unsupported)?;
+        let url = format!("http://{server}{path}");
         let mut request = connections.http.request(method, url);
         if let Some(body) = &self.body {
             let (text, kind) = body.fill(&scope).map_err(unsupported)?;
@@ -294,6 +314,26 @@ impl Request {
             self.ok.hold(response, resolver)
         }
     }
+}
+
+fn check_path(method: &reqwest::Method, path: &str) -> Result<(), String> {
+    if path.is_empty() || path.starts_with(['/', '?']) {
+        return Ok(());
+    }
+    let scheme = path
+        .split_once("://")
+        .map(|(scheme, _)| scheme.to_lowercase());
+    let advice = match scheme.as_deref() {
+        Some("https") => {
+            ", not a URL. Requests use plain HTTP; TLS needs a client program (docs/your-store.md)"
+        }
+        Some(_) => ", not a URL. The request goes to the node's address and its `port`",
+        None => " that begins with `/`. The request goes to the node's address and its `port`",
+    };
+    Err(format!(
+        "`{}` takes a path{advice}",
+        method.as_str().to_lowercase()
+    ))
 }
 
 fn unsupported(error: String) -> Failure {
@@ -367,5 +407,41 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for OneOrMany<T> {
         deserializer
             .deserialize_any(OneOrMany(PhantomData))
             .map(Self)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn check(request: &str) -> Result<(), String> {
+        let request: Request = text::yaml::parse(request, "request").unwrap();
+        request.check(&|_| Ok(()))
+    }
+
+    #[test]
+    fn an_http_request_takes_a_path_and_not_a_url() {
+        for (request, problem) in [
+            ("get: 'HTTPS://{addr}/up'", "TLS needs a client program"),
+            (
+                "post: 'http://{addr:80}/up'",
+                "`post` takes a path, not a URL",
+            ),
+            ("put: up", "`put` takes a path that begins with `/`"),
+            ("get: '{addr:80}/up'", "begins with `/`"),
+            ("delete: '{key|url}'", "begins with `/`"),
+        ] {
+            let refusal = check(request).unwrap_err();
+            assert!(refusal.contains(problem), "{refusal}");
+        }
+        for request in [
+            "get: ''",
+            "get: '?key={key}'",
+            "get: '/join?peer=http://{addr}'",
+            "get: '{set.prefix}/up'",
+            "{get: '{node}', let: {node: /up}}",
+        ] {
+            assert_eq!(check(request), Ok(()), "{request}");
+        }
     }
 }

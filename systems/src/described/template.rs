@@ -97,6 +97,14 @@ impl Template {
         Ok(text)
     }
 
+    /// Returns the placeholder with which the template begins, if it does.
+    pub(super) fn first_placeholder(&self) -> Option<&Placeholder> {
+        match self.0.first()? {
+            Segment::Name(name) => Some(name),
+            Segment::Text(_) => None,
+        }
+    }
+
     /// Returns the text if it has no placeholders.
     pub(super) fn literal(&self) -> Option<String> {
         self.fill(&|_: &Placeholder| None).ok()
