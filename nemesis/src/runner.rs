@@ -114,6 +114,10 @@ pub struct ExecutionSummary {
     pub aborted: Option<String>,
     /// The plan's faults, each with the cluster state in which it was injected.
     pub replay: Vec<ScheduledFault>,
+    /// The names in those `heal` steps of a user's scenario that found no fault to heal.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub idle_heals: std::collections::BTreeSet<String>,
 }
 
 /// Executes the plan until it ends or `stop` becomes true, then heals all remaining faults. The caller can query the

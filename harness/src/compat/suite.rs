@@ -111,16 +111,21 @@ impl Test {
     }
 
     fn from_current(mut test: TestCase) -> Result<Self> {
-        if let Some(ExplorationOptions { without, signature }) = test.exploration.take() {
-            if signature.is_some() {
+        if let Some(options) = test.exploration.take() {
+            let newer_fields = [
+                ("signature", options.signature.is_some()),
+                ("scenarios", !options.scenarios.is_empty()),
+                ("only", !options.only.is_empty()),
+            ];
+            if let Some((field, _)) = newer_fields.iter().find(|(_, is_set)| *is_set) {
                 return Err(Failure::usage(format!(
-                    "test {}: signature: the Rust API has no such field. Run the suite with `shakedown suite`",
+                    "test {}: {field}: the Rust API has no such field. Run the suite with `shakedown suite`",
                     test.name()
                 )));
             }
             test.spec
                 .settings
-                .insert(EXPLORE.into(), Setting(without.join(",")));
+                .insert(EXPLORE.into(), Setting(options.without.join(",")));
         }
         Ok(Self {
             spec: test.spec.into(),
@@ -141,7 +146,7 @@ impl Test {
             .remove(EXPLORE)
             .map(|list| ExplorationOptions {
                 without: list.0.split_terminator(',').map(str::to_owned).collect(),
-                signature: None,
+                ..ExplorationOptions::default()
             });
         TestCase {
             spec: test.spec.into(),

@@ -73,7 +73,8 @@ fn resolve_system(system: &str, file: &Path) -> String {
     description.map_or(system.to_owned(), |path| path.display().to_string())
 }
 
-fn resolve(path: &Path, file: &Path) -> PathBuf {
+/// Returns a path that `file` contains, so that it is usable from the current directory.
+pub(crate) fn resolve(path: &Path, file: &Path) -> PathBuf {
     let beside_file = file.parent().unwrap_or(Path::new("")).join(path);
     let from_current = path.canonicalize().ok();
     match beside_file.canonicalize().ok() {

@@ -70,6 +70,17 @@ async fn names_stay_with_their_servers_when_the_leader_changes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_role_heals_the_servers_that_had_it_when_the_fault_began() {
+    for role in ["leader", "followers"] {
+        let steps =
+            format!("[{{fault: {{kind: kill, target: {role}}}}}, {{wait: 1s}}, {{heal: {role}}}]");
+        let (episode, _) = play(&steps, &[], NEVER).await;
+        // A step that had nothing to do would be missing.
+        assert_eq!(episode.scenario, Some(parse(&steps)));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_wait_in_vain_skips_to_the_next_verification_and_heals_everything() {
     let steps = "[
         {name: {as: alone, from: followers}},

@@ -14,7 +14,7 @@ pub(crate) fn read_own(files: &[PathBuf]) -> Result<Vec<(Scenario, String)>> {
     for file in files {
         let read = scenario::read(file)?;
         if own.iter().any(|(other, _)| other.name() == read.name()) {
-            return Err("another --scenario has the same file name. Rename one of them")
+            return Err("another scenario has the same file name. Rename one of them")
                 .usage_at(file);
         }
         own.push((read, spec::settings(file)?));

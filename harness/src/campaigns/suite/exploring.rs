@@ -35,7 +35,8 @@ pub async fn explore(
     let checked = prepare::check_explorable(spec.clone(), binary.clone())?;
     let mut header = explore::header(&spec, checked.system.as_ref(), run.seed);
     let options = test.exploration.clone().unwrap_or_default();
-    header.without = options.without;
+    header.own_scenarios = options.scenario_names();
+    (header.without, header.only) = (options.without, options.only);
     let known_bug = options
         .signature
         .or(test.finds.clone().map(Signature::from_check));
@@ -58,7 +59,11 @@ pub async fn explore(
             let name = format!("{}-{}", stamp(jiff::Timestamp::now()), run.seed);
             let directory = suite_run.path().join(test.name()).join(name);
             header.resume = resume_command("explore", &directory, binary.as_deref());
-            Store::create(&directory, &serde_yaml::to_string(&spec)?, &header)?
+            let store = Store::create(&directory, &serde_yaml::to_string(&spec)?, &header)?;
+            for (scenario, text) in &options.scenarios {
+                explore::library::store(store.path(), scenario.name(), text)?;
+            }
+            store
         }
     };
     let _lock = lock(store.path())?;

@@ -3,11 +3,12 @@
 use super::board::{KnownViolation, control_of};
 use super::signature::Signature;
 use super::spec::{ExplorationOptions, Overrides, Seeds, TestCase, TestSuite};
-use crate::campaigns::explore;
+use crate::campaigns::explore::{self, library};
 use crate::campaigns::vary::{self, Axes};
-use crate::spec::paths::{resolve_field, resolve_fields};
+use crate::exit::Failure;
+use crate::spec::paths::{resolve, resolve_field, resolve_fields};
 use crate::spec::renamed::{RENAMED, replace_field};
-use crate::spec::{Span, TestSpec, check_name};
+use crate::spec::{Span, TestSpec, check_name, scenario};
 use itertools::Itertools;
 use results::metrics::Metric;
 use results::suite::Expectations;
@@ -65,6 +66,8 @@ struct Extras {
     expect: Mapping,
     explore: Option<Span>,
     without: Vec<String>,
+    scenarios: Vec<String>,
+    only: Vec<String>,
     finds: Option<String>,
     signature: Vec<String>,
     #[serde(skip)]
@@ -104,13 +107,15 @@ impl Extras {
 }
 
 /// The field names of [`Extras`].
-const EXTRAS: [&str; 17] = [
+const EXTRAS: [&str; 19] = [
     "name",
     "repeats",
     "seeds",
     "expect",
     "explore",
     "without",
+    "scenarios",
+    "only",
     "finds",
     "signature",
     "from",
@@ -224,8 +229,17 @@ impl File<'_> {
                 let problem = format!("{field}: cannot be combined with `explore`");
                 return Err(self.refuse(&entry, problem));
             }
-            if extras.explore.is_none() && !extras.without.is_empty() {
-                return Err(self.refuse(&entry, "without: requires `explore`"));
+            let only_for_explorations = [
+                ("without", &extras.without),
+                ("scenarios", &extras.scenarios),
+                ("only", &extras.only),
+            ];
+            if extras.explore.is_none()
+                && let Some((field, _)) = only_for_explorations
+                    .iter()
+                    .find(|(_, names)| !names.is_empty())
+            {
+                return Err(self.refuse(&entry, format!("{field}: requires `explore`")));
             }
             if !extras.signature.is_empty() && (extras.explore.is_none() || extras.finds.is_none())
             {
@@ -443,14 +457,36 @@ impl File<'_> {
             if extras.explore.is_some() {
                 // An exploration has no metrics that the suite's thresholds could apply to.
                 test.expect = Expectations::default();
-                let without = explore::excluded_faults(&extras.without, &test.spec)
-                    .map_err(|why| self.refuse(&entry, why))?;
-                let signature = extras.signature();
-                test.exploration = Some(ExplorationOptions { without, signature });
+                let options = self.exploration_options(extras, &test.spec);
+                test.exploration = Some(options.map_err(|why| self.refuse(&entry, why))?);
             }
             tests.push(test);
         }
         Ok(tests)
+    }
+
+    fn exploration_options(
+        &self,
+        extras: &Extras,
+        spec: &TestSpec,
+    ) -> crate::exit::Result<ExplorationOptions> {
+        if let Some(entry) = spec.scenario_entry() {
+            return Err(misplaced_scenario("nemesis", entry));
+        }
+        let file = |entry: &String| match scenario::file(entry) {
+            Some(path) => Ok(resolve(path, self.origin)),
+            None => Err(misplaced_scenario("scenarios", entry)),
+        };
+        let files: Vec<_> = extras.scenarios.iter().map(file).try_collect()?;
+        let scenarios =
+            library::read_own(&files).map_err(|error| error.context(format_args!("scenarios")))?;
+        library::check_names("only", &extras.only, &scenarios)?;
+        Ok(ExplorationOptions {
+            without: explore::excluded_faults(&extras.without, spec)?,
+            scenarios,
+            only: extras.only.clone(),
+            signature: extras.signature(),
+        })
     }
 
     fn build_spec(
@@ -498,6 +534,12 @@ fn is_field(name: &str, test: &Mapping) -> bool {
         field != name || description.is_some_and(|store| store.settings.contains_key(name))
     };
     TestSpec::has_field(field) && !(RENAMED.former(field).is_some() && is_setting())
+}
+
+fn misplaced_scenario(field: &str, entry: &str) -> Failure {
+    Failure::usage(format!(
+        "{field}: an exploration cannot have `{entry}` here. Add the file of a scenario with `scenarios: [FILE]`, and select scenarios with `only: [NAME]`"
+    ))
 }
 
 /// Returns the fields of a test over the defaults of `shakedown explore`.

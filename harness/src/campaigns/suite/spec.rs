@@ -10,6 +10,7 @@ use crate::run::recovery;
 use crate::run::workload;
 use crate::spec::{Span, TestSpec};
 use itertools::Itertools;
+use nemesis::scenario::Scenario;
 use results::suite::Expectations;
 use std::path::{Path, PathBuf};
 
@@ -56,8 +57,21 @@ pub(crate) struct TestCase {
 pub(crate) struct ExplorationOptions {
     /// The kinds of fault and the scenarios that are left out.
     pub without: Vec<String>,
+    /// The user's scenarios, each with its text.
+    pub scenarios: Vec<(Scenario, String)>,
+    /// The names of the scenarios to run. If empty, all run.
+    pub only: Vec<String>,
     /// The known bug that the test must find or, if it is a control, must not find.
     pub signature: Option<Signature>,
+}
+
+impl ExplorationOptions {
+    pub(super) fn scenario_names(&self) -> Vec<String> {
+        let scenarios = self.scenarios.iter();
+        scenarios
+            .map(|(scenario, _)| scenario.name().to_owned())
+            .collect()
+    }
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -146,14 +160,20 @@ impl TestCase {
             super::releases::remove_directory(&mut spec, release);
         }
         let mut fields = serde_json::to_value(spec)?;
-        let Some(ExplorationOptions { without, signature }) = &self.exploration else {
+        let Some(options) = &self.exploration else {
             return Ok(fields);
         };
         fields["explore"] = self.spec.time.to_string().into();
-        if !without.is_empty() {
-            fields["without"] = without.clone().into();
+        for (field, names) in [
+            ("without", &options.without),
+            ("scenarios", &options.scenario_names()),
+            ("only", &options.only),
+        ] {
+            if !names.is_empty() {
+                fields[field] = names.clone().into();
+            }
         }
-        if let Some(signature) = signature {
+        if let Some(signature) = &options.signature {
             fields["signature"] = signature.texts.clone().into();
         }
         Ok(fields)

@@ -234,6 +234,15 @@ fn fields_that_an_exploration_cannot_have_are_refused() {
     for (fields, problem) in [
         ("explore: 1m, time: 5s", "time: cannot be combined"),
         ("explore: 1m, expect: {rpo.lost: 0}", "expect: cannot be"),
+        ("explore: 1m, nemesis: [steady]", "`only: [NAME]`"),
+        ("explore: 1m, nemesis: [mine.yaml]", "`scenarios: [FILE]`"),
+        ("explore: 1m, scenarios: [steady]", "`only: [NAME]`"),
+        (
+            "explore: 1m, scenarios: [absent.yaml]",
+            "scenarios: absent.yaml",
+        ),
+        ("explore: 1m, only: [staedy]", "only: there is no scenario"),
+        ("scenarios: [mine.yaml]", "scenarios: requires `explore`"),
         ("explore: 0s", "explore: 0 is outside"),
         ("explore: 1m, signature: [epoch]", "signature: requires"),
         ("finds: ledger, signature: [epoch]", "signature: requires"),

@@ -9,9 +9,9 @@ use crate::links::Link;
 use crate::members::Change;
 use crate::runner::RETRY_TIMEOUT;
 use crate::runner::injection::Injection;
-use crate::scenario::RequestKind;
 use crate::scenario::load::Goal;
-use crate::scenario::step::{self, Names};
+use crate::scenario::step::{self, FOLLOWERS, LEADER, Names};
+use crate::scenario::{RequestKind, Scenario};
 use crate::{FaultTarget, Kind, Result, ScheduledFault, Target};
 use std::time::Duration;
 use systems::RemovedMember;
@@ -28,6 +28,8 @@ const WRITES_TO_HOLD: u64 = 2;
 /// A fault that a step has injected, and that is not being healed yet.
 pub(super) struct Active {
     pub label: Option<String>,
+    /// The names by which its step has chosen the servers.
+    pub target: Names,
     pub injection: Injection,
     pub since: Instant,
 }
@@ -82,7 +84,7 @@ impl Play<'_, '_, '_> {
         planned.details.peers = peers.map(|peers| self.relative_target(&peers));
         let planned = self.begin(planned, &target);
         let started = round.run.start(&planned, target, || ()).await?;
-        self.keep(started, step.label.clone())?;
+        self.keep(started, step.label.clone(), step.target.clone())?;
         Ok(Acted::Yes)
     }
 
@@ -123,6 +125,7 @@ impl Play<'_, '_, '_> {
         &mut self,
         started: Option<(Injection, Instant)>,
         label: Option<String>,
+        target: Names,
     ) -> Played {
         let Some((injection, since)) = started else {
             if *self.round.run.stop.borrow() {
@@ -139,6 +142,7 @@ impl Play<'_, '_, '_> {
             .record_fault(&injection, self.round.run.ctx.clock.now());
         self.active.push(Active {
             label,
+            target,
             injection,
             since,
         });
@@ -189,7 +193,7 @@ impl Play<'_, '_, '_> {
         provoked?;
         self.evidence
             .record_held(&step.label, link, round.run.ctx.clock.now());
-        self.keep(started?, Some(step.label.clone()))
+        self.keep(started?, Some(step.label.clone()), step.to.clone())
     }
 
     /// Returns the next of the plan's own faults, unless the round leaves its kind out.
@@ -217,20 +221,45 @@ impl Play<'_, '_, '_> {
 
     pub(super) async fn heal(&mut self, names: &Names) -> Played<Acted> {
         let healed = self.take_active(names).await?;
-        let acted = if healed.is_empty() {
-            Acted::No
-        } else {
-            Acted::Yes
-        };
+        if healed.is_empty() {
+            self.note_idle_heal(names);
+            return Ok(Acted::No);
+        }
         for active in healed {
             self.heal_one(active).await?;
         }
-        Ok(acted)
+        Ok(Acted::Yes)
+    }
+
+    /// Tells the author of a scenario that a `heal` had no effect. The built-in ones heal servers that may not be down.
+    fn note_idle_heal(&self, names: &Names) {
+        let own = self.round.explorer.repeated_scenario();
+        if own.is_some_and(|own| Scenario::included(own.name()).is_none()) {
+            let mut summary = self.round.run.summary.lock();
+            summary.idle_heals.insert(names.0.join(", "));
+        }
+    }
+
+    /// Resolves the names of a healing. A role that is the target of an active fault means the servers of that fault,
+    /// because the fault may have cost them the role, or left the cluster without a leader.
+    async fn servers_to_heal(&mut self, names: &Names) -> Played<Vec<NodeId>> {
+        let (mut nodes, mut others) = (Vec::new(), names.clone());
+        for active in self.active.iter().filter(|active| active.label.is_none()) {
+            let target = &active.target;
+            let has_role = target.has(LEADER) || target.has(FOLLOWERS);
+            if has_role && target.0.iter().all(|name| names.has(name)) {
+                nodes.extend(active.injection.target.nodes.iter().cloned());
+                let is_role = |name: &str| [LEADER, FOLLOWERS].contains(&name);
+                others.0.retain(|name| !(is_role(name) && target.has(name)));
+            }
+        }
+        nodes.extend(self.servers(&others).await?);
+        Ok(nodes)
     }
 
     /// Removes the faults with these labels, and the unlabelled ones of these servers, from the active faults.
     pub(super) async fn take_active(&mut self, names: &Names) -> Played<Vec<Active>> {
-        let nodes = self.servers(names).await?;
+        let nodes = self.servers_to_heal(names).await?;
         // Any healing may give a started server the quorum that it has been waiting for.
         (self.restarting.iter_mut()).for_each(|restart| restart.since = None);
         let is_named = |active: &mut Active| match &active.label {

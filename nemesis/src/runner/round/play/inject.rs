@@ -8,7 +8,7 @@ use crate::catch_up::highest_index;
 use crate::explore::{Action, Phase};
 use crate::lag::Witness;
 use crate::runner::injection::Injection;
-use crate::scenario::step::{Inject, LoseUnsyncedFiles, PlannedHit};
+use crate::scenario::step::{Inject, LoseUnsyncedFiles, Names, PlannedHit};
 use crate::{Kind, Target};
 use std::time::Duration;
 use testbed::NodeId;
@@ -160,7 +160,7 @@ impl Play<'_, '_, '_> {
 
     fn keep_in_force(&mut self, injection: Option<Injection>) {
         if let Some(injection) = injection {
-            let _ = self.keep(Some((injection, Instant::now())), None);
+            let _ = self.keep(Some((injection, Instant::now())), None, Names::default());
         }
     }
 
