@@ -7,7 +7,7 @@ use super::disk_stops::{self, DiskStops};
 use super::prepare::PreparedRun;
 use super::recovery::events::{self, Event, EventKind};
 use super::recovery::integrity;
-use super::server_logs::ServerLogs;
+use super::server_logs::{Quotations, ServerLogs};
 use super::suspect::{Evidence, Fault};
 use super::{backups, client_errors, episodes, failed_steps, recovery, replicas};
 use crate::exit::Result;
@@ -28,7 +28,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use systems::described::description::Extensions;
-use systems::log_excerpt;
 use testbed::ProcessState;
 
 /// The checks of every run that has servers, by their names under `checks` in `results.json`.
@@ -109,14 +108,16 @@ pub fn check(
         Ok(events) => (events, None),
         Err(error) => (Vec::new(), Some(Verdict::unknown(error.to_string()))),
     };
-    let (injected, exits) = (Fault::all(faults), exits(faults));
+    let quotations = Quotations::new(&logs);
+    let (injected, exits) = (Fault::all(faults), exits(faults, &quotations));
     let expected = |name: &str| run.expected_checks.iter().any(|check| check == name);
     let helpers = Vec::from_iter(run.failed_helpers.values().cloned());
     let uncertainty = |uncertainties: &[String]| {
         (!uncertainties.is_empty()).then(|| Verdict::unknown(uncertainties.join("; ")))
     };
-    let recovery =
-        || unreadable.unwrap_or_else(|| recovery::verdict::recovery(&events, &injected, &logs));
+    let recovery = || {
+        unreadable.unwrap_or_else(|| recovery::verdict::recovery(&events, &injected, &quotations))
+    };
     let has_crashes = expected(CRASHES) || !exits.is_empty();
     let availability = || {
         let windows = end_at_healing(&windows, faults, &events);
@@ -278,7 +279,7 @@ fn begins_crash_loop(exit: &Exit, events: &[Event]) -> bool {
     })
 }
 
-fn exits(faults: &[FaultRecord]) -> Vec<Exit> {
+fn exits(faults: &[FaultRecord], quotations: &Quotations) -> Vec<Exit> {
     let exits = faults.iter().filter(|record| record.is_exit());
     exits
         .map(|record| Exit {
@@ -287,7 +288,9 @@ fn exits(faults: &[FaultRecord]) -> Vec<Exit> {
             cause: record
                 .error
                 .as_deref()
-                .map_or("it logged nothing".into(), log_excerpt::one_line),
+                .map_or("it logged nothing".into(), |report| {
+                    quotations.for_exit(report)
+                }),
             with_host: record.kind == HOST_LOST,
         })
         .collect()

@@ -2,9 +2,13 @@
 //!
 //! Logs have no common timestamp format, and faults set the servers' clocks wrong. So the size of each log is recorded
 //! in `log-offsets.jsonl` whenever it has grown, and a line's time is that of the first record that includes it.
+//! `quotation` chooses the line that explains a failure.
+
+mod quotation;
+
+pub use quotation::Quotations;
 
 use super::MAX_REMOTE_LOG_BYTES;
-use super::recovery::SECOND;
 use super::recovery::events::Finding;
 use itertools::Itertools;
 use nemesis::Clock;
@@ -18,7 +22,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use systems::System;
-use systems::log_excerpt::{self, Severity};
+use systems::log_excerpt;
 use testbed::Node;
 use tokio::sync::watch;
 
@@ -27,8 +31,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const LOG_EXTENSIONS: [&str; 3] = ["log", "out", "err"];
 /// Only this much of a line is read. A JSON record may include a whole backtrace.
 const MAX_LINE_BYTES: u64 = 16 << 10;
-/// An error counts as persistent if it was last logged at most this long before the verdict.
-const PERSISTENCE_WINDOW: u64 = 10 * SECOND;
 
 /// The size of a log at a time, in nanoseconds since the start of the run.
 #[derive(Serialize, Deserialize)]
@@ -83,6 +85,8 @@ pub struct ServerLogs {
     root: PathBuf,
     /// Times and sizes, by node and file name.
     offsets: BTreeMap<(String, String), Vec<(u64, u64)>>,
+    /// The time of the lines that were written before the load began.
+    start: u64,
     /// When the run ended: the time of lines that were written after the last record.
     end: u64,
 }
@@ -102,7 +106,12 @@ impl ServerLogs {
     pub fn new(directory: &RunDir, end: u64) -> Self {
         let recorded = read_lines::<Offset>(&directory.path().join(OFFSETS_FILE));
         let mut offsets: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for offset in recorded.map(|read| read.items).unwrap_or_default() {
+        let recorded = recorded.map(|read| read.items).unwrap_or_default();
+        // The first poll of each node is at about the same time.
+        let start = recorded
+            .first()
+            .map_or(0, |first| first.time + POLL_INTERVAL.as_nanos() as u64 / 2);
+        for offset in recorded {
             let sizes = offsets.entry((offset.node, offset.file)).or_default();
             // What was written before a log was truncated is gone.
             if sizes.last().is_some_and(|(_, bytes)| *bytes > offset.bytes) {
@@ -113,6 +122,7 @@ impl ServerLogs {
         Self {
             root: directory.path().to_owned(),
             offsets,
+            start,
             end,
         }
     }
@@ -195,6 +205,17 @@ impl ServerLogs {
         }
     }
 
+    /// Calls `visit` with each line of all nodes whose time is known, and with whether the server wrote it before the load
+    /// began, that is, in a healthy start.
+    pub fn read_cluster(&self, mut visit: impl FnMut(&LogLine, bool)) {
+        for (node, file) in self.offsets.keys() {
+            let path = self.root.join("nodes").join(node).join(file);
+            let _ = self.read(node, &path, |line| {
+                visit(line, line.time <= Some(self.start))
+            });
+        }
+    }
+
     /// Returns an error with the location at which the server first logged it since its last good state.
     pub fn locate(&self, finding: &Finding, error: &str) -> Option<String> {
         let mut located = None;
@@ -207,46 +228,6 @@ impl ServerLogs {
             }
         });
         located
-    }
-
-    /// Returns the logged error that best explains a server's bad state up to `until`, with its location.
-    ///
-    /// Servers log many errors while their peers are down. So a crash is preferred, then an error that persists, then one
-    /// from after the fault, and among equals the first.
-    pub fn first_error(&self, finding: &Finding, until: u64) -> Option<String> {
-        let mut errors: HashMap<String, (LogLine, u64)> = HashMap::new();
-        self.read_all(&finding.node, |line| {
-            if let Some(time) = line
-                .time
-                .filter(|time| (finding.last_good..=until).contains(time))
-                && log_excerpt::severity(&line.text) > Severity::Normal
-            {
-                let pattern = mask_numbers(&log_excerpt::readable(&line.text));
-                errors
-                    .entry(pattern)
-                    .or_insert_with(|| (line.clone(), time))
-                    .1 = time;
-            }
-        });
-        let rank = |(first, last): &(LogLine, u64)| {
-            let severity = log_excerpt::severity(&first.text);
-            let (persists, is_after_first_bad) = (
-                last + PERSISTENCE_WINDOW >= until,
-                last + SECOND >= finding.first_bad,
-            );
-            let is_error = severity >= Severity::Error;
-            (
-                severity == Severity::Crash,
-                is_after_first_bad,
-                is_error,
-                persists,
-                std::cmp::Reverse((first.time, first.number)),
-            )
-        };
-        let (line, _) = errors.into_values().max_by_key(rank)?;
-        let text = log_excerpt::readable(line.text.trim());
-        let text = text::shown::abbreviate(&text, 400);
-        Some(format!("{text} ({}:{})", line.file, line.number))
     }
 }
 
@@ -281,6 +262,7 @@ fn file_name(path: &Path) -> String {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
+    use crate::run::recovery::SECOND;
 
     /// Writes the log of n1, each line at its time in seconds.
     pub fn write_log(directory: &RunDir, lines: &[(u64, &str)]) -> ServerLogs {
@@ -297,30 +279,6 @@ pub(super) mod tests {
         }
         fs::write(directory.node("n1").unwrap().join("server.log"), log).unwrap();
         ServerLogs::new(directory, 100 * SECOND)
-    }
-
-    #[test]
-    fn the_first_error_is_the_first_occurrence_of_the_one_that_persists() {
-        let root = tempfile::tempdir().unwrap();
-        let directory = RunDir::create(root.path(), "logs", 1).unwrap();
-        let lines = [
-            (1, "ERROR append 1 failed"),
-            (6, "ERROR cannot reach n2"),
-            (9, "ERROR append 57 failed"),
-            (39, "ERROR append 980 failed"),
-        ];
-        let finding = Finding {
-            node: "n1".into(),
-            last_good: 5 * SECOND,
-            first_bad: 8 * SECOND,
-            ..Finding::default()
-        };
-        assert_eq!(
-            write_log(&directory, &lines)
-                .first_error(&finding, 40 * SECOND)
-                .unwrap(),
-            "ERROR append 57 failed (nodes/n1/server.log:3)"
-        );
     }
 
     #[test]

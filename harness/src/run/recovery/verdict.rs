@@ -1,15 +1,15 @@
 //! The verdicts of `recovery` and `server-status`, from the events of a run.
 
-use super::events::{Event, EventKind, Finding};
+use super::events::{Event, EventKind};
 use super::seconds;
-use crate::run::server_logs::ServerLogs;
+use crate::run::server_logs::Quotations;
 use crate::run::suspect::{self, Fault};
 use checker::Verdict;
 use itertools::Itertools;
 use serde_json::json;
 
 /// Returns the verdict of `recovery`. Its reason names the server, its first error and the fault before it.
-pub fn recovery(events: &[Event], faults: &[Fault], logs: &ServerLogs) -> Verdict {
+pub fn recovery(events: &[Event], faults: &[Fault], quotations: &Quotations) -> Verdict {
     let (mut failed, mut undecided, mut exempt) = (Vec::new(), Vec::new(), Vec::new());
     let (mut recoveries, mut restarted, mut has_finished) = (0, Vec::new(), false);
     for event in events {
@@ -27,7 +27,7 @@ pub fn recovery(events: &[Event], faults: &[Fault], logs: &ServerLogs) -> Verdic
     }
     failed.sort_by_key(|(finding, _)| (finding.symptom != "crash-loop", finding.first_bad));
     let mut verdict = if let Some((first, until)) = failed.first() {
-        let error = first_error(first, *until, logs);
+        let error = quotations.for_finding(first, *until);
         let mut reason = format!("{} {}", first.node, first.description);
         reason.extend(suspect::fault_before(faults, first).map(|fault| format!(" after {fault}")));
         reason.extend(error.iter().map(|error| format!(": {error}")));
@@ -39,12 +39,14 @@ pub fn recovery(events: &[Event], faults: &[Fault], logs: &ServerLogs) -> Verdic
             reason += &format!(" ({others} did not recover either)");
         }
         let failures = failed.iter().map(|(finding, until)| {
-            let error = first_error(finding, *until, logs);
+            let error = quotations.for_finding(finding, *until);
             json!({"node": finding.node, "symptom": finding.symptom, "error": error})
         });
         Verdict::invalid(reason).with("failures", Vec::from_iter(failures))
     } else if let Some((first, until)) = undecided.first() {
-        let error = first_error(first, *until, logs).map(|error| format!(". Its error: {error}"));
+        let error = quotations
+            .for_finding(first, *until)
+            .map(|error| format!(". Its error: {error}"));
         Verdict::unknown(format!(
             "{} {}{}",
             first.node,
@@ -63,16 +65,6 @@ pub fn recovery(events: &[Event], faults: &[Fault], logs: &ServerLogs) -> Verdic
         verdict = verdict.with("restarted_after_disk_fault", restarted);
     }
     verdict.with("recoveries_seen", recoveries)
-}
-
-/// Returns the error that explains a finding. An exit quotes its own error; otherwise the log is searched, with the
-/// server's last response as the fallback.
-fn first_error(finding: &Finding, until: u64, logs: &ServerLogs) -> Option<String> {
-    let logged = match &finding.error {
-        Some(error) if finding.symptom == "crash-loop" => logs.locate(finding, error),
-        _ => logs.first_error(finding, until),
-    };
-    logged.or_else(|| finding.error.clone())
 }
 
 /// Returns the verdict of `server-status`, or `None` if the servers report nothing that it could check.
