@@ -192,10 +192,18 @@ impl Unsynced {
     }
 
     /// Records that whole blocks become a hole, and must be called before that. The hole survives a power loss unless its
-    /// [`Resize`] is undone.
+    /// [`Resize`] is undone. So does the length that appends to those blocks have added, as on ext4 and xfs.
     pub fn before_punch(&mut self, blocks: Range<u64>) {
+        if blocks.is_empty() {
+            return;
+        }
         self.split(blocks.start);
         self.split(blocks.end);
+        if let Some((start, last)) = self.extents.range(blocks.clone()).next_back()
+            && let Some(pending) = &mut self.pending
+        {
+            pending.disk_len = pending.disk_len.max(start + last.len);
+        }
         self.extents.retain(|start, _| !blocks.contains(start));
     }
 

@@ -260,7 +260,9 @@ pub fn random(seed: u64, replaces_unsynced: bool) -> Sequence {
             23..25 => SetXattr(name, FIRST_XATTR + sequence.len() as u8),
             _ => continue,
         };
-        if replaces_unsynced || !files.replaces_unsynced(&operation) {
+        // xfs writes a block back before it clears it. ext4 and the model do not, so each kernel would differ for another reason.
+        let may_replace = replaces_unsynced && !matches!(operation, Punch(..) | Zero(..));
+        if may_replace || !files.replaces_unsynced(&operation) {
             tag += u8::from(operation.tag().is_some());
             files.apply(&operation);
             sequence.push(operation);
@@ -289,6 +291,8 @@ pub fn known() -> Vec<Sequence> {
         // A hole is journaled in order with a rename, and even `fdatasync` waits for it.
         vec![Punch("a", 0), Rename("b", "c"), Zero("a", 2)],
         vec![Rename("b", "c"), Punch("a", 1), Fdatasync("a")],
+        // Punching an unsynced append saves the length.
+        vec![Write("b", 2, 1), Punch("b", 2), Create("c"), SyncDir(".")],
         // Only `fsync` waits for an extended attribute.
         vec![
             SetXattr("a", 100),
