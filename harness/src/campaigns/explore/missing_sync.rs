@@ -68,7 +68,8 @@ fn for_operation(operation: &str) -> Option<Candidate> {
         .rsplit_once('/')
         .map_or(".", |(directory, _)| directory);
     let description = match point.operation() {
-        "truncate" | "fallocate" => format!("fsync of `{path}` after the change of its length"),
+        "truncate" => format!("fsync of `{path}` after the change of its length"),
+        "fallocate" | "xattr" => format!("fsync of `{path}` after `{operation}`"),
         _ => format!("fsync of the directory `{directory}` after `{operation}`"),
     };
     Some(Candidate { point, description })

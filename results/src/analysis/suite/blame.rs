@@ -55,7 +55,7 @@ impl Blame {
         let has = |count: &str| verdict.details.get(count).and_then(|n| n.as_u64()) > Some(0);
         let cause = match check {
             "helpers" | "history" => Some(Self::Machine),
-            "steps" => Some(Self::Test),
+            "steps" | "simulated-disk" => Some(Self::Test),
             // The check had servers to monitor, so an unknown verdict means that one went down with its host.
             "crashes" if has("servers") => Some(Self::Machine),
             "log-patterns" if !run.missing_logs.is_empty() => Some(Self::Machine),
