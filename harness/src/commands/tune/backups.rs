@@ -72,9 +72,8 @@ pub(super) fn run(args: &TuneArgs, mut base: TestSpec) -> Result<u8> {
         intervals(args.rpo.map_or(DEFAULT_RPO, |rpo| rpo.0), time)
     } else {
         let parse = |value: &String| {
-            value
-                .parse()
-                .map_err(|_| Failure::usage(format!("--values {value}: not a number of seconds")))
+            let seconds = text::units::Unit::Seconds.count(value);
+            seconds.map_err(|why| Failure::usage(format!("--values: {why}")))
         };
         args.values.iter().map(parse).try_collect()?
     };

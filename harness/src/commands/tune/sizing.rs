@@ -211,8 +211,8 @@ pub fn check_environment(sizing: &Sizing, environment: &str) -> Result<()> {
 }
 
 fn state(text: &str) -> std::result::Result<Size, String> {
-    let size =
-        text::units::size(text).filter(|bytes| (MIN_STATE_BYTES..=MAX_STATE_BYTES).contains(bytes));
+    let size = Some(text::units::parse_size(text)?)
+        .filter(|bytes| (MIN_STATE_BYTES..=MAX_STATE_BYTES).contains(bytes));
     size.map(Size)
         .ok_or_else(|| "expected a size from 1MiB to 1024TiB, such as 2GiB".to_owned())
 }
@@ -224,8 +224,10 @@ fn write_rate(text: &str) -> std::result::Result<u64, String> {
 }
 
 fn bandwidth(text: &str) -> std::result::Result<Size, String> {
-    let size = text::units::size(text.strip_suffix("/s").unwrap_or(text))
-        .filter(|bytes| *bytes >= 1 << 20);
+    let size = Some(text::units::parse_size(
+        text.strip_suffix("/s").unwrap_or(text),
+    )?)
+    .filter(|bytes| *bytes >= 1 << 20);
     size.map(Size)
         .ok_or_else(|| "expected at least 1MiB/s, such as 125MiB/s".to_owned())
 }
