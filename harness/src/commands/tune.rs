@@ -6,6 +6,7 @@ mod sizing;
 use super::sweep::target;
 use crate::campaigns;
 use crate::campaigns::tune::Tuner;
+use crate::campaigns::tune::design::is_time;
 use crate::campaigns::tune::setup::{self, MIN_TIME};
 use crate::exit::{self, At as _, Failure, Result};
 use crate::flags::{Deployment, Output, ReportFiles, RunsDir};
@@ -88,10 +89,19 @@ pub fn run(args: &TuneArgs) -> Result<u8> {
         Some((path, _)) => TestSpec::read(&Store::spec(path))?,
         None => base(args)?,
     };
+    let checked = setup::validate(base.clone(), args.binary.clone())?;
+    if let Some(need) = setup::restart_requirement(args.after, &checked) {
+        // All else has been validated, so only the size of the state can be wrong.
+        base.validate().map_err(|_| {
+            Failure::usage(format!(
+                "a state of {} is too large for trials that are whole runs; to predict it from a smaller one, tune needs {need}",
+                base.prefill
+            ))
+        })?;
+    }
     if args.after == Scenario::LoseEverything && existing.is_none() {
         return backups::run(args, base);
     }
-    let checked = prepare::validate(base.clone(), args.binary.clone())?;
     let setting = setting(&checked, existing.as_ref().map(|(_, tuning)| tuning), args)?;
     if existing.is_none() {
         check_targets(args, &checked)?;
@@ -203,17 +213,18 @@ fn base(args: &TuneArgs) -> Result<TestSpec> {
         .with_defaults_of(args.deployment.system.as_deref())?,
     };
     spec.name = "tune".into();
-    spec.maintenance.get_or_insert(true);
+    // Maintenance would change the user's data before they are timed. A compaction, for one, discards their history.
+    spec.maintenance.get_or_insert(args.sizing.source.is_none());
     // Each run schedules its own faults.
     spec.nemesis.clear();
     spec.schedule.clear();
     args.deployment.apply_to(&mut spec)?;
     args.sizing.apply(&mut spec)?;
-    spec.validate()?;
     Ok(spec)
 }
 
-/// Returns the interval setting that the user named, or else the system's first.
+/// Returns the interval setting that the user named, or else the system's first. One in seconds comes last, because its cycles
+/// cannot be hurried, and most are too long for a tuning.
 fn setting(
     checked: &ValidatedTest,
     existing: Option<&Tuning>,
@@ -230,7 +241,7 @@ fn setting(
         .filter(|key| settings.iter().any(|setting| setting.key == *key) || !is_other(key));
     let found = match requested_key {
         Some(key) => settings.iter().find(|setting| setting.key == key),
-        None => settings.first(),
+        None => settings.iter().min_by_key(|setting| is_time(setting.unit)),
     };
     found.copied().ok_or_else(|| {
         let name = &checked.spec.system;
@@ -276,7 +287,7 @@ fn check_values(args: &TuneArgs, base: &TestSpec) -> Result<()> {
     for (key, value) in args.vary.iter().cycle().zip(&args.values) {
         let mut spec = base.clone();
         spec.settings.insert(key.clone(), Setting(value.clone()));
-        prepare::validate(spec, args.binary.clone())
+        setup::validate(spec, args.binary.clone())
             .map_err(|failure| failure.context("--values"))?;
     }
     let keys = base.prefill.0 / prefill::VALUE;

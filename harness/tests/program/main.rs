@@ -39,6 +39,7 @@ mod systems;
 mod templates;
 #[path = "../tools/mod.rs"]
 mod tools;
+mod tune_sources;
 mod tunes;
 mod upgrades;
 mod usage;

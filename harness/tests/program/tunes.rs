@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 const PLANTED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stores/planted.yaml");
 
 /// Kills a command as soon as `file` in the only directory below `parent` contains `text`, and returns that directory.
-fn killed_at(sandbox: &Sandbox, args: &[&str], parent: &str, file: &str, text: &str) -> String {
+pub fn killed_at(sandbox: &Sandbox, args: &[&str], parent: &str, file: &str, text: &str) -> String {
     let mut child = sandbox.command(args).stdout(Stdio::null()).spawn().unwrap();
     let end = Instant::now() + Duration::from_secs(300);
     let directory = loop {
@@ -198,6 +198,28 @@ fn slow_a_tuning_starts_from_a_backup_and_measures_what_a_power_loss_takes() {
 }
 
 #[test]
+fn a_state_beyond_the_prefill_of_a_run_is_planned_as_a_prediction() {
+    let _permit = cluster_permit();
+    let sandbox = Sandbox::new();
+    let flags = "tune --env loopback --nodes 1 --rto 60s --state 50GB --for 2m";
+    let args = Vec::from_iter(flags.split(' '));
+    let directory = killed_at(
+        &sandbox,
+        &args,
+        "runs/tune/strata",
+        "tune.json",
+        "\"levels\"",
+    );
+    let directory = std::path::Path::new(&directory);
+    let design = results::tune::Store::read(directory).unwrap().design;
+    let sizing = results::tune::Sizing::read(directory).unwrap().unwrap();
+    assert_eq!(sizing.state_bytes, 50_000_000_000);
+    assert!(design.unwrap().prefill_bytes < sizing.state_bytes);
+    assert_eq!(sizing.smaller.len(), 4);
+    assert!((sizing.smaller.iter()).all(|state| sizing.first.contains(&state.variant)));
+}
+
+#[test]
 fn a_killed_comparison_resumes_with_complete_pairs() {
     let _permit = cluster_permit();
     let sandbox = Sandbox::new();
@@ -269,6 +291,18 @@ fn invalid_arguments_are_rejected_by_name() {
         (
             &["tune", "--rto", "1s", "--write-rate", "fast"],
             "such as 3000/s",
+        ),
+        (
+            &[
+                "tune",
+                "--rto",
+                "1s",
+                "--state",
+                "50GB",
+                "--after",
+                "partition",
+            ],
+            "too large for trials that are whole runs",
         ),
         (&["tune", "--rto", "1s", "--state", "1KiB"], "from 1MiB"),
         (

@@ -12,7 +12,7 @@ pub(crate) use planner::Planner;
 #[doc(hidden)]
 pub use crate::compat::tuning::lay_out;
 
-use results::tune::{Design, Tuning};
+use results::tune::{Design, Sizing, Tuning};
 use systems::{IntervalSetting, System, Unit};
 
 /// Share of its interval to which a log is filled before the crash.
@@ -77,7 +77,7 @@ pub(super) fn writes_per_unit(
     }
 }
 
-pub(super) fn is_time(unit: Unit) -> bool {
+pub(crate) fn is_time(unit: Unit) -> bool {
     !matches!(unit, Unit::Entries | Unit::Bytes | Unit::Percent)
 }
 
@@ -100,13 +100,15 @@ pub(super) fn target_log(
     interval.map_or(max, |writes| max.min(LOG_FILL * writes))
 }
 
-/// Returns the variant with the longest interval. Its state is written first, and shows how many writes the others need.
-pub(super) fn longest_variant(design: &Design) -> Option<usize> {
+/// Returns the variant with the longest interval among those that come first. Its state is written before all others, and shows
+/// how many writes they need.
+pub(super) fn longest_variant(design: &Design, sizing: &Sizing) -> Option<usize> {
     let tuned = design
         .factors
         .first()
         .filter(|factor| factor.unit.is_some())?;
-    Some(tuned.levels.last()?.variant)
+    let mut variants = tuned.levels.iter().map(|level| level.variant);
+    variants.rfind(|variant| sizing.is_first(*variant))
 }
 
 /// Returns the writes of a state in a tuning of an earlier release. Elections and maintenance add a few entries, which must not trigger the

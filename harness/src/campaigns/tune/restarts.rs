@@ -57,6 +57,8 @@ use tokio::time::{Instant, sleep, timeout};
 /// Interval between samples of memory and disk usage.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// Interval between checks that the servers are still running.
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(250);
 const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 const KILL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Failed writes are retried until a load has taken this multiple of its expected duration, plus `RETRY_TIME`.
@@ -98,6 +100,9 @@ impl Restarts {
         progress: &Progress,
     ) -> Result<Self> {
         let is_remote = sizing.is_remote;
+        if sizing.source.is_some() {
+            source::make_private(directory)?;
+        }
         let environment = if is_remote {
             // The machines keep nothing from before an interruption.
             files::remove_dir(directory)?;
@@ -161,10 +166,44 @@ impl Restarts {
         expected: Duration,
     ) -> Result<Vec<f64>> {
         let deadline = Instant::now() + RETRY_TIME + MAX_SLOWDOWN * expected;
-        writes
-            .make(system, &self.nodes(), deadline)
+        self.unless_exited(system, writes.make(system, &self.nodes(), deadline))
             .await?
             .map_err(Failure::harness)
+    }
+
+    /// Waits until any server has accepted a write. The caller must set a timeout.
+    async fn first_write(&self, system: &dyn System) -> Result<()> {
+        self.unless_exited(system, first_write::at_any(system, &self.nodes()))
+            .await
+    }
+
+    /// Runs `work`, but fails as soon as a server has exited. Requests would otherwise be retried until their time limit.
+    async fn unless_exited<T>(
+        &self,
+        system: &dyn System,
+        work: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
+        let exit = async {
+            loop {
+                sleep(EXIT_POLL_INTERVAL).await;
+                self.check_running(system).await?;
+            }
+        };
+        tokio::select! {
+            done = work => done,
+            failed = exit => failed,
+        }
+    }
+
+    /// Fails if a server has exited without being killed.
+    async fn check_running(&self, system: &dyn System) -> Result<()> {
+        let processes = servers::require(system)?.processes();
+        for node in self.environment().nodes() {
+            if let Some(exit) = processes.exit_report(node.id()).await {
+                return Err(exit.into());
+            }
+        }
+        Ok(())
     }
 
     /// Kills the cluster and moves its files to the slot's directory.
@@ -262,9 +301,9 @@ impl Restarts {
     }
 
     async fn time_to_serve(&self, system: &dyn System, limit: Duration) -> Result<WaitTime> {
-        let (nodes, start) = (self.nodes(), Instant::now());
+        let start = Instant::now();
         self.start(system).await?;
-        let first_write_result = timeout(limit, first_write::at_any(system, &nodes)).await;
+        let first_write_result = timeout(limit, self.first_write(system)).await;
         let ms = start.elapsed().as_secs_f64() * 1e3;
         match first_write_result {
             Ok(first_write_result) => first_write_result.map(|()| WaitTime::Ms(ms)),
@@ -300,12 +339,7 @@ impl Restarts {
 
     /// Kills all servers. Fails if one has already exited, because the trial then did not measure the whole cluster.
     async fn kill(&self, system: &dyn System) -> Result<()> {
-        let processes = servers::require(system)?.processes();
-        for node in self.environment().nodes() {
-            if let Some(exit) = processes.exit_report(node.id()).await {
-                return Err(exit.into());
-            }
-        }
+        self.check_running(system).await?;
         let nodes = self.environment().nodes().iter();
         let kills = nodes.map(|node| servers::kill(system, node.as_ref(), KILL_TIMEOUT));
         try_join_all(kills).await.map(drop)

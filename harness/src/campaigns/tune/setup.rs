@@ -1,20 +1,30 @@
 //! Creates the design and the sizing with which a tuning starts, and converts tunings that earlier releases stored without them.
 
 use super::Tuner;
-use super::design::writes_made;
+use super::design::{MAX_CHECK_STATE_BYTES, writes_made};
 use crate::exit::Result;
 use crate::progress::Progress;
 use crate::run::prefill::{self, VALUE};
 use crate::run::prepare::{self, ValidatedTest};
-use crate::spec::Span;
+use crate::spec::{Span, TestSpec};
 use results::sweep::Scenario;
 use results::tune::{Design, Method, Outcome, Sizing, Store, Tuning, TuningResult};
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// The shortest time budget in which a plan can have an answer.
 pub const MIN_TIME: Duration = Duration::from_secs(120);
 /// Number of clusters that are built for each variant. An effect must show in each.
 const CLUSTERS: u32 = 2;
+
+/// Validates the spec of a tuning. Its state may be larger than the prefill of a run can be, because no run loads it.
+pub fn validate(mut spec: TestSpec, binary: Option<PathBuf>) -> Result<ValidatedTest> {
+    let excess = spec.prefill.0.saturating_sub(MAX_CHECK_STATE_BYTES);
+    spec.prefill.0 -= excess;
+    let mut checked = prepare::validate(spec, binary)?;
+    checked.spec.prefill.0 += excess;
+    Ok(checked)
+}
 
 /// Returns what is missing to measure recoveries by restarting servers from copies of their files.
 pub fn restart_requirement(after: Scenario, checked: &ValidatedTest) -> Option<&'static str> {
@@ -46,6 +56,9 @@ pub fn design(after: Scenario, checked: &ValidatedTest) -> Design {
             "maintenance".into(),
             format!("after the prefill, then {}", maintenance.join(", ")),
         ));
+    }
+    if spec.maintenance == Some(false) && !maintenance.is_empty() {
+        conditions.push(("maintenance".into(), "none".into()));
     }
     Design {
         method: restart_requirement(after, checked).map_or(Method::Restarts, |_| Method::Runs),
@@ -97,7 +110,7 @@ pub(super) fn open(engine: &Tuner<'_>, progress: &Progress) -> Result<Option<(Tu
             progress.note("planning anew: the runs of the earlier version are kept, but cannot be compared with new trials");
         }
     }
-    let checked = prepare::validate(engine.base.clone(), engine.binary.clone())?;
+    let checked = validate(engine.base.clone(), engine.binary.clone())?;
     let mut sizing = sizing(tuning.after, &checked, &tuning.setting)?;
     sizing.cache = directory.join("states/cache");
     tuning.design.get_or_insert_with(|| Design {

@@ -1,10 +1,14 @@
 //! Chooses the next step of a tuning. The choice depends only on the recorded trials, so an interruption does not
 //! change it.
 //!
-//! Each variant gets its state. Rounds of recoveries then continue with the variants whose result is still open, and a run with a
-//! consistency check ends the tuning.
+//! The variants that give the first answer get their states and a few rounds of recoveries. [`refinement`] then names further
+//! variants, each of which is added if the time that is left suffices to measure it well. Rounds continue with the variants whose
+//! result is still open, and a run with a consistency check ends the tuning.
+
+mod refinement;
 
 use super::design::longest_variant;
+use itertools::Itertools;
 use results::statistics::mean;
 use results::trials::{Effect, MIN_PAIRS, SUFFICIENT_PAIRS};
 use results::tune::{
@@ -27,11 +31,12 @@ const FINAL_RECOVERIES: usize = 20;
 const MAX_ROUNDS: u32 = 200;
 /// Number of rounds of restarts between two evaluations.
 const BATCH: u32 = 4;
-/// A state is only written if this many rounds fit after it.
-const RESERVED_ROUNDS: u32 = 5;
-/// The same for a smaller state, without which the other smaller states predict nothing. One round accounts for the warm
-/// restarts.
-const RESERVED_ROUNDS_FOR_PREDICTION: u32 = MIN_PAIRS as u32 + 1;
+/// Rounds that also have warm restarts. They are only reported, so a few are enough.
+pub(super) const WARM_ROUNDS: [u32; 5] = [2, 5, 10, 13, 18];
+/// A state that the answer needs is written if this many rounds fit after it. One round accounts for the warm restarts.
+const ROUNDS_FOR_ANSWER: usize = MIN_PAIRS + 1;
+/// The same for a state that only refines the answer.
+const ROUNDS_FOR_REFINEMENT: usize = SUFFICIENT_PAIRS;
 /// An estimate is clearly on one side of the target at this many standard errors.
 const DECISIVE_STANDARD_ERRORS: f64 = 2.5;
 /// Initial estimates, in seconds, of a restart and of checking a run.
@@ -73,12 +78,7 @@ pub(super) fn next_step(
 ) -> Option<TuningStep> {
     let found = findings(tuning, design, sizing);
     let factor = found.factor(design)?;
-    let is_checked = design.method == Method::Restarts || tuning.target.rpo_s.is_some();
-    let check_s = if is_checked {
-        design.setup_s + CHECK_S + CHECKING_S
-    } else {
-        0.0
-    };
+    let check_s = check_s(tuning, design);
     let planner = Planner {
         tuning,
         design,
@@ -93,12 +93,35 @@ pub(super) fn next_step(
             .trials
             .iter()
             .any(|trial| trial.purpose == Some(Purpose::Check { variant }));
-        let is_due = is_checked
+        let is_due = check_s > 0.0
             && !is_done
             && !found.tested.is_empty()
             && tuning.left_s() >= check_s - CHECKING_S;
         is_due.then_some(TuningStep::Check(variant))
     })
+}
+
+/// Returns the time that is reserved for the consistency check, or 0 if the trials are checked runs themselves.
+fn check_s(tuning: &Tuning, design: &Design) -> f64 {
+    if design.method == Method::Restarts || tuning.target.rpo_s.is_some() {
+        design.setup_s + CHECK_S + CHECKING_S
+    } else {
+        0.0
+    }
+}
+
+/// Returns whether the first cluster has just been built, and took so long that each variant can have only one.
+pub(super) fn needs_single_clusters(tuning: &Tuning, design: &Design, sizing: &Sizing) -> bool {
+    let built = tuning
+        .trials
+        .iter()
+        .filter(|trial| matches!(trial.purpose, Some(Purpose::State { .. })));
+    let (Ok(cluster), variants @ 1..) = (built.exactly_one(), sizing.first.len()) else {
+        return false;
+    };
+    let missing = variants * sizing.cluster_count() as usize - 1;
+    let rounds_s = (ROUNDS_FOR_ANSWER * variants) as f64 * sizing.trial_s;
+    missing as f64 * cluster.seconds + rounds_s + check_s(tuning, design) > tuning.left_s()
 }
 
 struct Planner<'a> {
@@ -123,47 +146,87 @@ impl Planner<'_> {
             });
         let done = rounds.max().unwrap_or_default();
         let is_ready = |variant: &usize| self.design.method == Method::Runs || has_state(*variant);
-        let mut open = Vec::from_iter(self.open());
-        // With large states, an early round shows how much time the later ones need.
-        let needs_first_round =
-            done == 0 && open.iter().filter(|variant| is_ready(variant)).count() > 1;
-        let longest = longest_variant(self.design);
-        let missing = open.iter().filter(|variant| !is_ready(variant));
-        if !needs_first_round
-            && let Some(variant) = missing.min_by_key(|variant| Some(**variant) != longest)
-        {
-            let ready = open
-                .iter()
-                .filter(|other| is_ready(other) || *other == variant);
-            let round_s: f64 = ready.map(|variant| self.trial_s(*variant)).sum();
-            let reserved_rounds = if self.sizing.is_smaller(*variant) {
-                RESERVED_ROUNDS_FOR_PREDICTION
-            } else {
-                RESERVED_ROUNDS
-            };
-            if self.left_s >= self.state_s() + f64::from(reserved_rounds) * round_s {
-                return Some(TuningStep::State(*variant));
-            }
-        }
-        open.retain(is_ready);
+        let open = Vec::from_iter(self.open(is_ready));
+        let open = Vec::from_iter(open.into_iter().filter(is_ready));
         let round_s: f64 = open.iter().map(|variant| self.trial_s(*variant)).sum();
-        let batch = if self.design.method == Method::Restarts && done > 0 {
+        // The next refinement depends on the results of the variants that are there.
+        let awaits_result = open.iter().any(|variant| {
+            self.found.variant(*variant).is_none()
+                && (self.sizing.is_first(*variant) || self.factor.level_of(*variant).is_some())
+        });
+        // With large states, an early round shows how much time the later ones need.
+        let needs_first_round = done == 0 && open.len() > 1;
+        if !needs_first_round
+            && let Some(variant) = self.next_state(is_ready, round_s, awaits_result)
+        {
+            return Some(TuningStep::State(variant));
+        }
+        let is_restart = self.design.method == Method::Restarts;
+        let batch = if is_restart && !awaits_result {
             BATCH - done % BATCH
         } else {
             1
         };
-        let count = ((self.left_s / round_s) as u32)
-            .min(batch)
-            .min(MAX_ROUNDS.saturating_sub(done));
+        let mut left_s = self.left_s;
+        let rounds = (done + 1..=MAX_ROUNDS.min(done + batch)).take_while(|round| {
+            let has_warm_restarts = is_restart && WARM_ROUNDS.contains(round);
+            left_s -= round_s * if has_warm_restarts { 2.0 } else { 1.0 };
+            left_s >= 0.0
+        });
+        let count = rounds.count() as u32;
         (open.len() >= self.factor.levels.len().min(2) && count > 0)
             .then(|| TuningStep::Rounds(done + 1..done + 1 + count, open))
     }
 
-    /// Returns the variants for which more recoveries could change the answer.
-    fn open(&self) -> BTreeSet<usize> {
+    /// Returns the most useful variant without a state that can still be measured. A round now takes `round_s`.
+    fn next_state(
+        &self,
+        is_ready: impl Fn(&usize) -> bool,
+        round_s: f64,
+        awaits_result: bool,
+    ) -> Option<usize> {
+        let mut missing = self.open(|_| true);
+        missing.retain(|variant| !is_ready(variant));
+        let fits = |variants: &[usize], rounds: usize| {
+            let added_s: f64 = variants.iter().map(|variant| self.trial_s(*variant)).sum();
+            variants.len() as f64 * self.state_s() + rounds as f64 * (round_s + added_s)
+                <= self.left_s
+        };
+        // A variant with a result has lost its state before a resume.
+        let needed = missing.iter().copied().filter(|variant| {
+            self.sizing.is_first(*variant) || self.found.variant(*variant).is_some()
+        });
+        let longest = longest_variant(self.design, self.sizing);
+        if let Some(variant) = needed.min_by_key(|variant| Some(*variant) != longest) {
+            return fits(&[variant], ROUNDS_FOR_ANSWER).then_some(variant);
+        }
+        if awaits_result {
+            return None;
+        }
+        let states = (0..self.design.variants.len()).filter(&is_ready).count();
+        let max_states = self.sizing.max_states.unwrap_or(usize::MAX);
+        let candidates = refinement::candidates(self.design, self.sizing, self.found, self.factor);
+        candidates.into_iter().find_map(|mut candidate| {
+            candidate
+                .variants
+                .retain(|variant| missing.contains(variant));
+            let (variants, first) = (&candidate.variants, *candidate.variants.first()?);
+            let rounds = if candidate.is_needed {
+                ROUNDS_FOR_ANSWER
+            } else {
+                ROUNDS_FOR_REFINEMENT
+            };
+            (states + variants.len() <= max_states && fits(variants, rounds)).then_some(first)
+        })
+    }
+
+    /// Returns the variants for which more recoveries could change the answer, if only those that `is_included` were measured.
+    fn open(&self, is_included: impl Fn(&usize) -> bool) -> BTreeSet<usize> {
         let mut open = BTreeSet::new();
         for factor in &self.design.factors {
-            let mut screened = factor.screened();
+            let mut screened = factor
+                .screened()
+                .filter(|level| is_included(&level.variant));
             let Some(base) = screened.next() else {
                 continue;
             };
@@ -187,10 +250,11 @@ impl Planner<'_> {
             .iter()
             .position(|(_, result)| Some(result.variant) == self.found.chosen);
         let deciding = chosen.map_or(0..1, |at| at..at + 2);
-        let mut is_open = self
-            .found
-            .variant(BASELINE)
-            .is_none_or(|current| current.recoveries.len() < SUFFICIENT_PAIRS);
+        let smaller = self.sizing.smaller.iter().map(|state| state.variant);
+        let mut is_open = (smaller.clone().filter(&is_included))
+            .chain([BASELINE])
+            .map(|variant| self.found.variant(variant))
+            .any(|result| result.is_none_or(|result| result.recoveries.len() < SUFFICIENT_PAIRS));
         for (at, (_, result)) in levels.iter().enumerate() {
             let is_near = self.tuning.target.rto_ms.is_some_and(|rto| {
                 (result.p95_ms - rto).abs() < DECISIVE_STANDARD_ERRORS * result.p95_error_ms
@@ -215,8 +279,7 @@ impl Planner<'_> {
                     .map(|(_, result)| result.variant)
                     .chain([BASELINE]),
             );
-            let smaller = self.sizing.smaller.iter();
-            open.extend(smaller.map(|state| state.variant));
+            open.extend(smaller);
         }
         open
     }

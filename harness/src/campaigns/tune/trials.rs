@@ -10,7 +10,7 @@ use super::steps::{self, TuningStep};
 use super::{Tuner, setup, why_no_disks};
 use crate::campaigns::sweep::executor::RunExecutor;
 use crate::exit::{Failure, Result};
-use crate::run::prepare::{self, ValidatedTest};
+use crate::run::prepare::ValidatedTest;
 use crate::run::session::Session;
 use crate::spec::{Setting, Size, Span};
 use results::amounts::{assigned, duration, or_else};
@@ -19,11 +19,14 @@ use results::trials;
 use results::tune::{
     BASELINE, Design, Method, Outcome, Purpose, STATE_SIZE, Sample, Sizing, Trial, Tuning,
 };
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use systems::IntervalSetting;
 
 /// Share of the time budget for which the pilot loads a sample of the state.
 const PILOT_LOAD_SHARE: f64 = 0.01;
+/// Maximum size of that sample.
+const MAX_PILOT_BYTES: u64 = 128 << 20;
 
 /// Runs until there is an answer, the time runs out, or it is interrupted.
 pub(super) async fn run(engine: &Tuner<'_>, session: &Session) -> Result<()> {
@@ -40,7 +43,7 @@ pub(super) async fn run(engine: &Tuner<'_>, session: &Session) -> Result<()> {
         tuning,
         design,
         sizing,
-        has_bases: false,
+        bases: BTreeSet::new(),
         since: Instant::now(),
     };
     let states = engine.store.path().join("states");
@@ -101,8 +104,8 @@ struct Trials<'a> {
     tuning: Tuning,
     design: Design,
     sizing: Sizing,
-    /// Whether the base states have been provided since the tuning was started or resumed.
-    has_bases: bool,
+    /// The sizes of the base states that have been provided since the tuning was started or resumed.
+    bases: BTreeSet<u64>,
     /// The end of the last trial.
     since: Instant,
 }
@@ -122,14 +125,12 @@ impl Trials<'_> {
         if !self.design.is_laid_out() {
             if let Some(restarts) = &mut restarts {
                 self.try_one_server(restarts).await?;
+                if self.sizing.source.is_some() {
+                    // Data that cannot be used must be refused before anything is measured.
+                    self.provide_base(restarts, BASELINE).await?;
+                }
             }
             self.plan(restarts.as_deref()).await?;
-        }
-        if let Some(restarts) = &mut restarts
-            && self.next_step(|_| true).is_some()
-        {
-            self.measure_elections(restarts).await?;
-            self.measure_losses(restarts).await?;
         }
         while !self.session.interrupt().happened() {
             let has_state = |variant| {
@@ -142,6 +143,8 @@ impl Trials<'_> {
             match (self.next_step(has_state), &mut restarts) {
                 (Some(TuningStep::Check(variant)), _) => return Ok(Some(variant)),
                 (Some(TuningStep::State(variant)), Some(restarts)) => {
+                    self.measure_elections(restarts, variant).await?;
+                    self.measure_loss(restarts, variant).await?;
                     self.state(restarts, variant).await?
                 }
                 (Some(TuningStep::Rounds(rounds, variants)), restarts) => {
@@ -164,11 +167,12 @@ impl Trials<'_> {
     async fn pilot(&mut self, restarts: &Restarts, setting: IntervalSetting) -> Result<Capacity> {
         self.note("measuring how fast the store accepts writes");
         let load_time = Duration::from_secs_f64(PILOT_LOAD_SHARE * self.tuning.budget_s);
-        let piloted = if is_time(setting.unit) {
+        let mut piloted = if is_time(setting.unit) {
             self.loading(setting, self.design.prefill_bytes)?.0
         } else {
             self.timed(BASELINE)?
         };
+        piloted.spec.prefill.0 = piloted.spec.prefill.0.min(MAX_PILOT_BYTES);
         let mut capacity = restarts.measure_capacity(&piloted, load_time).await?;
         capacity.is_clonable = self.is_clonable(&piloted);
         self.record(Purpose::Pilot, BASELINE, Repeat::default())?;
@@ -306,7 +310,7 @@ impl Trials<'_> {
                 _ => drop(spec.settings.insert(key, Setting(value))),
             }
         }
-        prepare::validate(spec, self.engine.binary.clone())
+        setup::validate(spec, self.engine.binary.clone())
     }
 
     fn cell(&self, variant: usize) -> Cell {

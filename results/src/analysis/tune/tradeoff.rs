@@ -122,7 +122,7 @@ impl Tradeoff {
             .and_then(|variant| measured.variant(variant));
         let is_unpredictable = is_reduced
             && chosen.is_some_and(|result| has_size_limits || growth_ms(result).is_none());
-        if is_unpredictable {
+        if is_unpredictable || lacks_shortest_interval(&experiment, design, sizing) {
             (experiment.outcome, experiment.chosen) = (Outcome::Unsure, None);
         }
 
@@ -181,6 +181,23 @@ fn log_length(
         .log
         .map(|log| log as f64)
         .or(level.log.filter(|_| is_filled))
+}
+
+/// Returns whether no setting meets the targets so far, but a shorter interval that was left for later still might.
+fn lacks_shortest_interval(
+    experiment: &ControlledExperiment,
+    design: &Design,
+    sizing: &Sizing,
+) -> bool {
+    let measured = experiment.tuned_levels(design);
+    let planned = experiment.factor(design).map(|factor| &factor.levels[..]);
+    let (Some([shortest, ..]), [(level, result), ..]) = (planned, &measured[..]) else {
+        return false;
+    };
+    experiment.outcome == Outcome::Impossible
+        && !sizing.is_first(shortest.variant)
+        && level.variant != shortest.variant
+        && result.is_too_rare()
 }
 
 /// Keeps a current interval that meets the targets, unless a longer one has a measured gain. Returns that gain.

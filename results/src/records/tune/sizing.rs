@@ -47,9 +47,13 @@ pub struct Sizing {
     pub paced_writes: u64,
     /// Estimated duration of one recovery trial, in seconds.
     pub trial_s: f64,
-    /// Estimated peak disk usage.
+    /// Estimated peak disk usage until there is a first answer.
     pub disk_bytes: u64,
     pub smaller: Vec<SmallerState>,
+    /// The variants that give the first answer. The others refine it if time is left. If this is empty, all come first.
+    pub first: Vec<usize>,
+    /// Maximum number of variants whose states fit on the disk.
+    pub max_states: Option<usize>,
     /// The samples, which are stored separately in `samples.jsonl`.
     #[serde(skip)]
     pub samples: Vec<Sample>,
@@ -199,6 +203,12 @@ impl Sizing {
 
     pub fn is_throttled(&self) -> bool {
         self.disk_bytes_per_s.is_some() || self.disk_latency_ms.is_some()
+    }
+
+    /// Returns whether the first answer needs this variant.
+    #[doc(hidden)]
+    pub fn is_first(&self, variant: usize) -> bool {
+        self.first.is_empty() || self.first.contains(&variant)
     }
 
     pub fn is_smaller(&self, variant: usize) -> bool {

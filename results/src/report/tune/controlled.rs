@@ -134,7 +134,17 @@ impl Report<'_> {
         let (writes, targets) = (count(self.design.writes), targets(self.tuning));
         let (current, ranking) = (found.variant(BASELINE)?, found.ranking(factor));
         let chosen = found.chosen.and_then(|variant| found.variant(variant));
+        let current_miss = || {
+            format!(
+                "The current {} misses the target: {}.",
+                current.name,
+                self.misses(current)
+            )
+        };
         let mut lines = match found.outcome {
+            Outcome::Unsure if !current.misses.is_empty() && !self.sizing.first.is_empty() => {
+                return Some(vec![out_of_time(self.tuning), current_miss()]);
+            }
             Outcome::Unsure if found.may_hide_a_miss(self.tuning, self.design, factor) => {
                 return Some(vec![format!(
                     "{writes} writes were too few to assess the current {}. Start a new tuning with a longer --for.",
@@ -175,11 +185,7 @@ impl Report<'_> {
                     p95(current)
                 )
             } else {
-                format!(
-                    "The current {} misses the target: {}.",
-                    current.name,
-                    self.misses(current)
-                )
+                current_miss()
             });
         }
         Some(lines)

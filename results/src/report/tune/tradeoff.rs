@@ -123,7 +123,8 @@ impl Report<'_> {
                 worst.setting,
                 duration(worst.measured_ms)
             )),
-            _ if self.sizing.smaller.is_empty() => {}
+            // Smaller states that were left for later are not missed.
+            _ if !(self.sizing.smaller.iter()).any(|state| self.sizing.is_first(state.variant)) => {}
             _ => lines.push(
                 "No prediction can be made for larger states: too few smaller states were measured to test it.".to_owned(),
             ),

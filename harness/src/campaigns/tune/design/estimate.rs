@@ -10,7 +10,7 @@ use crate::spec::Span;
 use itertools::Itertools;
 use results::amounts::{count, size};
 use results::trials::MIN_PAIRS;
-use results::tune::{Level, Method, Tuning};
+use results::tune::{BASELINE, Level, Method, Tuning};
 use std::time::Duration;
 
 /// Assumed time of a power loss with its load, besides the three starts that it needs.
@@ -24,6 +24,8 @@ const RESTARTS_PER_CLONE: f64 = 2.0;
 /// Assumed time that a variant spends waiting for checkpoints to finish, and how often such a wait grows with the state.
 const SETTLING_S: f64 = 3.0;
 const LONG_WAITS: f64 = 2.0;
+/// Refinements may take this share of the disk space that the first answer leaves free.
+const REFINEMENT_DISK_SHARE: f64 = 0.5;
 
 /// The measured speed of the store and the free resources of the machine.
 #[derive(Clone, Copy)]
@@ -67,9 +69,10 @@ impl Capacity {
 }
 
 impl Planner<'_> {
-    /// Estimates the time and the disk space that the plan needs.
+    /// Estimates the time and the disk space that the first answer needs.
     pub(super) fn estimate(&self, plan: &mut Plan) {
-        let (capacity, logs) = (self.capacity, self.logs(plan));
+        let (capacity, all_logs) = (self.capacity, self.logs(plan));
+        let logs = Vec::from_iter(plan.sizing.first.iter().map(|variant| all_logs[*variant]));
         let Speed {
             deploy_s,
             most_per_s: max_per_s,
@@ -77,7 +80,9 @@ impl Planner<'_> {
         let Plan {
             design,
             sizing,
+            planned_s,
             min_s,
+            variant_bytes,
         } = plan;
         let cluster_bytes = |state_bytes: u64, log: f64| {
             let written = state_bytes as f64 + log * (self.tuning.write_bytes + ENTRY_BYTES) as f64;
@@ -94,6 +99,7 @@ impl Planner<'_> {
             sizing.disk_bytes = cluster_bytes(design.prefill_bytes, design.writes as f64) as u64;
             *min_s =
                 (MIN_PAIRS * logs.len()) as f64 * (design.setup_s + design.load_s + CHECKING_S);
+            *planned_s = *min_s;
             return;
         }
         let common_writes = (sizing.unpaced_writes + sizing.paced_writes) as f64;
@@ -112,7 +118,11 @@ impl Planner<'_> {
         let clusters = f64::from(sizing.cluster_count());
         let (mut states_s, mut round_s, mut disk_bytes, mut largest_bytes) = (0.0, 0.0, 0.0, 0.0);
         for (bytes, log) in &logs {
-            let writes = target_log(design, self.setting.unit, None, *bytes);
+            // The user's data get only the writes that fill their log.
+            let writes = match sizing.source {
+                Some(_) => log.max(common_writes),
+                None => target_log(design, self.setting.unit, None, *bytes),
+            };
             let files = cluster_bytes(*bytes, writes);
             let data = data_bytes(*bytes, *log);
             let throttled_s = sizing
@@ -152,9 +162,16 @@ impl Planner<'_> {
         sizing.trial_s = round_s / logs.len() as f64;
         // The cluster that is running has a copy of its own.
         sizing.disk_bytes = (disk_bytes + largest_bytes) as u64;
-        let levels = design.factors.first().map_or(0, |tuned| tuned.levels.len());
-        let losses_s = levels as f64 * (POWER_LOSS_S + 3.0 * deploy_s);
-        *min_s = losses_s + bases_s + states_s + MIN_ROUNDS * round_s;
+        *variant_bytes = (clusters * largest_bytes) as u64;
+        let spare_bytes = capacity.free_disk_bytes.saturating_sub(sizing.disk_bytes);
+        let refinements =
+            (REFINEMENT_DISK_SHARE * spare_bytes as f64 / *variant_bytes as f64) as usize;
+        sizing.max_states = Some(logs.len() + refinements.min(all_logs.len() - logs.len()));
+
+        let levels = (sizing.first.iter()).filter(|variant| !sizing.is_smaller(**variant));
+        let losses_s = levels.count() as f64 * (POWER_LOSS_S + 3.0 * deploy_s);
+        let other_s = losses_s + bases_s + MIN_ROUNDS * round_s;
+        (*planned_s, *min_s) = (other_s + states_s, other_s + states_s / clusters);
     }
 }
 
@@ -179,21 +196,13 @@ impl Plan {
                 "  the store cannot sustain {requested} writes per second on this machine"
             ));
         }
-        for factor in &design.factors {
-            let mut values = factor.levels.iter().map(|level| &level.value);
-            lines.push(format!(
-                "  measured: {} = {}",
-                factor.name,
-                values.join(", ")
-            ));
-        }
-        if !sizing.smaller.is_empty() {
-            let mut sizes = sizing.smaller.iter().map(|state| size(state.bytes)).dedup();
-            lines.push(format!(
-                "  measured: states of {}, to predict larger ones",
-                sizes.join(" and ")
-            ));
-        }
+        let (first, later) = (self.variants(true), self.variants(false));
+        lines.extend(first.iter().map(|what| format!("  measured: {what}")));
+        lines.extend(
+            later
+                .iter()
+                .map(|what| format!("  if time is left: {what}")),
+        );
         for factor in &design.factors {
             let is_extrapolated = |level: &&Level| {
                 let full = level
@@ -225,11 +234,47 @@ impl Plan {
                 size(sizing.state_bytes)
             ));
         }
+        let first_s = if self.planned_s <= tuning.left_s() {
+            self.planned_s
+        } else {
+            self.min_s
+        };
         lines.push(format!(
-            "  needs about {} of disk space, and about {} for a first answer",
+            "  needs about {} of disk space and {} for a first answer",
             size(sizing.disk_bytes),
-            Span(Duration::from_secs((self.min_s / 60.0).ceil() as u64 * 60))
+            Span(Duration::from_secs((first_s / 60.0).ceil() as u64 * 60))
         ));
+        if !later.is_empty() {
+            lines.push(format!(
+                "  each further value needs about {} of disk space, and is left out if that is scarce",
+                size(self.variant_bytes)
+            ));
+        }
         lines
+    }
+
+    /// Describes the variants that come first, or those that do not.
+    fn variants(&self, is_first: bool) -> Vec<String> {
+        let Self { design, sizing, .. } = self;
+        let mut parts = Vec::new();
+        for (at, factor) in design.factors.iter().enumerate() {
+            // Only the tuned factor lists its current value.
+            let values = (factor.levels.iter())
+                .filter(|level| at == 0 || level.variant != BASELINE)
+                .filter(|level| sizing.is_first(level.variant) == is_first)
+                .map(|level| &level.value);
+            let values = Vec::from_iter(values);
+            if !values.is_empty() {
+                parts.push(format!("{} = {}", factor.name, values.iter().join(", ")));
+            }
+        }
+        let sizes = (sizing.smaller.iter())
+            .filter(|state| sizing.is_first(state.variant) == is_first)
+            .map(|state| size(state.bytes));
+        let sizes = sizes.dedup().join(" and ");
+        if !sizes.is_empty() {
+            parts.push(format!("states of {sizes}, to predict larger ones"));
+        }
+        parts
     }
 }

@@ -1,11 +1,13 @@
 //! Lays out the variants of a tuning.
 //!
-//! The intervals depend only on the arguments, so that tunings with different seeds compare the same values. The speed of the
-//! store decides how much is measured. If the time is short, the plan leaves out the other settings, the smaller states and
-//! every other interval, in this order. Only then does it halve the state. What is not measured is extrapolated.
+//! The question that was asked comes first: the user's state, with the current interval and the longest one. Only these variants
+//! must fit into the time, and only they decide how long a log can be. The state is halved, and the user's size predicted, if
+//! even they do not fit. All other variants are refinements, which `steps` adds while time is left.
+//!
+//! The intervals depend only on the arguments, so that tunings with different seeds compare the same values.
 
 use super::{
-    Candidates, Capacity, HEADROOM, MAX_CYCLE_SHARE, is_time, number_of, target_log,
+    Candidates, Capacity, HEADROOM, LOG_FILL, MAX_CYCLE_SHARE, is_time, number_of, target_log,
     writes_per_unit,
 };
 use crate::run::prefill::VALUE;
@@ -16,15 +18,13 @@ use results::sweep::Scenario;
 use results::tune::{
     BASELINE, Design, Factor, Level, Method, STATE_SIZE, Sizing, SmallerState, Tuning, two_digits,
 };
-use std::cmp::Reverse;
-
 use systems::IntervalSetting;
 
 /// A state is not reduced below this size.
 const MIN_STATE_BYTES: u64 = 4 << 20;
 /// Number of intervals besides the current one and the store's default. Five steps of 1, 3, 10 span two orders of magnitude.
 const INTERVALS: usize = 5;
-/// Shares of the time budget: one cycle of the longest interval at the write rate, and filling all logs at full speed.
+/// Shares of the time budget: one cycle of the longest interval at the write rate, and filling the first logs at full speed.
 const LONGEST_CYCLE_SHARE: f64 = 0.1;
 const FILLING_SHARE: f64 = 0.45;
 /// Like [`MAX_CYCLE_SHARE`], for the second shortest interval.
@@ -32,10 +32,15 @@ const MAX_SECOND_CYCLE_SHARE: f64 = 0.06;
 /// Shares of the time budget for each variant's load at full speed and at the write rate.
 const UNPACED_SHARE: f64 = 0.005;
 const PACED_SHARE: f64 = 0.01;
-/// A plan fits if this many rounds of recoveries end within this share of the time. One of the rounds accounts for the
-/// warm restarts. The rest of the time is a reserve, because the estimates come from a small sample of the state.
+/// Number of rounds of recoveries that a first answer is assumed to need. One of them accounts for the warm restarts.
 pub(super) const MIN_ROUNDS: f64 = 5.0;
+/// Share of the time in which a size that the user did not ask for must have its first answer. The rest is a reserve, because
+/// the estimates come from a small sample of the state.
 pub(super) const PLANNED_SHARE: f64 = 0.8;
+/// A log is extrapolated from intervals of at most this share of its length, as the test of the fit requires.
+const MAX_TRAINING_SHARE: f64 = 2.0 / 3.0;
+/// The smaller states of a prediction, as divisors of the measured one.
+const STATE_DIVISORS: [u64; 2] = [4, 2];
 /// The load of a trial that is a whole run takes this share of the time budget, within these bounds.
 const RUN_SHARE: f64 = 1.0 / 30.0;
 const MIN_RUN_S: f64 = 8.0;
@@ -48,17 +53,12 @@ const MEMORY_PER_BYTE: u64 = 2;
 pub struct Plan {
     pub design: Design,
     pub sizing: Sizing,
-    /// Estimated time until there is a first answer.
+    /// Estimated time until there is a first answer, with all clusters of each variant.
+    pub planned_s: f64,
+    /// The same with one cluster for each variant, to which a tuning falls back if it is short of time.
     pub min_s: f64,
-}
-
-/// The optional parts of a plan, from the most complete to the least.
-#[derive(Clone, Copy, PartialEq, PartialOrd)]
-enum Scope {
-    Everything,
-    NoOtherSettings,
-    NoPrediction,
-    FewIntervals,
+    /// Estimated disk space for each further variant.
+    pub variant_bytes: u64,
 }
 
 pub struct Planner<'a> {
@@ -72,52 +72,45 @@ pub struct Planner<'a> {
 }
 
 impl Planner<'_> {
-    /// Returns the most complete plan that fits into the time, or why there is not enough disk space for it.
+    /// Returns the plan with the largest state that has a first answer in time, or why there is not enough disk space for it.
     pub fn plan(&self) -> Result<Plan, String> {
+        let requested_bytes = self.sizing.state_bytes;
         if self.design.method == Method::Runs {
-            // Runs are too slow for more variants, and keep no copies of a state.
-            return Ok(self.with(self.sizing.state_bytes, Scope::FewIntervals));
+            return Ok(self.with(requested_bytes));
         }
-        let (capacity, is_fixed) = (self.capacity, self.design.fixed_prefill);
+        let (capacity, left_s) = (self.capacity, self.tuning.left_s());
         let halved = |bytes: &u64| {
             Some(bytes / 2 / VALUE * VALUE)
                 .filter(|half| *half >= MIN_STATE_BYTES && self.sizing.source.is_none())
         };
-        let sizes = Vec::from_iter(std::iter::successors(Some(self.sizing.state_bytes), halved));
-        let has_room = |plan: &Plan| {
+        let sizes = Vec::from_iter(std::iter::successors(Some(requested_bytes), halved));
+        let has_memory = |plan: &Plan| {
             MEMORY_PER_BYTE * capacity.nodes * plan.design.prefill_bytes
                 <= capacity.free_memory_bytes
-                && (is_fixed || plan.sizing.disk_bytes <= capacity.free_disk_bytes)
         };
-        // Of the plans for one size, the first with the longest log wins. Only the user's size is worth fewer intervals.
-        let best = |bytes: &u64| {
-            let is_users = is_fixed && *bytes == self.sizing.state_bytes;
-            let fitting = |scope| {
-                let plan = self.with(*bytes, scope);
-                (has_room(&plan) && plan.min_s <= PLANNED_SHARE * self.tuning.left_s())
-                    .then_some(plan)
-            };
-            let plans = [
-                Scope::Everything,
-                Scope::NoOtherSettings,
-                Scope::NoPrediction,
-            ]
-            .into_iter()
-            .filter_map(fitting);
-            let longest = plans.min_by_key(|plan| Reverse(plan.design.writes));
-            longest.or_else(|| fitting(Scope::FewIntervals).filter(|_| is_users))
+        let fits = |plan: &Plan| {
+            let has_disk = plan.sizing.disk_bytes <= capacity.free_disk_bytes;
+            if !self.design.fixed_prefill {
+                has_disk && plan.planned_s <= PLANNED_SHARE * left_s
+            } else if plan.design.prefill_bytes < requested_bytes {
+                has_disk && plan.min_s <= PLANNED_SHARE * left_s
+            } else {
+                // A measurement is worth more than a prediction, even without a reserve.
+                plan.min_s <= left_s
+            }
         };
         // A reduced state needs further variants for its prediction, so it may take longer than the full one.
         let quickest = || {
-            let [full, smallest] =
-                [0, sizes.len() - 1].map(|at| self.with(sizes[at], Scope::FewIntervals));
-            if has_room(&full) && full.min_s <= smallest.min_s {
+            let [full, smallest] = [0, sizes.len() - 1].map(|at| self.with(sizes[at]));
+            if has_memory(&full) && full.min_s <= smallest.min_s {
                 full
             } else {
                 smallest
             }
         };
-        let plan = sizes.iter().find_map(best).unwrap_or_else(quickest);
+        let plan = (sizes.iter().map(|bytes| self.with(*bytes)))
+            .find(|plan| has_memory(plan) && fits(plan))
+            .unwrap_or_else(quickest);
         if plan.sizing.disk_bytes > capacity.free_disk_bytes {
             return Err(format!(
                 "tuning a state of {} needs about {} of disk space, but only {} is free. Free some space, pass --runs with a \
@@ -130,7 +123,7 @@ impl Planner<'_> {
         Ok(plan)
     }
 
-    fn with(&self, state_bytes: u64, scope: Scope) -> Plan {
+    fn with(&self, state_bytes: u64) -> Plan {
         let (tuning, max_per_s) = (self.tuning, self.capacity.speed.most_per_s);
         let rate = tuning
             .aimed_per_s
@@ -153,31 +146,89 @@ impl Planner<'_> {
             variants: vec![Default::default()],
             ..self.design.clone()
         };
-
-        self.add_tuned_factor(&mut design, scope);
-        let is_predicted = self.design.values.is_empty()
-            && tuning.after != Scenario::Lag
-            && sizing.source.is_none()
-            && state_bytes >= MIN_PREDICTING_BYTES;
-        if state_bytes < sizing.state_bytes || is_predicted && scope < Scope::NoPrediction {
-            sizing.smaller = add_smaller_states(&mut design);
-        }
-        if scope == Scope::Everything && self.design.only.is_none() {
-            for (key, values) in &self.candidates.others {
-                let mut intervals = self.candidates.intervals.iter();
-                if intervals.all(|interval| interval.key != *key) {
-                    add_choice(&mut design, key, values);
-                }
-            }
-        }
+        self.add_tuned_factor(&mut design);
         let mut plan = Plan {
             design,
             sizing,
+            planned_s: 0.0,
             min_s: 0.0,
+            variant_bytes: 0,
         };
-        self.limit_logs(&mut plan);
+        self.choose_first(&mut plan);
+        // Runs are too slow for more variants, and keep no copies of a state.
+        if self.design.method == Method::Restarts {
+            self.add_other_variants(&mut plan);
+        }
+        let logs = self.logs(&plan);
+        for factor in &mut plan.design.factors {
+            for level in factor.levels.iter_mut().filter(|_| factor.unit.is_some()) {
+                level.log = Some(logs[level.variant].1);
+            }
+        }
         self.estimate(&mut plan);
         plan
+    }
+
+    /// Chooses the levels of the tuned factor that give the first answer, and the longest log that they leave time for.
+    fn choose_first(&self, plan: &mut Plan) {
+        let tuned = plan.design.factors.first();
+        let levels = tuned.map_or(Vec::new(), |factor| factor.levels.clone());
+        let others = Vec::from_iter(levels.iter().filter(|level| level.variant != BASELINE));
+        let is_ladder = tuned.is_some_and(|factor| factor.unit.is_some())
+            && self.design.values.is_empty()
+            && self.design.method == Method::Restarts;
+        let (Some(&shortest), Some(longest), true) = (others.first(), levels.last(), is_ladder)
+        else {
+            plan.sizing.first = Vec::from_iter(0..plan.design.variants.len());
+            plan.design.writes = self.longest_log(plan, plan.sizing.first.len());
+            return;
+        };
+        let opposite = if longest.variant == BASELINE {
+            shortest
+        } else {
+            longest
+        };
+        plan.sizing.first = vec![BASELINE, opposite.variant];
+        plan.design.writes = self.longest_log(plan, 2);
+
+        let fits = |level: &Level, writes: f64| {
+            (level.interval).is_some_and(|interval| LOG_FILL * interval <= writes)
+        };
+        let current = levels.iter().find(|level| level.variant == BASELINE);
+        if current.is_some_and(|level| !fits(level, plan.design.writes as f64)) {
+            // The log of the current interval cannot be filled, so it is extrapolated from two shorter ones.
+            plan.design.writes = self.longest_log(plan, 3);
+            let max_writes = MAX_TRAINING_SHARE * plan.design.writes as f64;
+            let second = others[1..].iter().rfind(|level| fits(level, max_writes));
+            let second = second.or(others.get(1)).map(|level| level.variant);
+            plan.sizing.first =
+                Vec::from_iter([BASELINE, shortest.variant].into_iter().chain(second));
+        }
+    }
+
+    /// Adds the smaller states and the other settings. They come first only if the user's size has to be predicted.
+    fn add_other_variants(&self, plan: &mut Plan) {
+        let Plan { design, sizing, .. } = plan;
+        let is_reduced = design.prefill_bytes < sizing.state_bytes;
+        let is_predicted = self.design.values.is_empty()
+            && self.tuning.after != Scenario::Lag
+            && sizing.source.is_none()
+            && design.prefill_bytes >= MIN_PREDICTING_BYTES;
+        if is_reduced || is_predicted {
+            sizing.smaller = add_smaller_states(design, sizing);
+        }
+        if is_reduced {
+            let smaller = sizing.smaller.iter().map(|state| state.variant);
+            sizing.first.extend(smaller);
+        }
+        if self.design.only.is_none() {
+            for (key, values) in &self.candidates.others {
+                let mut intervals = self.candidates.intervals.iter();
+                if intervals.all(|interval| interval.key != *key) {
+                    add_choice(design, key, values);
+                }
+            }
+        }
     }
 
     /// Returns the writes that every variant gets on top of its state, if `--writes` or the length of a run fixes them.
@@ -195,7 +246,7 @@ impl Planner<'_> {
         (design.method == Method::Runs).then_some((run_s * tuning.aimed_per_s) as u64)
     }
 
-    fn add_tuned_factor(&self, design: &mut Design, scope: Scope) {
+    fn add_tuned_factor(&self, design: &mut Design) {
         let (setting, user_values) = (&self.setting, &self.design.values);
         if let Some(key) = self
             .design
@@ -216,7 +267,7 @@ impl Planner<'_> {
         let per_unit = writes_per_unit(setting.unit, self.tuning, design, design.prefill_bytes);
         let mut values = user_values.clone();
         if values.is_empty() {
-            let step = if scope == Scope::FewIntervals { 2 } else { 1 };
+            let step = if design.method == Method::Runs { 2 } else { 1 };
             let ladder = self.ladder(per_unit).into_iter().rev().step_by(step);
             values.extend(ladder.map(|number| setting.unit.text(number)));
             if self.fixed_writes().is_none() {
@@ -227,10 +278,6 @@ impl Planner<'_> {
         values.splice(0..0, design.settings.get(setting.key).cloned());
         values.sort_by_key(|value| number_of(setting, value).unwrap_or(u64::MAX));
         values.dedup_by_key(|value| number_of(setting, value));
-        // States are written in the order of their variants, and the two extremes matter most.
-        for value in values.first().into_iter().chain(values.last()) {
-            add_variant(design, BASELINE, setting.key, value);
-        }
         let levels = Vec::from_iter(values.into_iter().map(|value| {
             let number = number_of(setting, &value);
             Level {
@@ -250,7 +297,7 @@ impl Planner<'_> {
     }
 
     /// Returns consecutive numbers of the series 1, 3, 10, 30, ... that the setting accepts. Seconds have smaller steps, since
-    /// few of them fit into a tuning.
+    /// few of them fit into a tuning. The series starts at the setting's minimum.
     fn ladder(&self, writes_per_unit: f64) -> Vec<u64> {
         let (tuning, setting) = (self.tuning, &self.setting);
         let default = self
@@ -277,8 +324,8 @@ impl Planner<'_> {
             .map_or(longest, |writes| writes as f64 / 2.0 / writes_per_unit);
         let series =
             (0..18).flat_map(|power| digits.iter().map(move |digit| digit * 10u64.pow(power)));
-        let series =
-            Vec::from_iter(series.filter(|number| (setting.from..=setting.to).contains(number)));
+        let series = series.filter(|number| (setting.from..=setting.to).contains(number));
+        let series = Vec::from_iter([setting.from.max(1)].into_iter().chain(series).dedup());
         let end = series.partition_point(|number| *number as f64 <= longest);
         series
             .into_iter()
@@ -322,58 +369,57 @@ impl Planner<'_> {
         self.variants(plan).into_iter().map(log).collect()
     }
 
-    /// Sets `design.writes`, the longest log, so that all logs can be written in their share of the time.
-    fn limit_logs(&self, plan: &mut Plan) {
-        let affordable = FILLING_SHARE * self.tuning.budget_s * self.capacity.speed.most_per_s;
-        let min = plan.sizing.unpaced_writes + plan.sizing.paced_writes;
+    /// Returns the longest log, in writes, with which this many levels can be built in their share of the time.
+    fn longest_log(&self, plan: &Plan, levels: usize) -> u64 {
+        if let Some(writes) = self.fixed_writes() {
+            return writes;
+        }
+        let Plan { design, sizing, .. } = plan;
+        let min = sizing.unpaced_writes + sizing.paced_writes;
         let intervals = self
             .variants(plan)
             .into_iter()
             .filter_map(|(_, interval)| interval);
-        plan.design.writes = (intervals.fold(0.0, f64::max).ceil() as u64).max(min);
+        let mut writes = (intervals.fold(0.0, f64::max).ceil() as u64).max(min);
         if is_time(self.setting.unit) {
-            let budget_writes = self.tuning.budget_s * plan.design.writes_per_s;
+            let budget_writes = self.tuning.budget_s * design.writes_per_s;
             // Two intervals are needed to extrapolate to the others.
-            let second = plan
-                .design
-                .factors
-                .first()
-                .and_then(|tuned| tuned.levels.get(1)?.interval);
-            let second = second.filter(|writes| *writes <= MAX_SECOND_CYCLE_SHARE * budget_writes);
+            let second = (design.factors.first())
+                .and_then(|tuned| tuned.levels.get(1)?.interval)
+                .filter(|writes| *writes <= MAX_SECOND_CYCLE_SHARE * budget_writes);
             let max = (MAX_CYCLE_SHARE * budget_writes).max(second.unwrap_or(0.0));
-            plan.design.writes = plan.design.writes.min(max as u64);
+            writes = writes.min(max as u64);
         }
+        let smaller = if design.prefill_bytes < sizing.state_bytes {
+            STATE_DIVISORS.len() * levels.min(2)
+        } else {
+            0
+        };
         // Every cluster gets as many writes as the longest log has.
-        let clusters = plan.design.variants.len() as u64 * u64::from(plan.sizing.cluster_count());
-        while plan.design.writes / 2 >= min && (clusters * plan.design.writes) as f64 > affordable {
-            plan.design.writes /= 2;
+        let clusters = (levels + smaller) as f64 * f64::from(sizing.cluster_count());
+        let affordable = FILLING_SHARE * self.tuning.budget_s * self.capacity.speed.most_per_s;
+        while writes / 2 >= min && clusters * writes as f64 > affordable {
+            writes /= 2;
         }
-        plan.design.writes = self.fixed_writes().unwrap_or(plan.design.writes);
-        let logs = self.logs(plan);
-        for factor in plan
-            .design
-            .factors
-            .iter_mut()
-            .filter(|factor| factor.unit.is_some())
-        {
-            for level in &mut factor.levels {
-                level.log = Some(logs[level.variant].1);
-            }
-        }
+        writes
     }
 }
 
-/// Adds variants with a half and a quarter of the state, for the first and the last level of the tuned factor.
-fn add_smaller_states(design: &mut Design) -> Vec<SmallerState> {
+/// Adds variants with a half and a quarter of the state, for the two extremes among the levels that come first.
+fn add_smaller_states(design: &mut Design, sizing: &Sizing) -> Vec<SmallerState> {
     let levels = design
         .factors
-        .first()
-        .map_or(&[][..], |factor| &factor.levels);
-    let ends = levels.first().into_iter().chain(levels.last());
-    let ends = Vec::from_iter(ends.map(|level| level.variant).dedup());
-    let states = [4, 2]
+        .iter()
+        .take(1)
+        .flat_map(|tuned| &tuned.levels);
+    let first = levels
+        .map(|level| level.variant)
+        .filter(|variant| sizing.is_first(*variant));
+    let first = Vec::from_iter(first);
+    let ends = first.first().into_iter().chain(first.last()).dedup();
+    let states = STATE_DIVISORS
         .into_iter()
-        .cartesian_product(ends)
+        .cartesian_product(Vec::from_iter(ends.copied()))
         .map(|(divisor, full)| {
             let bytes = design.prefill_bytes / divisor / VALUE * VALUE;
             let variant = add_variant(design, full, STATE_SIZE, &Size(bytes).to_string());

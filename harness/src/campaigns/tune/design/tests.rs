@@ -1,6 +1,8 @@
 //! Plans and simulates tunings of a store whose recovery time is given by a formula.
 
-use super::planner::{PLANNED_SHARE, Plan};
+mod priorities;
+
+use super::planner::Plan;
 use super::*;
 use crate::campaigns::tune::steps::{self, TuningStep};
 use itertools::Itertools;
@@ -8,7 +10,8 @@ use results::amounts::size;
 use results::statistics::random::Random;
 use results::sweep::{Cell, Recovered, Repeat, Scenario, WaitTime};
 use results::tune::{
-    Dimension, LoadCosts, Method, Outcome, Purpose, Sample, Sizing, Tradeoff, Trial, TuningResult,
+    BASELINE, Dimension, LoadCosts, Method, Outcome, Purpose, Sample, Sizing, Tradeoff, Trial,
+    TuningResult,
 };
 use std::collections::BTreeSet;
 
@@ -33,6 +36,9 @@ struct Case {
     free_disk_bytes: u64,
     /// Duration of a trial for a state in MiB, if the plan's estimate is wrong.
     trial_s: Option<fn(f64) -> f64>,
+    /// Number of clusters of each variant, and the time to build one if the plan's estimate is wrong.
+    clusters: u32,
+    cluster_s: Option<f64>,
     /// Recovery time for a state in MiB and a log in entries.
     recovery_ms: fn(f64, f64) -> f64,
     /// Write latency, and the period that a power loss takes, for a log in entries.
@@ -42,6 +48,8 @@ struct Case {
     /// The current interval, and any further change to the request.
     current: u64,
     change: fn(&mut Tuning),
+    /// Another setting with a value to try.
+    other: Option<&'static str>,
 }
 
 const CASE: Case = Case {
@@ -55,12 +63,15 @@ const CASE: Case = Case {
     settling_s_per_mib: 0.0,
     free_disk_bytes: u64::MAX,
     trial_s: None,
+    clusters: 1,
+    cluster_s: None,
     recovery_ms: |mib, log| 300.0 + 10.0 * mib + 0.02 * log,
     p99_ms: |log| 1e6 / log,
     lost_ms: |_| 0.0,
     rpo_s: None,
     current: 1_000,
     change: |_| {},
+    other: None,
 };
 
 impl Case {
@@ -75,6 +86,7 @@ impl Case {
         (self.change)(&mut tuning);
         let mut sizing = Sizing::default();
         sizing.state_bytes = self.state_bytes;
+        sizing.clusters = Some(self.clusters);
         sizing.store_default = Some(self.store_default.to_string());
         let planner = Planner {
             tuning: &tuning,
@@ -83,7 +95,7 @@ impl Case {
             setting: self.setting,
             candidates: &Candidates {
                 intervals: vec![self.setting],
-                others: Vec::new(),
+                others: Vec::from_iter(self.other.map(|key| (key, vec!["other".into()]))),
             },
             capacity: Capacity {
                 speed: Speed {
@@ -106,8 +118,8 @@ impl Case {
         Ok((tuning, plan))
     }
 
-    /// Returns the findings and the text of the report.
-    fn simulate(&self) -> (Tradeoff, String) {
+    /// Carries out the steps of the tuning, and returns its records.
+    fn run(&self) -> (Tuning, Sizing) {
         let (
             mut tuning,
             Plan {
@@ -115,16 +127,16 @@ impl Case {
             },
         ) = self.plan().unwrap();
         tuning.design = Some(design.clone());
+        let smaller = sizing.smaller.clone();
         let state = |variant: usize| {
-            let smaller = sizing
-                .smaller
-                .iter()
-                .find(|candidate| candidate.variant == variant);
-            let level =
-                design.factors[0].level_of(smaller.map_or(variant, |candidate| candidate.full));
-            let bytes = smaller.map_or(design.prefill_bytes, |candidate| candidate.bytes);
-            ((bytes / MIB) as f64, level.unwrap().log.unwrap())
+            let smaller = smaller.iter().find(|state| state.variant == variant);
+            let tuned = &design.factors[0];
+            let level = tuned.level_of(smaller.map_or(variant, |state| state.full));
+            let level = level.or(tuned.level_of(BASELINE)).unwrap();
+            let bytes = smaller.map_or(design.prefill_bytes, |state| state.bytes);
+            ((bytes / MIB) as f64, level.log.unwrap())
         };
+        let planned_s = (design.setup_s + design.load_s) / f64::from(self.clusters);
         for level in &design.factors[0].levels {
             let (variant, log, mut costs) = (
                 level.variant,
@@ -151,15 +163,19 @@ impl Case {
                 TuningStep::State(variant) => {
                     states.insert(variant);
                     let log = Some(state(variant).1 as u64);
-                    vec![Purpose::State { variant, log }]
+                    vec![Purpose::State { variant, log }; sizing.cluster_count() as usize]
                 }
                 TuningStep::Rounds(rounds, variants) => (rounds.cartesian_product(variants))
                     .map(|(round, variant)| Purpose::Recovery { variant, round })
                     .collect(),
             };
             for purpose in purposes {
-                let (mut repeat, mut seconds) = (Repeat::default(), design.setup_s + design.load_s);
+                let (mut repeat, mut seconds) = (Repeat::default(), planned_s);
+                if let Purpose::Check { .. } = purpose {
+                    seconds = design.setup_s + steps::CHECK_S;
+                }
                 if let Purpose::State { log: Some(log), .. } = purpose {
+                    seconds = self.cluster_s.unwrap_or(seconds);
                     repeat.cost.p99_ms = Some((self.p99_ms)(log as f64));
                     repeat.cost.resident_bytes = Some(50 * MIB + (log << 10));
                 }
@@ -178,8 +194,20 @@ impl Case {
                     purpose: Some(purpose),
                     ..trial(seconds, repeat)
                 });
+                let is_state = matches!(purpose, Purpose::State { .. });
+                if is_state && steps::needs_single_clusters(&tuning, &design, &sizing) {
+                    sizing.clusters = Some(1);
+                    break;
+                }
             }
         }
+        (tuning, sizing)
+    }
+
+    /// Returns the findings and the text of the report.
+    fn simulate(&self) -> (Tradeoff, String) {
+        let (tuning, sizing) = self.run();
+        let design = tuning.design.as_ref().unwrap();
         let tradeoff = Tradeoff::new(&tuning, &sizing);
         let document = tradeoff.document(&tuning, &sizing);
         let (page, measured) = (document.html(), size(design.prefill_bytes));
@@ -272,33 +300,11 @@ fn the_default_of_the_store_is_always_among_the_intervals() {
 #[test]
 fn a_plan_that_exceeds_the_free_disk_space_is_refused() {
     let case = Case {
-        free_disk_bytes: 1 << 30,
+        free_disk_bytes: 512 << 20,
         ..CASE
     };
     let refusal = case.plan().err().unwrap();
-    assert!(refusal.contains("only 1.0 GiB is free"), "{refusal}");
-}
-
-#[test]
-fn long_restarts_first_cost_intervals_and_then_reduce_the_state() {
-    let plan = |mib: u64, restart_s_per_mib| {
-        let case = Case {
-            state_bytes: mib * MIB,
-            restart_s_per_mib,
-            ..CASE
-        };
-        case.plan().unwrap().1
-    };
-    assert_eq!(plan(256, 0.001).design.prefill_bytes, 256 * MIB);
-    let Plan { design, .. } = plan(256, 0.04);
-    assert_eq!(
-        (design.prefill_bytes, design.factors[0].levels.len()),
-        (256 * MIB, 3)
-    );
-    let reduced = plan(1_024, 0.02);
-    assert!(reduced.design.prefill_bytes <= 128 * MIB);
-    assert_eq!(reduced.design.factors[0].levels.len(), 5);
-    assert!(reduced.min_s <= PLANNED_SHARE * 600.0);
+    assert!(refusal.contains("only 512 MiB is free"), "{refusal}");
 }
 
 #[test]
@@ -312,7 +318,7 @@ fn followers_that_are_slow_to_catch_up_reduce_the_state() {
         };
         case.plan().unwrap().1.design.prefill_bytes
     };
-    assert!(measured_bytes(0.3) < measured_bytes(0.0));
+    assert!(measured_bytes(0.5) < measured_bytes(0.0));
 }
 
 #[test]
@@ -343,7 +349,8 @@ fn seeds_agree_and_predict_four_times_the_state() {
 #[test]
 fn restarts_that_take_longer_than_planned_leave_time_for_the_prediction() {
     let case = Case {
-        trial_s: Some(|mib| 2.0 + mib / 8.0),
+        state_bytes: 4_096 * MIB,
+        trial_s: Some(|mib| 2.0 + mib / 32.0),
         ..CASE
     };
     let (tradeoff, report) = case.simulate();
@@ -352,10 +359,13 @@ fn restarts_that_take_longer_than_planned_leave_time_for_the_prediction() {
 
 #[test]
 fn a_state_that_is_too_large_to_measure_is_predicted() {
-    // With 4 GiB, the two longest intervals take about 43 s and 47 s. All take less than 10 s with the measured state.
+    // With 4 GiB, the two longest intervals take about 43 s and 47 s. All take less than 12 s with the measured state.
     let case = Case {
         state_bytes: 4_096 * MIB,
         rto_ms: 45_000.0,
+        // The trials are quick enough to leave time for all intervals.
+        cluster_s: Some(10.0),
+        trial_s: Some(|_| 1.0),
         recovery_ms: |mib, log| 300.0 + 10.0 * mib + 0.06 * log,
         ..CASE
     };

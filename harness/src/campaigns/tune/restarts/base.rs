@@ -168,7 +168,8 @@ impl Restarts {
         {
             let writers = (0..BATCH_WRITERS)
                 .map(|writer| self.send_batches(tunable, batch_size as u64, writes, writer));
-            return try_join_all(writers).await.map(drop);
+            let written = self.unless_exited(system, try_join_all(writers));
+            return written.await.map(drop);
         }
         // Each call of `send` has its own clients, and all of them draw from the same writes.
         let calls = if system.clients_are_programs() {

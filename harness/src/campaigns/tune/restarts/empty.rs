@@ -1,7 +1,6 @@
 //! Times restarts without data. The difference between a cluster and a single server is the cost of the election.
 
 use super::{Restarts, state_timeout};
-use crate::campaigns::tune::first_write;
 use crate::exit::{Failure, Result};
 use crate::run::prepare::ValidatedTest;
 use crate::run::{READY_TIMEOUT, servers};
@@ -19,7 +18,7 @@ impl Restarts {
     pub async fn bootstrap(&self, system: &dyn System) -> Result<()> {
         self.deploy(system).await?;
         servers::wait_ready(system, READY_TIMEOUT, |_| {}).await?;
-        let written = timeout(READY_TIMEOUT, first_write::at_any(system, &self.nodes())).await;
+        let written = timeout(READY_TIMEOUT, self.first_write(system)).await;
         written.map_err(|_| {
             Failure::harness(format!("no write was accepted within {READY_TIMEOUT:?}"))
         })??;

@@ -2,8 +2,8 @@
 
 use super::{IDLE, Restarts, state_timeout};
 use crate::campaigns::tune::design::{Capacity, Speed};
+use crate::campaigns::tune::mirror;
 use crate::campaigns::tune::page_cache::{self, PageCache};
-use crate::campaigns::tune::{first_write, mirror};
 use crate::exit::{At as _, Failure, Result};
 use crate::run::prefill::{VALUE, Writes};
 use crate::run::prepare::ValidatedTest;
@@ -18,8 +18,6 @@ const PILOT_TIME: Duration = Duration::from_secs(3);
 const PILOT_KEYS: u64 = 1_000;
 /// The load first runs for this long, in which client programs start and connect.
 const WARM_UP: Duration = Duration::from_secs(1);
-/// Maximum size of the state that the pilot loads.
-const MAX_PILOT_BYTES: u64 = 128 << 20;
 const MIN_RESTART_SAMPLE_BYTES: f64 = (32 << 20) as f64;
 /// Bounds for the disk usage per byte of state. The pilot's state is too small to trust an estimate outside them.
 const AMPLIFICATION: (f64, f64) = (1.1, 2.0);
@@ -65,7 +63,7 @@ impl Restarts {
         let deployed = Instant::now();
         self.deploy(system).await?;
         let nodes = self.nodes();
-        if let Ok(written) = timeout(READY_TIMEOUT, first_write::at_any(system, &nodes)).await {
+        if let Ok(written) = timeout(READY_TIMEOUT, self.first_write(system)).await {
             written?;
         }
         let empty_start_s = deployed.elapsed().as_secs_f64();
@@ -79,10 +77,7 @@ impl Restarts {
         }
         let largest = async || self.data_bytes().await.into_iter().max().unwrap_or(0);
         let (empty_bytes, start) = (largest().await, Instant::now());
-        let writes = Writes::filling(
-            spec.prefill.0.clamp(VALUE, MAX_PILOT_BYTES),
-            spec.deadline.0,
-        );
+        let writes = Writes::filling(spec.prefill.0.max(VALUE), spec.deadline.0);
         if let Ok(done) = timeout(load_time.max(PILOT_TIME), self.load(checked, &writes)).await {
             done?;
         }
@@ -145,11 +140,16 @@ impl Restarts {
             ));
         }
         files::remove_dir(&self.directory.join("nodes"))?;
-        let disk = nix::sys::statvfs::statvfs(&self.directory).harness_at(&self.directory)?;
         Ok((
-            disk.blocks_available() * disk.fragment_size(),
+            self.free_disk_bytes()?,
             machine::free_memory().unwrap_or(u64::MAX),
         ))
+    }
+
+    /// Returns the free disk space on this machine.
+    pub(super) fn free_disk_bytes(&self) -> Result<u64> {
+        let disk = nix::sys::statvfs::statvfs(&self.directory).harness_at(&self.directory)?;
+        Ok(disk.blocks_available() * disk.fragment_size())
     }
 
     async fn evict(&self) -> Result<()> {

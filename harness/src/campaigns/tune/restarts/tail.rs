@@ -184,9 +184,9 @@ impl Writer<'_> {
         if is_time(setting.unit) {
             return self.fill_by_time(interval_for(state_bytes), longest).await;
         }
-        if sizing.clusters.is_some() && own < LOG_FILL * longest {
+        if self.is_padded() && own < LOG_FILL * longest {
             // The size of a write in the log is only assumed, so what the longest log really took is the better guide.
-            let took = longest_variant(design).and_then(|variant| sizing.writes(variant));
+            let took = longest_variant(design, sizing).and_then(|variant| sizing.writes(variant));
             let scale = took.map_or(LOG_FILL, |writes| {
                 (writes as f64 / design.writes as f64).min(MAX_WRITES_RATIO)
             });
@@ -269,6 +269,12 @@ impl Writer<'_> {
         }
     }
 
+    /// Returns whether a short interval gets as many writes as the longest. The user's data get no more than they need: no
+    /// maintenance runs on them, so every write may add to their history.
+    fn is_padded(&self) -> bool {
+        self.tail.sizing.clusters.is_some() && self.tail.sizing.source.is_none()
+    }
+
     /// Returns when the log has almost reached `target`, or a checkpoint has shortened it. Raises `peak` to its length.
     async fn await_log(&self, target: f64, peak: &Cell<f64>) {
         let mut previous = None;
@@ -297,12 +303,10 @@ impl Writer<'_> {
             self.write("fill the log", longest as u64, None).await?;
             return Ok(restarts.log(self.checked).await);
         };
-        self.write(
-            "same writes",
-            (CYCLES_TO_ALIGN * (longest - interval)) as u64,
-            None,
-        )
-        .await?;
+        if self.is_padded() {
+            let padding = (CYCLES_TO_ALIGN * (longest - interval)) as u64;
+            self.write("same writes", padding, None).await?;
+        }
         let end = restarts.await_end_of_cycle(
             self.checked.system.as_ref(),
             Duration::from_secs_f64(interval / rate),

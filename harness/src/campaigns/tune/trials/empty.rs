@@ -34,22 +34,20 @@ impl Trials<'_> {
         Ok(())
     }
 
-    /// Measures the election with the current settings, and with each variant that changes more than the interval.
-    pub(super) async fn measure_elections(&mut self, restarts: &mut Restarts) -> Result<()> {
+    /// Measures the election with the current settings, and with this variant if it changes more than the interval.
+    pub(super) async fn measure_elections(
+        &mut self,
+        restarts: &mut Restarts,
+        variant: usize,
+    ) -> Result<()> {
         let nodes = self.engine.base.nodes;
         if self.timed_nodes() == nodes {
             return Ok(());
         }
-        let others = self
-            .design
-            .factors
-            .iter()
-            .filter(|factor| factor.unit.is_none());
-        let others = others
-            .flat_map(|factor| &factor.levels)
-            .map(|level| level.variant);
+        let is_other = (self.design.factors.iter())
+            .any(|factor| factor.unit.is_none() && factor.level_of(variant).is_some());
         let budget = Duration::from_secs_f64(RESTARTS_SHARE * self.tuning.budget_s);
-        for variant in Vec::from_iter([BASELINE].into_iter().chain(others)) {
+        for variant in [BASELINE].into_iter().chain(is_other.then_some(variant)) {
             let mut samples = self.sizing.samples.iter();
             if samples.any(|sample| matches!(sample, Sample::EmptyRestarts { variant: of, .. } if *of == variant)) {
                 continue;
@@ -72,38 +70,37 @@ impl Trials<'_> {
         Ok(())
     }
 
-    /// Measures the RPO of each value of the tuned setting. After a failure, the report says why the others have none.
-    pub(super) async fn measure_losses(&mut self, restarts: &mut Restarts) -> Result<()> {
-        let tuned = self.design.factors.first();
-        for level in tuned.map_or(Vec::new(), |factor| factor.levels.clone()) {
-            // A tuning without `clusters` was planned before power losses were, and has no time for them.
-            if self.sizing.clusters.is_none()
-                || self.sizing.why_no_power_loss.is_some()
-                || self.sizing.power_loss(level.variant).is_some()
-            {
-                continue;
+    /// Measures the RPO of a variant, if it is a value of the tuned setting. After a failure, the report says why the others have
+    /// none.
+    pub(super) async fn measure_loss(
+        &mut self,
+        restarts: &mut Restarts,
+        variant: usize,
+    ) -> Result<()> {
+        // A tuning without `clusters` was planned before power losses were, and has no time for them.
+        let is_due = self.sizing.clusters.is_some()
+            && self.sizing.why_no_power_loss.is_none()
+            && self.sizing.power_loss(variant).is_none();
+        let tuned = self.design.factors.first().filter(|_| is_due);
+        let Some(level) = tuned.and_then(|factor| factor.level_of(variant)) else {
+            return Ok(());
+        };
+        self.note(&format!("measuring the RPO with {}", self.name(variant)));
+        match self.worst_loss(restarts, level).await {
+            Ok(sample) => self.add_sample(sample)?,
+            Err(failure) => {
+                let why = format!("with {}, {failure}", self.name(variant));
+                self.note(&format!("cannot measure the RPO: {why}"));
+                self.sizing.why_no_power_loss = Some(why);
+                self.sizing.write(self.engine.store.path())?;
+                restarts.reset(self.timed_nodes()).await?;
             }
-            self.note(&format!(
-                "measuring the RPO with {}",
-                self.name(level.variant)
-            ));
-            match self.measure_loss(restarts, &level).await {
-                Ok(sample) => self.add_sample(sample)?,
-                Err(failure) => {
-                    let why = format!("with {}, {failure}", self.name(level.variant));
-                    self.note(&format!("cannot measure the RPO: {why}"));
-                    self.sizing.why_no_power_loss = Some(why);
-                    self.sizing.write(self.engine.store.path())?;
-                    restarts.reset(self.timed_nodes()).await?;
-                }
-            }
-            self.record(Purpose::Pilot, level.variant, Repeat::default())?;
         }
-        Ok(())
+        self.record(Purpose::Pilot, variant, Repeat::default())
     }
 
     /// If a first power loss takes anything, a second one looks for the worst moment.
-    async fn measure_loss(&self, restarts: &mut Restarts, level: &Level) -> Result<Sample> {
+    async fn worst_loss(&self, restarts: &mut Restarts, level: &Level) -> Result<Sample> {
         let (checked, rate) = (self.timed(level.variant)?, self.design.writes_per_s);
         let mut loss = restarts
             .lose_power(&checked, rate, Moment::After(LOAD_TIMES[0]))

@@ -5,8 +5,10 @@ use crate::campaigns::tune::cache::Cache;
 use crate::campaigns::tune::design::is_time;
 use crate::campaigns::tune::page_cache::PageCache;
 use crate::campaigns::tune::restarts::{Absence, Restart, Restarts, Tail, state_timeout};
+use crate::campaigns::tune::setup;
+use crate::campaigns::tune::steps::{self, WARM_ROUNDS};
 use crate::exit::Result;
-use crate::run::prepare::{self, ValidatedTest};
+use crate::run::prepare::ValidatedTest;
 use crate::spec::{Setting, Size, Span};
 use itertools::Itertools;
 use results::sweep::{Recovered, Repeat, Scenario, WaitTime};
@@ -15,8 +17,6 @@ use results::tune::{BASELINE, Purpose, Sample};
 use std::time::Duration;
 use systems::{IntervalSetting, Unit};
 
-/// Rounds that also have warm restarts. They are only reported, so a few are enough.
-const WARM_ROUNDS: [u32; 5] = [2, 5, 10, 13, 18];
 /// An interval in entries has this value while the base state is loaded, whatever the user's setting is.
 const LOADING_INTERVAL: u64 = 1_000;
 
@@ -57,47 +57,58 @@ impl Trials<'_> {
             set(setting.from);
         }
         Ok((
-            prepare::validate(spec, self.engine.binary.clone())?,
+            setup::validate(spec, self.engine.binary.clone())?,
             flush_writes,
         ))
     }
 
-    /// Provides the base state of every size in the plan. Each is loaded on top of the next smaller one.
-    async fn provide_bases(&self, restarts: &Restarts, setting: IntervalSetting) -> Result<()> {
+    /// Provides the base state of a variant, and the smaller ones that are needed at the same stage. Each is loaded on top of the
+    /// next smaller one.
+    pub(super) async fn provide_base(&mut self, restarts: &Restarts, variant: usize) -> Result<()> {
+        let checked = self.timed(variant)?;
+        let (setting, own_bytes) = (self.interval_setting(&checked)?, checked.spec.prefill.0);
+        if !self.is_clonable(&checked) || self.bases.contains(&own_bytes) {
+            return Ok(());
+        }
         let sizing = &self.sizing;
         let cache = Cache {
             directory: &sizing.cache,
             max_bytes: sizing.max_cache_bytes,
         };
         let (progress, mut smaller) = (self.session.progress(), None);
-        let sizes = sizing.smaller.iter().map(|state| state.bytes);
-        for bytes in sizes.chain([self.design.prefill_bytes]).sorted().dedup() {
+        let sizes = (sizing.smaller.iter())
+            .filter(|state| sizing.is_first(state.variant) || sizing.is_smaller(variant))
+            .map(|state| state.bytes);
+        for bytes in sizes.chain([own_bytes]).sorted().dedup() {
             let (checked, flush_writes) = self.loading(setting, bytes)?;
-            if let Some(source) = &sizing.source {
-                return restarts
-                    .import_base(&checked, source, flush_writes, progress)
-                    .await;
+            match &sizing.source {
+                Some(source) => {
+                    let imported = restarts.import_base(&checked, source, flush_writes, progress);
+                    imported.await?;
+                }
+                None => restarts
+                    .provide_base(&checked, smaller, flush_writes, &cache, progress)
+                    .await
+                    .map_err(|failure| failure.context("base state"))?,
             }
-            let provided = restarts.provide_base(&checked, smaller, flush_writes, &cache, progress);
-            provided
-                .await
-                .map_err(|failure| failure.context("base state"))?;
+            self.bases.insert(bytes);
             smaller = Some(bytes);
         }
-        Ok(())
+        // Record this time separately, so that it does not inflate the estimate for the next state.
+        self.record(Purpose::Pilot, BASELINE, Repeat::default())
     }
 
     /// Builds the clusters of a variant that are missing.
     pub(super) async fn state(&mut self, restarts: &mut Restarts, variant: usize) -> Result<()> {
-        let checked = self.timed(variant)?;
-        let setting = self.interval_setting(&checked)?;
-        if self.is_clonable(&checked) && !self.has_bases {
-            self.provide_bases(restarts, setting).await?;
-            self.has_bases = true;
-            // Record this time separately, so that it does not inflate the estimate for the next state.
-            self.record(Purpose::Pilot, BASELINE, Repeat::default())?;
-        }
+        let setting = self.interval_setting(&self.timed(variant)?)?;
+        self.provide_base(restarts, variant).await?;
         for (cluster, slot) in (1..).zip(self.slots(variant)) {
+            if cluster > 1 && steps::needs_single_clusters(&self.tuning, &self.design, &self.sizing)
+            {
+                self.note("each setting gets one cluster, because there is no time for more");
+                self.sizing.clusters = Some(1);
+                return Ok(self.sizing.write(self.engine.store.path())?);
+            }
             if !restarts.has_state(slot) {
                 let (name, left) = (self.name(variant), Span::whole_seconds(self.left()));
                 self.session
