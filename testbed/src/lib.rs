@@ -239,9 +239,10 @@ pub trait Node: Send + Sync {
     fn disk(&self) -> Option<Arc<dyn disk::Disk>> {
         None
     }
-    /// Returns the reason if a process has exited because its machine or agent went down, and not by its own fault.
-    fn taken_down(&self, _process: &Process) -> Option<String> {
-        None
+    /// Returns the reason if a process has exited because its machine or agent went down or ran out of memory, and not by its
+    /// own fault.
+    fn taken_down(&self, process: &Process) -> Option<String> {
+        process::out_of_memory::explain(process)
     }
     async fn signal(&self, process: &Process, signal: Signal) -> Result<()>;
     // Processes and files are accessed through the node, since they may be on another machine. The default

@@ -11,12 +11,15 @@
 //! See also [`stat`] (process state from `/proc`), `output` (logs), `child` and `inherit` (the setup between fork and
 //! exec) and `foreign` (processes that another controller started).
 
+#[doc(hidden)]
+pub mod cgroup;
 mod child;
 mod confine;
 mod family;
 mod foreign;
 mod inherit;
 mod orphans;
+pub(crate) mod out_of_memory;
 pub(crate) mod output;
 pub mod stat;
 pub mod usage;
@@ -89,6 +92,7 @@ impl LaunchContext {
 
 impl Spawner {
     pub fn new() -> Result<Self> {
+        out_of_memory::watch();
         let (jobs, queue) = mpsc::channel::<Job>();
         let children = Arc::new(Children::default());
         let registry = children.clone();
@@ -227,6 +231,9 @@ impl Children {
         let ended = WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT;
         while let Err(Errno::EINTR) = waitid(Id::Pid(pid), ended) {}
         let mut live = lock(&self.live);
+        if let (Some(process), Ok(status)) = (live.get(&pid.as_raw()), waitid(Id::Pid(pid), ended)) {
+            out_of_memory::record_exit(process, status);
+        }
         let _ = killpg(pid, SIGKILL);
         while let Err(Errno::EINTR) = waitpid(pid, None) {}
         live.remove(&pid.as_raw());

@@ -104,7 +104,7 @@ impl Monitor<'_> {
         }) = &crash_loop
         {
             if *host_lost {
-                return Some("its machine went down".into());
+                return Some("its machine went down or ran out of memory".into());
             }
             if !had_disk_fault && names_disk_error(first_error) {
                 return Some("its disk failed, although no disk fault was injected".into());
