@@ -162,7 +162,6 @@ tests:
     trade_off: a restarted master acknowledges writes until it is demoted
     source: *sentinel
     system: redis-sentinel
-    settings: {durability.check: strict}
     time: 8s
     quiet_period: 13s
     schedule: [{kind: kill, target: leader, start_ms: 1000, duration_ms: 4000, pause_ms: 1000}]

@@ -47,7 +47,6 @@ tests:
     finds: ledger
   - name: redis-master-killed
     system: redis-sentinel
-    settings: {durability.check: strict}
     workloads: [ledger]
     schedule: [{kind: kill, target: leader, start_ms: 3000, duration_ms: 4000, pause_ms: 1000}]
     finds: ledger

@@ -150,6 +150,8 @@ durability:
   may-lose:
     - when: {sync: periodic}
       at: [power-loss]
+      servers: majority # A write is acknowledged by a quorum.
+      again: true
       time: 15s # Writes block when a sync is half a period late.
       keeps: key-prefix
       source: https://cassandra.apache.org/doc/5.0/cassandra/architecture/storage-engine.html

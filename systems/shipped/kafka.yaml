@@ -81,8 +81,12 @@ maintenance:
 
 durability:
   may-lose:
-    - when: {sync.records: 1000000000}
+    # A broker recovers from its replicas, so only the loss of all that are in sync may take records. The copies that it then
+    # fetches are unsynced too.
+    - unless: {sync.records: 1}
       at: [power-loss]
+      servers: all
+      again: true
       keeps: key-prefix
       source: https://kafka.apache.org/documentation/#appvsosflush
 

@@ -41,6 +41,7 @@ durability:
   may-lose:
     - when: {w: 1}
       at: [failover]
+      again: true # A write that only the new primary has is rolled back at the next failover.
       keeps: key-prefix
       source: https://www.mongodb.com/docs/manual/core/replica-set-rollbacks/
 

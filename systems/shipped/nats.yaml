@@ -63,8 +63,11 @@ maintenance:
 
 durability:
   may-lose:
+    # A server that has lost messages may form a new majority with one that never had them.
     - when: {sync: late}
       at: [power-loss]
+      servers: leader
+      again: true
       time: 2m
       source: https://docs.nats.io/nats-concepts/jetstream
 

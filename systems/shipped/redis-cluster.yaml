@@ -71,11 +71,15 @@ durability:
     # One second as a rule. While a sync is running, Redis keeps writes in memory for up to two.
     - when: {appendfsync: everysec}
       at: [kill, power-loss]
+      servers: any # Each node runs a master.
+      again: true
       time: 2s
       keeps: key-prefix
       source: &persistence https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/
     - when: {appendfsync: "no"}
       at: [power-loss]
+      servers: any
+      again: true
       keeps: key-prefix
       source: *persistence
 

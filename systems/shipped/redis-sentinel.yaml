@@ -121,10 +121,14 @@ durability:
     # One second as a rule. While a sync is running, Redis keeps writes in memory for up to two.
     - when: {appendfsync: everysec}
       at: [kill, power-loss]
+      servers: returning-leader # Its replicas then copy it. What a failover loses is not declared.
+      again: true
       time: 2s
       source: &persistence https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/
     - when: {appendfsync: "no"}
       at: [power-loss]
+      servers: returning-leader
+      again: true
       source: *persistence
 
 tuning:
@@ -132,6 +136,10 @@ tuning:
   checkpoint-files: "appendonlydir/*.base.*"
   log-files: "appendonlydir/*.incr.aof"
   backup-file: dump.rdb
+  # DBSIZE would count only the first database.
+  key-count:
+    redis: [EVAL, "local n = 0 for keys in redis.call('INFO', 'keyspace'):gmatch(':keys=(%d+)') do n = n + keys end return n", 0]
+    value: json
   batch: {size: 256, each: ["{key}", "{value}"], request: {redis: [MSET]}}
 
 operations:

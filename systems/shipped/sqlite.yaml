@@ -36,7 +36,11 @@ durability:
   may-lose:
     - when: {journal_mode: wal, synchronous: normal}
       at: [power-loss]
-      source: https://sqlite.org/pragma.html#pragma_synchronous
+      source: &synchronous https://sqlite.org/pragma.html#pragma_synchronous
+    # In these modes a commit ends with an unsynced removal of the journal, which may return and roll it back.
+    - {when: {journal_mode: delete, synchronous: full}, at: [power-loss], writes: 1, source: *synchronous}
+    - {when: {journal_mode: delete, synchronous: normal}, at: [power-loss], writes: 1, source: *synchronous}
+    - {when: {journal_mode: truncate, synchronous: normal}, at: [power-loss], writes: 1, source: *synchronous}
   sync: {client: [checkpoint]}
 
 integrity: {client: [check], ok: {json: ok}}

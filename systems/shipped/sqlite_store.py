@@ -43,9 +43,12 @@ class Sqlite(Engine):
         self.db.execute(statement, parameters).fetchall()
 
     def checkpoint(self) -> None:
-        [(is_busy, _, _)] = self.db.execute("PRAGMA wal_checkpoint(FULL)").fetchall()
+        [(is_busy, wal_frames, _)] = self.db.execute("PRAGMA wal_checkpoint(FULL)").fetchall()
         if is_busy:
             raise Refused("busy")
+        if wal_frames < 0:  # With a rollback journal, the next transaction makes a commit durable.
+            [(version,)] = self.db.execute("PRAGMA user_version").fetchall()
+            self.db.execute(f"PRAGMA user_version = {version + 1}")
 
     def check(self) -> str:
         try:

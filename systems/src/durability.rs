@@ -24,6 +24,22 @@ pub enum LossCause {
     Failover,
 }
 
+/// The servers that a fault must hit before writes may be lost. One that is out of service at the time counts as well.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum HitServers {
+    /// All servers, of which only a minority may be merely out of service.
+    #[default]
+    All,
+    /// All servers, or a leader that no other server replaces.
+    ReturningLeader,
+    Majority,
+    /// The leader, or a majority.
+    Leader,
+    Any,
+}
+
 /// What remains after a loss.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
@@ -42,6 +58,9 @@ pub enum Remainder {
 #[non_exhaustive]
 pub struct PermittedLoss {
     pub at: Vec<LossCause>,
+    pub servers: HitServers,
+    /// Whether a write that has survived one such fault may be lost at another.
+    pub again: bool,
     pub max_seconds: Option<f64>,
     pub max_writes: Option<u64>,
     pub keeps: Remainder,
@@ -82,6 +101,18 @@ impl PermittedLoss {
 
     pub fn is_bounded(&self) -> bool {
         self.max_seconds.is_some() || self.max_writes.is_some()
+    }
+}
+
+impl fmt::Display for HitServers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::All => "all servers",
+            Self::ReturningLeader => "all servers, or a leader that is not replaced",
+            Self::Majority => "a majority",
+            Self::Leader => "the leader or a majority",
+            Self::Any => "any server",
+        })
     }
 }
 

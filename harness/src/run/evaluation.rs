@@ -11,7 +11,6 @@ use checker::history::rollback;
 use checker::{Budget, Checker, History, Validity, Verdict, explain};
 use results::report::Document;
 use results::{LedgerMetrics, Recorded, Results, RunDir, RunInterval};
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
@@ -47,39 +46,26 @@ pub(crate) fn evaluate(
     let samples = directory.read_status()?.items;
     let spans = rollback::spans(&faults, &samples);
     let load_end = stored.marks.finale_start.checked_sub(1).unwrap_or(u64::MAX);
-    let durability = durability::check(&directory, &history, &faults, &spans, load_end)?;
-    let undone = [
-        &spans[..],
-        durability.as_ref().map_or(&[], |checked| &checked.undone),
-    ]
-    .concat();
-    // The checkers treat writes that a restore or a permitted loss may have undone as indeterminate. The metrics use the original history,
-    // where they count as lost.
-    let checked = if undone.is_empty() {
-        Cow::Borrowed(&history)
-    } else {
-        Cow::Owned(history.clone().with_unknown_outcomes(&undone))
-    };
-    let mut verdicts = verdicts(&checked, &checkers, budget);
-    if any_invalid(&verdicts) {
-        progress.phase("explain", "finding a minimal violation");
-        let left = Budget {
-            time: total_time_limit(&checkers, budget).saturating_sub(started_at.elapsed()),
-            ..budget
-        };
-        explain(&checked, &checkers, &mut verdicts, left);
-    }
-    // Marking writes as indeterminate renumbers processes, so only the original history identifies their clients.
+    let nodes = stored.run.nodes.clone();
+    let losses = durability::Losses::read(&directory, nodes, &history, &spans, load_end)?;
+    // Excusing an operation renumbers its process, so only the original history identifies the client.
     let node_of = |index: u64| {
         let events = &history.events;
         let at = events.binary_search_by_key(&index, |event| event.index);
         stored.run.node_of_process(events[at.ok()?].process.0)
     };
-    explain::headline::add_all(&checked, &checkers, &mut verdicts, &node_of);
-    drop(checked);
-    if let Some(checked) = durability {
-        checked.add_to(&mut verdicts, &history);
-    }
+    // Only the checkers excuse what a restore or a permitted loss has undone. In the metrics, it counts as lost.
+    let mut verdicts = losses.check(&history, &checkers, budget, |checked, verdicts| {
+        if any_invalid(verdicts) {
+            progress.phase("explain", "finding a minimal violation");
+            let left = Budget {
+                time: total_time_limit(&checkers, budget).saturating_sub(started_at.elapsed()),
+                ..budget
+            };
+            explain(checked, &checkers, verdicts, left);
+            explain::headline::add_all(checked, &checkers, verdicts, &node_of);
+        }
+    });
     verdicts.values_mut().for_each(Verdict::shorten);
     if history.truncated {
         let cut =
@@ -118,7 +104,7 @@ pub(crate) fn evaluate(
     for Range { start, end } in spans.into_iter().filter(|_| !has_backups) {
         recorded.run.remarks.push(format!(
             "All servers were lost and restored from the archive, which was lagging, as the leader had reported. Writes \
-             acknowledged from {:.2} s to {:.2} s may be lost, so their outcome is treated as unknown.",
+             acknowledged from {:.2} s to {:.2} s may be lost, and need not survive the restore.",
             start as f64 / 1e9,
             end.min(recorded.marks.end) as f64 / 1e9
         ));

@@ -149,17 +149,13 @@ impl<'a> RunState<'a> {
         };
         let mut recorder = Recorder::create(&directory.history(), header)?;
         let (violated, violation) = watch::channel(false);
-        // The online checkers would report the first permitted loss.
-        let online = match losses.clone() {
-            Some(watch) => {
-                recorder.subscribe(move |event| {
-                    watch.observe(event);
-                    true
-                });
-                None
-            }
-            None => online(prepared, progress, violated.clone())?,
-        };
+        if let Some(watch) = losses.clone() {
+            recorder.subscribe(move |event| {
+                watch.observe(event);
+                true
+            });
+        }
+        let online = online(prepared, progress, violated.clone(), losses.clone())?;
         if let Some(online) = &online {
             let events = online.events();
             recorder.subscribe(move |event| events.send(event));
@@ -539,6 +535,7 @@ fn online(
     prepared: &PreparedRun,
     progress: &Progress,
     violated: watch::Sender<bool>,
+    losses: Option<Arc<LossWatch>>,
 ) -> Result<Option<OnlineCheckers>> {
     // A restore may undo acknowledged writes, and which ones is known only after the run.
     let mut faults = prepared.plan.faults.iter();
@@ -548,9 +545,15 @@ fn online(
     let spec = &prepared.spec;
     let checkers = super::workload::checkers(&spec.workloads)?;
     let budget = spec.check_budget();
-    OnlineCheckers::start(&checkers, budget, progress.clone(), violated).map_err(|error| {
-        Failure::harness(format!("cannot start the online checker thread: {error}"))
-    })
+    let may_be_excused = move || losses.as_ref().is_some_and(|watch| watch.may_have_lost());
+    OnlineCheckers::start_unless(
+        &checkers,
+        budget,
+        progress.clone(),
+        violated,
+        may_be_excused,
+    )
+    .map_err(|error| Failure::harness(format!("cannot start the online checker thread: {error}")))
 }
 
 /// Returns a remark for each online checker that gave up.

@@ -48,6 +48,23 @@ impl OnlineCheckers {
         progress: Progress,
         violated: watch::Sender<bool>,
     ) -> std::io::Result<Option<Self>> {
+        Self::start_unless(checkers, budget, progress, violated, || false)
+    }
+
+    /// Like [`start`](Self::start), but reports no violation for which `may_be_excused` returns true.
+    pub(super) fn start_unless(
+        checkers: &[Box<dyn Checker>],
+        budget: Budget,
+        progress: Progress,
+        violated: watch::Sender<bool>,
+        may_be_excused: impl Fn() -> bool + Send + 'static,
+    ) -> std::io::Result<Option<Self>> {
+        let report = move |verdict: &Verdict| {
+            if !may_be_excused() {
+                progress.note(&format!("violation: {}", verdict.reason));
+                violated.send_replace(true);
+            }
+        };
         let watches = checkers.iter().filter_map(|checker| checker.watch(budget));
         let watches: Vec<Box<dyn OnlineChecker>> = watches.collect();
         if watches.is_empty() {
@@ -61,7 +78,7 @@ impl OnlineCheckers {
         };
         let thread = std::thread::Builder::new()
             .name("online".into())
-            .spawn(move || run_checkers(watches, &receiver, &queued, &progress, &violated))?;
+            .spawn(move || run_checkers(watches, &receiver, &queued, report))?;
         Ok(Some(Self { events, thread }))
     }
 
@@ -82,8 +99,7 @@ fn run_checkers(
     mut watches: Vec<Box<dyn OnlineChecker>>,
     events: &Receiver<Event>,
     queued: &AtomicUsize,
-    progress: &Progress,
-    violated: &watch::Sender<bool>,
+    report: impl Fn(&Verdict),
 ) -> Vec<Verdict> {
     for event in events {
         queued.fetch_sub(1, Ordering::Relaxed);
@@ -96,8 +112,7 @@ fn run_checkers(
             };
             decided += 1;
             if !was_decided && verdict.valid == Validity::Invalid {
-                progress.note(&format!("violation: {}", verdict.reason));
-                violated.send_replace(true);
+                report(verdict);
             }
         }
         if decided == watches.len() {

@@ -5,6 +5,7 @@ defaults: {nodes: 3, rate: 100, clients: 10, prefill: 0B, min_ops: 100, probe_ev
 
 settings:
   snapshot.entries: {default: 200, from: 100, to: 100000, means: interval-entries, help: entries between snapshots}
+  may-lose: {default: nothing, one-of: [nothing, unsynced], help: "what the store declares that a power loss may take"}
   mistake:
     default: none
     help: "which Raft mistake the servers make; raft_mistakes.py explains them"
@@ -60,6 +61,9 @@ operations:
   append: {post: /kv, body: {op: append, key: "{key}", value: "{value}"}}
   list: {post: /kv, body: {op: read, key: "{key}"}, value: json.value}
 fail: {status: 409}
+
+durability:
+  may-lose: {when: {may-lose: unsynced}, at: [power-loss], keeps: key-prefix}
 
 local-reads:
   read: {post: /local, body: {key: "{key}"}, value: json.value}

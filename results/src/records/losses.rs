@@ -1,6 +1,6 @@
 //! The writes that a store has lost within its declared durability.
 
-use crate::amounts::{duration, pluralize};
+use crate::amounts::{duration, percent, pluralize};
 use checker::{Validity, Verdict};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -19,6 +19,10 @@ pub struct PermittedLosses {
     pub max_seconds: f64,
     /// What the store may lose, such as `the last 2s`.
     pub bound: String,
+    /// Number of successful operations, and of those that a loss may have undone, so that the checks did not require them
+    /// to last. Both are 0 in the results of earlier releases.
+    pub operations: usize,
+    pub excused_operations: usize,
 }
 
 impl PermittedLosses {
@@ -38,6 +42,8 @@ impl PermittedLosses {
         Self {
             faults: self.faults + other.faults,
             faults_with_loss: self.faults_with_loss + other.faults_with_loss,
+            operations: self.operations + other.operations,
+            excused_operations: self.excused_operations + other.excused_operations,
             max_appends: self.max_appends.max(other.max_appends),
             bound: if other.max_seconds > self.max_seconds {
                 other.bound
@@ -65,6 +71,11 @@ impl fmt::Display for PermittedLosses {
                 duration(self.max_seconds * 1e3)
             )?;
         }
-        write!(f, "; the store may lose {}", self.bound)
+        write!(f, "; the store may lose {}", self.bound)?;
+        if self.operations > 0 {
+            let share = percent(self.excused_operations as f64 / self.operations as f64);
+            write!(f, "; {share} of the operations were excused")?;
+        }
+        Ok(())
     }
 }

@@ -5,7 +5,9 @@ use super::description::{EmptyResolver, Setting, Settings};
 use super::request::OneOrMany;
 use super::steps::Steps;
 use super::template::Template;
-use crate::durability::{CHECK_SETTING, Integrity, LossCause, PermittedLoss, Remainder, Storage};
+use crate::durability::{
+    CHECK_SETTING, HitServers, Integrity, LossCause, PermittedLoss, Remainder, Storage,
+};
 use crate::{Result, Servers};
 use async_trait::async_trait;
 use schemars::JsonSchema;
@@ -34,8 +36,16 @@ struct Rule {
     /// The rule applies only if these settings have these values.
     #[serde(default)]
     when: BTreeMap<String, Template>,
+    /// The rule does not apply if these settings have these values.
+    #[serde(default)]
+    unless: BTreeMap<String, Template>,
     /// The faults at which writes may be lost.
     at: Vec<LossCause>,
+    /// The servers that a kill or a power loss must hit. The default is `all`.
+    servers: Option<HitServers>,
+    /// Whether a write that has survived one such fault may be lost at another.
+    #[serde(default)]
+    again: bool,
     /// Only writes of this last period may be lost, such as `1s`.
     time: Option<Template>,
     /// Only this many of the last writes may be lost.
@@ -49,9 +59,11 @@ struct Rule {
 
 impl Rule {
     fn applies(&self, settings: &BTreeMap<String, String>) -> bool {
-        self.when
-            .iter()
-            .all(|(key, value)| value.fill(&EmptyResolver).ok().as_ref() == settings.get(key))
+        let holds = |(key, value): (&String, &Template)| {
+            value.fill(&EmptyResolver).ok().as_ref() == settings.get(key)
+        };
+        let is_excluded = !self.unless.is_empty() && self.unless.iter().all(holds);
+        self.when.iter().all(holds) && !is_excluded
     }
 
     fn resolve(
@@ -75,6 +87,8 @@ impl Rule {
         });
         Ok(PermittedLoss {
             at: self.at.clone(),
+            servers: self.servers.unwrap_or_default(),
+            again: self.again,
             max_seconds: time.transpose()?.map(|time| time.as_secs_f64()),
             max_writes: writes.transpose()?,
             keeps: self.keeps,
@@ -100,20 +114,32 @@ impl Section {
             if rule.at.is_empty() {
                 return Err("`at` needs one of kill, power-loss and failover".into());
             }
+            if rule.servers.is_some() && rule.at == [LossCause::Failover] {
+                return Err(
+                    "`servers` has no effect on a failover, which hits the leader or a majority"
+                        .into(),
+                );
+            }
             let mut values = BTreeMap::from_iter(
                 settings
                     .iter()
                     .map(|(key, setting)| (key.clone(), setting.default_text.clone())),
             );
-            for (key, value) in &rule.when {
+            let accept = |field: &str, key: &String, value: &Template| {
                 let setting = settings
                     .get(key)
-                    .ok_or(format!("`when`: there is no setting `{key}`"))?;
+                    .ok_or(format!("`{field}`: there is no setting `{key}`"))?;
                 let value = value.fill(&EmptyResolver)?;
                 setting
                     .accept(&value)
-                    .map_err(|problem| format!("`when`: `{key}`: {problem}"))?;
-                values.insert(key.clone(), value);
+                    .map_err(|problem| format!("`{field}`: `{key}`: {problem}"))?;
+                Ok::<_, String>(value)
+            };
+            for (key, value) in &rule.unless {
+                accept("unless", key, value)?;
+            }
+            for (key, value) in &rule.when {
+                values.insert(key.clone(), accept("when", key, value)?);
             }
             rule.resolve(&values)?;
         }
@@ -229,13 +255,28 @@ mod tests {
     }
 
     #[test]
+    fn unless_excludes_one_value() {
+        let with = |ms| losses("{unless: {ms: 1}, at: [kill]}", &[("ms", ms)]).unwrap();
+        assert_eq!(
+            [with("1").len(), with("2").len(), with("500").len()],
+            [0, 1, 1]
+        );
+    }
+
+    #[test]
     fn a_rule_that_could_never_apply_is_refused() {
         for (rule, expected) in [
             ("{at: []}", "`at` needs"),
             ("{at: [pause]}", "power-loss"),
             ("{at: [kill], when: {flush: timer}}", "no setting `flush`"),
             ("{at: [kill], when: {sync: never}}", "`sync`"),
+            (
+                "{at: [kill], unless: {flush: timer}}",
+                "`unless`: there is no",
+            ),
             ("{at: [kill], writes: many}", "not a number"),
+            ("{at: [kill], servers: some}", "majority"),
+            ("{at: [failover], servers: all}", "`servers` has no effect"),
         ] {
             let error = losses(rule, &[]).unwrap_err().to_string();
             assert!(error.contains(expected), "{error}");

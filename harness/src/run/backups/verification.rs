@@ -51,15 +51,16 @@ pub async fn verify(
     // Writes that are missing from before a restore may have been lost by that backup, not by the cluster.
     let restores = rollback::spans(&faults, &[]);
     let restored_at = restores.iter().map(|lost| lost.end).max();
-    let permitted =
-        crate::run::durability::check(directory, &history, &faults, &restores, u64::MAX)?;
+    let nodes = Vec::from_iter(ctx.env.nodes().iter().map(|node| node.id().to_string()));
+    let losses =
+        crate::run::durability::Losses::read(directory, nodes, &history, &restores, u64::MAX)?;
     let lost_by_cluster = writes.lost_by_cluster(&operations, restored_at.unwrap_or(0));
     let verifier = Verifier {
         ctx: &ctx,
         policy: backups.policy(),
         writes: writes.after_losses(&lost_by_cluster),
         faults,
-        undone: permitted.map_or(restores, |checked| checked.undone),
+        undone: losses.undone(&history),
     };
     let recorded = |backup: Backup| {
         Some((

@@ -1,163 +1,113 @@
 //! Finds the moments of a run at which the store may lose writes, and the writes that had to be durable by then.
 
+use super::hits::ServerRecords;
 use super::rules::Anomaly;
-use crate::run::consequences::{Consequences, DiskEffect};
 use crate::run::recovery::{SECOND, seconds};
 use checker::fault_windows::FaultWindow;
-use checker::history::faults::{FaultRecord, Step};
-use itertools::Itertools;
-use nemesis::Kind;
 use std::ops::Range;
 use systems::durability::{LossCause, PermittedLoss, Remainder};
 
 /// Added to a bound in seconds. The sync itself takes time, and a disk is frozen at a crash point before the fault is recorded.
 const TIME_TOLERANCE: u64 = SECOND / 4;
-/// An exit is recorded up to this much later, and a requested restart takes up to this long.
-const SUPERVISION_DELAY: u64 = 2 * SECOND;
-/// A deposed leader may acknowledge writes for this long after the fault has been healed.
-const FAILOVER_DELAY: u64 = 3 * SECOND;
 
 /// An event that may take acknowledged writes.
 pub(super) struct Crash {
     /// How messages refer to it.
     pub name: String,
     pub during: Range<u64>,
+    /// When the first of its servers was hit. Only writes that were durable by then must survive.
+    pub first_hit: u64,
+    /// A response from before this time cannot show the loss.
+    pub visible_from: u64,
     pub permits: PermittedLoss,
+    cause: LossCause,
+    /// The cause that its survivors have withstood. A kill, for example, does not show that they are on disk.
+    pub tested: Option<LossCause>,
     /// For a restore, the time that it goes back to. The check `backups` decides about its contents.
     pub restores: Option<u64>,
 }
 
+#[derive(Default)]
 pub(super) struct Timeline {
     pub crashes: Vec<Crash>,
     /// The periods of the successful syncs that no crash overlaps.
     pub syncs: Vec<Range<u64>>,
     /// The periods in which a store's timer may not have run.
     disturbances: Vec<Range<u64>>,
-}
-
-/// Returns the cause of losses that a kind of fault amounts to on its own targets.
-pub(super) fn cause_of(kind: &str, ends_servers: bool) -> Option<LossCause> {
-    // A failed sync discards the data that it could not write.
-    let is_disk_error = Consequences::from_name(kind).disk == DiskEffect::Errors;
-    if is_disk_error || matches!(kind.parse(), Ok(Kind::PowerLoss | Kind::Reboot)) {
-        Some(LossCause::PowerLoss)
-    } else {
-        ends_servers.then_some(LossCause::Kill)
-    }
+    /// The faults that hit too few servers to permit a loss, each with its time and a clause that says so.
+    pub insufficient: Vec<(u64, String)>,
 }
 
 fn overlap(a: &Range<u64>, b: &Range<u64>) -> bool {
     a.start <= b.end && b.start <= a.end
 }
 
+impl Crash {
+    pub fn new(name: &str, during: Range<u64>, permits: &PermittedLoss, cause: LossCause) -> Self {
+        Self {
+            name: name.to_owned(),
+            first_hit: during.start,
+            visible_from: during.start,
+            during,
+            permits: permits.clone(),
+            cause,
+            tested: None,
+            restores: None,
+        }
+    }
+
+    /// Returns whether the writes that have survived an earlier crash, which has `tested` them, must survive this one.
+    pub fn must_keep_survivors_of(&self, tested: Option<LossCause>) -> bool {
+        let is_covered = tested == Some(self.cause)
+            || tested == Some(LossCause::PowerLoss) && self.cause == LossCause::Kill;
+        is_covered && !self.permits.again
+    }
+}
+
 impl Timeline {
-    /// No fault lasts beyond `end`. `restarts` are the times at which the harness has requested one.
+    /// No fault lasts beyond `end`.
     pub fn new(
         declared: &[PermittedLoss],
-        faults: &[FaultRecord],
-        restarts: &[u64],
+        records: &ServerRecords,
         mut syncs: Vec<Range<u64>>,
         end: u64,
     ) -> Self {
-        let mut crashes = Vec::new();
-        let mut add = |cause: LossCause, name: &str, during: Range<u64>| {
-            let own = declared.iter().find(|loss| loss.at.contains(&cause));
-            if let Some(permits) = own.or(declared.iter().find(|loss| loss.covers(cause))) {
-                crashes.push(Crash {
-                    name: name.to_owned(),
-                    during,
-                    permits: permits.clone(),
-                    restores: None,
-                });
-            }
-        };
-        let by_fault = faults.iter().into_group_map_by(|record| record.fault);
-        for intent in faults
-            .iter()
-            .filter(|record| record.step == Step::Intend && !record.traits().takes_back)
-        {
-            let step = |step| {
-                by_fault[&intent.fault]
-                    .iter()
-                    .rfind(|record| record.step == step)
-            };
-            let (effect, kind) = (step(Step::Effective), intent.kind.parse().ok());
-            let healed = step(Step::Healed)
-                .or(step(Step::Failed))
-                .map_or(end, |record| record.time);
-            let name = format!(
-                "fault {} ({} at {})",
-                intent.fault,
-                intent.kind,
-                seconds(intent.time)
-            );
-            if let Some(cause) = cause_of(&intent.kind, intent.traits().ends_servers) {
-                let death = effect.filter(|_| matches!(kind, Some(Kind::Kill | Kind::PowerLoss)));
-                add(
-                    cause,
-                    &name,
-                    intent.time..death.map_or(healed, |record| record.time),
-                );
-            }
-            if kind == Some(Kind::Transfer)
-                || effect.is_some_and(|effect| effect.hit_leader || effect.hit_majority)
-            {
-                add(
-                    LossCause::Failover,
-                    &name,
-                    intent.time..end.min(healed.saturating_add(FAILOVER_DELAY)),
-                );
-            }
-        }
-        let exits = faults.iter().filter(|record| record.is_exit());
-        let exits = exits.map(|exit| {
-            (
-                exit.time,
-                exit.time.saturating_sub(SUPERVISION_DELAY)..exit.time,
-            )
-        });
-        let deaths = Vec::from_iter(
-            exits.chain(
-                restarts
-                    .iter()
-                    .map(|time| (*time, *time..end.min(time + SUPERVISION_DELAY))),
-            ),
-        );
-        let windows = FaultWindow::from_records(faults);
-        for (time, during) in &deaths {
-            // What a disk error has discarded goes missing only when the server restarts.
-            let last_fault = windows.iter().rfind(|window| window.from <= *time);
-            let cause = last_fault.and_then(|window| cause_of(&window.kind, true));
-            add(
-                cause.unwrap_or(LossCause::Kill),
-                &format!("the exit at {}", seconds(*time)),
-                during.clone(),
-            );
-        }
+        let incidents = records.incidents(end);
+        let mut crashes = records.crashes(declared, &incidents, end);
         crashes.sort_by_key(|crash| crash.during.start);
         syncs.retain(|sync| !crashes.iter().any(|crash| overlap(&crash.during, sync)));
-        let faulty = windows
-            .iter()
-            .map(|window| window.from..window.to.unwrap_or(end));
+        let faulty = FaultWindow::from_records(&records.faults).into_iter();
+        let deaths = incidents.iter().filter(|incident| !incident.is_fault);
         let disturbances = faulty
-            .chain(deaths.into_iter().map(|(_, during)| during))
-            .collect();
+            .map(|window| window.from..window.to.unwrap_or(end))
+            .chain(deaths.map(|death| death.during.clone()));
+        let insufficient = incidents
+            .iter()
+            .filter(|incident| crashes.iter().all(|crash| crash.name != incident.name))
+            .filter_map(|incident| {
+                let required = declared.iter().find(|loss| incident.matches(loss))?.servers;
+                let (name, nodes) = (&incident.name, incident.nodes.join(", "));
+                let clause = format!("{name} hit {nodes}, but the declaration requires {required}");
+                Some((incident.time, clause))
+            });
         Self {
+            insufficient: insufficient.collect(),
+            disturbances: disturbances.collect(),
             crashes,
             syncs,
-            disturbances,
         }
     }
 
     /// Adds the restores that undo these periods.
     pub fn with_restores(mut self, spans: &[Range<u64>]) -> Self {
         let mut permits = PermittedLoss::default();
-        permits.keeps = Remainder::KeyPrefix;
-        self.crashes.extend(spans.iter().map(|span| Crash {
-            name: format!("the restore at {}", seconds(span.end)),
-            during: span.clone(),
-            permits: permits.clone(),
-            restores: Some(span.start),
+        (permits.keeps, permits.again) = (Remainder::KeyPrefix, true);
+        self.crashes.extend(spans.iter().map(|span| {
+            let name = format!("the restore at {}", seconds(span.end));
+            Crash {
+                restores: Some(span.start),
+                ..Crash::new(&name, span.end..span.end, &permits, LossCause::PowerLoss)
+            }
         }));
         self.crashes.sort_by_key(|crash| crash.during.start);
         self
@@ -176,11 +126,11 @@ impl Timeline {
         if let Some(time) = crash.restores {
             return vec![(time, Anomaly::Unpermitted)];
         }
-        let earlier = &writes[..writes.partition_point(|write| write.end < crash.during.start)];
+        let earlier = &writes[..writes.partition_point(|write| write.end < crash.first_hit)];
         let synced = self
             .syncs
             .iter()
-            .filter(|sync| sync.end < crash.during.start)
+            .filter(|sync| sync.end < crash.first_hit)
             .map(|sync| sync.start)
             .max();
         // A write is durable once that many others have followed it with no crash in between.
@@ -202,7 +152,7 @@ impl Timeline {
             let delay = ((max * 1e9) as u64).saturating_add(TIME_TOLERANCE);
             let is_flushed = |write: &&Range<u64>| {
                 let period = write.start..write.end.saturating_add(delay);
-                period.end < crash.during.start
+                period.end < crash.first_hit
                     && !self
                         .disturbances
                         .iter()

@@ -1,7 +1,8 @@
 //! The part of the check that runs during the load: syncs, and the search for a violation after each recovery.
 
-use super::crashes::{Timeline, cause_of};
+use super::crashes::Timeline;
 use super::fates::{Observations, Read};
+use super::hits::cause_of;
 use super::{FILE, Record, rules};
 use crate::exit::{Failure, Result};
 use crate::interpreter::Clock;
@@ -25,6 +26,7 @@ const RARE_SYNC_PAUSE_MS: Range<u64> = 2_000..20_000;
 pub struct LossWatch {
     declared: Vec<PermittedLoss>,
     directory: RunDir,
+    nodes: Vec<String>,
     records: Lines<Record>,
     /// Kept only if the run stops at the first violation.
     observations: Option<Mutex<Observations>>,
@@ -59,6 +61,7 @@ impl LossWatch {
         Ok(Some(Arc::new(Self {
             declared,
             directory: directory.clone(),
+            nodes: prepared.nodes().iter().map(ToString::to_string).collect(),
             records,
             observations: stops_early.then(Mutex::default),
             syncs: Mutex::default(),
@@ -124,6 +127,23 @@ impl LossWatch {
         }
     }
 
+    /// Returns whether a permitted loss may have happened by now, so that a violation of the plain history proves nothing.
+    pub fn may_have_lost(&self) -> bool {
+        // A failover is known to be one only after the fault has taken effect.
+        let at_failover = |loss: &PermittedLoss| loss.covers(LossCause::Failover);
+        self.declared.iter().any(at_failover)
+            || !self
+                .timeline()
+                .is_ok_and(|timeline| timeline.crashes.is_empty())
+    }
+
+    fn timeline(&self) -> Result<Timeline> {
+        let records =
+            super::read_server_records(&self.directory, self.nodes.clone(), &self.declared)?;
+        let syncs = self.syncs.lock().clone();
+        Ok(Timeline::new(&self.declared, &records, syncs, u64::MAX))
+    }
+
     /// Records the reads after a recovery. Returns the violation that is proved so far, if the run stops at one.
     pub fn add_reads(&self, reads: Vec<Read>) -> Result<Option<String>> {
         for read in &reads {
@@ -132,17 +152,7 @@ impl LossWatch {
         let Some(observations) = &self.observations else {
             return Ok(None);
         };
-        let (faults, restarts) = (
-            self.directory.read_faults()?.items,
-            super::restarts(&self.directory)?,
-        );
-        let timeline = Timeline::new(
-            &self.declared,
-            &faults,
-            &restarts,
-            self.syncs.lock().clone(),
-            u64::MAX,
-        );
+        let timeline = self.timeline()?;
         let mut observations = observations.lock();
         observations.reads.extend(reads);
         Ok(rules::analyze(&observations, &timeline)

@@ -1,19 +1,24 @@
 //! The check `durability`, for stores that declare which acknowledged writes they may lose (docs/durability.md).
 //!
 //! The lists of the workloads show exactly which appends a crash has taken. This check decides whether that loss was
-//! permitted. The other checks then see the operations that it undid as indeterminate, like those that a restore undoes.
+//! permitted. The other checks then run on each period between two such losses, or restores, by itself.
 //!
 //! | module | job |
 //! |---|---|
 //! | here | `durability.jsonl`, and the verdict |
 //! | `live` | syncs the store during the load, and looks for a violation after each recovery |
+//! | `hits` | the faults that have hit the servers which a rule requires; no I/O |
 //! | `crashes` | the moments at which writes may be lost, and which writes were durable by then; no I/O |
 //! | `fates` | when each append was seen and missed; no I/O |
 //! | `rules` | the violations; no I/O |
+//! | `periods`, `lineage` | the history of each period, with the earlier operations that have survived; no I/O |
 
 mod crashes;
 mod fates;
+mod hits;
+mod lineage;
 mod live;
+mod periods;
 mod rules;
 #[cfg(test)]
 mod tests;
@@ -21,13 +26,13 @@ mod tests;
 pub(super) use fates::Read;
 pub(super) use live::LossWatch;
 
-use super::recovery::events::{self, EventKind};
-use checker::history::faults::FaultRecord;
-use checker::stats::Stats;
-use checker::{Budget, Checker, History, Validity, Verdict};
+use super::recovery::events;
+use checker::{Budget, Checker, History, Phase, Validity, Verdict};
 use crashes::Timeline;
 use fates::Observations;
+use hits::ServerRecords;
 use itertools::Itertools;
+use periods::Periods;
 use results::lines::read_lines;
 use results::{PermittedLosses, RunDir};
 use rules::{Analysis, Anomaly};
@@ -35,6 +40,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::time::Instant;
 use systems::durability::PermittedLoss;
 
 /// The name of the check.
@@ -56,120 +62,225 @@ enum Record {
     Read(Read),
 }
 
-/// The verdict, and the periods whose operations the permitted losses may have undone.
-pub(super) struct Checked {
-    verdict: Verdict,
-    pub undone: Vec<Range<u64>>,
+/// The verdicts of a run, by the names of their checks.
+type Verdicts = BTreeMap<String, Verdict>;
+
+/// The crashes and restores of a run at which writes may be lost, and what the lists show about them.
+pub(super) struct Losses {
+    declared: Vec<PermittedLoss>,
+    timeline: Timeline,
+    analysis: Analysis,
 }
 
-impl Checked {
-    /// Adds the verdict to those of the checks that saw the undone operations as indeterminate. `history` is the original.
-    pub fn add_to(self, verdicts: &mut BTreeMap<String, Verdict>, history: &History) {
-        verdicts.insert(Stats.name().into(), Stats.check(history, Budget::default()));
-        for verdict in verdicts.values_mut() {
-            if verdict.valid == Validity::Unknown
-                && verdict.details.get("acknowledged") == Some(&json!(0))
-            {
-                verdict.reason += ", apart from those that the store was permitted to lose";
+impl Losses {
+    /// `restores` are the periods that restores have undone, and the final reads began at `end`.
+    pub fn read(
+        directory: &RunDir,
+        nodes: Vec<String>,
+        history: &History,
+        restores: &[Range<u64>],
+        end: u64,
+    ) -> Result<Self, results::Error> {
+        let (mut declared, mut syncs, mut reads) = (Vec::new(), Vec::new(), Vec::new());
+        for record in read_lines(&directory.path().join(FILE))?.items {
+            match record {
+                Record::Declared { losses } => declared = losses,
+                Record::Synced { began, finished } => syncs.push(began..finished),
+                Record::Read(read) => reads.push(read),
             }
         }
-        verdicts.insert(CHECK.into(), self.verdict);
+        let timeline = if declared.is_empty() {
+            Timeline::default()
+        } else {
+            let records = read_server_records(directory, nodes, &declared)?;
+            Timeline::new(&declared, &records, syncs, end)
+        };
+        let timeline = timeline.with_restores(restores);
+        Ok(Self::new(declared, timeline, history, reads))
     }
-}
 
-/// Returns `None` if nothing happened in the run at which the store may lose writes. `restores` are the periods that restores
-/// have undone, and the final reads began at `end`.
-pub(super) fn check(
-    directory: &RunDir,
-    history: &History,
-    faults: &[FaultRecord],
-    restores: &[Range<u64>],
-    end: u64,
-) -> Result<Option<Checked>, results::Error> {
-    let (mut declared, mut syncs, mut observations) =
-        (Vec::new(), Vec::new(), Observations::default());
-    for record in read_lines(&directory.path().join(FILE))?.items {
-        match record {
-            Record::Declared { losses } => declared = losses,
-            Record::Synced { began, finished } => syncs.push(began..finished),
-            Record::Read(read) => observations.reads.push(read),
+    fn new(
+        declared: Vec<PermittedLoss>,
+        timeline: Timeline,
+        history: &History,
+        reads: Vec<Read>,
+    ) -> Self {
+        let mut observations = Observations::default();
+        if !declared.is_empty() {
+            observations.reads = reads;
+            history
+                .events
+                .iter()
+                .for_each(|event| observations.observe(event));
+        }
+        Self {
+            analysis: rules::analyze(&observations, &timeline),
+            declared,
+            timeline,
         }
     }
-    if declared.is_empty() {
-        return Ok(None);
+
+    /// Returns the periods whose operations may have been undone.
+    pub fn undone(&self, history: &History) -> Vec<Range<u64>> {
+        let operations = history.operations().unwrap_or_default();
+        let spans = self.timeline.crashes.iter().zip(&self.analysis.undoes_from);
+        let spans = spans.map(|(crash, from)| {
+            // A response can arrive after the death of the server that sent it.
+            let responses = operations
+                .iter()
+                .take_while(|operation| operation.invocation.time <= crash.during.end)
+                .filter(|operation| operation.is_ok())
+                .filter_map(|operation| Some(operation.completion?.time));
+            *from..responses.fold(crash.during.end, u64::max).saturating_add(1)
+        });
+        spans.collect()
     }
-    let timeline = Timeline::new(&declared, faults, &restarts(directory)?, syncs, end);
-    if timeline.crashes.is_empty() {
-        return Ok(None);
+
+    /// Runs the checkers, and adds the verdict of the check `durability` if the run has tested the declaration. `explain` is
+    /// called with each history in which a checker has found its first violation, and with those verdicts.
+    pub fn check(
+        &self,
+        history: &History,
+        checkers: &[Box<dyn Checker>],
+        budget: Budget,
+        mut explain: impl FnMut(&History, &mut Verdicts),
+    ) -> Verdicts {
+        let mut verdicts = checker::check_all(history, checkers, budget);
+        // A history that passes as it is needs no excuse.
+        let may_be_excused = !self.timeline.crashes.is_empty()
+            && verdicts
+                .values()
+                .any(|verdict| verdict.valid == Validity::Invalid || is_exhausted(verdict));
+        let periods = may_be_excused
+            .then(|| Periods::new(history, &self.timeline, self.analysis.undoes_from.clone()));
+        let mut excused = 0;
+        if let Some(periods) = periods.flatten() {
+            excused = check_periods(periods, checkers, budget, &mut verdicts, explain);
+        } else {
+            explain(history, &mut verdicts);
+        }
+        verdicts.extend(
+            self.verdict(history, excused)
+                .map(|verdict| (CHECK.to_owned(), verdict)),
+        );
+        verdicts
     }
-    history
-        .events
-        .iter()
-        .for_each(|event| observations.observe(event));
-    let timeline = timeline.with_restores(restores);
-    let analysis = rules::analyze(&observations, &timeline);
-    let operations = history.operations().unwrap_or_default();
-    // A response can arrive after the death of the server that sent it.
-    let with_late_responses = |span: &Range<u64>| {
-        let earlier = operations
+
+    fn verdict(&self, history: &History, excused: usize) -> Option<Verdict> {
+        let Self {
+            declared,
+            timeline,
+            analysis,
+        } = self;
+        let crashes = timeline.crashes.iter();
+        let faults = crashes.filter(|crash| crash.restores.is_none()).count();
+        // Without a permitted loss, this check only explains why the declaration does not apply.
+        if faults == 0 && (timeline.insufficient.is_empty() || analysis.violation.is_none()) {
+            return None;
+        }
+        let verdict = match &analysis.violation {
+            Some(violation) => Verdict::invalid(violation.to_string())
+                .with("anomaly", json!(violation.anomaly))
+                .with("noticed_at", violation.noticed_at),
+            None if !analysis.has_evidence => Verdict::unknown(
+                "no acknowledged append was read back, so what remains after a loss is unknown; add the workload `ledger`, \
+                 or pass --set durability.check=strict",
+            ),
+            None => Verdict::valid(),
+        };
+        let (losses, events) = (&analysis.losses, history.events.iter());
+        let mut rpo = PermittedLosses::default();
+        rpo.faults = faults;
+        rpo.faults_with_loss = losses.len();
+        rpo.max_appends = losses.iter().map(|loss| loss.writes).max().unwrap_or(0);
+        rpo.max_seconds = losses.iter().map(|loss| loss.seconds).fold(0.0, f64::max);
+        rpo.operations = events
+            .filter(|event| matches!(event.phase, Phase::Ok(_)))
+            .count();
+        rpo.excused_operations = excused;
+        rpo.bound = declared
             .iter()
-            .take_while(|operation| operation.invocation.time <= span.end);
-        let responses = earlier
-            .filter(|operation| operation.is_ok())
-            .filter_map(|operation| operation.completion);
-        span.start
-            ..responses
-                .fold(span.end, |end, response| end.max(response.time))
-                .saturating_add(1)
-    };
-    Ok(Some(Checked {
-        verdict: verdict(&analysis, &declared, &timeline),
-        undone: analysis.undone.iter().map(with_late_responses).collect(),
-    }))
+            .map(ToString::to_string)
+            .unique()
+            .join(", or ");
+        Some(
+            verdict
+                .with(PermittedLosses::DETAIL, json!(rpo))
+                .with("declared", json!(declared))
+                .with("losses", json!(losses))
+                .with("syncs", timeline.syncs.len()),
+        )
+    }
 }
 
-/// Returns the times at which the harness restarted a server that had stopped working.
-fn restarts(directory: &RunDir) -> Result<Vec<u64>, results::Error> {
-    let events = events::read(directory)?.into_iter();
-    Ok(events
-        .filter(|event| matches!(event.kind, EventKind::Restarted { .. }))
-        .map(|event| event.time)
-        .collect())
+/// Replaces each verdict of the whole history by the worst one of any period. Returns the number of excused operations.
+fn check_periods(
+    periods: Periods<'_>,
+    checkers: &[Box<dyn Checker>],
+    budget: Budget,
+    verdicts: &mut Verdicts,
+    mut explain: impl FnMut(&History, &mut Verdicts),
+) -> usize {
+    let deadline =
+        Instant::now().checked_add(super::evaluation::total_time_limit(checkers, budget));
+    let (mut worst, mut excused) = (Verdicts::new(), 0);
+    for period in periods {
+        let time = deadline.map_or(budget.time, |deadline| {
+            budget
+                .time
+                .min(deadline.saturating_duration_since(Instant::now()))
+        });
+        let mut found = checker::check_all(&period.history, checkers, Budget { time, ..budget });
+        found.retain(|name, verdict| {
+            // Only the last period has the final reads, without which many checks are unknown.
+            let counts =
+                period.is_last || verdict.valid == Validity::Invalid || is_exhausted(verdict);
+            let is_worse = worst
+                .get(name)
+                .is_none_or(|earlier| earlier.valid < verdict.valid);
+            counts && is_worse && name != checker::stats::Stats.name()
+        });
+        explain(&period.history, &mut found);
+        worst.extend(found);
+        excused = period.excused;
+    }
+    for verdict in worst.values_mut() {
+        if verdict.valid == Validity::Unknown
+            && verdict.details.get("acknowledged") == Some(&json!(0))
+        {
+            verdict.reason += ", apart from those that the store was permitted to lose";
+        }
+    }
+    verdicts.extend(worst);
+    excused
 }
 
-fn verdict(analysis: &Analysis, declared: &[PermittedLoss], timeline: &Timeline) -> Verdict {
-    let losses = &analysis.losses;
-    let verdict = match &analysis.violation {
-        Some(violation) => Verdict::invalid(violation.to_string())
-            .with("anomaly", json!(violation.anomaly))
-            .with("noticed_at", violation.noticed_at),
-        None if !analysis.has_evidence => Verdict::unknown(
-            "no acknowledged append was read back, so what remains after a loss is unknown; add the workload `ledger`, or \
-             pass --set durability.check=strict",
-        ),
-        None => Verdict::valid(),
-    };
-    let mut rpo = PermittedLosses::default();
-    (rpo.faults, rpo.faults_with_loss) = (
-        timeline
-            .crashes
-            .iter()
-            .filter(|crash| crash.restores.is_none())
-            .count(),
-        losses.len(),
-    );
-    rpo.max_appends = losses.iter().map(|loss| loss.writes).max().unwrap_or(0);
-    rpo.max_seconds = losses.iter().map(|loss| loss.seconds).fold(0.0, f64::max);
-    rpo.bound = declared
+/// Returns whether a checker has run out of time or memory, or has failed, as opposed to having had too little to check.
+fn is_exhausted(verdict: &Verdict) -> bool {
+    let phrases = ["time ran out", "memory ran out", "checker itself failed"];
+    verdict.valid == Validity::Unknown
+        && phrases.iter().any(|phrase| verdict.reason.contains(phrase))
+}
+
+fn read_server_records(
+    directory: &RunDir,
+    nodes: Vec<String>,
+    declared: &[PermittedLoss],
+) -> Result<ServerRecords, results::Error> {
+    use systems::durability::HitServers::{Leader, ReturningLeader};
+    let needs_leaders = declared
         .iter()
-        .map(ToString::to_string)
-        .unique()
-        .join(", or ");
-    verdict
-        .with(PermittedLosses::DETAIL, json!(rpo))
-        .with("declared", json!(declared))
-        .with("losses", json!(losses))
-        .with("syncs", timeline.syncs.len())
+        .any(|loss| matches!(loss.servers, Leader | ReturningLeader));
+    Ok(ServerRecords {
+        nodes,
+        faults: directory.read_faults()?.items,
+        recovery: events::read(directory)?,
+        samples: if needs_leaders {
+            directory.read_status()?.items
+        } else {
+            Vec::new()
+        },
+    })
 }
 
 /// Returns whether a verdict rests on a bound in seconds, which a server without CPU time cannot keep.

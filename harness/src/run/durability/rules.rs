@@ -1,7 +1,7 @@
 //! Decides whether the missing appends are a loss that the store has declared.
 //!
-//! An append may go missing only across a crash, and only if no promise covered it by then and no later append has survived
-//! that crash. It must stay missing. Reads that overlap a crash prove nothing.
+//! An append may go missing only across a crash, and only if no promise covered it by then, it was not read after an earlier
+//! crash, and no later append has survived that crash. It must stay missing. Reads that overlap a crash prove nothing.
 
 use super::crashes::{Crash, Timeline};
 use super::fates::{Append, Fate, Observations};
@@ -21,6 +21,7 @@ pub(super) enum Anomaly {
     Returned,
     Hole,
     Synced,
+    Recovered,
     Unpermitted,
     StaleRead,
     BeyondCount,
@@ -46,8 +47,8 @@ pub(super) struct Loss {
 pub(super) struct Analysis {
     pub violation: Option<Violation>,
     pub losses: Vec<Loss>,
-    /// For each crash, the period whose operations it may have undone.
-    pub undone: Vec<Range<u64>>,
+    /// For each crash, the time from which it may have undone operations.
+    pub undoes_from: Vec<u64>,
     /// Whether any append was seen or missed.
     pub has_evidence: bool,
 }
@@ -103,8 +104,8 @@ pub(super) fn analyze(observations: &Observations, timeline: &Timeline) -> Analy
         .as_ref()
         .is_some_and(|violation| violation.anomaly == Anomaly::BeyondTime);
     Analysis {
-        undone: (0..timeline.crashes.len())
-            .map(|crash| rules.undone(crash, is_late))
+        undoes_from: (0..timeline.crashes.len())
+            .map(|crash| rules.undoes_from(crash, is_late))
             .collect(),
         has_evidence: fates
             .iter()
@@ -187,7 +188,7 @@ impl Rules<'_> {
         let period = fate.last_seen.unwrap_or(0).max(append.during.start)..missed;
         let mut objections = Vec::new();
         for (at, _) in self.crashes_in(period.clone()) {
-            match self.objection(at, append) {
+            match self.objection(at, fate) {
                 Some(objection) => objections.push(objection),
                 None => return Ok(at),
             }
@@ -203,19 +204,26 @@ impl Rules<'_> {
                         self.name_crashes(period)
                     ),
                 ),
-                None => violation(
-                    Anomaly::Unpermitted,
-                    missed,
-                    format!(
-                        "{append} was missing at {missed_at}, with no fault at which the store may lose it"
-                    ),
-                ),
+                None => {
+                    let mut insufficient = self.timeline.insufficient.iter();
+                    let note = insufficient
+                        .find(|(time, _)| period.contains(time))
+                        .map_or(String::new(), |(_, clause)| format!("; {clause}"));
+                    violation(
+                        Anomaly::Unpermitted,
+                        missed,
+                        format!(
+                            "{append} was missing at {missed_at}, with no fault at which the store may lose it{note}"
+                        ),
+                    )
+                }
             },
         )
     }
 
     /// Returns why a crash was not permitted to take an append, as the end of a sentence.
-    fn objection(&self, at: usize, append: &Append) -> Option<(Anomaly, String)> {
+    fn objection(&self, at: usize, fate: &Fate<'_>) -> Option<(Anomaly, String)> {
+        let append = fate.append;
         let (crash, acknowledged) = (&self.timeline.crashes[at], append.during.end);
         if let Some(later) = self.survivors[at]
             .get(&scope(crash, append))
@@ -224,9 +232,24 @@ impl Rules<'_> {
             let why = format!("but {later} came later and remains");
             return Some((Anomaly::Hole, why));
         }
-        let (before, anomaly) = self.promises[at]
+        let promise = self.promises[at]
             .iter()
-            .find(|(before, _)| acknowledged < *before)?;
+            .find(|(before, _)| acknowledged < *before);
+        let survived = self.timeline.crashes[..at].iter().rfind(|earlier| {
+            acknowledged < earlier.during.start
+                && fate.last_seen > Some(earlier.during.end)
+                && crash.must_keep_survivors_of(earlier.tested)
+        });
+        if let Some(earlier) = survived
+            && !matches!(promise, Some((_, Anomaly::Synced)))
+        {
+            let why = format!(
+                "although it had survived {} and been read; a store that permits this declares `again: true`",
+                earlier.name
+            );
+            return Some((Anomaly::Recovered, why));
+        }
+        let (before, anomaly) = promise?;
         let why = match anomaly {
             Anomaly::Synced => format!(
                 "although a sync at {:.3} s had succeeded",
@@ -238,8 +261,8 @@ impl Rules<'_> {
         Some((*anomaly, why))
     }
 
-    /// Returns the period whose operations a crash may have undone.
-    fn undone(&self, at: usize, ignores_time: bool) -> Range<u64> {
+    /// Returns the time from which a crash may have undone operations.
+    fn undoes_from(&self, at: usize, ignores_time: bool) -> u64 {
         let promises = self.promises[at]
             .iter()
             .filter(|(_, anomaly)| !(ignores_time && *anomaly == Anomaly::BeyondTime));
@@ -250,7 +273,7 @@ impl Rules<'_> {
             .map(|(before, _)| *before)
             .chain(survivor)
             .max()
-            .unwrap_or(0)..self.timeline.crashes[at].during.end
+            .unwrap_or(0)
     }
 }
 
@@ -260,6 +283,7 @@ impl fmt::Display for Violation {
             Anomaly::Returned => "Lost write has returned",
             Anomaly::Hole => "Hole in the surviving writes",
             Anomaly::Synced => "Synced write lost",
+            Anomaly::Recovered => "Recovered write lost",
             Anomaly::Unpermitted => "Lost write",
             Anomaly::StaleRead => "Stale read",
             Anomaly::BeyondCount | Anomaly::BeyondTime => "Loss beyond the declared bound",

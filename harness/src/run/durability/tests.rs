@@ -1,19 +1,61 @@
-//! Tests the rules on scripts, and on a simulated store that keeps its promise.
+//! Tests the rules on scripts, and on a simulated store that keeps its promise. `periods` tests the other checks.
+
+mod periods;
 
 use super::*;
 use crate::run::recovery::SECOND;
-use checker::history::faults::Step;
-use checker::{Event, Key, Op, Phase, ProcessId, Ret};
+use crate::run::recovery::events::{Event as RecoveryEvent, EventKind};
+use checker::history::faults::{FaultRecord, Step};
+use checker::history::observed::{Sample, ServerStatus};
+use checker::{Event, Key, Op, ProcessId, Ret};
 use rand::RngExt;
 use workloads::keys::LEDGER;
 
-/// Runs steps that take a second each: `a1` appends 1 to the list a, `a=1,2` reads it, `sync` syncs, and any other is a fault.
+const NODES: [&str; 3] = ["n1", "n2", "n3"];
+
+fn cluster() -> ServerRecords {
+    ServerRecords {
+        nodes: NODES.map(String::from).into(),
+        ..ServerRecords::default()
+    }
+}
+
+/// Records a fault such as `kill`, which hits all servers, or `kill:23`, which hits n2 and n3. The leader is n1. The servers
+/// recover at once, unless the fault ends with `+`.
+fn add_fault(records: &mut ServerRecords, fault: &str, time: u64) {
+    let (kind, targets) = fault.split_once(':').unwrap_or((fault, "123"));
+    let nodes = targets.matches(char::is_numeric);
+    let nodes = Vec::from_iter(nodes.map(|number| format!("n{number}")));
+    let number = records.faults.len() as u32;
+    let steps = (0..).zip([Step::Intend, Step::Effective, Step::Heal, Step::Healed]);
+    records
+        .faults
+        .extend(steps.map(|(offset, step)| FaultRecord {
+            step,
+            kind: kind.into(),
+            targets: nodes.clone(),
+            leader: Some("n1".into()),
+            hit_leader: targets.contains('1'),
+            ..FaultRecord::from_exit(number, time + offset, String::new(), false, String::new())
+        }));
+    if !fault.ends_with('+') {
+        records
+            .recovery
+            .extend(nodes.into_iter().map(|node| RecoveryEvent {
+                time: time + 4,
+                kind: EventKind::Recovered { node },
+            }));
+    }
+}
+
+/// Runs steps that take a second each: `a1` appends 1 to the list a, `a=1,2` reads it, `sync` syncs, `lead:n2` reports a
+/// leader, and any other is a fault.
 fn analyze(declared: &str, script: &str) -> Analysis {
-    let (mut observations, mut faults, mut syncs) =
-        (Observations::default(), Vec::new(), Vec::new());
+    let (mut observations, mut records, mut syncs) =
+        (Observations::default(), cluster(), Vec::new());
     for (number, step) in (1..).zip(script.split_whitespace()) {
         let (time, key) = (
-            u64::from(number) * SECOND,
+            number * SECOND,
             Key::Int(LEDGER + i64::from(step.as_bytes()[0])),
         );
         let (op, result) = if let Ok(value) = step[1..].parse() {
@@ -26,23 +68,19 @@ fn analyze(declared: &str, script: &str) -> Analysis {
         } else if step == "sync" {
             syncs.push(time..time + 1);
             continue;
+        } else if let Some(node) = step.strip_prefix("lead:") {
+            records.samples.push(Sample {
+                time,
+                node: node.into(),
+                status: ServerStatus {
+                    role: "leader".into(),
+                    ..ServerStatus::default()
+                },
+                ..Sample::default()
+            });
+            continue;
         } else {
-            faults.extend(
-                (0..)
-                    .zip([Step::Intend, Step::Effective, Step::Heal, Step::Healed])
-                    .map(|(offset, at)| FaultRecord {
-                        step: at,
-                        kind: step.into(),
-                        hit_leader: true,
-                        ..FaultRecord::from_exit(
-                            number,
-                            time + offset,
-                            "n1".into(),
-                            false,
-                            String::new(),
-                        )
-                    }),
-            );
+            add_fault(&mut records, step, time);
             continue;
         };
         for (time, phase) in [(time, Phase::Invoke), (time + 1, Phase::Ok(result))] {
@@ -58,12 +96,16 @@ fn analyze(declared: &str, script: &str) -> Analysis {
     let declared = [serde_yaml::from_str(declared).unwrap()];
     rules::analyze(
         &observations,
-        &Timeline::new(&declared, &faults, &[], syncs, u64::MAX),
+        &Timeline::new(&declared, &records, syncs, u64::MAX),
     )
 }
 
 const ANY: &str = "{at: [power-loss]}";
 const PER_KEY: &str = "{at: [power-loss], keeps: key-prefix}";
+const AGAIN: &str = "{at: [power-loss], again: true}";
+const MAJORITY: &str = "{at: [power-loss], servers: majority}";
+const LEADER: &str = "{at: [power-loss], servers: leader}";
+const RETURNING: &str = "{at: [kill], servers: returning-leader}";
 const TIMED: &str = "{at: [power-loss], max_seconds: 1.5}";
 const COUNTED: &str = "{at: [power-loss], max_writes: 2}";
 
@@ -72,11 +114,22 @@ fn each_script_has_its_anomaly() {
     use Anomaly::*;
     for (declared, script, expected) in [
         (ANY, "a1 a2 power-loss a=1 a3 a=1,3", None),
-        (ANY, "a1 a2 power-loss a=1 a3 power-loss a=", None),
+        (ANY, "a1 a2 power-loss a=1 a3 power-loss a=1", None),
+        (
+            ANY,
+            "a1 a2 power-loss a=1 a3 power-loss a=",
+            Some(Recovered),
+        ),
+        (AGAIN, "a1 a2 power-loss a=1 a3 power-loss a=", None),
+        (ANY, "a1 power-loss power-loss a=", None),
+        // A kill does not show that a write is on disk.
+        ("{at: [kill]}", "a1 kill a=1 power-loss a=", None),
+        ("{at: [kill]}", "a1 kill a=1 kill a=", Some(Recovered)),
+        ("{at: [kill]}", "a1 power-loss a=1 kill a=", Some(Recovered)),
         (ANY, "a1 a2 power-loss a3 sync power-loss a=1,3", None),
         (ANY, "a1 a2 a3 power-loss a=1,3", Some(Hole)),
         (ANY, "a1 b1 power-loss b=1 a=", Some(Hole)),
-        (ANY, "a1 b1 power-loss b=1 power-loss a=", None),
+        (AGAIN, "a1 b1 power-loss b=1 power-loss a=", None),
         (PER_KEY, "a1 b1 power-loss b=1 a=", None),
         (ANY, "a1 power-loss a=1 a2 power-loss a=2", Some(Hole)),
         (PER_KEY, "a1 a2 power-loss a=2", Some(Hole)),
@@ -108,13 +161,66 @@ fn each_script_has_its_anomaly() {
 }
 
 #[test]
+fn a_loss_is_permitted_only_if_the_required_servers_were_hit() {
+    for (declared, faults, is_permitted) in [
+        (ANY, "power-loss:2", false),
+        (ANY, "power-loss:1", false),
+        (ANY, "power-loss:12", false),
+        (ANY, "power-loss:1 power-loss:2 power-loss:3", false),
+        (ANY, "power-loss:1+ power-loss:2+ power-loss:3", true),
+        (ANY, "kill:3+ power-loss:12", true),
+        (ANY, "kill:23+ power-loss:1", false),
+        (MAJORITY, "power-loss:1", false),
+        (MAJORITY, "power-loss:23", true),
+        (MAJORITY, "partition:1+ power-loss:2", true),
+        (MAJORITY, "partition:123+ power-loss:2", false),
+        (MAJORITY, "clock:1+ power-loss:2", false),
+        (MAJORITY, "power-loss:2+ kill:1", true),
+        (MAJORITY, "power-loss:2 kill:1", false),
+        (MAJORITY, "kill:12", false),
+        (LEADER, "power-loss:2", false),
+        (LEADER, "power-loss:1", true),
+        ("{at: [power-loss], servers: any}", "power-loss:2", true),
+        (RETURNING, "kill:2", false),
+        (RETURNING, "kill:1+ lead:n1", true),
+        (RETURNING, "kill:1+ lead:n2", false),
+        (RETURNING, "kill:123+ lead:n2", true),
+        // What a disk error has discarded may be served from memory until the server dies.
+        (ANY, "disk-error a=1 kill", true),
+        (ANY, "disk-error a=1 kill a=1 kill", false),
+        (LEADER, "disk-error:2 a=1 kill:1", false),
+        (ANY, "power-loss:123+ a=1 kill:2", false),
+    ] {
+        let violation = analyze(declared, &format!("a1 {faults} a=")).violation;
+        assert_eq!(violation.is_none(), is_permitted, "{declared}: {faults}");
+    }
+    let script = "power-loss:123+ a1 power-loss:2 a=";
+    let message = analyze(ANY, script).violation.unwrap().to_string();
+    assert!(
+        message.ends_with("hit n2, but the declaration requires all servers"),
+        "{message}"
+    );
+}
+
+#[test]
+fn a_bound_counts_from_the_first_server_that_was_hit() {
+    let declared = "{at: [power-loss], servers: majority, max_writes: 1}";
+    let after = |read| {
+        analyze(
+            declared,
+            &format!("a1 a2 power-loss:2+ a3 a4 kill:1 {read}"),
+        )
+        .violation
+    };
+    assert!(after("a=1").is_none());
+    assert_eq!(after("a=").unwrap().anomaly, Anomaly::BeyondCount);
+}
+
+#[test]
 fn only_what_follows_the_last_survivor_is_undone() {
     let script = "a1 sync a2 a3 a4 power-loss a=1,2";
-    assert_eq!(analyze(ANY, script).undone[0], 3 * SECOND..6 * SECOND + 1);
-    assert_eq!(
-        analyze(PER_KEY, script).undone[0],
-        2 * SECOND..6 * SECOND + 1
-    );
+    assert_eq!(analyze(ANY, script).undoes_from, [3 * SECOND]);
+    assert_eq!(analyze(PER_KEY, script).undoes_from, [2 * SECOND]);
     let loss = &analyze(ANY, script).losses[0];
     assert_eq!((loss.writes, loss.seconds), (2, 1.0));
 }
@@ -134,6 +240,7 @@ fn a_log_that_loses_any_part_of_its_unsynced_tail_is_valid() {
                 }
                 1 | 2 => {
                     log.truncate(random.random_range(synced..=log.len()));
+                    synced = log.len();
                     "power-loss".into()
                 }
                 3 | 4 => format!(
