@@ -34,7 +34,9 @@ pub(crate) struct Sample {
     pub elapsed: Duration,
     /// The CPU time of this program and of all that it has started.
     pub own_cpu: Duration,
-    /// The share of the available CPU time that was used.
+    /// That time as a share of the available CPU time.
+    pub own_share: f64,
+    /// The share of the available CPU time that any program has used.
     busy: f64,
     pub runnable_per_cpu: f64,
     free_memory: u64,
@@ -52,6 +54,7 @@ pub(crate) struct Sampler {
     own_cpu: Duration,
     ticks: (u64, u64),
     cpus: usize,
+    samples: usize,
 }
 
 impl Sampler {
@@ -61,6 +64,7 @@ impl Sampler {
             own_cpu: total_cpu_time(),
             ticks: machine::idle_and_total_ticks(),
             cpus: machine::cpus(),
+            samples: 0,
         }
     }
 
@@ -76,13 +80,15 @@ impl Sampler {
         );
         // In a container, this program can exhaust its quota on an idle machine.
         let of_quota = own_cpu.div_duration_f64(elapsed) / self.cpus as f64;
+        self.samples += 1;
         Sample {
             elapsed,
             own_cpu,
+            own_share: of_quota,
             busy: (total.saturating_sub(idle) as f64 / total.max(1) as f64)
                 .max(of_quota)
                 .min(1.0),
-            runnable_per_cpu: machine::runnable_threads() / self.cpus as f64,
+            runnable_per_cpu: machine::runnable_per_cpu(self.samples),
             free_memory: machine::free_memory().unwrap_or(u64::MAX),
         }
     }

@@ -23,6 +23,7 @@ pub mod machine;
 pub mod machines;
 pub(crate) mod maintenance;
 pub mod online;
+pub(crate) mod overload;
 mod plan;
 pub mod prefill;
 pub mod prepare;

@@ -69,6 +69,40 @@ fn run(sandbox: &Sandbox, args: &[&str], verdict: i32) -> Value {
 }
 
 #[test]
+fn a_failure_that_overload_has_excused_is_repeated_alone_and_that_result_stands() {
+    let Some(explored) = Explored::new(Some("checkpointer"), "--for 6s --no-reduce", VALID) else {
+        return;
+    };
+    let (_permit, directory) = (cluster_permit(), explored.directory());
+    let scenario = "steps: [{wait: {ms: 300}}, {fault: {kind: power-loss, target: all}}]";
+    for (mistake, verdict) in [("none", VALID), ("ack-before-sync", INVALID)] {
+        let round = format!("runs/round/{mistake}");
+        let spec = json!({
+            "system": store("checkpointer.yaml"), "settings": {"mistake": mistake}, "nodes": 1, "time": "4s", "quiet_period": "0s",
+            "nemesis": ["repeat-scenario.yaml"],
+        });
+        let record =
+            json!({"entry": "round", "run": round, "valid": "unknown", "needs_repeat": true});
+        let records = std::fs::read_to_string(directory.join("rounds.jsonl")).unwrap();
+        std::fs::create_dir(directory.join(&round)).unwrap();
+        for (path, text) in [
+            (format!("{round}/repeat.yaml"), spec.to_string()),
+            (format!("{round}/repeat-scenario.yaml"), scenario.to_owned()),
+            ("rounds.jsonl".to_owned(), format!("{records}{record}\n")),
+        ] {
+            std::fs::write(directory.join(path), text).unwrap();
+        }
+        let args = ["explore", directory.to_str().unwrap(), "--resume", "--json"];
+        let resumed = run(&explored.sandbox, &args, verdict);
+        let rounds = resumed["rounds"].as_array().unwrap();
+        assert!(
+            rounds.iter().any(|each| each["repeats"] == round),
+            "{rounds:?}"
+        );
+    }
+}
+
+#[test]
 fn a_correct_store_survives_and_its_exploration_can_be_resumed() {
     let Some(explored) = Explored::new(Some("checkpointer"), "--for 8s --filesystem posix", VALID)
     else {

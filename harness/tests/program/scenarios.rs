@@ -69,6 +69,44 @@ fn a_users_scenario_exposes_a_missing_sync_and_its_finding_fails_again() {
 }
 
 #[test]
+fn a_permitted_loss_does_not_excuse_an_earlier_stale_read() {
+    let Some(sandbox) = sandbox() else { return };
+    let steps = "steps: [{include: ask-deposed}, verify, {fault: {kind: power-loss, target: all}}]";
+    sandbox.write("own.yaml", steps);
+    let system = store("raft-mistakes.yaml");
+    let command = "test --scenario own.yaml --time 15s --set may-lose=unsynced --set mistake=leader-reads-locally --system";
+    let args = Vec::from_iter(command.split(' ').chain([&*system]));
+    let checks = &run(&sandbox, &args, INVALID)["checks"];
+    assert!(checks["durability"]["rpo"]["faults"].as_u64() > Some(0));
+    let data_checks = ["linearizable", "ledger"].map(|check| &checks[check]["valid"]);
+    assert!(
+        data_checks.iter().any(|valid| *valid == "invalid"),
+        "{checks}"
+    );
+}
+
+#[test]
+fn one_servers_power_loss_does_not_permit_a_loss() {
+    let Some(sandbox) = sandbox() else { return };
+    sandbox.write("own.yaml", LEADER_WITNESS);
+    let command = "test --scenario own.yaml --time 60s --set may-lose=unsynced";
+    let results = run_with(&sandbox, "leader-append-not-synced", command, INVALID);
+    let reason = results["checks"]["durability"]["reason"].as_str().unwrap();
+    assert!(reason.contains("requires all servers"), "{reason}");
+}
+
+#[test]
+fn a_selected_scenario_that_reaches_no_situation_is_unknown() {
+    let Some(sandbox) = sandbox() else { return };
+    let steps = "steps: [{fault: {kind: pause, target: followers}}, {situation: {name: never, proof: {deposed: leader}}}]";
+    sandbox.write("own.yaml", steps);
+    let command = "explore --scenario own.yaml --only own --for 4s --jobs 1";
+    let summary = run_with(&sandbox, "none", command, UNKNOWN);
+    let reason = summary["reason"].as_str().unwrap();
+    assert!(reason.contains("that reaches `never`"), "{reason}");
+}
+
+#[test]
 fn a_scenario_that_cannot_complete_is_unknown() {
     let Some(sandbox) = sandbox() else { return };
     let steps = "steps: [{name: {as: nobody, except: all}}, {fault: {kind: pause}}, {fill: {to: nobody, writes: 1}}]";
@@ -99,6 +137,22 @@ fn wrong_uses_of_scenarios_are_rejected_with_the_reason() {
     ] {
         let (code, _, stderr) = sandbox.run(&Vec::from_iter(args.split(' ')));
         assert!(code == USAGE && stderr.contains(reason), "{args}: {stderr}");
+    }
+}
+
+#[test]
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_declared_loss_hides_no_mistake_that_does_not_concern_syncing() {
+    let Some(sandbox) = sandbox() else { return };
+    for (scenario, mistake) in [
+        ("sole-witness", "log-cleared-at-start"),
+        ("deposed-tail", "vote-by-log-length"),
+        ("ask-deposed", "lease-survives-pause"),
+        ("late-request", "append-always-truncates"),
+    ] {
+        let command =
+            format!("explore --only {scenario} --no-reduce --for 3m --set may-lose=unsynced");
+        run_with(&sandbox, mistake, &command, INVALID);
     }
 }
 

@@ -342,6 +342,12 @@ impl Explorer {
         self.state().sites.remember(site, tries);
     }
 
+    /// Stops counting an injection as a try, because it got no verdict.
+    #[doc(hidden)]
+    pub fn retract(&self, hit: &Hit) {
+        self.state().sites.retract_try(&hit.site, hit.action);
+    }
+
     /// Marks a site as known from an earlier build, so that those that are new in this one come first.
     pub fn mark_as_old(&self, site: &Site) {
         self.state().sites.mark_as_old(site);

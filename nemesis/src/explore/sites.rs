@@ -243,6 +243,13 @@ impl Sites {
         }
     }
 
+    pub fn retract_try(&mut self, site: &Site, action: Action) {
+        let known = self.known.get_mut(site);
+        if let Some(tries) = known.and_then(|known| known.tries.get_mut(&action)) {
+            *tries = tries.saturating_sub(1);
+        }
+    }
+
     pub fn record_survived_error(&mut self, site: &Site) {
         if let Some(known) = self.known.get_mut(site) {
             known.has_survived_error = true;

@@ -156,6 +156,21 @@ impl Summary {
         Option::<Vec<_>>::from_iter(reasons)?.into_iter().next()
     }
 
+    /// Returns the rounds whose failure an overloaded machine may have caused, and that no repeat has decided yet.
+    #[doc(hidden)]
+    pub fn rounds_to_repeat(&self) -> impl Iterator<Item = &Round> {
+        let is_decided = |run: &String| {
+            self.rounds.iter().any(|repeat| {
+                repeat.repeats.as_ref() == Some(run)
+                    && matches!(repeat.valid, Some(Validity::Valid | Validity::Invalid))
+            })
+        };
+        let rounds = self.rounds.iter();
+        rounds.filter(move |round| {
+            round.needs_repeat && round.repeats.is_none() && !is_decided(&round.run)
+        })
+    }
+
     /// Returns the sites at which something can be injected.
     pub fn injectable(&self) -> impl Iterator<Item = &SiteCoverage> {
         self.sites.iter().filter(|site| !site.actions.is_empty())
@@ -166,7 +181,7 @@ impl Summary {
         let is_tried = |site: &&SiteCoverage| {
             site.actions
                 .iter()
-                .any(|(action, tally)| tally.tried > 0 && is_chosen(action))
+                .any(|(action, tally)| tally.is_decided() && is_chosen(action))
         };
         self.sites.iter().filter(is_tried).count()
     }
@@ -228,6 +243,10 @@ impl Summary {
             .filter(|round| round.valid != Some(Validity::Valid));
         if let Some(round) = undecided.clone().find(|round| round.bypassed) {
             return (Validity::Unknown, round.reason.clone());
+        }
+        if let Some(round) = self.rounds_to_repeat().next() {
+            let reason = format!("a failure could not be repeated alone: {}", round.reason);
+            return (Validity::Unknown, reason);
         }
         let why = undecided
             .next()
@@ -304,8 +323,14 @@ impl Summary {
     /// Returns what a valid verdict needs, if the search has done less. Selected scenarios are not meant to cover the store.
     fn shortfall(&self) -> Option<String> {
         let exploration = &self.exploration;
+        if !exploration.only.is_empty() {
+            let mut scenarios = self.scenarios.iter();
+            let needed = scenarios.find_map(|scenario| Self::missing_evidence(scenario))?;
+            return Some(format!("a valid verdict needs {needed}"));
+        }
+        // An earlier search may have tried every action, but not on this build.
         let mut tallies = self.sites.iter().flat_map(|site| site.actions.values());
-        if !exploration.only.is_empty() || tallies.all(|tally| tally.tried > 0) {
+        if self.injections >= self.actions_tried().1 && tallies.all(Tally::is_decided) {
             return None;
         }
         let parts = exploration
@@ -324,6 +349,25 @@ impl Summary {
         Some(format!("a valid verdict needs {needed}"))
     }
 
+    /// Returns what a selected scenario has not shown. The requirements are those of a test that repeats the scenario.
+    fn missing_evidence(coverage: &ScenarioCoverage) -> Option<String> {
+        let ScenarioRecord {
+            name,
+            situations,
+            unavailable,
+            ..
+        } = &coverage.scenario;
+        if coverage.completed == 0 {
+            let why = unavailable.as_ref().or(coverage.last_abandoned.as_ref());
+            let why = why.map(|why| format!("; {why}")).unwrap_or_default();
+            return Some(format!("a complete episode of `{name}`{why}"));
+        }
+        (!situations.is_empty() && coverage.with_situation == 0).then(|| {
+            let names = Vec::from_iter(situations.iter().map(|name| format!("`{name}`")));
+            format!("an episode of `{name}` that reaches {}", names.join(" or "))
+        })
+    }
+
     /// Describes how many of the known actions were tried, and how long the others would take.
     fn progress(&self) -> Option<String> {
         let ((tried, all), minutes) = (self.actions_tried(), self.minutes_to_cover()?);
@@ -338,7 +382,7 @@ impl Summary {
     pub fn actions_tried(&self) -> (usize, usize) {
         let tallies = || self.sites.iter().flat_map(|site| site.actions.values());
         (
-            tallies().filter(|tally| tally.tried > 0).count(),
+            tallies().filter(|tally| tally.is_decided()).count(),
             tallies().count(),
         )
     }

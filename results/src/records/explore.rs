@@ -157,6 +157,11 @@ pub struct Tally {
 }
 
 impl Tally {
+    /// Returns whether any injection has had a verdict. Only then does the action count as tried.
+    pub(crate) fn is_decided(&self) -> bool {
+        self.survived + self.failed > 0
+    }
+
     pub fn undecided(&self) -> u32 {
         self.tried.saturating_sub(self.survived + self.failed)
     }
@@ -196,6 +201,12 @@ pub struct Round {
     /// The likely cause of a round that was undecided or could not be executed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub blame: Option<super::suite::Blame>,
+    /// Whether it has failed in a way that an overloaded machine explains. Its last episodes must then be repeated alone.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub needs_repeat: bool,
+    /// The directory of the round whose last episodes it repeats.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub repeats: Option<String>,
 }
 
 /// The time that was spent on one kind of step.
@@ -289,8 +300,8 @@ pub struct Finding {
     pub symptom: String,
     /// The verdict's reason in `run`.
     pub reason: String,
-    /// The site of the last injection that is needed to reproduce the violation. Before a reduction, it is that of the
-    /// first injection in the episode. `None` if there was no injection.
+    /// The site of the last injection that is needed to reproduce the violation, or `None` if there was no injection. Unless
+    /// `is_reproduced` is set, it is that of the first injection in the last episode, and is not known to be a cause.
     pub site: Option<Site>,
     pub action: Option<String>,
     /// The scenario that leads to it, and the situations that it reached in `run`.
@@ -306,7 +317,7 @@ pub struct Finding {
     /// `None` if that was not tested.
     pub needs_point: Option<bool>,
     /// The mildest conditions under which it was seen: `no-fault`, `kill`, `lost-data`, `torn-write`, `ordered`, `posix`,
-    /// `io-error`, or the kind of another fault.
+    /// `io-error`, or the kind of another fault. It is `unknown` if the finding was not reproduced.
     pub conditions: String,
     /// The runs of the reduction, and their total duration.
     pub attempts: Vec<Attempt>,

@@ -2,26 +2,18 @@
 
 use crate::progress::Progress;
 use crate::run::jobs::{Sample, Sampler};
+use crate::run::overload::{Exposure, Gauge};
 use nemesis::explore::Explorer;
 use results::explore::StepTime;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A server is starved if the pressure is high for about this long, which is the order of the checks' timeouts.
-const STARVATION_TIME: Duration = Duration::from_secs(10);
-/// The pressure that starves a server. The second applies beside other jobs, whose number is then lowered, so that a real
-/// failure is proved by a later round.
-const STARVING: f64 = 10.0;
-const STARVING_WHEN_SHARED: f64 = 5.0;
-/// The pressure at which a server may make no progress at all.
-const STALLING: f64 = 15.0;
-
 /// The jobs that are running, by their numbers.
 pub(super) struct Activity {
     jobs: BTreeMap<usize, Job>,
     sampler: Sampler,
-    pressure: f64,
+    gauge: Gauge,
 }
 
 struct Job {
@@ -36,28 +28,7 @@ pub(super) struct Usage {
     /// Its share of the elapsed time.
     pub share: Duration,
     pub steps: BTreeMap<String, StepTime>,
-    /// The highest sustained number of runnable threads for each CPU.
-    pub max_pressure: f64,
-    /// Whether other jobs ran beside it.
-    pub was_shared: bool,
-}
-
-impl Usage {
-    /// Returns whether a server may have lacked the CPU to make any progress at all, which takes more than to make it late. A
-    /// server that is stuck in a loop raises the pressure itself.
-    pub fn can_stall_a_server(&self) -> bool {
-        self.max_pressure >= STALLING
-    }
-
-    /// Returns whether its servers may have lacked the CPU to meet their timeouts.
-    pub fn is_starved(&self) -> bool {
-        self.max_pressure
-            >= if self.was_shared {
-                STARVING_WHEN_SHARED
-            } else {
-                STARVING
-            }
-    }
+    pub exposure: Exposure,
 }
 
 impl Activity {
@@ -65,7 +36,7 @@ impl Activity {
         Self {
             jobs: BTreeMap::new(),
             sampler: Sampler::new(),
-            pressure: 0.0,
+            gauge: Gauge::new(),
         }
     }
 
@@ -102,6 +73,11 @@ impl Activity {
         (for_coverage.len(), others.len())
     }
 
+    /// Forgets the pressure of the jobs that have ended, which must not excuse one that runs alone.
+    pub fn reset_gauge(&mut self) {
+        self.gauge = Gauge::new();
+    }
+
     pub fn is_reducing(&self) -> bool {
         self.jobs.values().any(|job| job.round.is_none())
     }
@@ -109,12 +85,11 @@ impl Activity {
     /// Charges the time since the last call to what the jobs are doing now, and returns the state of the machine.
     pub fn sample(&mut self) -> Sample {
         let sample = self.sampler.sample();
-        sample.average(&mut self.pressure, sample.runnable_per_cpu, STARVATION_TIME);
+        self.gauge.observe(&sample);
         let count = self.jobs.len() as u32;
         for Job { round, usage } in self.jobs.values_mut() {
             usage.share += sample.elapsed / count;
-            usage.max_pressure = usage.max_pressure.max(self.pressure);
-            usage.was_shared |= count > 1;
+            usage.exposure.observe(&self.gauge, count == 1);
             if let Some((explorer, progress)) = round {
                 let step = usage
                     .steps

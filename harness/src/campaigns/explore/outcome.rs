@@ -1,8 +1,9 @@
 //! Derives the record of a checked round, and selects the episodes that may have caused its violation.
 
-use super::activity::Usage;
 use crate::run::evaluation::CheckedRun;
+use crate::run::overload::{self, Exposure};
 use crate::run::{durability, episodes};
+use checker::history::faults::HOST_LOST;
 use checker::{Validity, Verdict};
 use nemesis::explore::{Episode, Explorer, RoundLog};
 use results::Results;
@@ -15,19 +16,17 @@ use results::suite::Blame;
 /// Maximum number of suspect episodes. Damage can take a few episodes to become visible.
 const MAX_SUSPECTS: usize = 3;
 
-/// Each symptom with the check that detects it, most specific first. `None` stands for all other checks, which verify
-/// data.
+/// Each symptom with the check that detects it, the worst first. `None` stands for all other checks, which verify data.
 const SYMPTOMS: [(&str, Option<&str>); 6] = [
+    ("wrong-data", None),
     ("does-not-recover", Some("recovery")),
-    (WRONG_DATA, None),
     ("crash", Some("crashes")),
     ("crash", Some("log-patterns")),
     ("wrong-status", Some("server-status")),
     ("outage", Some("availability")),
 ];
-const WRONG_DATA: &str = "wrong-data";
 
-/// Returns the symptoms of a run, most specific first, each with the first line of a check that proves it.
+/// Returns the symptoms of a run, the worst first, each with the first line of a check that proves it.
 pub(super) fn symptoms(results: &Results) -> Vec<(&'static str, &str)> {
     let invalid = || {
         results
@@ -49,43 +48,46 @@ fn is_about_data(name: &str) -> bool {
     SYMPTOMS.iter().all(|(_, check)| *check != Some(name))
 }
 
-/// Marks a round as undecided if its servers were starved of CPU, and that can explain all its symptoms. It explains an outage,
-/// a stall, a late status and a late sync, but neither other wrong data nor a server that exits.
-pub(super) fn excuse_starvation(results: &mut Results, usage: &Usage) {
-    let is_timing = |(symptom, _): &(&str, &str)| match *symptom {
-        WRONG_DATA => results.checks.iter().all(|(name, verdict)| {
-            verdict.valid != Validity::Invalid
-                || !is_about_data(name)
-                || durability::rests_on_time(verdict)
+/// Returns why the machine may be to blame for the result of a round, which must then be repeated alone.
+pub(super) fn overload(checked: &CheckedRun, exposure: Exposure) -> Option<String> {
+    let results = &checked.results;
+    let mut records = checked.recorded.faults.iter();
+    let lost_server = records.find(|record| record.kind == HOST_LOST);
+    let is_late = overload::is_only_late(results);
+    match lost_server {
+        Some(exit) if is_late || results.valid != Validity::Invalid => exit.error.clone(),
+        _ => (is_late && exposure.is_starved()).then(|| {
+            format!(
+                "{}; but this machine was overloaded ({:.0} runnable threads per CPU)",
+                results.reason, exposure.max_pressure
+            )
         }),
-        "crash" => false,
-        "does-not-recover" => usage.can_stall_a_server(),
-        _ => true,
-    };
-    if !usage.is_starved() || !symptoms(results).iter().all(is_timing) {
-        return;
     }
-    let invalid = results
-        .checks
-        .values_mut()
-        .filter(|verdict| verdict.valid == Validity::Invalid);
-    for verdict in invalid {
-        verdict.reason += &format!(
-            "; but this machine was overloaded ({:.0} runnable threads per CPU)",
-            usage.max_pressure
-        );
-        (verdict.valid, results.valid) = (Validity::Unknown, Validity::Unknown);
+}
+
+/// Makes a round undecided for this reason, together with the episodes that had not been verified before it failed.
+pub(super) fn excuse(round: &mut Round, reason: String) {
+    round.valid = Some(Validity::Unknown);
+    round.reason = reason;
+    round.blame = Some(Blame::Machine);
+    round.needs_repeat = true;
+    let of_injections = round.injections.iter_mut().map(|each| &mut each.outcome);
+    let of_episodes = round.episodes.iter_mut().map(|each| &mut each.outcome);
+    for outcome in of_injections.chain(of_episodes) {
+        if *outcome == Outcome::Failed {
+            *outcome = Outcome::Undecided;
+        }
     }
 }
 
 /// Keeps a round whose servers wrote nothing from ending the search, if they were starved or other rounds have hit crash points.
-pub(super) fn excuse_bypass(round: &mut Round, usage: &Usage, has_injected: bool) {
-    if round.bypassed && (usage.is_starved() || has_injected) {
+pub(super) fn excuse_bypass(round: &mut Round, exposure: Exposure, has_injected: bool) {
+    if round.bypassed && (exposure.is_starved() || has_injected) {
         round.bypassed = false;
         if round.valid == Some(Validity::Unknown) {
             round.reason = format!(
                 "the servers wrote nothing in time, at {:.0} runnable threads per CPU",
-                usage.max_pressure
+                exposure.max_pressure
             );
         }
     }
@@ -284,51 +286,21 @@ mod tests {
         for (max_pressure, has_injected, expected) in
             [(1.0, false, true), (50.0, false, false), (1.0, true, false)]
         {
-            let (mut round, usage) = (
-                Round::default(),
-                Usage {
-                    max_pressure,
-                    ..Usage::default()
-                },
-            );
+            let mut round = Round::default();
             round.bypassed = true;
-            excuse_bypass(&mut round, &usage, has_injected);
+            excuse_bypass(&mut round, Exposure { max_pressure }, has_injected);
             assert_eq!(round.bypassed, expected);
         }
     }
 
     #[test]
-    fn only_lateness_is_excused_and_only_by_an_overload() {
-        for (invalid, max_pressure, expected) in [
-            (&["availability"][..], 20.0, Validity::Unknown),
-            (&["availability"], 4.0, Validity::Invalid),
-            (&["availability"], 6.0, Validity::Unknown),
-            (&["availability", "recovery"], 8.0, Validity::Invalid),
-            (&["availability", "recovery"], 20.0, Validity::Unknown),
-            (
-                &["availability", "recovery", "crashes"],
-                20.0,
-                Validity::Invalid,
-            ),
-            (&["availability", "ledger"], 20.0, Validity::Invalid),
-        ] {
-            let verdicts = invalid
-                .iter()
-                .map(|check| ((*check).to_owned(), Verdict::invalid("wrong")));
-            let mut results = results::measure(&results::Recorded {
-                verdicts: verdicts.collect(),
-                ..Default::default()
-            });
-            let usage = Usage {
-                max_pressure,
-                was_shared: true,
-                ..Usage::default()
-            };
-            excuse_starvation(&mut results, &usage);
-            assert_eq!(
-                (results.valid, results.checks["availability"].valid),
-                (expected, expected)
-            );
-        }
+    fn an_excused_episode_is_undecided_and_the_verified_ones_before_it_have_survived() {
+        let outcomes =
+            serde_json::json!({"episodes": [{"outcome": "survived"}, {"outcome": "failed"}]});
+        let mut round: Round = serde_json::from_value(outcomes).unwrap();
+        excuse(&mut round, "overloaded".into());
+        let outcomes = Vec::from_iter(round.episodes.iter().map(|episode| episode.outcome));
+        assert_eq!(outcomes, [Outcome::Survived, Outcome::Undecided]);
+        assert!(round.needs_repeat && round.valid == Some(Validity::Unknown));
     }
 }

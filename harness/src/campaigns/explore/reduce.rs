@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 
 /// The duration and the number of repetitions for confirming a scenario, for trying a variant, and for the spec of a
 /// finding. A run stops at its first violation, so the budget of a finding can be generous.
-const CONFIRMATION_BUDGET: (Duration, u32) = (Duration::from_secs(15), 5);
+pub(super) const CONFIRMATION_BUDGET: (Duration, u32) = (Duration::from_secs(15), 5);
 const VARIANT_BUDGET: (Duration, u32) = (Duration::from_secs(8), 3);
 const FINDING_BUDGET: (Duration, u32) = (Duration::from_secs(60), 20);
 /// Maximum number of runs of a variant while they prove nothing.
@@ -66,11 +66,12 @@ impl Trial {
     }
 }
 
-/// Returns what one run of a variant has shown. It has passed only if it completed its steps and every check found it
+/// Returns what one run of a variant has shown. It has failed only if it has the worst symptom of the violation, so that a
+/// reduction cannot turn lost writes into an outage. It has passed only if it completed its steps and every check found it
 /// correct. One with another symptom has ended early, and might have gone on to fail.
-fn run_outcome(results: &results::Results, symptoms: &[&str], is_exercised: bool) -> Outcome {
+fn run_outcome(results: &results::Results, symptom: &str, is_exercised: bool) -> Outcome {
     let shown = outcome::symptoms(results);
-    if shown.iter().any(|(symptom, _)| symptoms.contains(symptom)) {
+    if shown.iter().any(|(shown, _)| *shown == symptom) {
         Outcome::Failed
     } else if is_exercised && shown.is_empty() && outcome::undecided_check(results).is_none() {
         Outcome::Passed
@@ -217,7 +218,7 @@ impl Investigation<'_> {
         Ok(finding)
     }
 
-    /// Tries variants until one shows a symptom of the violation.
+    /// Tries variants until one shows the symptom of the violation.
     async fn first_failing(
         &mut self,
         variants: Vec<Variant>,
@@ -263,7 +264,7 @@ impl Investigation<'_> {
             attempt.repetitions = completed.count() as u32;
             attempt.run = launcher.relative(run.folder.path());
             let is_exercised = attempt.repetitions > 0 || replay.scenario.is_empty();
-            let shown = run_outcome(&run.results, &self.violation.symptoms, is_exercised);
+            let shown = run_outcome(&run.results, &self.violation.finding.symptom, is_exercised);
             attempt.is_undecided = shown == Outcome::Undecided;
             if shown == Outcome::Failed {
                 self.repetitions_needed = attempt.repetitions.min(CONFIRMATION_BUDGET.1);
@@ -333,6 +334,12 @@ mod tests {
             ("ledger", Verdict::valid(), false, Undecided),
             ("ledger", Verdict::unknown("no final read"), true, Undecided),
             ("recovery", Verdict::invalid("it exits"), true, Undecided),
+            (
+                "availability",
+                Verdict::invalid("an outage"),
+                true,
+                Undecided,
+            ),
             ("ledger", Verdict::invalid("it is lost"), false, Failed),
         ] {
             let results = results::measure(&results::Recorded {
@@ -340,7 +347,7 @@ mod tests {
                 ..Default::default()
             });
             assert_eq!(
-                run_outcome(&results, &["wrong-data"], is_exercised),
+                run_outcome(&results, "wrong-data", is_exercised),
                 expected,
                 "{check}"
             );

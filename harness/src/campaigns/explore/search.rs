@@ -2,6 +2,7 @@
 //! round, or the reduction of a finding.
 
 mod record;
+mod repeat;
 
 use super::activity::Activity;
 use super::triage::Violation;
@@ -101,6 +102,8 @@ struct Begun {
     spec: TestSpec,
     explorer: Arc<Explorer>,
     at: Instant,
+    /// The round that it repeats alone.
+    repeats: Option<String>,
 }
 
 enum Ended {
@@ -137,12 +140,24 @@ pub(super) async fn run(
         } else {
             0
         };
-        let has_room = activity.running() < jobs.limit() + proving;
+        // Once there is a finding, no repeat can change the verdict of a search that is over.
+        let is_settled = is_over && !search.summary.findings.is_empty();
+        let repeat = if is_settled || session.interrupt().happened() {
+            None
+        } else {
+            search.next_to_repeat()
+        };
+        let has_room = if repeat.is_some() {
+            running.is_empty()
+        } else {
+            activity.running() < jobs.limit() + proving
+        };
         // The last reductions have the machine to themselves.
         let may_reduce = !activity.is_reducing() && (!is_over || running.is_empty());
         if result.is_ok()
             && has_room
             && may_reduce
+            && repeat.is_none()
             && let Some(violation) = search.next_to_reduce(jobs.limit(), is_over)
         {
             activity.begin(number, None);
@@ -150,15 +165,25 @@ pub(super) async fn run(
             running.push(Box::pin(async move {
                 (number, Ended::Reduction(Box::new(reduction.await)))
             }));
-        } else if result.is_ok() && has_room && !is_over {
+        } else if result.is_ok() && has_room && (!is_over || repeat.is_some()) {
             let (for_coverage, others) = activity.rounds();
-            match search.begin_round(for_coverage < COVERAGE_ROUNDS_PER_OTHER * others) {
+            let (begun, session) = match repeat {
+                Some(run) => {
+                    activity.reset_gauge();
+                    (search.begin_repeat(run), session)
+                }
+                None => {
+                    let may_cover = for_coverage < COVERAGE_ROUNDS_PER_OTHER * others;
+                    (search.begin_round(may_cover), &launcher.rounds)
+                }
+            };
+            match begun {
                 Ok(round) => {
                     let progress = Progress::new(true);
                     activity.begin(number, Some((round.explorer.clone(), progress.clone())));
                     let (spec, explorer) = (round.spec.clone(), Some(round.explorer.clone()));
                     let (binary, (session, trigger)) =
-                        (launcher.binary.clone(), launcher.rounds.with_trigger());
+                        (launcher.binary.clone(), session.with_trigger());
                     triggers.insert(number, trigger);
                     running.push(Box::pin(async move {
                         let run = session.run_beside(
@@ -296,6 +321,7 @@ impl<'a> Search<'a> {
             spec,
             explorer: Arc::new(explorer),
             at: Instant::now(),
+            repeats: None,
         })
     }
 

@@ -4,9 +4,9 @@
 //! only a share of the time. The first finding of a symptom in a phase has priority, and is reduced after the search if
 //! necessary.
 
+use super::finding;
 use super::replay::Replay;
 use super::search::Search;
-use super::{finding, outcome};
 use crate::exit::Result;
 use crate::run::evaluation::CheckedRun;
 use crate::run_store::remove_data;
@@ -31,7 +31,6 @@ pub(super) struct Violation {
     pub finding: Finding,
     pub round: TestSpec,
     pub seed: u64,
-    pub symptoms: Vec<&'static str>,
     /// The episodes that may have caused it, the most likely last.
     pub suspects: Vec<Episode>,
     expected_reduction: Duration,
@@ -116,6 +115,8 @@ impl Search<'_> {
         let replay = Replay::new(last, spec.filesystem);
         let mut finding = finding::describe(&replay, checked, last.first(), false);
         (finding.round, finding.run) = (round.run.clone(), round.run.clone());
+        // Only a reduction shows which of the round's faults matter.
+        finding.conditions = "unknown".into();
         finding.spec = self
             .launcher
             .write_finding_specs(&replay, &spec, checked, last.first())?;
@@ -128,28 +129,18 @@ impl Search<'_> {
             finding,
             round: spec,
             seed: round.seed,
-            symptoms: outcome::symptoms(&checked.results)
-                .into_iter()
-                .map(|(symptom, _)| symptom)
-                .collect(),
             suspects,
             expected_reduction: time_to_fail * FAILING_RUNS + PASSING_TIME,
         };
         let is_known =
             (self.summary.findings.iter()).any(|known| violation.duplicates(&known.finding));
         let finding = &violation.finding;
-        let at = finding.action.as_ref().zip(finding.site.as_ref());
-        let cause = at
-            .map(|(action, site)| format!("{action} at `{site}`"))
-            .or(finding
-                .scenario
-                .as_ref()
-                .map(|name| format!("scenario {name}")));
         self.launcher.session.progress().note(&format!(
             "violation{} after {:.0} s{}: {}",
             if is_known { " again" } else { "" },
             finding.found_after_s,
-            cause.map(|cause| format!(" ({cause})")).unwrap_or_default(),
+            (finding.scenario.as_ref())
+                .map_or(String::new(), |name| format!(", in the scenario {name}")),
             finding.reason
         ));
         self.append(Entry::Finding(Box::new(finding.clone())))?;
@@ -224,7 +215,6 @@ mod tests {
             finding,
             round: TestSpec::default(),
             seed: 1,
-            symptoms: Vec::new(),
             suspects: Vec::new(),
             expected_reduction: Duration::from_secs(60),
         }

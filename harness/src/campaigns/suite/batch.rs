@@ -4,16 +4,6 @@ use super::choice::{NextRun, Scheduler};
 use super::spec::TestCase;
 use results::suite::{Run, RunOutcome};
 
-/// Checks that a correct store can fail by being late, or by giving up when it is.
-const TIMED_CHECKS: [&str; 6] = [
-    "durability",
-    "availability",
-    "recovery",
-    "server-status",
-    "crashes",
-    "log-patterns",
-];
-
 /// Returns the next runs, up to `jobs` of them, as far as they measure no time. Returns none if there are fewer than two.
 pub(super) fn choose(state: &Scheduler<'_>, jobs: usize) -> Vec<NextRun> {
     if jobs < 2 {
@@ -52,13 +42,10 @@ fn measures_no_time(test: &TestCase) -> bool {
 }
 
 /// Returns whether the result of a run stands although other runs shared the machine. Otherwise it is repeated alone.
-pub(super) fn is_conclusive(run: &Run) -> bool {
+/// `is_only_late` is the finding of [`crate::run::overload`].
+pub(super) fn is_conclusive(run: &Run, is_only_late: bool) -> bool {
     match run.ended {
-        RunOutcome::Valid => true,
-        RunOutcome::Invalid => run
-            .checks
-            .iter()
-            .any(|check| !TIMED_CHECKS.contains(&check.as_str())),
+        RunOutcome::Valid | RunOutcome::Invalid => !is_only_late,
         _ => false,
     }
 }
@@ -68,22 +55,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_pass_or_wrong_data_counts_on_a_shared_machine() {
-        for (ended, checks, expected) in [
-            (RunOutcome::Valid, &[][..], true),
-            (RunOutcome::Invalid, &["availability", "ledger"], true),
-            (RunOutcome::Invalid, &["availability", "recovery"], false),
-            (RunOutcome::Unknown, &[], false),
+    fn neither_lateness_nor_an_unknown_result_counts_on_a_shared_machine() {
+        for (ended, is_only_late, expected) in [
+            (RunOutcome::Valid, false, true),
+            // A test that expects a violation must not pass by the machine's fault either.
+            (RunOutcome::Valid, true, false),
+            (RunOutcome::Invalid, false, true),
+            (RunOutcome::Invalid, true, false),
+            (RunOutcome::Unknown, false, false),
         ] {
-            let checks = checks.iter().map(ToString::to_string).collect();
-            assert_eq!(
-                is_conclusive(&Run {
-                    ended,
-                    checks,
-                    ..Run::default()
-                }),
-                expected
-            );
+            let run = Run {
+                ended,
+                ..Run::default()
+            };
+            assert_eq!(is_conclusive(&run, is_only_late), expected);
         }
     }
 }

@@ -9,6 +9,7 @@ use crate::campaigns::shrink::search::invalid_checks;
 use crate::exit::{Failure, Result};
 use crate::progress::Progress;
 use crate::run::evaluation::CheckedRun;
+use crate::run::overload;
 use crate::run::session::Session;
 use crate::run_store::{remove_data, remove_data_of_unfinished};
 use checker::{Validity, Verdict};
@@ -165,7 +166,7 @@ impl SuiteRunner<'_> {
             let run = loop {
                 let run = match executed.take() {
                     Some(run) => Run { number, ..run },
-                    None => self.execute(session, test, &next, number, false).await?,
+                    None => self.execute(session, test, &next, number, false).await?.0,
                 };
                 session.progress().note(&describe_outcome(&run));
                 let fits = left(self.budget).is_none_or(|left| state.takes(next.test) <= left);
@@ -277,10 +278,10 @@ impl SuiteRunner<'_> {
         let executions = runs
             .iter()
             .map(|next| self.execute(session, &self.suite.tests[next.test], next, 0, true));
-        let results: Vec<Run> = Result::from_iter(join_all(executions).await)?;
+        let results: Vec<(Run, bool)> = Result::from_iter(join_all(executions).await)?;
         let results = results
             .into_iter()
-            .map(|run| Some(run).filter(batch::is_conclusive));
+            .map(|(run, is_conclusive)| is_conclusive.then_some(run));
         let mut batch = Vec::from_iter(runs.into_iter().zip(results));
         // After an interrupt, only violations are recorded.
         batch.sort_by_key(|(_, run)| {
@@ -297,7 +298,8 @@ impl SuiteRunner<'_> {
         next: &choice::NextRun,
         number: u32,
         is_in_batch: bool,
-    ) -> Result<Run> {
+    ) -> Result<(Run, bool)> {
+        let mut is_only_late = false;
         let started_at = Instant::now();
         let health = Health::watch();
         let started = jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ");
@@ -319,6 +321,7 @@ impl SuiteRunner<'_> {
             let checked = session
                 .run_beside(test.spec.clone(), next.seed, binary, runs, silent, None)
                 .await;
+            is_only_late = (checked.iter()).any(|checked| overload::is_only_late(&checked.results));
             // Its times are left out of the trends.
             checked.map(|checked| self.record_results(&mut run, test, &checked))
         } else {
@@ -354,7 +357,8 @@ impl SuiteRunner<'_> {
                 },
             );
         }
-        Ok(run)
+        let is_conclusive = batch::is_conclusive(&run, is_only_late);
+        Ok((run, is_conclusive))
     }
 
     /// Records the results in `run`, and returns the cause of a failure if it is known.

@@ -17,6 +17,11 @@ pub struct ScenarioCoverage {
     pub abandoned: u32,
     pub last_abandoned: Option<String>,
     pub seconds: f64,
+    /// Number of the episodes that have survived and ran to their end, and of those that have survived and reached a situation.
+    #[serde(default)]
+    pub completed: u32,
+    #[serde(default)]
+    pub with_situation: u32,
 }
 
 /// The episodes that reached one situation.
@@ -50,6 +55,14 @@ pub(super) fn scenarios(
             survived: count(own(), Outcome::Survived),
             failed: count(own(), Outcome::Failed),
             abandoned: abandoned().count() as u32,
+            completed: count(
+                own().filter(|episode| episode.abandoned.is_none()),
+                Outcome::Survived,
+            ),
+            with_situation: count(
+                own().filter(|episode| !episode.situations.is_empty()),
+                Outcome::Survived,
+            ),
             last_abandoned: abandoned().next_back().cloned(),
             seconds: own().fold(0.0, |sum, episode| sum + episode.seconds),
         }

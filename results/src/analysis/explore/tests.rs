@@ -223,3 +223,88 @@ fn too_few_injections_or_crash_points_are_unknown() {
         );
     }
 }
+
+#[test]
+fn each_selected_scenario_must_complete_and_reach_a_situation() {
+    let reached = serde_json::json!([{"name": "tie", "proof": "n2 campaigned"}]);
+    let election =
+        serde_json::json!({"scenario": "election", "outcome": "survived", "situations": reached});
+    let other = serde_json::json!({"scenario": "other", "outcome": "survived"});
+    for (episodes, needed) in [
+        (serde_json::json!([election, other]), None),
+        (
+            serde_json::json!([election]),
+            Some("a complete episode of `other`"),
+        ),
+        (
+            serde_json::json!([{"scenario": "election", "outcome": "survived"}, other]),
+            Some("an episode of `election` that reaches `tie`"),
+        ),
+    ] {
+        let entries = serde_json::json!([
+            {"entry": "scenarios", "scenarios": [{"name": "election", "situations": ["tie"]}, {"name": "other"}]},
+            {"entry": "round", "valid": "valid", "episodes": episodes},
+        ]);
+        let header = Exploration {
+            only: vec!["election".into(), "other".into()],
+            ..header()
+        };
+        let summary = Summary::new(&header, &Vec::<Entry>::deserialize(entries).unwrap());
+        assert_eq!(
+            summary.valid == Validity::Valid,
+            needed.is_none(),
+            "{}",
+            summary.reason
+        );
+        assert!(
+            summary.reason.contains(needed.unwrap_or("")),
+            "{}",
+            summary.reason
+        );
+    }
+}
+
+#[test]
+fn an_excused_failure_is_untried_and_unknown_until_a_repeat_decides_it() {
+    let mut kills = vec![("a", Outcome::Survived); 20];
+    kills.push(("b", Outcome::Undecided));
+    let Entry::Round(mut excused) = round(&kills) else {
+        unreachable!()
+    };
+    (excused.valid, excused.needs_repeat) = (Some(Validity::Unknown), true);
+    let repeat = |valid| {
+        Entry::Round(Round {
+            valid: Some(valid),
+            repeats: Some(excused.run.clone()),
+            ..Round::default()
+        })
+    };
+    let mut entries = vec![sites(&["a", "b"]), Entry::Round(excused.clone())];
+    for (next, expected) in [
+        (Entry::Other, Validity::Unknown),
+        (repeat(Validity::Unknown), Validity::Unknown),
+        (repeat(Validity::Valid), Validity::Valid),
+    ] {
+        entries.push(next);
+        let summary = Summary::new(&header(), &entries);
+        assert_eq!((summary.valid, summary.actions_tried()), (expected, (1, 4)));
+    }
+}
+
+#[test]
+fn complete_coverage_of_an_earlier_build_does_not_waive_the_minimum() {
+    let kills = [("a", Outcome::Survived), ("b", Outcome::Survived)];
+    let header = Exploration {
+        earlier: Summary::new(&header(), &[round(&kills)]).coverage_to_continue(),
+        min_injections: 10,
+        ..header()
+    };
+    assert_eq!(
+        Summary::new(&header, &[round(&kills[..1])]).valid,
+        Validity::Unknown
+    );
+    assert_eq!(
+        Summary::new(&header, &[round(&kills)]).valid,
+        Validity::Valid
+    );
+}

@@ -17,6 +17,8 @@ const ATTEMPTS: &str = "attempts";
 const UNSEEN_SYNCS: &str =
     "the store calls `sync` or `syncfs` there, which the simulated disk cannot see";
 
+const UNKNOWN_CAUSE: &str = "unknown; the steps are only the last ones before the violation";
+
 /// Returns the bug report of a finding, without links and commands.
 pub fn finding_section(merged: &MergedFinding) -> Section {
     let title = format!("Finding: {}", merged.finding.symptom);
@@ -43,10 +45,10 @@ pub(super) fn section(
         .in_terminal(commands)
 }
 
-/// Returns the symptom with its point, which identifies the finding across explorations.
+/// Returns the symptom with its confirmed point, which identifies the finding across explorations.
 pub(super) fn title(finding: &Finding) -> String {
     match &finding.site {
-        Some(site) if finding.needs_point != Some(false) => {
+        Some(site) if finding.is_reproduced && finding.needs_point != Some(false) => {
             format!("{} {}", finding.symptom, site.point)
         }
         _ => finding.symptom.clone(),
@@ -106,11 +108,8 @@ fn with_code(line: &str) -> Text {
 
 fn facts(merged: &MergedFinding) -> Vec<(&'static str, String)> {
     let finding = &merged.finding;
-    let (point, conditions) = if finding.is_reproduced {
-        ("point", "mildest conditions")
-    } else {
-        ("suspected point", "conditions")
-    };
+    // The last faults before a violation need not have caused it.
+    let confirmed = |fact: Option<String>| fact.filter(|_| finding.is_reproduced);
     let reproduced = match (finding.is_reproduced, finding.attempts.is_empty()) {
         (true, _) => "yes, on a fresh cluster",
         (false, true) => "not tried",
@@ -131,9 +130,19 @@ fn facts(merged: &MergedFinding) -> Vec<(&'static str, String)> {
     );
     let facts = [
         ("scenario", finding.scenario.clone()),
-        (point, finding.site.as_ref().map(ToString::to_string)),
-        ("action", finding.action.clone()),
-        (conditions, Some(explain_conditions(&finding.conditions))),
+        (
+            "point",
+            confirmed(finding.site.as_ref().map(ToString::to_string)),
+        ),
+        ("action", confirmed(finding.action.clone())),
+        (
+            "mildest conditions",
+            confirmed(Some(explain_conditions(&finding.conditions))),
+        ),
+        (
+            "cause",
+            (!finding.is_reproduced).then(|| UNKNOWN_CAUSE.to_owned()),
+        ),
         ("missing sync", finding.missing_sync.clone()),
         (
             "unless",
@@ -192,7 +201,13 @@ fn lists(finding: &Finding) -> Vec<(&'static str, Vec<String>)> {
         ("unsynced files", finding.unsynced_files.clone()),
         (ATTEMPTS, finding.attempts.iter().map(attempt).collect()),
     ];
-    Vec::from_iter(lists.into_iter().filter(|(_, items)| !items.is_empty()))
+    // The files and operations at a point would suggest that the point matters.
+    let is_shown = |name| finding.is_reproduced || [STEPS, SITUATIONS, ATTEMPTS].contains(&name);
+    Vec::from_iter(
+        lists
+            .into_iter()
+            .filter(|(name, items)| is_shown(*name) && !items.is_empty()),
+    )
 }
 
 /// Describes an attempt. In an earlier release it may have shown another symptom, so it is never described as having passed.

@@ -131,7 +131,7 @@ impl<'a> Commands<'a> {
             return Some(("resume with", resume));
         }
         let mut tallies = summary.sites.iter().flat_map(|site| site.actions.values());
-        let has_untried = summary.injections > 0 && tallies.any(|tally| tally.tried == 0);
+        let has_untried = summary.injections > 0 && tallies.any(|tally| !tally.is_decided());
         let minutes = (exploration.time_s.max(summary.seconds) / 60.0).round();
         let command = format!("{resume} --for {}m", minutes.max(1.0));
         has_untried.then_some(("search longer with", command))
@@ -214,7 +214,7 @@ impl<'a> Phase<'a> {
     fn killed(&self) -> usize {
         let is_killed = |site: &&&SiteCoverage| {
             let mut kills = KILLS.iter().filter_map(|kill| site.actions.get(*kill));
-            kills.any(|tally| tally.tried > 0)
+            kills.any(|tally| tally.is_decided())
         };
         self.sites.iter().filter(is_killed).count()
     }
@@ -246,7 +246,7 @@ fn coverage(summary: &Summary) -> Section {
         .number("killed", Phase::killed)
         .meaning("Points at which a server was killed at least once")
         .number("actions tried", |phase| {
-            let tried = phase.sum(|tally| u32::from(tally.tried > 0));
+            let tried = phase.sum(|tally| u32::from(tally.is_decided()));
             format!("{tried} of {}", phase.tallies().count())
         })
         .meaning("Combinations of a point and an action that applies there")

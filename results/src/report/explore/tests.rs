@@ -107,8 +107,11 @@ fn catch_ups_without_a_snapshot_are_pointed_out() {
 #[test]
 fn only_a_reproduced_finding_has_a_point_and_mildest_conditions() {
     let suspected = terminal(&with_finding(finding("r1", RENAME)));
-    assert_has(&suspected, &["suspected point", "reproduced not tried"]);
-    assert!(!suspected.contains("mildest"), "{suspected}");
+    assert_has(&suspected, &["cause unknown", "reproduced not tried"]);
+    let report = &suspected[suspected.find("Finding 1").unwrap()..];
+    for claim in ["conditions", "action kill", RENAME] {
+        assert!(!report.contains(claim), "{suspected}");
+    }
 
     let reproduced = terminal(&with_finding(Finding {
         is_reproduced: true,
@@ -123,7 +126,7 @@ fn only_a_reproduced_finding_has_a_point_and_mildest_conditions() {
         }],
         ..finding("r1", RENAME)
     }));
-    assert!(!reproduced.contains("suspected"), "{reproduced}");
+    assert!(!reproduced.contains("cause unknown"), "{reproduced}");
     assert_has(
         &reproduced,
         &[
@@ -160,7 +163,9 @@ fn a_round_has_a_link_unless_it_was_removed() {
 #[test]
 fn file_names_stay_text() {
     let point = "before sync <img src=x>";
-    let entries = [sites(&[point]), Entry::Finding(finding("r1", point).into())];
+    let mut found = finding("r1", point);
+    found.is_reproduced = true;
+    let entries = [sites(&[point]), Entry::Finding(found.into())];
     let summary = Summary::new(&header(), &entries);
     let page = document(&summary, directory()).html();
     for text in [page, junit(&summary, directory())] {
@@ -180,7 +185,10 @@ fn junit_has_a_case_for_each_finding_or_else_for_each_phase() {
         &["tests=\"2\" failures=\"0\" errors=\"0\" skipped=\"1\""],
     );
     cases(
-        &with_finding(finding("r1", RENAME)),
+        &with_finding(Finding {
+            is_reproduced: true,
+            ..finding("r1", RENAME)
+        }),
         &[
             "tests=\"1\" failures=\"1\"",
             "name=\"wrong-data before rename",

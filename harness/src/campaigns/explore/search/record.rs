@@ -1,13 +1,14 @@
 //! Records the jobs of a search when they have ended.
 
-use super::{Begun, Ended, Search};
+use super::{Begun, Ended, Search, repeat};
 use crate::campaigns::explore::activity::Usage;
 use crate::campaigns::explore::{outcome, retention};
 use crate::exit::Result;
 use crate::run::evaluation::CheckedRun;
 use crate::run_store::remove_data;
 use checker::Validity;
-use results::explore::{Entry, Round};
+use nemesis::explore::RoundLog;
+use results::explore::{Entry, Outcome, Round};
 use std::time::Duration;
 
 impl Search<'_> {
@@ -16,6 +17,7 @@ impl Search<'_> {
         self.record(ended, usage)?;
         self.merge_duplicates()?;
         let waiting = self.unreduced.iter().map(|each| &*each.finding.round);
+        let waiting = waiting.chain(self.summary.rounds_to_repeat().map(|round| &*round.run));
         retention::enforce(self.launcher.store.path(), &self.summary, waiting)
     }
 
@@ -45,20 +47,20 @@ impl Search<'_> {
         };
         // If a round fails to run before any injection, the setup is wrong, so do not retry.
         let has_worked = self.summary.has_injected() || self.explorer.injections() > 0;
-        if !usage.is_starved() && (!has_worked || self.errors.should_stop(false)) {
+        if !usage.exposure.is_starved() && (!has_worked || self.errors.should_stop(false)) {
             return Err(failure);
         }
         (self.launcher.session.progress()).note(&format!("a round failed to run: {failure}"));
         let mut record = Round::default();
         (record.seed, record.seconds) = (round.seed, round.at.elapsed().as_secs_f64());
         (record.share_s, record.reason) = (Some(usage.share.as_secs_f64()), failure.to_string());
+        record.repeats = round.repeats;
         record.blame = Some(crate::campaigns::suite::runner::blame_for(&failure));
         self.append(Entry::Round(record))
     }
 
-    fn record_round(&mut self, begun: Begun, mut checked: CheckedRun, usage: Usage) -> Result<()> {
+    fn record_round(&mut self, begun: Begun, checked: CheckedRun, usage: Usage) -> Result<()> {
         let (took, log) = (begun.at.elapsed(), begun.explorer.take_round());
-        outcome::excuse_starvation(&mut checked.results, &usage);
         let marks = &checked.results.marks;
         let overhead = took.saturating_sub(Duration::from_nanos(
             marks.load_end.saturating_sub(marks.load_start),
@@ -68,21 +70,12 @@ impl Search<'_> {
             self.overhead = Some(self.overhead.map_or(overhead, |min| min.min(overhead)));
         }
 
-        let sites = outcome::sites(&log, &self.explorer);
-        let last_sites = self
-            .entries
-            .iter()
-            .rfind(|entry| matches!(entry, Entry::Sites { .. }));
-        if last_sites != Some(&sites) {
-            self.append(sites)?;
-        }
-        let scenarios = outcome::scenarios(&log, self.spec.nodes);
-        if !log.scenarios.is_empty() && !self.entries.contains(&scenarios) {
-            self.append(scenarios)?;
+        if begun.repeats.is_none() {
+            self.record_discoveries(&log)?;
         }
         let suspects = outcome::suspects(&checked, &log.episodes);
         let mut round = outcome::round(&checked, &log, suspects.last().copied());
-        outcome::excuse_bypass(&mut round, &usage, self.summary.injections > 0);
+        outcome::excuse_bypass(&mut round, usage.exposure, self.summary.injections > 0);
         (round.run, round.seconds) = (
             self.launcher.relative(checked.folder.path()),
             took.as_secs_f64(),
@@ -92,9 +85,37 @@ impl Search<'_> {
         round
             .settings
             .retain(|name, _| !self.header.settings.contains_key(name));
+        let mut suspects = Vec::from_iter(suspects.iter().map(|at| log.episodes[*at].clone()));
+        round.repeats = begun.repeats;
+        if let Some(reason) = outcome::overload(&checked, usage.exposure) {
+            outcome::excuse(&mut round, reason);
+            if suspects.is_empty() {
+                suspects.extend(log.episodes.last().cloned());
+            }
+            repeat::save(checked.folder.path(), &begun.spec, &suspects)?;
+        }
+        let is_exercised = begun.spec.nemesis.is_empty()
+            || log
+                .episodes
+                .iter()
+                .any(|episode| episode.abandoned.is_none());
+        let is_cut_short = self.launcher.session.interrupt().happened();
+        if round.repeats.is_some()
+            && round.valid == Some(Validity::Valid)
+            && (!is_exercised || is_cut_short)
+        {
+            round.valid = Some(Validity::Unknown);
+            round.reason = "the repeated steps did not run to their end".into();
+        }
+        // An injection without a verdict has shown nothing, so the search tries it again.
+        let hits = log.episodes.iter().flat_map(|episode| &episode.hits);
+        for (hit, injection) in hits.zip(&round.injections) {
+            if injection.outcome == Outcome::Undecided && round.repeats.is_none() {
+                self.explorer.retract(hit);
+            }
+        }
         if round.valid == Some(Validity::Invalid) {
-            let episodes = suspects.iter().map(|at| log.episodes[*at].clone());
-            return self.record_violation(round, &checked, begun.spec, episodes.collect());
+            return self.record_violation(round, &checked, begun.spec, suspects);
         }
         if round.valid == Some(Validity::Unknown) && !is_stopped {
             let note = format!("round {} is undecided: {}", begun.index + 1, round.reason);
@@ -102,5 +123,22 @@ impl Search<'_> {
         }
         self.append(Entry::Round(round))?;
         remove_data(checked.folder.path())
+    }
+
+    /// Records the sites and the scenarios, if they have changed.
+    fn record_discoveries(&mut self, log: &RoundLog) -> Result<()> {
+        let sites = outcome::sites(log, &self.explorer);
+        let last_sites = self
+            .entries
+            .iter()
+            .rfind(|entry| matches!(entry, Entry::Sites { .. }));
+        if last_sites != Some(&sites) {
+            self.append(sites)?;
+        }
+        let scenarios = outcome::scenarios(log, self.spec.nodes);
+        if !log.scenarios.is_empty() && !self.entries.contains(&scenarios) {
+            self.append(scenarios)?;
+        }
+        Ok(())
     }
 }

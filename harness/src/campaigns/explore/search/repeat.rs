@@ -1,0 +1,74 @@
+//! Repeats the last episodes of a round whose failure the machine may have caused, with no other job running (`run::overload`).
+//!
+//! The steps are kept in the round's directory, so a search that is resumed still repeats them.
+
+use super::{Begun, Search};
+use crate::campaigns::explore::reduce::CONFIRMATION_BUDGET;
+use crate::campaigns::explore::replay::Replay;
+use crate::exit::{At as _, Result};
+use crate::spec::TestSpec;
+use nemesis::explore::{Episode, Explorer};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Instant;
+
+const SPEC: &str = "repeat.yaml";
+const SCENARIO: &str = "repeat-scenario.yaml";
+/// Maximum number of repeats of one round while they prove nothing.
+const MAX_REPEATS: usize = 2;
+
+/// Writes the files that repeat these episodes into the directory of their round.
+pub(super) fn save(directory: &Path, round: &TestSpec, episodes: &[Episode]) -> Result<()> {
+    let (replay, (time, repetitions)) =
+        (Replay::new(episodes, round.filesystem), CONFIRMATION_BUDGET);
+    let spec = replay.spec(round, SCENARIO, time, repetitions);
+    let mut files = vec![(SPEC, serde_yaml::to_string(&spec)?)];
+    if !replay.scenario.is_empty() {
+        files.push((SCENARIO, replay.scenario.to_yaml()));
+    }
+    files.into_iter().try_for_each(|(name, text)| {
+        let path = directory.join(name);
+        std::fs::write(&path, text).harness_at(&path)
+    })
+}
+
+impl Search<'_> {
+    /// Returns the directory of the round that must be repeated next.
+    pub(super) fn next_to_repeat(&self) -> Option<String> {
+        let rounds = &self.summary.rounds;
+        let repeats = |run: &str| {
+            let repeats = rounds
+                .iter()
+                .filter(|round| round.repeats.as_deref() == Some(run));
+            repeats.count()
+        };
+        let mut open = self.summary.rounds_to_repeat().map(|round| &round.run);
+        let has_files = |run: &str| self.launcher.store.path().join(run).join(SPEC).exists();
+        open.find(|run| repeats(run) < MAX_REPEATS && has_files(run))
+            .cloned()
+    }
+
+    pub(super) fn begin_repeat(&mut self, run: String) -> Result<Begun> {
+        let (directory, index) = (self.launcher.store.path().join(&run), self.rounds_begun);
+        let spec = TestSpec::read(&directory.join(SPEC))?;
+        let explorer = if spec.nemesis.is_empty() {
+            let explorer = Explorer::new(|_| true);
+            explorer.set_scenarios([]);
+            explorer
+        } else {
+            Explorer::repeating(crate::spec::scenario::read(&directory.join(SCENARIO))?)
+        };
+        self.rounds_begun += 1;
+        let progress = self.launcher.session.progress();
+        progress.phase("repeat", &format!("the end of {run}, alone"));
+        Ok(Begun {
+            index,
+            seed: workloads::seed::derive(self.header.seed, &format!("repeat {index}"))
+                % 1_000_000_000,
+            spec,
+            explorer: Arc::new(explorer),
+            at: Instant::now(),
+            repeats: Some(run),
+        })
+    }
+}
