@@ -11,6 +11,7 @@ LEVELS = {"one": 1, "quorum": 4, "all": 5, "serial": 8}
 ERROR, STARTUP, QUERY = 0, 1, 7
 UNAVAILABLE, BOOTSTRAPPING, INVALID = 0x1000, 0x1002, 0x2200
 WITH_TIMESTAMP, WITHOUT_METADATA, ROWS = 0x20, 0x02, 2
+TABLE_ID = "5ba4ed00-0000-1000-8000-000000000001"
 
 
 class Session(Link):
@@ -49,15 +50,18 @@ def literal(value):
 
 
 def form(session, addresses, flush_seconds, servers):
-    # The last node is not among the servers if it joins late.
-    for number in range(1, int(servers) + 1):
-        # A server that is still starting would miss the tables.
-        Session(*addresses[f"n{number}"].rsplit(":", 1)).close()
     replication = {"class": "SimpleStrategy", "replication_factor": len(addresses)}
-    session.query(f"CREATE KEYSPACE IF NOT EXISTS shakedown WITH replication = {replication}", "one")
-    session.query(
-        "CREATE TABLE IF NOT EXISTS shakedown.objects (k text PRIMARY KEY, v text, elements list<bigint>, never int) "
-        f"WITH memtable_flush_period_in_ms = {flush_seconds}000", "one")
+    # The last node is not among the servers if it joins late.
+    peers = [Session(*addresses[f"n{number}"].rsplit(":", 1)) for number in range(2, int(servers) + 1)]
+    # A server sends a new table only to those that its gossip has seen alive, which is later than they open their ports.
+    # So each server creates the table itself. With one id, these are the same table.
+    for server in [session, *peers]:
+        server.query(f"CREATE KEYSPACE IF NOT EXISTS shakedown WITH replication = {replication}", "one")
+        server.query(
+            "CREATE TABLE IF NOT EXISTS shakedown.objects (k text PRIMARY KEY, v text, elements list<bigint>, never int) "
+            f"WITH ID = {TABLE_ID} AND memtable_flush_period_in_ms = {flush_seconds}000", "one")
+    for peer in peers:
+        peer.close()
 
 
 def perform(session, request):

@@ -97,6 +97,8 @@ server:
     - -Dcassandra.ring_delay_ms=1000
     - -Dcassandra.skip_wait_for_gossip_to_settle=0
     - -Dcassandra.schema_pull_interval_ms=1000
+    # After its first minute, a server postpones each attempt to pull a schema that it has missed by this time, by default a minute.
+    - -Dcassandra.migration_delay_ms=1000
     - -Dcassandra.memtable.row_overhead_size=181
     # This comes last, so that `wipe` can override the above.
     - "@java.args"
