@@ -4,9 +4,11 @@ use crate::{Error, Result, log_excerpt};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
+use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use testbed::process::exit_status;
 use testbed::{Node, NodeId, Process, ProcessState, Program, Signal};
 
 /// Timeout for a graceful shutdown.
@@ -28,6 +30,8 @@ struct Server {
     log: PathBuf,
     /// Length of the log before this server started, if the log is on this machine.
     log_start: u64,
+    /// Whether this is the first server of its node.
+    is_first: bool,
 }
 
 impl Processes {
@@ -99,12 +103,14 @@ impl Processes {
 
     /// Registers a server that is already running.
     pub fn adopt(&self, node: &Arc<dyn Node>, process: Process, log: PathBuf) {
+        let is_first = !self.logs(node.id()).contains(&log);
         self.add_log(node.id(), log.clone());
         let server = Server {
             node: Arc::clone(node),
             process,
             log,
             log_start: 0,
+            is_first,
         };
         self.servers.lock().insert(node.id().clone(), server);
     }
@@ -133,6 +139,19 @@ impl Processes {
         Ok(())
     }
 
+    /// Fails if the first server of any of these nodes has exited successfully. What responds there is then a daemon
+    /// that it has left behind, which no fault would reach.
+    pub(crate) async fn check_foreground(&self, nodes: &[Arc<dyn Node>]) -> Result<()> {
+        let mut nodes = nodes.to_vec();
+        nodes.retain(|node| {
+            let first = self.server(node.id()).filter(|server| server.is_first);
+            first
+                .and_then(|server| exit_status(&server.process))
+                .is_some_and(|status| status.success())
+        });
+        self.check_all(&nodes).await
+    }
+
     /// Fails if the node has a server, because its data cannot be removed or replaced while it runs.
     pub(crate) fn check_none(&self, id: &NodeId, what: &str) -> Result<()> {
         match self.get(id) {
@@ -158,15 +177,35 @@ impl Processes {
             return None;
         }
         Some(Error::Failed(format!(
-            "{id}: the {} server (process {}) has exited; {}",
+            "{id}: the {} server (process {}) has exited{}; {}",
             self.system,
             process.pid,
+            server.how_it_exited(),
             server.last_lines().await
         )))
     }
 }
 
 impl Server {
+    /// Returns the words that follow "has exited". They are empty for a server on another machine.
+    fn how_it_exited(&self) -> String {
+        let Some(status) = exit_status(&self.process) else {
+            return String::new();
+        };
+        let signal = status
+            .signal()
+            .and_then(|number| nix::sys::signal::Signal::try_from(number).ok());
+        match (status.code(), signal) {
+            (Some(0), _) if self.is_first => {
+                " with code 0. A server must stay in the foreground, and must not run as a daemon"
+                    .into()
+            }
+            (Some(code), _) => format!(" with code {code}"),
+            (None, Some(signal)) => format!(" on {signal}"),
+            (None, None) => String::new(),
+        }
+    }
+
     async fn last_lines(&self) -> String {
         let log = self.log.display();
         let tail = match self.node.read(&self.log, None, log_excerpt::BYTES).await {

@@ -91,6 +91,7 @@ pub async fn run(
     run.quiet(&summary).await?;
     run.final_reads().await?;
     let remarks = Vec::from_iter(overload.into_iter().chain(run.end().await?));
+    super::disk_limits::save(prepared, directory, Some(clock)).await?;
     let failed_steps = prepared
         .system
         .failed_steps()
@@ -581,7 +582,7 @@ fn exit_remarks(records: &[FaultRecord]) -> Vec<String> {
     exits.unique_by(|exit| &exit.targets).map(remark).collect()
 }
 
-/// Returns one remark for each fault that was not healed, and one if faults were skipped.
+/// Returns one remark for each fault that was not healed and each `heal` without effect, and one if faults were skipped.
 fn remarks(summary: &nemesis::ExecutionSummary) -> Vec<String> {
     let unhealed = summary.unhealed.iter();
     let unhealed = unhealed.map(|what| format!("not healed: {}", log_excerpt::one_line(what)));
@@ -591,7 +592,12 @@ fn remarks(summary: &nemesis::ExecutionSummary) -> Vec<String> {
             summary.left_out, summary.planned
         )
     });
-    unhealed.chain(left_out).collect()
+    let idle_heals = summary.idle_heals.iter().map(|names| {
+        format!(
+            "the step `heal: {names}` healed nothing. It heals a fault by its label, or an unlabelled one by all of its servers"
+        )
+    });
+    unhealed.chain(left_out).chain(idle_heals).collect()
 }
 
 /// Returns one remark for each period in which the controller could not reach a node. Reboots are reported by their

@@ -402,7 +402,7 @@ impl System for Described {
             };
             let Some(why) = why else {
                 if form.take().is_none() {
-                    return Ok(());
+                    return self.processes.check_foreground(env.nodes()).await;
                 }
                 self.formed.store(true, Ordering::Relaxed);
                 continue;

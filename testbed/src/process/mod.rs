@@ -8,13 +8,14 @@
 //! Descendants that have left the group are signalled too (`family`), except with SIGTERM. `orphans` kills what servers
 //! leave behind when this process is killed.
 //!
-//! See also [`stat`] (process state from `/proc`), `output` (logs), `child` and `inherit` (the setup between fork and
+//! See also [`stat`] (process state from `/proc`), `output` (logs), `exits` (exit codes), `child` and `inherit` (the setup between fork and
 //! exec) and `foreign` (processes that another controller started).
 
 #[doc(hidden)]
 pub mod cgroup;
 mod child;
 mod confine;
+mod exits;
 mod family;
 mod foreign;
 mod inherit;
@@ -25,6 +26,8 @@ pub mod stat;
 pub mod usage;
 
 pub(crate) use confine::Confinement;
+#[doc(hidden)]
+pub use exits::exit_status;
 pub use foreign::terminate_foreign;
 pub use inherit::close_files_on_exec;
 pub use output::log_pipe;
@@ -231,9 +234,11 @@ impl Children {
         let ended = WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT;
         while let Err(Errno::EINTR) = waitid(Id::Pid(pid), ended) {}
         let mut live = lock(&self.live);
-        if let (Some(process), Ok(status)) = (live.get(&pid.as_raw()), waitid(Id::Pid(pid), ended)) {
+        if let (Some(process), Ok(status)) = (live.get(&pid.as_raw()), waitid(Id::Pid(pid), ended))
+        {
             out_of_memory::record_exit(process, status);
         }
+        live.get(&pid.as_raw()).into_iter().for_each(exits::record);
         let _ = killpg(pid, SIGKILL);
         while let Err(Errno::EINTR) = waitpid(pid, None) {}
         live.remove(&pid.as_raw());
