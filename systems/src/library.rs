@@ -8,6 +8,7 @@
 mod output;
 
 use crate::maelstrom::BUILT_IN;
+use nix::poll::{PollFd, PollFlags, poll};
 use output::Output;
 use parking_lot::Mutex;
 use serde::Deserialize;
@@ -15,6 +16,7 @@ use std::collections::HashMap;
 use std::ffi::OsString;
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
+use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
@@ -29,6 +31,8 @@ const PING_ID: u64 = 0;
 /// The relay of a killed program may hold the port for a moment.
 const BIND_TIMEOUT: Duration = Duration::from_secs(5);
 const BIND_PAUSE: Duration = Duration::from_millis(2);
+/// Maximum time to wait for the relay before the program is started.
+const RELAY_TIMEOUT_MS: u16 = 5_000;
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The connection of each request that has no response yet.
@@ -51,11 +55,18 @@ fn become_program(address: &OsString, program: &OsString, args: &[OsString]) -> 
         .arg(address)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
+        // The program's group is killed as soon as it exits, when its last words may still be in the pipe.
+        .process_group(0)
         .spawn()?;
     let (requests, responses) = relay
         .stdout
         .zip(relay.stdin)
         .ok_or(io::ErrorKind::BrokenPipe)?;
+    // The first request shows that the relay is running, and would log an error before the exit is reported.
+    poll(
+        &mut [PollFd::new(requests.as_fd(), PollFlags::POLLIN)],
+        RELAY_TIMEOUT_MS,
+    )?;
     let error = Command::new(program)
         .args(args)
         .stdin(requests)
@@ -67,7 +78,9 @@ fn become_program(address: &OsString, program: &OsString, args: &[OsString]) -> 
 fn relay(address: &str) -> io::Result<()> {
     let (mut lines, mut output) = (lines(io::stdin().lock()), Output::new(io::stderr()));
     let is_ping = |line: Vec<u8>| !output.responses(&line, |id| id == PING_ID).is_empty();
-    if writeln!(io::stdout(), "{PING}").is_err() || !lines.any(is_ping) {
+    // If the program has exited already, its output still belongs in the log.
+    let _ = writeln!(io::stdout(), "{PING}");
+    if !lines.any(is_ping) {
         return Ok(());
     }
     let (listener, pending) = (bind(address)?, Pending::default());

@@ -9,6 +9,7 @@ use super::recovery::{self, Control, RecoveryMonitor};
 use super::replicas::{self, WriteTracker, Written};
 use super::server_checks::await_logged_violation;
 use super::server_load::ServerLoad;
+use super::server_logs::{Quotations, ServerLogs};
 use super::watchers::Watchers;
 use super::{online::OnlineCheckers, prefill, prepare::PreparedRun};
 use crate::exit::{Failure, Result};
@@ -378,7 +379,11 @@ impl<'a> RunState<'a> {
             });
             exited.for_each(|process| ctx.forget(&process.node));
         }
-        self.remarks = exit_remarks(&self.directory.read_faults()?.items);
+        let logs = ServerLogs::new(self.directory, self.clock.now());
+        self.remarks = exit_remarks(
+            &self.directory.read_faults()?.items,
+            &Quotations::new(&logs),
+        );
         if !self.has_failed() {
             self.remarks.extend(remarks(summary));
         }
@@ -569,10 +574,10 @@ fn online_checker_remarks(
 }
 
 /// Returns one sentence for each server that exited outside of a fault.
-fn exit_remarks(records: &[FaultRecord]) -> Vec<String> {
+fn exit_remarks(records: &[FaultRecord], quotations: &Quotations) -> Vec<String> {
     let exits = records.iter().filter(|record| record.is_exit());
     let remark = |exit: &FaultRecord| {
-        let cause = log_excerpt::cause(exit.error.as_deref().unwrap_or_default());
+        let cause = quotations.cause_of_exit(exit.error.as_deref().unwrap_or_default());
         format!(
             "{} exited unexpectedly at {}: {cause}",
             exit.targets.join(", "),

@@ -83,20 +83,27 @@ impl<'a> Quotations<'a> {
 
     /// Shortens the report of an exit, which quotes the end of a log, to its first line and the cause.
     pub fn for_exit(&self, report: &str) -> String {
-        let Some((head, log)) = report.split_once('\n') else {
-            return report.to_owned();
+        match report.split_once('\n') {
+            Some((head, _)) => format!("{head} {}", self.cause_of_exit(report)),
+            None => report.to_owned(),
+        }
+    }
+
+    /// Returns the line that best explains an exit, from its report.
+    pub fn cause_of_exit(&self, report: &str) -> String {
+        let Some((_, log)) = report.split_once('\n') else {
+            return log_excerpt::cause(report);
         };
         // The frames of a backtrace identify the exception above them.
         let is_kept = |line: &&str| {
             line.starts_with('\t') || log_excerpt::begins_crash(line) || !self.is_routine(line)
         };
-        match &*log_excerpt::cause(&log.lines().filter(is_kept).join("\n")) {
-            "" => format!(
-                "{head} nothing new since the load began. Before that: {}",
-                log_excerpt::cause(log)
-            ),
-            cause => format!("{head} {cause}"),
+        let cause = log_excerpt::cause(&log.lines().filter(is_kept).join("\n"));
+        if cause.is_empty() {
+            let routine = log_excerpt::cause(log);
+            return format!("nothing new since the load began. Before that: {routine}");
         }
+        cause
     }
 
     fn first_seen(&self, kind: &str) -> Option<FirstSeen> {

@@ -24,7 +24,11 @@ fn checks_of_library(message: &str, rest: &str) -> serde_json::Value {
     let library =
         format!("library: {{program: [sh, store.sh, '{message}'], operations: [append, list]}}");
     let command = "test --system store.yaml --nemesis none --time 1s --rate 50 --prefill 0 --workload ledger --json";
-    let (_, output) = run(&format!("{library}\n{rest}"), command);
+    checks(&format!("{library}\n{rest}"), command)
+}
+
+fn checks(description: &str, command: &str) -> serde_json::Value {
+    let (_, output) = run(description, command);
     let mut results = serde_json::Deserializer::from_str(&output).into_iter::<serde_json::Value>();
     let results = results.next().and_then(Result::ok);
     results.unwrap_or_else(|| panic!("{output}"))["checks"].take()
@@ -118,4 +122,17 @@ fn a_suite_explores_the_scenarios_that_it_names() {
         episodes("nap") > 0 && episodes("nap") == episodes(""),
         "{rounds}"
     );
+}
+
+#[test]
+fn a_server_that_cannot_restart_is_quoted_with_what_its_first_start_did_not_print() {
+    let start = "[ -e used ] && echo WARN bad snapshot; echo WARN no password; [ -e used ] && exit 1; touch used; exec sh $0";
+    let library =
+        format!("library: {{program: [sh, -c, '{start}', store.sh], operations: [append, list]}}");
+    let command = "test --system store.yaml --nemesis kill --time 6s --rate 20 --prefill 0 --workload ledger --json";
+    let checks = checks(&library, command);
+    for check in ["recovery", "crashes"] {
+        let reason = checks[check]["reason"].as_str().unwrap_or_default();
+        assert!(reason.contains("bad snapshot"), "{checks}");
+    }
 }
