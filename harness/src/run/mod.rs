@@ -9,6 +9,7 @@ mod capacity;
 mod client_errors;
 mod consequences;
 mod crash_points;
+pub(crate) mod disk_limits;
 mod disk_stops;
 pub(crate) mod durability;
 pub(crate) mod episodes;
@@ -94,6 +95,7 @@ pub(crate) async fn execute(
             deploy(&prepared, &processes, progress).await?;
         }
         let (prepared, directory) = (&prepared, &directory);
+        disk_limits::save(prepared, directory, None).await?;
         let mut remarks = load::run(
             prepared,
             directory,
@@ -123,7 +125,9 @@ pub(crate) async fn execute(
         Ok(remarks) => backups::verify(&prepared, &directory, processes, progress, interrupt)
             .await
             .map(|()| remarks),
-        failed => failed,
+        Err(failure) => disk_limits::excuse_start(&prepared, &directory, failure)
+            .await
+            .map(|()| Vec::new()),
     };
     let mut torn_down = prepared.teardown().await;
     let recorded = recorded.map(|remarks| stored.run.remarks = remarks);

@@ -32,7 +32,7 @@ use testbed::ProcessState;
 
 /// The checks of every run that has servers, by their names under `checks` in `results.json`.
 pub const CHECKS: [&str; 3] = [AVAILABILITY, CRASHES, LOG_PATTERNS];
-const AVAILABILITY: &str = "availability";
+pub(super) const AVAILABILITY: &str = "availability";
 pub(super) const CRASHES: &str = "crashes";
 pub(super) const LOG_PATTERNS: &str = "log-patterns";
 /// The check that is reported only if clients could not parse some responses.
@@ -174,6 +174,7 @@ pub fn check(
         records: faults,
         logs: &logs,
     };
+    super::disk_limits::apply(&mut verdicts, &evidence, history);
     evidence.attach_suspect(&mut verdicts);
     evidence.add_headlines(history, &mut verdicts);
     verdicts

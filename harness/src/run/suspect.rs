@@ -195,7 +195,7 @@ impl Evidence<'_> {
     }
 
     /// Returns the node that an invalid verdict implicates, if any.
-    fn finding(&self, check: &str, verdict: &Verdict) -> Option<Finding> {
+    pub fn finding(&self, check: &str, verdict: &Verdict) -> Option<Finding> {
         let recorded = self
             .events
             .iter()
@@ -277,7 +277,8 @@ impl Evidence<'_> {
         })
     }
 
-    fn time_of(&self, found: &serde_json::Value) -> Option<u64> {
+    /// Returns when a line that `log-patterns` has found was logged.
+    pub fn time_of(&self, found: &serde_json::Value) -> Option<u64> {
         let (file, mut time) = (self.directory.path().join(found["file"].as_str()?), None);
         let number = found["line"].as_u64()?;
         let visit = |line: &LogLine| time = time.or(line.time.filter(|_| line.number == number));

@@ -1,5 +1,7 @@
 //! Tests the verdicts of disk faults on a toy store with and without planted bugs.
 
+mod limits;
+
 use crate::faults::can_inject;
 use crate::runs::cluster_permit;
 use crate::sandbox::Sandbox;

@@ -37,6 +37,29 @@ fn disk_verdicts() {
 }
 
 #[test]
+fn disks_on_machines_report_their_limits() {
+    if has(&["python3"]) && can_inject("power-loss") {
+        in_lab(1, "ssh::stores::disk_limit_verdicts");
+    }
+}
+
+#[test]
+#[ignore = "runs inside a lab"]
+fn disk_limit_verdicts() {
+    for mode in ["version-at-restart", "linked"] {
+        assert_verdict(
+            "uncommon",
+            &disk::spec(&format!("mode: {mode}"), &[POWER_LOSS]),
+            2,
+        );
+        assert!(
+            super::newest_report().contains("simulated-disk: "),
+            "{mode}"
+        );
+    }
+}
+
+#[test]
 fn crash_points_are_hit_on_machines() {
     if has(&["python3"]) && can_inject("power-loss") {
         in_lab(1, "ssh::stores::crash_point_verdicts");

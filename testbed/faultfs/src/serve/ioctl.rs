@@ -15,22 +15,16 @@ const SET_FLAGS: Command = (b'f', 2);
 const GET_XFLAGS: Command = (b'X', 31);
 const SET_XFLAGS: Command = (b'X', 32);
 
-/// The flags that ext4 accepts and that make writes durable, and those that only restrict or advise.
+/// The flags that make writes durable, and all that ext4 accepts (`EXT4_FL_USER_VISIBLE`).
 const SYNC_FLAGS: IFlags = IFlags::SYNC
     .union(IFlags::DIRSYNC)
     .union(IFlags::JOURNALING);
-const OTHER_FLAGS: IFlags = (IFlags::APPEND
-    .union(IFlags::IMMUTABLE)
-    .union(IFlags::NOATIME))
-.union(IFlags::NODUMP.union(IFlags::TOPDIR).union(IFlags::NOTAIL))
-.union(
-    IFlags::SECURE_REMOVAL
-        .union(IFlags::UNRM)
-        .union(IFlags::COMPRESSED),
-);
-/// `FS_XFLAG_SYNC`, and `FS_XFLAG_IMMUTABLE`, `APPEND`, `NOATIME` and `NODUMP`.
+const EXT4_FLAGS: u32 = 0x725B_DFFF;
+/// `FS_EXTENT_FL`, which every file on ext4 has already.
+const EXTENT_FLAG: u32 = 0x8_0000;
+/// `FS_XFLAG_SYNC`, and that with `FS_XFLAG_IMMUTABLE`, `APPEND`, `NOATIME` and `NODUMP`.
 const SYNC_XFLAGS: u32 = 0x20;
-const OTHER_XFLAGS: u32 = 0x08 | 0x10 | 0x40 | 0x80;
+const EXT4_XFLAGS: u32 = SYNC_XFLAGS | 0x08 | 0x10 | 0x40 | 0x80;
 
 /// The other requests that ext4 accepts with the default features. Those that it refuses, such as `FICLONE` and the `TCGETS`
 /// of `isatty`, are refused without a record.
@@ -72,8 +66,10 @@ impl DiskState {
             .map_or(0, |bytes| u32::from_ne_bytes(*bytes));
         match (kind, index) {
             GET_FLAGS | GET_XFLAGS => Ok(vec![0; output_bytes as usize]),
-            SET_FLAGS => self.set_flags(number, flags, SYNC_FLAGS.bits(), OTHER_FLAGS.bits()),
-            SET_XFLAGS => self.set_flags(number, flags, SYNC_XFLAGS, OTHER_XFLAGS),
+            SET_FLAGS => {
+                self.set_flags(number, flags & !EXTENT_FLAG, SYNC_FLAGS.bits(), EXT4_FLAGS)
+            }
+            SET_XFLAGS => self.set_flags(number, flags, SYNC_XFLAGS, EXT4_XFLAGS),
             command => Err(
                 match EXT4_REQUESTS.iter().find(|(known, _)| *known == command) {
                     Some((_, call)) => self.refuse(*call, number, libc::ENOTTY),
@@ -83,12 +79,12 @@ impl DiskState {
         }
     }
 
-    fn set_flags(&self, number: u64, flags: u32, sync: u32, others: u32) -> io::Result<Vec<u8>> {
+    fn set_flags(&self, number: u64, flags: u32, sync: u32, known: u32) -> io::Result<Vec<u8>> {
         if flags == 0 {
             return Ok(Vec::new());
         }
         // ext4 refuses these too, such as the `FS_NOCOW_FL` that stores set for btrfs.
-        if flags & !(sync | others) != 0 {
+        if flags & !known != 0 {
             return Err(io::Error::from_raw_os_error(libc::EOPNOTSUPP));
         }
         let call = if flags & sync == 0 {

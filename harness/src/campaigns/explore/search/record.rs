@@ -76,6 +76,9 @@ impl Search<'_> {
         let suspects = outcome::suspects(&checked, &log.episodes);
         let mut round = outcome::round(&checked, &log, suspects.last().copied());
         outcome::excuse_bypass(&mut round, usage.exposure, self.summary.injections > 0);
+        if let Some(obstacle) = crate::run::disk_limits::obstacle(&checked.results) {
+            (round.bypassed, round.reason) = (true, obstacle.to_owned());
+        }
         (round.run, round.seconds) = (
             self.launcher.relative(checked.folder.path()),
             took.as_secs_f64(),
