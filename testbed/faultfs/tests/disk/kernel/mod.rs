@@ -15,7 +15,7 @@ use faultfs::{Filesystem, TornWrite};
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
 use real::RealDisk;
-use sequence::{BLOCK, Operation, Sequence};
+use sequence::{BLOCK, Operation, Search, Sequence};
 use std::fmt::Write;
 use std::ops::Range;
 use std::time::Duration;
@@ -64,10 +64,10 @@ fn compare(seeds: Range<u64>, known: Vec<Sequence>) {
     for seed in seeds {
         check(invented_state(
             &kernels,
-            &sequence::random(seed, true),
+            &sequence::random(seed, Search::InventedState),
             seed,
         ));
-        let sequence = sequence::random(seed, false);
+        let sequence = sequence::random(seed, Search::MissedState);
         for kernel in &kernels {
             check(missed_state(kernel, &sequence, seed));
         }

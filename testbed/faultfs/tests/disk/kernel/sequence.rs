@@ -219,20 +219,44 @@ impl Files {
     /// Returns whether the operation overwrites or removes a block that is not synced.
     fn replaces_unsynced(&self, operation: &Operation) -> bool {
         let (name, blocks) = match *operation {
-            Write(name, block, _)
-            | SyncWrite(name, block, _)
-            | Punch(name, block)
-            | Zero(name, block) => (name, block..block + 1),
-            Truncate(name, blocks) => (name, blocks..u64::MAX),
+            Write(name, block, _) | SyncWrite(name, block, _) => (name, block..block + 1),
+            // Below an unsynced append, ext4 also saves the length up to the end of the hole, and xfs does not.
+            Truncate(name, block) | Punch(name, block) | Zero(name, block) => {
+                (name, block..u64::MAX)
+            }
             _ => return false,
         };
         (self.dirty.iter()).any(|(file, block)| *file == self.names[name] && blocks.contains(block))
     }
 }
 
-/// Draws a sequence. The model keeps only the durable and the newest content of a block, so it cannot leave the versions in
-/// between, which a sequence has only if `replaces_unsynced` is set.
-pub fn random(seed: u64, replaces_unsynced: bool) -> Sequence {
+/// What a sequence is drawn to look for.
+#[derive(Clone, Copy)]
+pub enum Search {
+    MissedState,
+    InventedState,
+}
+
+impl Search {
+    /// Returns whether the operation may follow a sequence that has led to these files.
+    fn allows(self, sequence: &[Operation], files: &Files, operation: &Operation) -> bool {
+        let replaces_unsynced = files.replaces_unsynced(operation);
+        match (self, operation) {
+            // The model keeps only the durable and the newest content of a block, and cannot leave the versions in between.
+            (Self::MissedState, _) => !replaces_unsynced,
+            // The model may lose what either kernel loses, but one kernel must leave the whole state. Only ext4 clears a block
+            // without writing it back, and lets a data sync skip a rename or an extended attribute. Only xfs lets a
+            // directory sync skip other directories.
+            (Self::InventedState, Punch(..) | Zero(..)) => !replaces_unsynced,
+            (Self::InventedState, SyncDir(_)) => !sequence
+                .iter()
+                .any(|earlier| matches!(earlier, Fdatasync(_) | SyncWrite(..))),
+            (Self::InventedState, _) => true,
+        }
+    }
+}
+
+pub fn random(seed: u64, search: Search) -> Sequence {
     let mut random = Pcg64::seed_from_u64(seed);
     let (mut files, mut sequence, mut tag) = (Files::new(), Sequence::new(), 1);
     let len = random.random_range(3..10);
@@ -260,9 +284,7 @@ pub fn random(seed: u64, replaces_unsynced: bool) -> Sequence {
             23..25 => SetXattr(name, FIRST_XATTR + sequence.len() as u8),
             _ => continue,
         };
-        // xfs writes a block back before it clears it. ext4 and the model do not, so each kernel would differ for another reason.
-        let may_replace = replaces_unsynced && !matches!(operation, Punch(..) | Zero(..));
-        if may_replace || !files.replaces_unsynced(&operation) {
+        if search.allows(&sequence, &files, &operation) {
             tag += u8::from(operation.tag().is_some());
             files.apply(&operation);
             sequence.push(operation);
