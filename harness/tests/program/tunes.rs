@@ -208,7 +208,7 @@ fn a_state_beyond_the_prefill_of_a_run_is_planned_as_a_prediction() {
         &args,
         "runs/tune/strata",
         "tune.json",
-        "\"levels\"",
+        "\"screened\"",
     );
     let directory = std::path::Path::new(&directory);
     let design = results::tune::Store::read(directory).unwrap().design;

@@ -340,6 +340,11 @@ impl Restarts {
     /// Kills all servers. Fails if one has already exited, because the trial then did not measure the whole cluster.
     async fn kill(&self, system: &dyn System) -> Result<()> {
         self.check_running(system).await?;
+        self.abandon(system).await
+    }
+
+    /// Kills the servers that are still running, after the work on them was cancelled.
+    pub async fn abandon(&self, system: &dyn System) -> Result<()> {
         let nodes = self.environment().nodes().iter();
         let kills = nodes.map(|node| servers::kill(system, node.as_ref(), KILL_TIMEOUT));
         try_join_all(kills).await.map(drop)

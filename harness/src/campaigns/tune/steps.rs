@@ -8,7 +8,6 @@
 mod refinement;
 
 use super::design::longest_variant;
-use itertools::Itertools;
 use results::statistics::mean;
 use results::trials::{Effect, MIN_PAIRS, SUFFICIENT_PAIRS};
 use results::tune::{
@@ -110,18 +109,29 @@ fn check_s(tuning: &Tuning, design: &Design) -> f64 {
     }
 }
 
-/// Returns whether the first cluster has just been built, and took so long that each variant can have only one.
-pub(super) fn needs_single_clusters(tuning: &Tuning, design: &Design, sizing: &Sizing) -> bool {
-    let built = tuning
-        .trials
-        .iter()
-        .filter(|trial| matches!(trial.purpose, Some(Purpose::State { .. })));
-    let (Ok(cluster), variants @ 1..) = (built.exactly_one(), sizing.first.len()) else {
-        return false;
-    };
-    let missing = variants * sizing.cluster_count() as usize - 1;
-    let rounds_s = (ROUNDS_FOR_ANSWER * variants) as f64 * sizing.trial_s;
-    missing as f64 * cluster.seconds + rounds_s + check_s(tuning, design) > tuning.left_s()
+/// Returns how many seconds the second cluster of a variant may take, so that the first answer still comes in time. Returns `None`
+/// if the clusters so far took so long that each variant can have only one.
+pub(super) fn time_for_second_cluster(
+    tuning: &Tuning,
+    design: &Design,
+    sizing: &Sizing,
+    variant: usize,
+) -> Option<f64> {
+    if !sizing.first.contains(&variant) {
+        return Some(f64::INFINITY);
+    }
+    let (mut unbuilt, mut slowest_s) = (sizing.first.clone(), 0.0);
+    for trial in &tuning.trials {
+        if let Some(Purpose::State { variant, .. }) = trial.purpose {
+            unbuilt.retain(|other| *other != variant);
+            slowest_s = trial.seconds.max(slowest_s);
+        }
+    }
+    let unbuilt_s = unbuilt.len() as f64 * slowest_s;
+    let rounds_s = (ROUNDS_FOR_ANSWER * sizing.first.len()) as f64 * sizing.trial_s;
+    let spare_s = tuning.left_s() - unbuilt_s - rounds_s - check_s(tuning, design);
+    // The variants that follow need a second cluster too.
+    (slowest_s + unbuilt_s <= spare_s).then_some(spare_s)
 }
 
 struct Planner<'a> {

@@ -14,6 +14,8 @@ use serde::Serialize;
 
 /// A recovery time counts as extrapolated if at least this share of it is.
 const MIN_EXTRAPOLATED_SHARE: f64 = 0.02;
+/// An extrapolation that could not be tested stands if the RTO would hold by this factor even if the whole recovery were replay.
+const UNTESTED_MARGIN: f64 = 2.0;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[non_exhaustive]
@@ -87,6 +89,14 @@ impl Tradeoff {
                 log.max(result.log.unwrap_or(0) as f64) < NEARLY_FULL * interval
             })
         };
+        let is_untested = sizing.is_staged()
+            && (prediction.checks.iter()).all(|check| check.of != Dimension::LogLength);
+        let has_ample_margin = |result: &VariantResult, scale: f64| {
+            let level = measured.factor(design)?.level_of(result.variant)?;
+            let log_growth = level.interval? / log_length(design, sizing, level, result)?;
+            let worst_ms = (result.p95_ms - result.computed_ms) * scale * log_growth;
+            Some(UNTESTED_MARGIN * worst_ms <= tuning.target.rto_ms?)
+        };
         let mut experiment = ControlledExperiment::adjusted(tuning, design, clusters, |result| {
             let loss = sizing.power_loss(result.variant).zip(tuning.target.rpo_s);
             if loss.is_some_and(|(lost, rpo_s)| !lost.reading().is_within(rpo_s * 1e3))
@@ -98,13 +108,16 @@ impl Tradeoff {
             if !measured.matters && result.variant != BASELINE && has_short_log(result) {
                 result.misses.push(Miss::Unbounded);
             }
-            if result.is_extrapolated() && !prediction.passed(Dimension::LogLength) {
+            // The spread of the recovery times grows in proportion to their median.
+            let scale = 1.0 + growth_ms(result).unwrap_or(0.0) / result.median_ms;
+            if result.is_extrapolated()
+                && !prediction.passed(Dimension::LogLength)
+                && !(is_untested && has_ample_margin(result, scale) == Some(true))
+            {
                 // The measured time remains as a lower bound.
                 result.p95_ms -= std::mem::take(&mut result.computed_ms);
                 result.misses.push(Miss::Unbounded);
             }
-            // The spread of the recovery times grows in proportion to their median.
-            let scale = 1.0 + growth_ms(result).unwrap_or(0.0) / result.median_ms;
             let added_ms = (result.p95_ms - result.computed_ms) * (scale - 1.0);
             result.p95_ms += added_ms;
             result.computed_ms += added_ms;
@@ -122,7 +135,7 @@ impl Tradeoff {
             .and_then(|variant| measured.variant(variant));
         let is_unpredictable = is_reduced
             && chosen.is_some_and(|result| has_size_limits || growth_ms(result).is_none());
-        if is_unpredictable || lacks_shortest_interval(&experiment, design, sizing) {
+        if is_unpredictable || may_have_a_setting(&experiment, design, sizing) {
             (experiment.outcome, experiment.chosen) = (Outcome::Unsure, None);
         }
 
@@ -183,21 +196,17 @@ fn log_length(
         .or(level.log.filter(|_| is_filled))
 }
 
-/// Returns whether no setting meets the targets so far, but a shorter interval that was left for later still might.
-fn lacks_shortest_interval(
-    experiment: &ControlledExperiment,
-    design: &Design,
-    sizing: &Sizing,
-) -> bool {
+/// Returns whether no setting was shown to meet the targets, but the shortest interval was not shown to miss them either.
+fn may_have_a_setting(experiment: &ControlledExperiment, design: &Design, sizing: &Sizing) -> bool {
     let measured = experiment.tuned_levels(design);
     let planned = experiment.factor(design).map(|factor| &factor.levels[..]);
     let (Some([shortest, ..]), [(level, result), ..]) = (planned, &measured[..]) else {
         return false;
     };
+    let is_unmeasured = level.variant != shortest.variant && result.is_too_rare();
     experiment.outcome == Outcome::Impossible
-        && !sizing.is_first(shortest.variant)
-        && level.variant != shortest.variant
-        && result.is_too_rare()
+        && sizing.is_staged()
+        && (is_unmeasured || result.misses == [Miss::Unbounded])
 }
 
 /// Keeps a current interval that meets the targets, unless a longer one has a measured gain. Returns that gain.

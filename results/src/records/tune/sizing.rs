@@ -205,10 +205,15 @@ impl Sizing {
         self.disk_bytes_per_s.is_some() || self.disk_latency_ms.is_some()
     }
 
+    /// Returns whether the plan has a first answer and refinements. Those of earlier releases do not.
+    pub(crate) fn is_staged(&self) -> bool {
+        !self.first.is_empty()
+    }
+
     /// Returns whether the first answer needs this variant.
     #[doc(hidden)]
     pub fn is_first(&self, variant: usize) -> bool {
-        self.first.is_empty() || self.first.contains(&variant)
+        !self.is_staged() || self.first.contains(&variant)
     }
 
     pub fn is_smaller(&self, variant: usize) -> bool {

@@ -135,14 +135,16 @@ impl Report<'_> {
         let (current, ranking) = (found.variant(BASELINE)?, found.ranking(factor));
         let chosen = found.chosen.and_then(|variant| found.variant(variant));
         let current_miss = || {
+            let is_unknown = current.misses == [Miss::Unbounded];
+            let misses = if is_unknown { "may miss" } else { "misses" };
             format!(
-                "The current {} misses the target: {}.",
+                "The current {} {misses} the target: {}.",
                 current.name,
                 self.misses(current)
             )
         };
         let mut lines = match found.outcome {
-            Outcome::Unsure if !current.misses.is_empty() && !self.sizing.first.is_empty() => {
+            Outcome::Unsure if !current.misses.is_empty() && self.sizing.is_staged() => {
                 return Some(vec![out_of_time(self.tuning), current_miss()]);
             }
             Outcome::Unsure if found.may_hide_a_miss(self.tuning, self.design, factor) => {

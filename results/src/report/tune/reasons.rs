@@ -6,7 +6,7 @@ use crate::amounts::{count, duration, optional, size};
 use crate::report::document::{Rows, Section, code};
 use crate::report::recommendation::Wording;
 use crate::sweep::{Spread, WaitTime};
-use crate::tune::{BASELINE, Gain, TradeoffPoint, VariantResult};
+use crate::tune::{BASELINE, Gain, Miss, TradeoffPoint, VariantResult};
 use itertools::Itertools;
 
 /// Formats the period whose writes a power loss took.
@@ -35,6 +35,10 @@ impl Report<'_> {
             )
         } else if let Some(gains) = self.gains(chosen.variant) {
             format!("Use {name}: it meets {targets}, with {gains}.")
+        } else if (self.found.variant(BASELINE))
+            .is_some_and(|current| current.misses == [Miss::Unbounded])
+        {
+            format!("Use {name}: it meets {targets}, and the current setting was not shown to.")
         } else {
             format!("Use {name}: it meets {targets}, and the current setting does not.")
         };

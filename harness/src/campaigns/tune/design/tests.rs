@@ -169,7 +169,7 @@ impl Case {
                     .map(|(round, variant)| Purpose::Recovery { variant, round })
                     .collect(),
             };
-            for purpose in purposes {
+            for (at, purpose) in (0..).zip(purposes) {
                 let (mut repeat, mut seconds) = (Repeat::default(), planned_s);
                 if let Purpose::Check { .. } = purpose {
                     seconds = design.setup_s + steps::CHECK_S;
@@ -194,8 +194,10 @@ impl Case {
                     purpose: Some(purpose),
                     ..trial(seconds, repeat)
                 });
-                let is_state = matches!(purpose, Purpose::State { .. });
-                if is_state && steps::needs_single_clusters(&tuning, &design, &sizing) {
+                if let Purpose::State { variant, .. } = purpose
+                    && at + 1 < sizing.cluster_count()
+                    && steps::time_for_second_cluster(&tuning, &design, &sizing, variant).is_none()
+                {
                     sizing.clusters = Some(1);
                     break;
                 }

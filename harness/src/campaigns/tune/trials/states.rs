@@ -16,6 +16,7 @@ use results::trials;
 use results::tune::{BASELINE, Purpose, Sample};
 use std::time::Duration;
 use systems::{IntervalSetting, Unit};
+use tokio::time::timeout;
 
 /// An interval in entries has this value while the base state is loaded, whatever the user's setting is.
 const LOADING_INTERVAL: u64 = 1_000;
@@ -103,31 +104,49 @@ impl Trials<'_> {
         let setting = self.interval_setting(&self.timed(variant)?)?;
         self.provide_base(restarts, variant).await?;
         for (cluster, slot) in (1..).zip(self.slots(variant)) {
-            if cluster > 1 && steps::needs_single_clusters(&self.tuning, &self.design, &self.sizing)
-            {
-                self.note("each setting gets one cluster, because there is no time for more");
-                self.sizing.clusters = Some(1);
-                return Ok(self.sizing.write(self.engine.store.path())?);
+            if restarts.has_state(slot) {
+                continue;
             }
-            if !restarts.has_state(slot) {
-                let (name, left) = (self.name(variant), Span::whole_seconds(self.left()));
-                self.session
-                    .progress()
-                    .phase("state", &format!("{name}, cluster {cluster} ({left} left)"));
-                let built = self.build(restarts, variant, slot, setting).await;
-                built.map_err(|failure| failure.context(name))?;
+            let limit_s = match cluster {
+                1 => Some(f64::INFINITY),
+                _ => steps::time_for_second_cluster(
+                    &self.tuning,
+                    &self.design,
+                    &self.sizing,
+                    variant,
+                ),
+            };
+            let Some(limit_s) = limit_s else {
+                return self.keep_single_clusters();
+            };
+            let (name, left) = (self.name(variant), Span::whole_seconds(self.left()));
+            self.session
+                .progress()
+                .phase("state", &format!("{name}, cluster {cluster} ({left} left)"));
+            let limit = Duration::try_from_secs_f64(limit_s).unwrap_or(Duration::MAX);
+            let built = self.build(restarts, variant, slot, setting, limit).await;
+            if !built.map_err(|failure| failure.context(name))? {
+                return self.keep_single_clusters();
             }
         }
         Ok(())
     }
 
+    fn keep_single_clusters(&mut self) -> Result<()> {
+        self.note("each setting gets one cluster, because there is no time for two");
+        self.sizing.clusters = Some(1);
+        Ok(self.sizing.write(self.engine.store.path())?)
+    }
+
+    /// Builds one cluster. Returns `false` if that was abandoned because it took longer than `limit`.
     async fn build(
         &mut self,
         restarts: &mut Restarts,
         variant: usize,
         slot: usize,
         setting: IntervalSetting,
-    ) -> Result<()> {
+        limit: Duration,
+    ) -> Result<bool> {
         let (checked, progress) = (self.timed(variant)?, self.session.progress());
 
         let tail = Tail {
@@ -138,13 +157,19 @@ impl Trials<'_> {
             is_clonable: self.is_clonable(&checked),
             progress,
         };
-        let (cost, costs, log) = restarts.write_tail(slot, &checked, &tail).await?;
+        let Ok(written) = timeout(limit, restarts.write_tail(slot, &checked, &tail)).await else {
+            restarts.abandon(checked.system.as_ref()).await?;
+            self.record(Purpose::Unfinished, variant, Repeat::default())?;
+            return Ok(false);
+        };
+        let (cost, costs, log) = written?;
         self.add_sample(Sample::Load { variant, costs })?;
         let repeat = Repeat {
             cost,
             ..Repeat::default()
         };
-        self.record(Purpose::State { variant, log }, variant, repeat)
+        self.record(Purpose::State { variant, log }, variant, repeat)?;
+        Ok(true)
     }
 
     /// Measures the recovery of a variant that is checked against the RTO, and in some rounds a warm restart as well.

@@ -138,6 +138,49 @@ fn a_current_interval_whose_log_cannot_be_filled_comes_with_two_to_extrapolate_f
 }
 
 #[test]
+fn an_extrapolation_that_cannot_be_tested_stands_only_far_from_the_target() {
+    // As with PostgreSQL's max_wal_size, only the shortest interval that the setting accepts can be filled.
+    let case = |rto_ms| Case {
+        setting: IntervalSetting {
+            from: 30_000,
+            ..SETTING
+        },
+        current: 1_000_000,
+        max_per_s: 1_000.0,
+        recovery_ms: |_, log| 400.0 + 0.005 * log,
+        p99_ms: |_| 5.0,
+        rto_ms,
+        ..CASE
+    };
+    let (far, report) = case(30_000.0).simulate();
+    assert_eq!(recommended(&far), Some(1_000_000), "{report}");
+    let (near, report) = case(8_000.0).simulate();
+    assert_ne!(recommended(&near), Some(1_000_000), "{report}");
+    assert!(
+        report.contains("the current setting was not shown to"),
+        "{report}"
+    );
+}
+
+#[test]
+fn a_second_cluster_may_take_only_the_time_that_the_first_answer_can_spare() {
+    let (mut tuning, Plan { design, sizing, .. }) = ETCD.plan().unwrap();
+    let mut limit_after = |variant, seconds| {
+        tuning.trials.push(Trial {
+            purpose: Some(Purpose::State { variant, log: None }),
+            ..trial(seconds, Repeat::default())
+        });
+        let limit_s = steps::time_for_second_cluster(&tuning, &design, &sizing, variant);
+        limit_s.map(|limit_s| tuning.left_s() - limit_s)
+    };
+    let longest = sizing.first[1];
+    let reserved_s = limit_after(longest, 50.0).unwrap();
+    assert!(reserved_s > 50.0 + 6.0 * sizing.trial_s, "{reserved_s}");
+    limit_after(longest, 50.0);
+    assert_eq!(limit_after(BASELINE, 200.0), None);
+}
+
+#[test]
 fn refinements_stop_before_the_disk_is_full() {
     let needed = CASE.plan().unwrap().1;
     let (tuning, _) = Case {
