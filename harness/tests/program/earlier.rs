@@ -216,7 +216,7 @@ fn succeed(sandbox: &Sandbox, args: &[&str]) -> String {
 }
 
 /// Asserts that every value of `before` is unchanged in `after`. Objects may have gained fields.
-fn assert_preserved(before: &Value, after: &Value, path: &str) {
+pub fn assert_preserved(before: &Value, after: &Value, path: &str) {
     match (before, after) {
         (Value::Object(fields), Value::Object(_)) => {
             for (name, value) in fields {

@@ -10,6 +10,7 @@ mod crash_points;
 mod disk;
 mod durability;
 mod earlier;
+mod earlier_eef58b34;
 mod evidence;
 mod explorations;
 mod explore;
