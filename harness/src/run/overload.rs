@@ -13,6 +13,10 @@ use std::time::Duration;
 const STARVATION_TIME: Duration = Duration::from_secs(10);
 /// The pressure, in runnable threads for each CPU, at which a server may miss its timeouts.
 const STARVING: f64 = 5.0;
+/// The same for a run that is alone. Its result is the last word, so only a heavy load of other programs puts that in doubt.
+const STARVING_ALONE: f64 = 10.0;
+/// The pressure at which a server may make no progress at all, which takes more than to make it late.
+const STALLING: f64 = 15.0;
 /// A run that is alone, and gets this share of the CPUs, causes the pressure itself. A server that spins does that.
 const FAIR_SHARE: f64 = 0.5;
 
@@ -49,7 +53,7 @@ impl Gauge {
 impl Exposure {
     /// `is_alone` is whether no other run takes place just now.
     pub fn observe(&mut self, gauge: &Gauge, is_alone: bool) {
-        if !is_alone || gauge.own_share < FAIR_SHARE {
+        if !is_alone || gauge.pressure >= STARVING_ALONE && gauge.own_share < FAIR_SHARE {
             self.max_pressure = self.max_pressure.max(gauge.pressure);
         }
     }
@@ -57,6 +61,13 @@ impl Exposure {
     /// Returns whether its servers may have lacked the CPU to meet their timeouts.
     pub fn is_starved(&self) -> bool {
         self.max_pressure >= STARVING
+    }
+
+    /// Returns whether the pressure can explain all failures of a run.
+    pub fn explains(&self, results: &Results) -> bool {
+        let recovery = results.checks.get("recovery");
+        let has_stalled = recovery.is_some_and(|verdict| verdict.valid == Validity::Invalid);
+        is_only_late(results) && self.max_pressure >= if has_stalled { STALLING } else { STARVING }
     }
 }
 
@@ -108,6 +119,14 @@ mod tests {
                 ..Default::default()
             });
             assert_eq!(is_only_late(&results), expected, "{failed:?}");
+            let explained =
+                [4.0, 8.0, 20.0].map(|max_pressure| Exposure { max_pressure }.explains(&results));
+            let has_stalled = failed.contains(&"recovery:stalled");
+            assert_eq!(
+                explained,
+                [false, expected && !has_stalled, expected],
+                "{failed:?}"
+            );
         }
     }
 
@@ -117,6 +136,7 @@ mod tests {
             (4.0, 0.1, false, false),
             (20.0, 1.0, false, true),
             (20.0, 0.1, true, true),
+            (6.0, 0.1, true, false),
             (20.0, 0.9, true, false),
         ] {
             let mut exposure = Exposure::default();

@@ -74,12 +74,12 @@ fn a_failure_that_overload_has_excused_is_repeated_alone_and_that_result_stands(
         return;
     };
     let (_permit, directory) = (cluster_permit(), explored.directory());
-    let scenario = "steps: [{wait: {ms: 300}}, {fault: {kind: power-loss, target: all}}]";
-    for (mistake, verdict) in [("none", VALID), ("ack-before-sync", INVALID)] {
+    let scenario = "steps: [{inject: {phase: steady, hits: [{action: power-loss, at: 'before sync wal/*.log'}]}}]";
+    for (mistake, time, verdict) in [("none", "4s", VALID), ("ack-before-sync", "60s", INVALID)] {
         let round = format!("runs/round/{mistake}");
         let spec = json!({
-            "system": store("checkpointer.yaml"), "settings": {"mistake": mistake}, "nodes": 1, "time": "4s", "quiet_period": "0s",
-            "nemesis": ["repeat-scenario.yaml"],
+            "system": store("checkpointer.yaml"), "settings": {"mistake": mistake}, "nodes": 1, "time": time, "quiet_period": "0s",
+            "fail_fast": true,            "nemesis": ["repeat-scenario.yaml"],
         });
         let record =
             json!({"entry": "round", "run": round, "valid": "unknown", "needs_repeat": true});

@@ -56,7 +56,7 @@ pub(super) fn overload(checked: &CheckedRun, exposure: Exposure) -> Option<Strin
     let is_late = overload::is_only_late(results);
     match lost_server {
         Some(exit) if is_late || results.valid != Validity::Invalid => exit.error.clone(),
-        _ => (is_late && exposure.is_starved()).then(|| {
+        _ => exposure.explains(results).then(|| {
             format!(
                 "{}; but this machine was overloaded ({:.0} runnable threads per CPU)",
                 results.reason, exposure.max_pressure
