@@ -64,6 +64,8 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Failed writes are retried until a load has taken this multiple of its expected duration, plus `RETRY_TIME`.
 const MAX_SLOWDOWN: u32 = 10;
 const RETRY_TIME: Duration = Duration::from_secs(60);
+/// Client programs get this many writes each before a speed is measured. Starting them can take seconds on a busy machine.
+const WRITES_TO_START: u64 = 2;
 /// A cluster is idle when it writes less than this many bytes in this time.
 const IDLE: (u64, Duration) = (64 << 10, Duration::from_millis(400));
 /// Timeouts allow for a store that processes its state this slowly.

@@ -1,6 +1,6 @@
 //! Measures what a plan needs to know: the speed of the store, and the free resources of the machines.
 
-use super::{IDLE, Restarts, state_timeout};
+use super::{IDLE, Restarts, WRITES_TO_START, state_timeout};
 use crate::campaigns::tune::design::{Capacity, Speed};
 use crate::campaigns::tune::mirror;
 use crate::campaigns::tune::page_cache::{self, PageCache};
@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 /// Duration of the pilot load, and its number of keys.
 const PILOT_TIME: Duration = Duration::from_secs(3);
 const PILOT_KEYS: u64 = 1_000;
-/// The load first runs for this long, in which client programs start and connect.
+/// The load first runs for this long, in which its clients connect.
 const WARM_UP: Duration = Duration::from_secs(1);
 const MIN_RESTART_SAMPLE_BYTES: f64 = (32 << 20) as f64;
 /// Bounds for the disk usage per byte of state. The pilot's state is too small to trust an estimate outside them.
@@ -29,6 +29,12 @@ impl Restarts {
         self.deploy(system).await?;
         system.ready(READY_TIMEOUT).await?;
         let deploy_s = start.elapsed().as_secs_f64();
+        if system.clients_are_programs() {
+            let first = Writes::filling(PILOT_KEYS * VALUE, checked.spec.deadline.0);
+            let count = WRITES_TO_START * first.clients as u64;
+            self.send(system, &Writes { count, ..first }, PILOT_TIME)
+                .await?;
+        }
         let writes = Writes {
             count: u64::MAX,
             ..Writes::filling(PILOT_KEYS * VALUE, checked.spec.deadline.0)

@@ -5,7 +5,7 @@
 //! log length, so the crash comes just before a checkpoint no matter when the earlier ones happened.
 
 use super::observe::Log;
-use super::{POLL_INTERVAL, Restarts, nominal_time, overwrites};
+use super::{POLL_INTERVAL, Restarts, WRITES_TO_START, nominal_time, overwrites};
 use crate::campaigns::tune::design::{
     CYCLES_TO_ALIGN, LOG_FILL, is_time, longest_variant, number_of, target_log, writes_per_unit,
 };
@@ -121,6 +121,11 @@ impl Restarts {
 impl Writer<'_> {
     async fn measure_costs(&self) -> Result<(Cost, LoadCosts)> {
         let (sizing, rate) = (self.tail.sizing, self.tail.design.writes_per_s);
+        if self.checked.system.clients_are_programs() && !sizing.is_converted {
+            let clients = overwrites(&self.checked.spec, 0, 0).clients as u64;
+            self.write("start the clients", WRITES_TO_START * clients, None)
+                .await?;
+        }
         let (_, unpaced) = self
             .write("full speed", sizing.unpaced_writes, None)
             .await?;
