@@ -5,46 +5,31 @@
 //! intent ([`journal`]), injects, waits and heals, and reports every step to an observer. A fault that cannot prove its
 //! effect has failed. Each fault has one file with its [`Definition`] in the directory `faults/`, and [`Kind`] lists
 //! them all. A [`scenario`] scripts faults by the state of the cluster instead of by time, and [`explore`] chooses
-//! scenarios and their crash points. The other modules plan and run faults, or implement steps that several faults share.
+//! scenarios and their crash points.
+//!
+//! | directory | job |
+//! |---|---|
+//! | `planning` | kinds of fault, plans, and their generation and validation |
+//! | `faults` | one file for each fault |
+//! | `cluster` | the running cluster, and the steps that faults share |
+//! | `points` | the points inside a server at which an operation can be stopped |
+//! | `runner` | executes a plan, or the episodes of a search |
+//! | `scenario` | reads, checks and varies scenarios |
+//! | `explore` | decides what a search tries next |
+//! | `cleanup` | the journals, and the cleanup after a harness that was killed |
 
-mod adapt;
-pub mod capability;
-mod catch_up;
+mod cleanup;
+mod cluster;
 #[doc(hidden)]
 mod compat;
-mod context;
-mod crash_point;
-pub mod deck;
-pub mod definition;
-mod details;
-mod disks;
 pub mod explore;
 mod faults;
-mod feasibility;
-pub mod heal;
-mod helper;
-mod impact;
-mod impairments;
-pub mod journal;
-mod kind;
-pub mod links;
 mod names;
-mod overlap;
-pub mod plan;
-mod proc;
-mod rejoin;
-mod restore;
+mod planning;
+mod points;
 pub mod runner;
 pub mod scenario;
-pub mod schedule;
-mod scheduled;
-mod servers;
-mod snapshots;
 pub mod stream;
-mod supervisor;
-pub mod targets;
-pub mod view;
-mod when;
 
 #[cfg(test)]
 mod fakes;
@@ -53,25 +38,29 @@ pub use capability::{
     Capabilities, available, check, check_at, check_faults, need_archive, need_archive_disk,
     need_disks,
 };
-pub use context::{Clock, Context};
+pub use cleanup::heal::HealReport;
+pub use cleanup::heal::heal;
+pub use cleanup::{heal, journal};
+pub use cluster::context::{Clock, Context};
+pub use cluster::impairments::Impairments;
+pub use cluster::restore::{RestoreTimes, restore};
+pub use cluster::supervisor::{CrashLoop, Supervisor};
+pub use cluster::{links, view};
 pub use definition::Definition;
-pub use details::Details;
 pub use faults::{
     Kind, archive, client_clock, clock, corrupt, disk_error, disk_full, disk_hang, disk_slow, hold,
     kill, lag, lose_everything, maintenance, members, partition, pause, power_loss, reboot,
     slow_link, starve, transfer, upgrade,
 };
-pub use heal::{HealReport, heal};
-pub use impairments::Impairments;
 pub use journal::{FaultJournal, ProcessJournal};
 pub use plan::{FaultPlan, PlannedFault, Variant};
-pub use restore::{RestoreTimes, restore};
+pub use planning::details::Details;
+pub use planning::scheduled::{FileTrigger, ScheduledFault};
+pub use planning::when::When;
+pub use planning::{capability, deck, definition, plan, schedule, targets};
 pub use runner::{ExecutionSummary, Observer, UnexpectedExit, execute};
-pub use scheduled::{FileTrigger, ScheduledFault};
-pub use supervisor::{CrashLoop, Supervisor};
 pub use targets::Target;
 pub use view::View;
-pub use when::When;
 
 use async_trait::async_trait;
 use links::Link;
@@ -234,7 +223,7 @@ pub trait Nemesis: Send {
     fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
         let nodes = fault.target.resolve(view, stream)?;
         Ok(if fault.traits().ends_servers {
-            servers::target_nodes(nodes, view)
+            cluster::servers::target_nodes(nodes, view)
         } else {
             FaultTarget::for_serving_nodes(nodes, view)
         })
@@ -253,7 +242,7 @@ pub trait Nemesis: Send {
 /// Creates the nemesis for a fault.
 fn create_nemesis(fault: &ScheduledFault) -> Box<dyn Nemesis> {
     if let Some(name) = fault.target.helper() {
-        return Box::new(helper::HelperFault::new(fault.kind, name));
+        return Box::new(faults::helper::HelperFault::new(fault.kind, name));
     }
-    crash_point::AtPoint::create(fault).unwrap_or_else(|| (fault.kind.definition().create)(fault))
+    points::AtPoint::create(fault).unwrap_or_else(|| (fault.kind.definition().create)(fault))
 }

@@ -15,7 +15,7 @@ mod injection;
 mod round;
 mod targeting;
 
-use crate::context::Context;
+use crate::cluster::context::Context;
 use crate::explore::Explorer;
 use crate::view::View;
 use crate::{Error, FaultJournal, FaultPlan, Kind, Result, ScheduledFault, Supervisor, Target};
@@ -479,5 +479,4 @@ async fn stopped(mut stop: watch::Receiver<bool>) {
 }
 
 #[cfg(test)]
-#[path = "runner_tests/mod.rs"]
 mod tests;

@@ -107,6 +107,45 @@ fn a_selected_scenario_that_reaches_no_situation_is_unknown() {
 }
 
 #[test]
+fn a_task_that_runs_during_a_hold_exposes_a_race_and_one_that_is_blocked_is_no_violation() {
+    let Some(sandbox) = sandbox() else { return };
+    let steps = "
+steps:
+  - name: {as: absent, from: followers}
+  - name: {as: others, except: absent, count: all}
+  - fault: {kind: kill, target: absent}
+  - wait: {compaction: {on: others}}
+  - load: pause
+  - inject: {phase: catch-up, on: absent, healing: absent, hits: [{action: hold, at: before sync incoming}]}
+  - fault: {kind: maintenance, as: tasks}
+  - heal: absent
+  - wait: 300ms
+  - fault: {kind: kill, target: absent}";
+    sandbox.write("own.yaml", steps);
+    let system = store("racer.yaml");
+    for (mistake, time, verdict, result) in [
+        ("none", "8s", VALID, "still running"),
+        ("cleanup-during-install", "60s", INVALID, "done"),
+    ] {
+        let flags = format!(
+            "test --scenario own.yaml --fail-fast --time {time} --set snapshot.entries=100 --set mistake={mistake} --system"
+        );
+        run(
+            &sandbox,
+            &Vec::from_iter(flags.split(' ').chain([&*system])),
+            verdict,
+        );
+        let journal = std::fs::read_to_string(sandbox.dir.path().join("runs/latest/faults.jsonl"));
+        let journal = journal.unwrap();
+        assert!(journal.contains("the operation is held"), "{journal}");
+        assert!(
+            journal.contains(&format!("\"result\":\"{result}\"")),
+            "{journal}"
+        );
+    }
+}
+
+#[test]
 fn a_scenario_that_cannot_complete_is_unknown() {
     let Some(sandbox) = sandbox() else { return };
     let steps = "steps: [{name: {as: nobody, except: all}}, {fault: {kind: pause}}, {fill: {to: nobody, writes: 1}}]";

@@ -2,7 +2,7 @@
 //! [`Details::unknown`], so the conversions keep them there.
 
 use crate::lag::FillerAmount;
-use crate::scheduled::written::WrittenDetails;
+use crate::planning::scheduled::written::WrittenDetails;
 use crate::{Details, FileTrigger, Nemesis, PlannedFault, Result, ScheduledFault, Target};
 use serde::de::DeserializeOwned;
 use serde_json::json;

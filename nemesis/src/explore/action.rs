@@ -43,6 +43,8 @@ named! {
         WitnessIoError = "witness-eio",
         /// All servers are killed. Only a reduction uses this, in place of `power-loss-all`.
         KillAll = "kill-all",
+        /// The operation waits while the scenario's next steps run, until one of them releases it or crashes the server.
+        Hold = "hold",
     }
 }
 
@@ -73,6 +75,10 @@ impl Action {
                 Self::KillSender | Self::CutLink | Self::HoldLink => site.phase == Phase::CatchUp,
                 Self::PowerLossAll => site.phase != Phase::Election,
                 Self::KillAll => false,
+                Self::Hold => {
+                    point.is_before()
+                        && matches!(site.phase, Phase::Steady | Phase::CatchUp | Phase::Recovery)
+                }
                 _ => true,
             }
     }
@@ -88,7 +94,7 @@ impl Action {
             | Self::WitnessTornWrite => Kind::PowerLoss,
             Self::IoError | Self::WitnessIoError => Kind::DiskError,
             Self::NoSpace => Kind::DiskFull,
-            Self::Delay => Kind::DiskSlow,
+            Self::Delay | Self::Hold => Kind::DiskSlow,
             Self::CutLink => Kind::Partition,
             Self::HoldLink => Kind::Hold,
         }

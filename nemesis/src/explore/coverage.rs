@@ -51,7 +51,7 @@ impl Coverage {
             let is_plain = !inject.witness || inject.phase == Phase::Truncation;
             let is_preferred = (cheapest.get(&inject.phase))
                 .is_none_or(|(other, _)| scenario.weight > other.weight);
-            if is_plain && is_preferred && inject.hits.is_none() {
+            if is_plain && is_preferred && inject.hits.is_none() && !inject.holds() {
                 cheapest.insert(inject.phase, (scenario, inject));
             }
         }
@@ -105,10 +105,7 @@ impl Coverage {
 impl Effort {
     fn backlog(&self, inject: &Inject, sites: &Sites, actions: &[Action]) -> usize {
         let mut actions = actions.to_vec();
-        actions.retain(|action| {
-            let is_listed = inject.actions.is_empty() || inject.actions.contains(&action.base());
-            is_listed && action.is_on_witness() == inject.witness
-        });
+        actions.retain(|action| inject.allows(*action));
         let backlog = match inject.phase {
             phase if !sites.has_seen(phase) && self.episodes < UNSEEN_EPISODES => UNSEEN_BACKLOG,
             // Most recoveries follow a steady crash.

@@ -181,7 +181,7 @@ impl Shares {
 fn initial_time(scenario: &Scenario) -> Duration {
     let is_plain = scenario
         .own_injection()
-        .is_some_and(|inject| !inject.witness);
+        .is_some_and(|inject| !inject.witness && !inject.holds());
     if is_plain || Scenario::built_in().all(|built_in| built_in != scenario) {
         HEAD_START
     } else {
@@ -192,7 +192,9 @@ fn initial_time(scenario: &Scenario) -> Duration {
 /// Returns whether an injection is the cheapest way to file operations that the steady phase does not reach.
 fn is_for_coverage(inject: &Inject) -> bool {
     match inject.phase {
-        Phase::CatchUp | Phase::Maintenance | Phase::Join | Phase::Election => !inject.witness,
+        Phase::CatchUp | Phase::Maintenance | Phase::Join | Phase::Election => {
+            !inject.witness && !inject.holds()
+        }
         Phase::Truncation => true,
         _ => false,
     }

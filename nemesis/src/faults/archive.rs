@@ -9,10 +9,10 @@ use crate::deck::{self, Deck};
 use crate::definition::{
     Definition, Frequency, Lifetime, Need, Targets, servers_may_exit, servers_survive,
 };
-use crate::disks::{prove, run_blocking};
+use crate::faults::disks::{prove, run_blocking};
 use crate::lose_everything::LoseEverything;
 use crate::names::named;
-use crate::overlap::{Overlap, Resource};
+use crate::planning::overlap::{Overlap, Resource};
 use crate::{
     Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
 };

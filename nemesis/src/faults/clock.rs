@@ -7,7 +7,7 @@
 use crate::deck::{self};
 use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_survive};
 use crate::names::named;
-use crate::overlap::{Overlap, Resource};
+use crate::planning::overlap::{Overlap, Resource};
 use crate::{Context, Effect, Error, FaultTarget, Kind, Nemesis, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;

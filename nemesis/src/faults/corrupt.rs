@@ -9,10 +9,10 @@
 use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_may_exit};
 use crate::kill::{self, Kill};
 use crate::names::named;
-use crate::overlap::{Overlap, Resource};
+use crate::planning::overlap::{Overlap, Resource};
 use crate::{
-    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, View, disks,
-    proof_from, servers,
+    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, View,
+    cluster::servers, faults::disks, proof_from,
 };
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;

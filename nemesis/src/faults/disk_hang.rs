@@ -2,8 +2,8 @@
 
 use crate::Kind;
 use crate::definition::{Definition, servers_may_exit};
-use crate::disks::{DiskNemesis, definition};
-use crate::overlap::{Overlap, Resource};
+use crate::faults::disks::{DiskNemesis, definition};
+use crate::planning::overlap::{Overlap, Resource};
 use checker::history::faults::FaultColor;
 use std::time::Duration;
 use testbed::disk::DiskFault;

@@ -1,8 +1,8 @@
 //! The `disk-slow` fault: reads and syncs on the servers' disks are delayed, as on a contended disk.
 
 use crate::definition::{Definition, servers_survive};
-use crate::disks::{DiskNemesis, definition};
-use crate::overlap::{Overlap, Resource};
+use crate::faults::disks::{DiskNemesis, definition};
+use crate::planning::overlap::{Overlap, Resource};
 use crate::{Kind, PlannedFault};
 use checker::history::faults::FaultColor;
 use std::time::Duration;

@@ -5,13 +5,13 @@
 //!
 //! Proof: no probe arrives, and each link counts held packets. After healing, probes arrive behind those packets.
 
+use crate::cluster::impairments::{Impaired, Impairment};
 use crate::deck::{self};
 use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_survive};
-use crate::impairments::{Impaired, Impairment};
 use crate::links::{self, Link};
 use crate::names::named;
-use crate::overlap::Overlap;
 use crate::partition::{network, probe, reopen, target_links, with_peers};
+use crate::planning::overlap::Overlap;
 use crate::{
     Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
     proof_from,

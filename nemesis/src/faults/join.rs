@@ -5,9 +5,9 @@
 //!
 //! Proof: no server runs on the node, and it is not a member. After healing it is a member and has caught up.
 
+use crate::cluster::rejoin::{self, AbsentServer};
 use crate::definition::{Definition, Frequency, Lifetime, Need, Targets};
-use crate::overlap::{Overlap, Resource};
-use crate::rejoin::{self, AbsentServer};
+use crate::planning::overlap::{Overlap, Resource};
 use crate::{Context, Effect, Error, FaultTarget, Kind, Nemesis, Result, Target, deck};
 use async_trait::async_trait;
 use checker::history::faults::{FaultColor, FaultTraits};

@@ -2,9 +2,9 @@
 //!
 //! Proof: no process with the server's pid and start time exists. After healing, a new process runs and responds.
 
+use crate::cluster::servers::{STATE_TIMEOUT, Servers, await_response};
 use crate::definition::{Definition, Frequency, Lifetime, Targets, servers_may_exit};
-use crate::overlap::{Overlap, Resource};
-use crate::servers::{STATE_TIMEOUT, Servers, await_response};
+use crate::planning::overlap::{Overlap, Resource};
 use crate::{Context, Effect, Error, FaultTarget, Kind, Nemesis, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;

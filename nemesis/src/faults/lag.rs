@@ -25,13 +25,13 @@ pub(crate) use witness::Witness;
 #[doc(hidden)]
 pub use witness::stranded_line;
 
-use crate::catch_up::{self, Goal, highest_index};
+use crate::cluster::catch_up::{self, Goal, highest_index};
+use crate::cluster::rejoin::AbsentServer;
+use crate::cluster::snapshots::SnapshotCounter;
 use crate::definition::{Definition, Frequency, Lifetime, Need, Targets};
 use crate::kill::Kill;
-use crate::overlap::Overlap;
 use crate::partition::{self, Partition};
-use crate::rejoin::AbsentServer;
-use crate::snapshots::SnapshotCounter;
+use crate::planning::overlap::Overlap;
 use crate::{
     Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
     links, proof_from,

@@ -8,10 +8,10 @@
 use crate::archive::await_archive_lag;
 use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_may_exit};
 use crate::kill::Kill;
-use crate::overlap::{Overlap, Resource};
+use crate::planning::overlap::{Overlap, Resource};
 use crate::{
     Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
-    proof_from, servers,
+    cluster::servers, proof_from,
 };
 use async_trait::async_trait;
 use checker::history::faults::{FaultColor, FaultTraits};
@@ -144,8 +144,8 @@ impl Nemesis for LoseEverything {
             let bytes = node.bytes(&dir).await.unwrap_or(0);
             self.lost.push(id.clone());
             node.remove_folder(&dir).await?;
-            crate::disks::persist_wipe(ctx, id).await?;
-            crate::disks::check_empty(ctx, id).await?;
+            crate::faults::disks::persist_wipe(ctx, id).await?;
+            crate::faults::disks::check_empty(ctx, id).await?;
             effect.update_text(id.as_str(), |kill_proof| {
                 format!("{kill_proof}; {bytes} bytes of data were deleted")
             });

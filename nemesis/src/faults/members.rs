@@ -7,16 +7,16 @@
 //! Proof: the cluster no longer lists the server as a member. After healing it does, the server has caught up, and if
 //! it needed a snapshot it has counted a full one.
 
+use crate::cluster::rejoin::{self, AbsentServer, WAIT_TIMEOUT};
 use crate::deck::{self, Deck, Draw};
 use crate::definition::{Definition, Frequency, Lifetime, Need, Targets};
 use crate::names::named;
-use crate::overlap::{Overlap, Resource};
 use crate::plan::Variant;
-use crate::rejoin::{self, AbsentServer, WAIT_TIMEOUT};
+use crate::planning::overlap::{Overlap, Resource};
 use crate::schedule::Schedule;
 use crate::{
     Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
-    servers,
+    cluster::servers,
 };
 use async_trait::async_trait;
 use checker::history::faults::{FaultColor, FaultTraits};

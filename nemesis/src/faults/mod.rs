@@ -11,6 +11,8 @@ pub mod disk_error;
 pub mod disk_full;
 pub mod disk_hang;
 pub mod disk_slow;
+pub(crate) mod disks;
+pub(crate) mod helper;
 pub mod hold;
 pub(crate) mod hold_requests;
 mod join;
@@ -30,7 +32,7 @@ pub mod upgrade;
 mod wipe;
 
 use crate::definition::Definition;
-use crate::overlap::Overlap;
+use crate::planning::overlap::Overlap;
 use serde::{Deserialize, Serialize};
 
 macro_rules! kinds {

@@ -4,16 +4,16 @@
 //! Proof: probes are lost on every blocked link and arrive on every other one, and the blocked links count dropped
 //! packets. After healing, probes arrive on all links.
 
+use crate::cluster::impairments::{Impaired, Impairment};
 use crate::deck::{self, Deck, Draw};
 use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_survive};
-use crate::impairments::{Impaired, Impairment};
 use crate::links::{self, Link, Shape};
-use crate::overlap::Overlap;
 use crate::plan::Variant;
+use crate::planning::overlap::Overlap;
 use crate::schedule::Schedule;
 use crate::{
     Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
-    impact, proof_from,
+    cluster::impact, proof_from,
 };
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;

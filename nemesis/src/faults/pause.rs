@@ -2,9 +2,9 @@
 //!
 //! Proof: the kernel reports that the process is stopped, and after healing that it is running.
 
+use crate::cluster::servers::{self, Servers};
 use crate::definition::{Definition, Frequency, Lifetime, Targets, servers_survive};
-use crate::overlap::{Overlap, Resource};
-use crate::servers::{self, Servers};
+use crate::planning::overlap::{Overlap, Resource};
 use crate::{
     Context, Effect, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
 };

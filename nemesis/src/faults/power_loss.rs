@@ -10,10 +10,10 @@
 use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_may_exit};
 use crate::kill::{self, Kill};
 use crate::names::named;
-use crate::overlap::{Overlap, Resource};
+use crate::planning::overlap::{Overlap, Resource};
 use crate::{
     Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
-    disks, servers,
+    cluster::servers, faults::disks,
 };
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;

@@ -5,9 +5,9 @@
 //!
 //! Proof: the machine stops responding. After healing it has a new boot id, and its server responds.
 
+use crate::cluster::servers::await_response;
 use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_may_exit};
-use crate::overlap::{Overlap, Resource};
-use crate::servers::await_response;
+use crate::planning::overlap::{Overlap, Resource};
 use crate::{Context, Effect, Error, FaultTarget, Kind, Nemesis, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;

@@ -4,13 +4,13 @@
 //! Proof, for each link: a probe takes at least the configured delay, or some of many probes are lost or duplicated.
 //! After healing, probes arrive quickly again.
 
+use crate::cluster::impairments::{Impaired, Impairment};
 use crate::deck::{self};
 use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_survive};
-use crate::impairments::{Impaired, Impairment};
 use crate::links::{self, Link};
 use crate::names::named;
-use crate::overlap::Overlap;
 use crate::partition::{network, reopen, with_peers};
+use crate::planning::overlap::Overlap;
 use crate::{
     Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
     proof_from,

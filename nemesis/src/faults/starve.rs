@@ -4,9 +4,9 @@
 //! Proof: over several cycles, a server was allowed to run for at most half of the time, and the kernel counted no more
 //! CPU time than that allows. After healing it is running.
 
+use crate::cluster::servers::Servers;
 use crate::definition::{Definition, Frequency, Lifetime, Targets, servers_survive};
-use crate::overlap::{Overlap, Resource};
-use crate::servers::Servers;
+use crate::planning::overlap::{Overlap, Resource};
 use crate::{Context, Effect, Error, FaultTarget, Kind, Nemesis, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;

@@ -6,7 +6,7 @@
 //! Proof: another server is the leader. There is nothing to undo; healing verifies that all servers follow one leader.
 
 use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_survive};
-use crate::overlap::Overlap;
+use crate::planning::overlap::Overlap;
 use crate::{
     Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
     proof_from,

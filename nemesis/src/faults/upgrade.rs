@@ -4,13 +4,13 @@
 //!
 //! Proof: as for `kill`, plus the release that each server runs afterwards.
 
+use crate::cluster::servers::Servers;
 use crate::deck::{self, Deck, Draw};
 use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_may_exit};
 use crate::kill::{self, Kill};
 use crate::names::named;
-use crate::overlap::{Overlap, Resource};
+use crate::planning::overlap::{Overlap, Resource};
 use crate::schedule::Schedule;
-use crate::servers::Servers;
 use crate::{
     Context, Effect, Error, FaultPlan, FaultTarget, Kind, Nemesis, Result, Target, Variant,
 };

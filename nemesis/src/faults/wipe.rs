@@ -7,13 +7,13 @@
 //! Proof: the process has exited and its data directory is empty. After healing, the server has caught up, and is a
 //! member again if it was removed.
 
+use crate::cluster::rejoin::{self, AbsentServer};
 use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_may_exit};
 use crate::kill::Kill;
-use crate::overlap::{Overlap, Resource};
-use crate::rejoin::{self, AbsentServer};
+use crate::planning::overlap::{Overlap, Resource};
 use crate::{
     Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
-    catch_up, servers,
+    cluster::catch_up, cluster::servers,
 };
 use async_trait::async_trait;
 use checker::history::faults::{FaultColor, FaultTraits};
@@ -97,7 +97,7 @@ impl Nemesis for Wipe {
             .absent
             .insert(AbsentServer::new(id.clone(), &ServerStatus::default()));
         let bytes = absent.wipe(ctx).await?;
-        crate::disks::check_empty(ctx, id).await?;
+        crate::faults::disks::check_empty(ctx, id).await?;
         effect.update_text(id.as_str(), |gone| {
             format!("{gone}; {bytes} bytes of data were deleted")
         });

@@ -5,8 +5,8 @@
 
 use super::group::Group;
 use super::{Flow, Run, SETTLE_POLL_INTERVAL};
-use crate::crash_point::trap::Trap;
-use crate::{Error, FaultTarget, Result, ScheduledFault, Target, View, disks};
+use crate::points::{PointSource, Trap, source};
+use crate::{Error, FaultTarget, Result, ScheduledFault, Target, View};
 use futures::future::join_all;
 use std::time::Duration;
 use testbed::NodeId;
@@ -58,7 +58,7 @@ impl Run<'_> {
         if fault.crash_point().is_none() {
             return Ok(());
         }
-        let resume = |node| disks::act(self.ctx, node, PointAction::Resume);
+        let resume = async |node| source(self.ctx, node)?.act(PointAction::Resume).await;
         let reached_by = target.reached_by();
         let results = join_all(target.nodes.iter().chain(&reached_by).map(resume)).await;
         results.into_iter().collect()

@@ -3,7 +3,7 @@
 //! Injections and healings keep the order of their planned times, however long each takes, so the same faults overlap
 //! on a busy machine as on an idle one.
 
-use crate::{FaultTarget, Kind, ScheduledFault, View, impact};
+use crate::{FaultTarget, Kind, ScheduledFault, View, cluster::impact};
 use parking_lot::Mutex;
 use std::time::Duration;
 use testbed::NodeId;

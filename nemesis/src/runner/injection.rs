@@ -19,6 +19,15 @@ pub(super) struct Injection {
 }
 
 impl Injection {
+    pub fn new(fault: &ScheduledFault, target: FaultTarget) -> Self {
+        Self {
+            nemesis: crate::create_nemesis(fault),
+            fault: fault.clone(),
+            target,
+            variant: None,
+        }
+    }
+
     fn record(&self, step: Step, effect: Effect) -> FaultRecord {
         let mut record = record(&self.fault, &self.target, step, effect);
         if let Some(variant) = self.variant {
@@ -62,13 +71,8 @@ impl Run<'_> {
         target: FaultTarget,
         in_force: impl FnOnce(),
     ) -> Result<Option<(Injection, Instant)>> {
-        let injection = Injection {
-            nemesis: crate::create_nemesis(fault),
-            fault: fault.clone(),
-            target,
-            variant: None,
-        };
-        self.start_injection(injection, in_force).await
+        self.start_injection(Injection::new(fault, target), in_force)
+            .await
     }
 
     /// Like [`Self::start`], with the caller's nemesis.

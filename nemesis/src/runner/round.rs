@@ -15,7 +15,7 @@ use crate::explore::sites::Reachable;
 use crate::explore::{Action, Episode, Explorer, Omitted, Phase, Role};
 use crate::scenario::draw::{Conditions, SnapshotRate};
 use crate::scenario::{LoadControl, Scenario};
-use crate::{Capabilities, Kind, Result, ScheduledFault, Stream, Target, View, disks};
+use crate::{Capabilities, Kind, Result, ScheduledFault, Stream, Target, View, faults::disks};
 use parking_lot::Mutex;
 use play::Play;
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 
 use super::group::{Group, Stage};
 use super::{Flow, LEADER_TIMEOUT, Run, SETTLE_POLL_INTERVAL};
-use crate::when::ConditionWatcher;
+use crate::planning::when::ConditionWatcher;
 use crate::{Error, FaultTarget, Result, ScheduledFault, Stream, Target, View, When};
 use serde_json::json;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 use super::Scenario;
 use super::step::{ALL, FOLLOWERS, Inject, LEADER, Names, PlannedHit, Proof, Step, Wait};
 use crate::explore::Phase;
-use crate::scheduled::outside;
+use crate::planning::scheduled::outside;
 use crate::{FaultPlan, Kind, ScheduledFault, Target};
 use itertools::Itertools;
 use std::collections::BTreeSet;
@@ -18,7 +18,7 @@ const MAX_FILL_WRITES: u64 = 500;
 const MAX_WEIGHT: u64 = 1_000;
 const MAX_NODES: usize = 9;
 /// The faults that can stay active while other steps run. The others wait for the cluster, or choose their own nodes.
-const LASTING_KINDS: [Kind; 11] = [
+const LASTING_KINDS: [Kind; 12] = [
     Kind::Kill,
     Kind::PowerLoss,
     Kind::Pause,
@@ -30,6 +30,7 @@ const LASTING_KINDS: [Kind; 11] = [
     Kind::Transfer,
     Kind::Members,
     Kind::Wipe,
+    Kind::Maintenance,
 ];
 
 /// What is wrong, and the path of its top-level field in the file.
@@ -100,7 +101,12 @@ impl Scope {
                     ));
                 }
                 self.servers(&[&step.target, &step.peers.clone().unwrap_or_default()])?;
-                let mut planned = ScheduledFault::new(step.kind, Target::Leader, 0);
+                let target = match (step.kind, &step.task) {
+                    (Kind::Maintenance, _) => Target::All,
+                    (_, Some(_)) => return Err("`task` is for the kind `maintenance`".into()),
+                    (_, None) => Target::Leader,
+                };
+                let mut planned = ScheduledFault::new(step.kind, target, 0);
                 planned.variant = step.variant;
                 planned.details.peers = step.peers.as_ref().map(|_| Target::Follower);
                 check_fault(&planned)?;
@@ -170,6 +176,18 @@ impl Scope {
                 return Err(format!(
                     "the phase `{phase}` begins when a fault is healed. Name it under `healing`"
                 ));
+            }
+            Phase::Maintenance | Phase::Join | Phase::Election | Phase::Truncation
+                if inject.holds() =>
+            {
+                return Err("`hold` is for the phases `steady`, `catch-up` and `recovery`".into());
+            }
+            _ if inject.holds()
+                && (inject.actions.len() > 1
+                    || inject.hits.iter().flatten().count() > 1
+                    || inject.witness) =>
+            {
+                return Err("`hold` must be the only action of its step, without `witness`".into());
             }
             _ if inject.task.is_some() && phase != Phase::Maintenance => {
                 return Err("`task` is for the phase `maintenance`".into());

@@ -130,6 +130,10 @@ fn describe_fault(fault: &Fault) -> String {
     let label = fault.label.as_ref().map(|label| format!(" (`{label}`)"));
     let (title, target, label) = (planned.title(), &fault.target, label.unwrap_or_default());
     match &fault.peers {
+        _ if fault.kind == Kind::Maintenance => match &fault.task {
+            Some(task) => format!("start the maintenance task `{task}`"),
+            None => "start each maintenance task".to_owned(),
+        },
         Some(peers) if fault.kind == Kind::Transfer => format!("leadership transfer to {peers}"),
         Some(peers) => format!("{title} between {target} and {peers}{label}"),
         None => format!("{title} of {target}{label}"),

@@ -112,6 +112,9 @@ pub(crate) struct Fault {
     pub peers: Option<Names>,
     #[serde(default, rename = "as", skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
+    /// The task of a `maintenance`, if not each in turn.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub task: Option<String>,
 }
 
 /// Holds the next requests from one server to another until it is healed, and lets their repetitions pass.
@@ -368,11 +371,30 @@ impl Step {
             Self::Fault(fault) => Some(fault.kind),
             Self::Scheduled(fault) => Some(fault.kind),
             Self::HoldRequests(_) => Some(Kind::Hold),
+            Self::Inject(inject) if inject.holds() => Some(Action::Hold.kind()),
             Self::Inject(inject) if inject.phase == Phase::Maintenance => Some(Kind::Maintenance),
             _ => None,
         };
         let hits = self.hits().iter().map(|hit| hit.action.kind());
         own.into_iter().chain(hits).collect()
+    }
+}
+
+impl Inject {
+    /// Returns whether it holds an operation until that is healed.
+    pub fn holds(&self) -> bool {
+        let planned = self.hits.iter().flatten().map(|hit| &hit.action);
+        self.actions
+            .iter()
+            .chain(planned)
+            .any(|action| *action == Action::Hold)
+    }
+
+    /// Returns whether the search may choose an action. A hold needs the steps that follow it, so it must be listed.
+    pub fn allows(&self, action: Action) -> bool {
+        let is_default = self.actions.is_empty() && action != Action::Hold;
+        (is_default || self.actions.contains(&action.base()))
+            && action.is_on_witness() == self.witness
     }
 }
 

@@ -52,6 +52,18 @@ fn a_mistake_is_rejected_with_its_line_and_cause() {
         ("inject: {phase: catch-up}", "Name it under `healing`"),
         ("include: hand-over", "in `hand-over`: no earlier step"),
         ("include: handover", "did you mean `hand-over`"),
+        (
+            "inject: {phase: election, actions: [hold]}",
+            "is for the phases",
+        ),
+        (
+            "inject: {phase: steady, actions: [hold, kill]}",
+            "the only action",
+        ),
+        (
+            "fault: {kind: kill, task: compact}",
+            "for the kind `maintenance`",
+        ),
         ("choose: []", "at least one alternative"),
         ("kill: victim", "`kill`"),
     ] {

@@ -68,7 +68,30 @@ impl Scenario {
             let position = variants.partition_point(|other| other.scenario.hits().len() <= last);
             variants.insert(position, self.variant(change, steps));
         }
+        variants.extend(self.with_less_during_a_hold());
         variants
+    }
+
+    /// Returns a variant without each of the labelled faults that follow a hold.
+    fn with_less_during_a_hold(&self) -> impl Iterator<Item = Variant> {
+        let is_hold = |step: &Step| matches!(step, Step::Inject(inject) if inject.holds());
+        let later = self.steps.iter().skip_while(move |step| !is_hold(step));
+        later.filter_map(|step| {
+            let Step::Fault(Fault {
+                kind,
+                label: Some(label),
+                ..
+            }) = step
+            else {
+                return None;
+            };
+            let mut steps = self.steps.clone();
+            steps.retain(|other| other != step && *other != Step::Heal(Names::one(label)));
+            let variant = self.variant(format!("no {kind} during the hold"), steps);
+            // Another step may refer to the label.
+            super::check::scenario(&variant.scenario).ok()?;
+            Some(variant)
+        })
     }
 
     /// Returns the variants that keep all steps but only some injections, fewest first. A prefix would lack the hand-over.
@@ -196,6 +219,7 @@ fn without_points(inject: &Inject) -> Option<Vec<Step>> {
     let hits = inject.hits.as_deref().unwrap_or_default();
     let mut steps = vec![Step::Inject(Inject {
         hits: Some(Vec::new()),
+        actions: Vec::new(),
         ..inject.clone()
     })];
     let Some(first) = hits.first() else {
@@ -216,6 +240,9 @@ fn without_points(inject: &Inject) -> Option<Vec<Step>> {
         count: Count::One,
     }));
     for hit in hits {
+        if hit.action == Action::Hold {
+            continue;
+        }
         let planned = hit.action.fault(hit.duration_ms, hit.variant);
         if !hit.action.is_crash() && !hit.action.hits_transfer() {
             return None;
@@ -233,6 +260,7 @@ fn without_points(inject: &Inject) -> Option<Vec<Step>> {
             target: target.clone(),
             peers: planned.details.peers.as_ref().map(|_| Names::one(LEADER)),
             label: label.clone(),
+            task: None,
         }));
         if let Some(label) = label {
             steps.push(Step::Wait(Wait::Ms(hit.duration_ms)));

@@ -44,6 +44,9 @@ impl Sites {
         // snapshot transfer for the others.
         let is_unpromising = match action {
             Action::PowerLossAll => !self.is_frequent_sync(site),
+            // Holding the log only stalls the server, and steady points are cheaper to reach than in a catch-up.
+            Action::Hold if site.phase == Phase::Steady => self.is_frequent_sync(site),
+            Action::Hold => self.is_known_in(Phase::Steady, point),
             _ => action.hits_transfer() && self.is_known_in(Phase::Steady, point),
         };
         // Only some appends are checked, and only some span a sector, so losing the end of the log takes many tries.
@@ -127,6 +130,6 @@ pub(super) fn weight(action: Action, has_unkilled: bool) -> u64 {
         Action::PowerLossAll | Action::TornWrite | Action::IoError => 4,
         Action::WitnessPowerLoss | Action::WitnessIoError => 4,
         Action::KillSender | Action::CutLink | Action::NoSpace => 2,
-        Action::HoldLink | Action::Delay | Action::KillAll => 1,
+        Action::HoldLink | Action::Delay | Action::KillAll | Action::Hold => 1,
     }
 }

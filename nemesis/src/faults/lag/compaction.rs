@@ -1,7 +1,7 @@
 //! Waits until the other servers should have discarded the entries that an absent follower needs.
 
 use super::filler::{self, Amount, Filler};
-use crate::{Context, Error, Result, View, catch_up};
+use crate::{Context, Error, Result, View, cluster::catch_up};
 use futures::future::join_all;
 use std::time::Duration;
 use systems::ServerStatus;

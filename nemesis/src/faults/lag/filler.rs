@@ -3,8 +3,8 @@
 //! They overwrite a few keys with random text. No encoding can carry that text in fewer bytes than its entropy, which is what
 //! lets the switch prove that a follower has not received them.
 
-use crate::catch_up::{FIRST_KEY, request_timeout};
-use crate::scheduled::outside;
+use crate::cluster::catch_up::{FIRST_KEY, request_timeout};
+use crate::planning::scheduled::outside;
 use crate::{Context, Stream};
 use checker::{Key, Op, Outcome, Ret, Value};
 use futures::future::join_all;

@@ -3,8 +3,8 @@
 use super::Round;
 use super::sequel::{self, Persistence};
 use super::window::{Armed, Reached, Window};
-use crate::crash_point::trap::Trap;
 use crate::explore::{Action, Hit, Phase, Role};
+use crate::points::{HeldOperation, Trap};
 use crate::runner::injection::Injection;
 use crate::runner::targeting::WHEN;
 use crate::scenario::step::PlannedHit;
@@ -42,8 +42,8 @@ pub(super) struct Chained {
     pub victim: Option<NodeId>,
     /// Whether its server got an I/O error and kept running.
     pub has_survived_error: bool,
-    /// The crash that the caller must heal.
-    pub left_down: Option<Injection>,
+    /// The crash or the hold that the caller must heal.
+    pub in_force: Option<Injection>,
 }
 
 /// A fault that has been injected at a site.
@@ -95,7 +95,7 @@ impl Round<'_, '_> {
                 .process(&reached.node)
                 .filter(|_| hit.action.is_error());
             if chain.stays_down && hit.action.is_crash() {
-                chained.left_down = Some(injection);
+                chained.in_force = Some(injection);
                 chained.hits.push(hit);
                 break;
             }
@@ -154,6 +154,46 @@ impl Round<'_, '_> {
                 .state()
                 .sites
                 .record_survived_error(&hit.site());
+        }
+        Ok(chained)
+    }
+
+    /// Waits until a server reaches a site of an armed window, and holds its operation there. The caller must heal that.
+    pub(super) async fn hold(
+        &self,
+        window: &Window,
+        armed: Armed,
+        trap: &mut Trap<'_>,
+        view: &View,
+    ) -> Result<Chained> {
+        let (_, is_healed) = watch::channel(true);
+        let targeted = async {
+            let Some(reached) = self.watch(window, &armed, trap, is_healed).await? else {
+                return Ok(None);
+            };
+            let fault = Action::Hold.fault(0, None);
+            let mut fault = at_site(fault, &reached, window, false, Duration::ZERO);
+            fault.trigger.skip = Some(trap.skips).filter(|skips| *skips > 0);
+            let hit = planned_hit(&reached, &fault, trap.skips);
+            let target = self.select_target_at(&fault, &reached, view, trap).await?;
+            Ok::<_, Error>(Some((reached, fault, target, hit)))
+        };
+        let mut chained = Chained::default();
+        match targeted.await {
+            Ok(Some((reached, fault, target, hit))) => {
+                let fault = self.schedule(fault, false);
+                if let Some((injection, _)) = self.inject_at(&reached, &fault, target).await? {
+                    chained.hits.push(hit);
+                    chained.victim = Some(reached.node);
+                    chained.in_force = Some(injection);
+                }
+                return Ok(chained);
+            }
+            Ok(None) => {}
+            Err(error) => tracing::warn!(%error, "cannot hold an operation"),
+        }
+        if let Err(error) = trap.keep_only(&[]).await {
+            tracing::warn!(%error, "cannot disarm the crash points");
         }
         Ok(chained)
     }
@@ -224,14 +264,8 @@ impl Round<'_, '_> {
                     _ => (self.draw_fault(&reached), false),
                 };
                 let hit = PlannedHit {
-                    action: reached.action,
-                    at: reached.site.point.clone(),
-                    role: reached.site.role,
-                    phase: reached.site.phase,
-                    skip: trap.skips,
-                    variant: fault.variant.filter(|_| fault.kind == Kind::PowerLoss),
-                    duration_ms: fault.duration_ms,
                     replace_leader,
+                    ..planned_hit(&reached, &fault, trap.skips)
                 };
                 let mut fault = at_site(fault, &reached, window, follows_fault, began.elapsed());
                 fault.trigger.skip = Some(trap.skips).filter(|skips| *skips > 0);
@@ -339,7 +373,12 @@ impl Round<'_, '_> {
         if reached.action.is_error() {
             self.nodes_with_errors.lock().push(reached.node.clone());
         }
-        let started = self.run.start(fault, target, || ()).await?;
+        let mut injection = Injection::new(fault, target);
+        if reached.action == Action::Hold {
+            injection.nemesis = HeldOperation::create();
+            injection.variant = Some(HeldOperation::VARIANT);
+        }
+        let started = self.run.start_injection(injection, || ()).await?;
         let mut state = self.explorer.state();
         // A failed injection also counts as an attempt, or it would be repeated forever.
         state.sites.record_try(&reached.site, reached.action);
@@ -398,6 +437,19 @@ impl Round<'_, '_> {
         }
         let started = self.run.start(&change, target, || ()).await?;
         Ok(started.map(|(injection, _)| injection))
+    }
+}
+
+fn planned_hit(reached: &Reached, fault: &ScheduledFault, skip: u64) -> PlannedHit {
+    PlannedHit {
+        action: reached.action,
+        at: reached.site.point.clone(),
+        role: reached.site.role,
+        phase: reached.site.phase,
+        skip,
+        variant: fault.variant.filter(|_| fault.kind == Kind::PowerLoss),
+        duration_ms: fault.duration_ms,
+        replace_leader: false,
     }
 }
 

@@ -8,11 +8,13 @@
 //! |---|---|
 //! | `faults` | `fault`, `hold-requests`, `heal`, and the faults of a schedule |
 //! | `inject` | `inject` and `lose-unsynced-files` |
+//! | `hold` | an `inject` with the action `hold`, and a `fault` of the kind `maintenance` |
 //! | `requests` | `load`, `write`, `send` and `fill` |
 //! | `waits` | `wait` |
 //! | `proofs` | `situation` |
 
 mod faults;
+mod hold;
 mod inject;
 mod proofs;
 mod requests;
@@ -24,7 +26,7 @@ use crate::lag::Witness;
 use crate::runner::Flow;
 use crate::scenario::Scenario;
 use crate::scenario::step::{ALL, Count, FOLLOWERS, LEADER, Names, Naming, Step, Wait};
-use crate::{Error, Result, View};
+use crate::{Error, Kind, Result, View};
 use faults::{Active, Restarting};
 use proofs::Evidence;
 use std::collections::BTreeMap;
@@ -142,6 +144,9 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
         self.sleep(Duration::ZERO).await?;
         match step {
             Step::Name(naming) => self.name(naming).await?,
+            Step::Fault(fault) if fault.kind == Kind::Maintenance => {
+                return self.start_tasks(fault).await;
+            }
             Step::Fault(fault) => return self.fault(fault).await,
             Step::HoldRequests(hold) => self.hold_requests(hold).await?,
             Step::Heal(names) => return self.heal(names).await,

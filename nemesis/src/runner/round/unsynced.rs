@@ -8,7 +8,7 @@ use super::Round;
 use super::chain::{Chain, Chained};
 use super::window::Window;
 use crate::explore::{Action, Site};
-use crate::{Result, Target, View, disks};
+use crate::{Result, Target, View, faults::disks};
 use std::time::Duration;
 use testbed::NodeId;
 

@@ -4,13 +4,13 @@
 use super::Round;
 use super::chain::Chain;
 use super::unsynced::CaughtUp;
-use crate::crash_point::trap::Trap;
+use crate::cluster::servers::STATUS_TIMEOUT;
 use crate::explore::sites::Choice;
 use crate::explore::{Action, Phase, Role, Site};
+use crate::points::{PointSource, Trap, source};
 use crate::runner::{SETTLE_POLL_INTERVAL, stopped};
 use crate::scenario::step::PlannedHit;
-use crate::servers::STATUS_TIMEOUT;
-use crate::{Result, View, disks};
+use crate::{Result, View};
 use std::time::Duration;
 use testbed::NodeId;
 use testbed::disk::Point;
@@ -50,6 +50,8 @@ enum End {
     Signal(watch::Receiver<bool>),
     /// When the previous fault is healed.
     Healed,
+    /// When the server reports its status, or after this time.
+    Responds(Duration),
     /// When the server has also applied this index.
     Applied(u64),
     /// When one of the window's servers leads, or after this time.
@@ -133,6 +135,14 @@ impl Window {
 
     pub fn recovery(node: NodeId) -> Self {
         Self::new(Phase::Recovery, vec![(node, Role::Server)], End::Healed)
+    }
+
+    /// Returns a recovery whose server has been started, but that no healing waits for.
+    pub fn start(node: NodeId, timeout: Duration) -> Self {
+        Self {
+            end: End::Responds(timeout),
+            ..Self::recovery(node)
+        }
     }
 
     pub fn catch_up(node: NodeId, role: Role, goal: u64) -> Self {
@@ -239,7 +249,11 @@ impl Round<'_, '_> {
                 None => trap.arm_all_except(node, unarmed).await?,
             }
         }
-        Ok(Armed::Chosen(choice, Action::Kill.like(actions[0])))
+        let for_new_sites = match actions[0] {
+            Action::Hold => Action::Hold,
+            action => Action::Kill.like(action),
+        };
+        Ok(Armed::Chosen(choice, for_new_sites))
     }
 
     /// Waits until a node is frozen at a site, or the window ends. `is_healed` becomes true when the previous fault is
@@ -259,11 +273,8 @@ impl Round<'_, '_> {
             // Poll once more, because a slow machine may not have reported its freeze yet.
             () = self.await_end(window, armed, is_healed) => trap.first_frozen().await?,
         };
-        let disk = frozen
-            .as_ref()
-            .map(|node| disks::for_node(self.run.ctx, node));
-        let freeze = match disk {
-            Some(disk) => disks::run_blocking(&disk?, |disk| disk.frozen()).await??,
+        let freeze = match &frozen {
+            Some(node) => source(self.run.ctx, node)?.hit().await?,
             None => None,
         };
         let passes_before = self.explorer.state().sites.passes(window.phase);
@@ -324,6 +335,10 @@ impl Round<'_, '_> {
             }
             End::Signal(is_done) => stopped(is_done.clone()).await,
             End::Healed => {}
+            End::Responds(timeout) => {
+                let status = || self.run.ctx.status(&window.nodes[0].0, STATUS_TIMEOUT);
+                let _ = crate::until(*timeout, SETTLE_POLL_INTERVAL / 2, status).await;
+            }
             End::Elected(timeout) => {
                 let _ = tokio::time::timeout(*timeout, self.await_election(window)).await;
             }
@@ -398,12 +413,7 @@ impl Round<'_, '_> {
     }
 
     async fn drain_points(&self, node: &NodeId) -> Result<Vec<(Point, u64)>> {
-        Ok(
-            disks::run_blocking(&disks::for_node(self.run.ctx, node)?, |disk| {
-                disk.drain_points()
-            })
-            .await??,
-        )
+        source(self.run.ctx, node)?.take_passes().await
     }
 }
 

@@ -48,6 +48,8 @@ pub enum PointAction {
     Delay(Duration),
     /// The caller is about to be killed. The disk stays frozen until the next action.
     Crash,
+    /// The operations that are being delayed continue now. This neither disarms a point nor resumes a frozen disk.
+    Release,
 }
 
 /// How a held request ends.
@@ -83,6 +85,8 @@ struct State {
     frozen: Option<Frozen>,
     /// Whether a kill is imminent. A kill may first suspend a server's processes, and waits until they have stopped.
     expects_crash: bool,
+    /// Number of releases so far. Each ends the delays that began before it.
+    releases: u64,
 }
 
 impl State {
@@ -179,6 +183,11 @@ impl Gate {
     /// Disarms all points and applies the action. Returns whether it has failed or delayed a request.
     pub fn act(&self, action: PointAction) -> bool {
         let mut state = self.0.lock();
+        if action == PointAction::Release {
+            state.releases += 1;
+            return false;
+        }
+        let (gate, releases) = (self.clone(), state.releases);
         (state.listed, state.arms_others) = (Vec::new(), false);
         (state.skips, state.skipped) = (0, BTreeMap::new());
         state.expects_crash = action == PointAction::Crash;
@@ -191,8 +200,11 @@ impl Gate {
             match action {
                 PointAction::IoError => (first.finish)(Outcome::Fail(libc::EIO)),
                 PointAction::NoSpace => (first.finish)(Outcome::Fail(libc::ENOSPC)),
-                PointAction::Delay(delay) => drop(thread::spawn(move || first.resume_after(delay))),
-                PointAction::Resume | PointAction::Crash => first.resume(),
+                PointAction::Delay(delay) => {
+                    let is_released = move || gate.0.lock().releases > releases;
+                    thread::spawn(move || first.resume_after(delay, is_released));
+                }
+                PointAction::Resume | PointAction::Crash | PointAction::Release => first.resume(),
             }
         }
         frozen.later.into_iter().for_each(Held::resume);
@@ -238,9 +250,9 @@ impl Held {
         (self.finish)(outcome);
     }
 
-    fn resume_after(self, delay: Duration) {
+    fn resume_after(self, delay: Duration, is_released: impl Fn() -> bool) {
         let start = Instant::now();
-        while start.elapsed() < delay && !self.is_killed() {
+        while start.elapsed() < delay && !self.is_killed() && !is_released() {
             thread::sleep(WATCH_INTERVAL);
         }
         self.resume();

@@ -153,6 +153,29 @@ fn an_action_hits_only_the_operation_at_the_point() {
 }
 
 #[test]
+fn a_delayed_operation_waits_for_its_release_while_others_go_on() {
+    let Some((dir, disk)) = disk(|_| {}) else {
+        return;
+    };
+    let [mut held, mut other] =
+        ["held", "other"].map(|name| File::create(dir.path().join(name)).unwrap());
+    arm(&disk, &["before write held"]);
+    thread::scope(|scope| {
+        let write = scope.spawn(|| held.write_all(b"late"));
+        await_freeze(&disk);
+        disk.act(PointAction::Delay(Duration::from_secs(3_600)));
+        disk.act(PointAction::Resume);
+        other.write_all(b"meanwhile").unwrap();
+        other.sync_all().unwrap();
+        let was_held = !write.is_finished();
+        disk.act(PointAction::Release);
+        write.join().unwrap().unwrap();
+        assert!(was_held);
+    });
+    assert_eq!(fs::read(dir.path().join("held")).unwrap(), b"late");
+}
+
+#[test]
 fn a_sync_that_fails_at_a_point_drops_its_data() {
     let Some((dir, disk)) = disk(|_| {}) else {
         return;

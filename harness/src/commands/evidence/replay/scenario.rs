@@ -82,8 +82,13 @@ fn expand(block: &Value) -> Result<Vec<Value>, String> {
                 {
                     return unsupported("fault", kind);
                 }
-                let mut actions = items(&fields["hits"]).filter_map(|hit| hit["action"].as_str());
-                if let Some(action) = actions.find(|action| action.ends_with("-link")) {
+                let planned = items(&fields["hits"]).map(|hit| &hit["action"]);
+                let mut actions = planned
+                    .chain(items(&fields["actions"]))
+                    .filter_map(Value::as_str);
+                if let Some(action) =
+                    actions.find(|action| action.ends_with("-link") || *action == "hold")
+                {
                     return unsupported("action", action);
                 }
                 expanded.push(json!({name: fields}));
@@ -105,6 +110,9 @@ mod tests {
         assert_eq!(
             refused,
             [
+                "hold-catch-up",
+                "hold-recovery",
+                "hold-snapshot",
                 "late-request",
                 "late-snapshot",
                 "membership",

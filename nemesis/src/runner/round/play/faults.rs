@@ -110,7 +110,11 @@ impl Play<'_, '_, '_> {
     }
 
     /// Numbers a fault that is about to be injected.
-    fn begin(&mut self, planned: ScheduledFault, target: &FaultTarget) -> ScheduledFault {
+    pub(super) fn begin(
+        &mut self,
+        planned: ScheduledFault,
+        target: &FaultTarget,
+    ) -> ScheduledFault {
         if !self.active.is_empty() {
             self.needs_scenario();
         }
@@ -261,7 +265,7 @@ impl Play<'_, '_, '_> {
     pub(super) async fn take_active(&mut self, names: &Names) -> Played<Vec<Active>> {
         let nodes = self.servers_to_heal(names).await?;
         // Any healing may give a started server the quorum that it has been waiting for.
-        (self.restarting.iter_mut()).for_each(|restart| restart.since = None);
+        self.forget_restart_times();
         let is_named = |active: &mut Active| match &active.label {
             Some(label) => names.has(label),
             None => active
@@ -282,6 +286,11 @@ impl Play<'_, '_, '_> {
             }
         }
         Ok(taken)
+    }
+
+    /// Keeps the starts that are under way from being timed.
+    pub(super) fn forget_restart_times(&mut self) {
+        (self.restarting.iter_mut()).for_each(|restart| restart.since = None);
     }
 
     pub(super) async fn heal_one(&mut self, Active { injection, .. }: Active) -> Result<()> {
@@ -335,7 +344,7 @@ impl Play<'_, '_, '_> {
         let waits_for_cluster = |active: &mut Active| {
             matches!(
                 active.injection.fault.kind,
-                Kind::Transfer | Kind::Members | Kind::Wipe
+                Kind::Transfer | Kind::Members | Kind::Wipe | Kind::Maintenance
             )
         };
         let last = Vec::from_iter(active.extract_if(.., waits_for_cluster));

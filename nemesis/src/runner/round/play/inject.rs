@@ -4,7 +4,7 @@ use super::super::chain::{Chain, Chained};
 use super::super::window::{Window, roles};
 use super::{Acted, Halt, Play, Played};
 use crate::ScheduledFault;
-use crate::catch_up::highest_index;
+use crate::cluster::catch_up::highest_index;
 use crate::explore::{Action, Phase};
 use crate::lag::Witness;
 use crate::runner::injection::Injection;
@@ -22,6 +22,9 @@ const SHORT_OBSERVATION: Duration = Duration::from_millis(200);
 
 impl Play<'_, '_, '_> {
     pub(super) async fn inject(&mut self, step: &mut Inject) -> Played {
+        if step.holds() {
+            return self.hold(step).await;
+        }
         let round = self.round;
         let mut nodes = self.servers(&step.on).await?;
         let mut healed = self.take_active(&step.healing).await?;
@@ -143,7 +146,7 @@ impl Play<'_, '_, '_> {
     }
 
     /// Keeps what a chain has left behind, and records whether it missed a point that was filled in.
-    fn conclude(&mut self, chained: Chained, wanted: &[PlannedHit]) {
+    pub(super) fn conclude(&mut self, chained: Chained, wanted: &[PlannedHit]) {
         self.needs_verification = true;
         self.is_view_current = false;
         // A store need not have the operation that a point with any path stands for.
@@ -152,10 +155,10 @@ impl Play<'_, '_, '_> {
             let why = format!("no server reached `{}`", missed.at);
             self.round.episode.lock().abandoned.get_or_insert(why);
         }
-        if chained.left_down.is_some() {
+        if chained.in_force.is_some() {
             self.needs_scenario();
         }
-        self.keep_in_force(chained.left_down);
+        self.keep_in_force(chained.in_force);
     }
 
     fn keep_in_force(&mut self, injection: Option<Injection>) {
@@ -165,7 +168,7 @@ impl Play<'_, '_, '_> {
     }
 
     /// Learns the points of the steady phase, if the search or this round does not know them yet.
-    async fn observe_steady(&mut self, nodes: &[NodeId]) -> Played {
+    pub(super) async fn observe_steady(&mut self, nodes: &[NodeId]) -> Played {
         let time = {
             let sites = &self.round.explorer.state().sites;
             let reachable = &self.round.explorer.round().reachable;
@@ -187,7 +190,7 @@ impl Play<'_, '_, '_> {
         Ok(())
     }
 
-    async fn window(&self, step: &Inject, nodes: &[NodeId]) -> Window {
+    pub(super) async fn window(&self, step: &Inject, nodes: &[NodeId]) -> Window {
         let (with_roles, node) = (roles(&self.view, nodes), nodes[0].clone());
         let goal = highest_index(&self.view);
         match step.phase {
@@ -205,12 +208,11 @@ impl Play<'_, '_, '_> {
     }
 
     /// Returns the actions that the search may choose from.
-    fn actions(&self, step: &Inject, is_degraded: bool) -> Vec<Action> {
+    pub(super) fn actions(&self, step: &Inject, is_degraded: bool) -> Vec<Action> {
         let mut actions = self.round.actions.clone();
         actions.retain(|action| {
             let hits_others = *action == Action::PowerLossAll || action.hits_transfer();
-            let is_listed = step.actions.is_empty() || step.actions.contains(&action.base());
-            action.is_on_witness() == step.witness && is_listed && !(is_degraded && hits_others)
+            step.allows(*action) && !(is_degraded && hits_others)
         });
         actions
     }

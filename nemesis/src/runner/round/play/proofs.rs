@@ -4,13 +4,13 @@
 //! without a proof is simply not counted.
 
 use super::{Play, Played, listed};
+use crate::cluster::snapshots::SnapshotCounter;
 use crate::explore::Situation;
 use crate::links::Link;
 use crate::runner::injection::Injection;
 use crate::scenario::RequestKind;
 use crate::scenario::format::counted;
 use crate::scenario::step::{self, Names, Proof};
-use crate::snapshots::SnapshotCounter;
 use crate::{Context, View};
 use std::cmp::Ordering;
 use std::collections::BTreeMap;

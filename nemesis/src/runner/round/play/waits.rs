@@ -2,7 +2,7 @@
 
 use super::{Halt, POLL_INTERVAL, Play, Played, listed};
 use crate::Kind;
-use crate::catch_up::highest_index;
+use crate::cluster::catch_up::highest_index;
 use crate::explore::pace::MAX_ABSENCE;
 use crate::lag::FillerAmount;
 use crate::lag::compaction::have_discarded;
@@ -199,6 +199,7 @@ impl Play<'_, '_, '_> {
             target: servers.clone(),
             peers: None,
             label: None,
+            task: None,
         };
         self.fault(&mut kill).await?;
         self.heal(servers).await?;

@@ -5,8 +5,8 @@
 //! all match, so a process that has reused the pid is never affected. The pids of a run inside a namespace are
 //! translated from outside.
 
+use crate::cleanup::proc::{self, ProcessScope};
 use crate::journal::{FAULTS_FILE, Origin, PROCESSES_FILE};
-use crate::proc::{self, ProcessScope};
 use crate::{Error, Result};
 use checker::history::faults::{FaultRecord, Step};
 use serde::Serialize;
@@ -180,5 +180,4 @@ impl fmt::Display for HealReport {
 }
 
 #[cfg(test)]
-#[path = "heal_tests.rs"]
 mod tests;

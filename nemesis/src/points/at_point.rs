@@ -1,12 +1,11 @@
 //! Faults that are injected at a file operation: `when: {file: ...}` in a schedule.
 //!
-//! The runner arms the point with a [`trap::Trap`] and waits until a disk freezes there. The fault is then injected as
+//! The runner arms the point with a [`Trap`](super::Trap) and waits until a disk freezes there. The fault is then injected as
 //! usual, and the runner resumes the disk. Proof: the usual proof for the fault's kind, the point, and the last file
 //! operations.
 
-pub(crate) mod trap;
-
-use crate::disks::{self, DiskNemesis};
+use super::{PointSource, source};
+use crate::faults::disks::{self, DiskNemesis};
 use crate::{
     Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, ScheduledFault,
     Stream, Target, View, When, disk_slow,
@@ -107,7 +106,11 @@ impl AtPoint {
         } else {
             (fault.kind.definition().create)(fault)
         };
-        Some(Box::new(Self { fault, action }))
+        Some(Self::wrap(fault, action))
+    }
+
+    pub(super) fn wrap(fault: Box<dyn Nemesis>, action: PointAction) -> Box<dyn Nemesis> {
+        Box::new(Self { fault, action })
     }
 }
 
@@ -132,9 +135,7 @@ impl Nemesis for AtPoint {
     async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
         let not_frozen = || Error::NoEffect("no disk is frozen at the crash point".into());
         let node = target.reached_by().ok_or_else(not_frozen)?;
-        let freeze =
-            disks::run_blocking(&disks::for_node(ctx, &node)?, |disk| disk.frozen()).await??;
-        let freeze = freeze.ok_or_else(not_frozen)?;
+        let freeze = source(ctx, &node)?.hit().await?.ok_or_else(not_frozen)?;
         let mut unsynced = Vec::new();
         if self.kind() == Kind::PowerLoss {
             tokio::time::sleep(STALL_BEFORE_POWER_LOSS).await;
@@ -142,7 +143,7 @@ impl Nemesis for AtPoint {
         }
         if self.action == PointAction::Crash {
             for node in &target.nodes {
-                disks::act(ctx, node, PointAction::Crash).await?;
+                source(ctx, node)?.act(PointAction::Crash).await?;
             }
         }
         let mut effect = self.fault.inject(ctx, target).await?;

@@ -1,7 +1,7 @@
 //! The conditions that a fault can wait for, which are evaluated on the servers' statuses and logs.
 
-use crate::scheduled::outside;
-use crate::snapshots::installed;
+use crate::cluster::snapshots::installed;
+use crate::planning::scheduled::outside;
 use crate::{Context, View};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
 //! Replaces a cluster by one that is restored from a backup.
 
-use crate::servers::await_response;
-use crate::{Context, disks, kill};
+use crate::cluster::servers::await_response;
+use crate::{Context, faults::disks, kill};
 use futures::future::{join_all, try_join_all};
 use std::time::Duration;
 use systems::backups::{Backup, RestoreError};

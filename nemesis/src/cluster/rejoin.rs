@@ -2,9 +2,9 @@
 //!
 //! Another fault may interrupt a rejoin, so each completed step is recorded, and the next attempt continues from there.
 
-use crate::catch_up::{self, Goal, unless_exited};
-use crate::snapshots::SnapshotCounter;
-use crate::{Context, Effect, Error, Result, View, disks, kill, proof_from};
+use crate::cluster::catch_up::{self, Goal, unless_exited};
+use crate::cluster::snapshots::SnapshotCounter;
+use crate::{Context, Effect, Error, Result, View, faults::disks, kill, proof_from};
 use parking_lot::Mutex;
 use serde_json::{Map, Value, json};
 use std::time::Duration;

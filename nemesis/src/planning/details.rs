@@ -1,6 +1,6 @@
 //! The fault parameters that only a schedule can set: the condition that triggers a fault, and its intensity.
 
-use crate::scheduled::written::WrittenDetails;
+use crate::planning::scheduled::written::WrittenDetails;
 use crate::{Target, When};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

@@ -5,7 +5,7 @@
 //! namespace, the pid and the start time. After a crash, these files show what may still exist, and cannot be confused
 //! with unrelated processes.
 
-use crate::proc::{self, ProcessScope};
+use crate::cleanup::proc::{self, ProcessScope};
 use crate::{Error, Result};
 use checker::history::faults::FaultRecord;
 use parking_lot::Mutex;

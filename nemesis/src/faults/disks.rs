@@ -7,9 +7,9 @@
 pub(crate) mod holds;
 pub(crate) mod usage;
 
+use crate::cluster::servers::{Servers, await_response};
 use crate::definition::{Definition, Frequency, Lifetime, Need, Targets};
 use crate::kill::restart;
-use crate::servers::{Servers, await_response};
 use crate::{Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultTraits;
@@ -169,11 +169,6 @@ pub(crate) async fn check_empty(ctx: &Context, id: &NodeId) -> Result<()> {
         0 => Ok(()),
         left => Err(Error::NoEffect(format!("{id} still has {left} bytes"))),
     }
-}
-
-/// Disarms the crash points of a node's disk, and applies the action if it is frozen.
-pub(crate) async fn act(ctx: &Context, node: &NodeId, action: PointAction) -> Result<()> {
-    Ok(run_blocking(&for_node(ctx, node)?, move |disk| disk.act(action)).await??)
 }
 
 /// Fails or delays the operation at which a disk is frozen, and describes what happened.

@@ -1,5 +1,5 @@
 //! Tests of the cleanup after a harness that was killed.
-#[path = "../../harness/tests/tools/mod.rs"]
+#[path = "../../../../harness/tests/tools/mod.rs"]
 mod tools;
 
 use super::*;

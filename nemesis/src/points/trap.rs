@@ -1,15 +1,14 @@
-//! Arms crash points on several disks, and finds the one that freezes first.
+//! Arms points on several nodes, and finds the one whose server is stopped first.
 
-use super::REACHED_BY;
-use crate::servers::{STATE_TIMEOUT, Servers};
-use crate::{Context, FaultTarget, Result, disks};
+use super::{PointSource, REACHED_BY, Selection, source};
+use crate::cluster::servers::{STATE_TIMEOUT, Servers};
+use crate::{Context, FaultTarget, Result};
 use futures::future::try_join_all;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 use testbed::NodeId;
-use testbed::disk::{Disk, Point, PointAction};
+use testbed::disk::{Point, PointAction};
 
 /// The wait for a freeze begins with the first interval, and lengthens it up to the second. A frozen disk stays frozen.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
@@ -40,7 +39,8 @@ impl<'c> Trap<'c> {
         let mut result = Ok(());
         for node in self.armed.extract_if(.., |node| !nodes.contains(node)) {
             // One unreachable disk must not leave the others frozen.
-            result = result.and(disks::act(self.ctx, &node, PointAction::Resume).await);
+            let resumed = async { source(self.ctx, &node)?.act(PointAction::Resume).await };
+            result = result.and(resumed.await);
         }
         result
     }
@@ -58,31 +58,25 @@ impl<'c> Trap<'c> {
 
     /// Arms these points on one more node.
     pub async fn arm(&mut self, node: &NodeId, points: Vec<Point>) -> Result<()> {
-        let disk = self.add(node).await?;
-        Ok(disks::run_blocking(&disk, move |disk| disk.arm(&points)).await??)
+        self.add(node, Selection::Only(points)).await
     }
 
     /// Arms all points but these on one more node.
     pub async fn arm_all_except(&mut self, node: &NodeId, points: Vec<Point>) -> Result<()> {
-        let disk = self.add(node).await?;
-        Ok(disks::run_blocking(&disk, move |disk| disk.arm_all_except(&points)).await??)
+        self.add(node, Selection::AllExcept(points)).await
     }
 
     /// Delays the operation at which an armed node is frozen, and arms another point meanwhile.
     pub async fn delay(&self, node: &NodeId, delay: Duration, next: &Point) -> Result<()> {
-        disks::act(self.ctx, node, PointAction::Delay(delay)).await?;
-        let (disk, points) = (disks::for_node(self.ctx, node)?, [next.clone()]);
-        Ok(disks::run_blocking(&disk, move |disk| disk.arm(&points)).await??)
+        let points = source(self.ctx, node)?;
+        points.act(PointAction::Delay(delay)).await?;
+        points.arm(Selection::Only(vec![next.clone()]), 0).await
     }
 
-    /// Records that a node is about to be armed, and returns its disk.
-    async fn add(&mut self, node: &NodeId) -> Result<Arc<dyn Disk>> {
-        let (disk, skips) = (disks::for_node(self.ctx, node)?, self.skips);
+    async fn add(&mut self, node: &NodeId, selection: Selection) -> Result<()> {
+        let points = source(self.ctx, node)?;
         self.armed.push(node.clone());
-        if skips > 0 {
-            disks::run_blocking(&disk, move |disk| disk.skip(skips)).await??;
-        }
-        Ok(disk)
+        points.arm(selection, self.skips).await
     }
 
     /// Prepares the injection of a fault for which `reached_by` is frozen at the point, and records that node in `target`.
@@ -107,9 +101,7 @@ impl<'c> Trap<'c> {
     /// Returns the node that has been frozen longest, if any is.
     pub async fn first_frozen(&self) -> Result<Option<NodeId>> {
         let queries = self.armed.iter().map(|node| async move {
-            let freeze =
-                disks::run_blocking(&disks::for_node(self.ctx, node)?, |disk| disk.frozen())
-                    .await??;
+            let freeze = source(self.ctx, node)?.hit().await?;
             Ok::<_, crate::Error>(freeze.map(|freeze| (freeze.elapsed, node)))
         });
         let frozen = try_join_all(queries).await?.into_iter().flatten();
@@ -132,8 +124,7 @@ impl<'c> Trap<'c> {
     pub async fn explain_miss(&self, point: &Point, within: Duration) -> Result<String> {
         let mut passed_points: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for node in self.ctx.node_ids() {
-            let disk = disks::for_node(self.ctx, &node)?;
-            for (point, count) in disks::run_blocking(&disk, |disk| disk.points()).await?? {
+            for (point, count) in source(self.ctx, &node)?.totals().await? {
                 let counts = passed_points.entry(point.to_string()).or_default();
                 counts.push(format!("{node}: {count}"));
             }

@@ -4,7 +4,7 @@
 //! loop is journaled once instead of once per exit. The [`runner`](crate::runner) polls the supervisor while it
 //! executes a plan. After that, the code that waits for the cluster must poll it.
 
-use crate::servers::STATUS_TIMEOUT;
+use crate::cluster::servers::STATUS_TIMEOUT;
 use crate::{Context, FaultJournal, Result, UnexpectedExit, kill};
 use checker::history::faults::FaultRecord;
 use futures::future::join_all;

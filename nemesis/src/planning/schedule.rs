@@ -196,5 +196,4 @@ fn spread_count(kind: Kind, every_ms: u64, available_ms: u64, is_only_kind: bool
 }
 
 #[cfg(test)]
-#[path = "schedule_tests.rs"]
 mod tests;

@@ -2,7 +2,7 @@
 //!
 //! Stores report their progress in different ways, or not at all. The best available [`Goal`] is used.
 
-use crate::servers::STATUS_TIMEOUT;
+use crate::cluster::servers::STATUS_TIMEOUT;
 use crate::{Context, Error, Result, View};
 use checker::store::BLOCK;
 use checker::{Key, Op, Outcome, Ret, Value};

@@ -1,0 +1,52 @@
+//! Keeps the operation at a point waiting until the fault is healed. The server's other threads go on.
+//!
+//! It is recorded as a `disk-slow`, since a disk may take any time for one operation. That fault excuses no exit and no panic.
+//! Proof: the server was stopped at the point.
+
+use super::{AtPoint, PointSource, source};
+use crate::{Context, Effect, FaultTarget, Kind, Nemesis, Result, proof_from};
+use async_trait::async_trait;
+use serde_json::json;
+use std::time::Duration;
+use testbed::NodeId;
+use testbed::disk::PointAction;
+
+/// The operation continues after this time even if the controller has gone.
+const MAX_HOLD: Duration = Duration::from_secs(3_600);
+
+#[derive(Default)]
+pub(crate) struct HeldOperation {
+    node: Option<NodeId>,
+}
+
+impl HeldOperation {
+    /// The variant in its records.
+    pub const VARIANT: &str = "one-operation";
+
+    pub fn create() -> Box<dyn Nemesis> {
+        AtPoint::wrap(Box::new(Self::default()), PointAction::Delay(MAX_HOLD))
+    }
+}
+
+#[async_trait]
+impl Nemesis for HeldOperation {
+    fn kind(&self) -> Kind {
+        Kind::DiskSlow
+    }
+
+    async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
+        let node = self.node.insert(target.nodes[0].clone());
+        source(ctx, node)?.act(PointAction::Delay(MAX_HOLD)).await?;
+        let proof = proof_from([(node.as_str(), json!("the operation is held"))]);
+        Ok(Effect::now(ctx, proof))
+    }
+
+    /// Whether the server then recovers is up to the check `recovery`. Another fault may have killed it meanwhile.
+    async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
+        if let Some(node) = &self.node {
+            source(ctx, node)?.act(PointAction::Release).await?;
+        }
+        self.node = None;
+        Ok(Effect::nothing(ctx))
+    }
+}
