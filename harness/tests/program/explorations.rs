@@ -231,8 +231,8 @@ fn a_finding_is_packed_as_evidence_and_fails_its_suite_run() {
     assert_has(
         &read(&finding.join("README.md")),
         &[
-            "point: ",
-            "Last operations",
+            "cause: unknown",
+            "Steps",
             "test run/finding.yaml --system run/system/",
         ],
     );

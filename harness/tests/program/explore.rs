@@ -255,7 +255,7 @@ fn a_store_that_syncs_too_late_survives_an_exploration_without_power_losses() {
     let actions = sites.flat_map(|site| site["actions"].as_object().unwrap().keys());
     assert_eq!(
         Vec::from_iter(BTreeSet::from_iter(actions)),
-        ["delay", "kill"]
+        ["delay", "hold", "kill"]
     );
 }
 

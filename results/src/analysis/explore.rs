@@ -325,7 +325,7 @@ impl Summary {
         let exploration = &self.exploration;
         if !exploration.only.is_empty() {
             let mut scenarios = self.scenarios.iter();
-            let needed = scenarios.find_map(|scenario| Self::missing_evidence(scenario))?;
+            let needed = scenarios.find_map(Self::missing_evidence)?;
             return Some(format!("a valid verdict needs {needed}"));
         }
         // An earlier search may have tried every action, but not on this build.
