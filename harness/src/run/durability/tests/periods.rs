@@ -148,10 +148,16 @@ fn simulate(workloads: &str, seed: u64, loses_writes: bool) -> (History, ServerR
     let (mut store, mut history, mut records) = (Store::default(), History::default(), cluster());
     let mut on_disk = None;
     for phase in 0..10 {
+        // Nothing excuses the loss of a bank's accounts, so the first phase must be long enough to open them.
+        let duration_ms = if phase == 0 {
+            300
+        } else {
+            random.random_range(20..120)
+        };
         let simulation = Simulation {
             seed: 100 * seed + phase,
             mood: FailureModel::Imperfect { fail: 2, info: 1 },
-            end: random.random_range(20..120) * SECOND / 1_000,
+            end: duration_ms * SECOND / 1_000,
             ..Simulation::default()
         };
         simulation.resume(&mut store, &mut history, generator.as_mut());
