@@ -291,6 +291,7 @@ impl SuiteRunner<'_> {
         Ok(batch.into())
     }
 
+    /// Executes a run. Also returns whether its result stands if other runs have shared the machine.
     async fn execute(
         &self,
         session: &Session,
