@@ -8,12 +8,12 @@ steps:
         - fault: {kind: partition, target: old-leader, as: cut}
         - wait: {campaign: {by: voters}}
         - heal: cut
-        - wait: 300ms
+        - wait: {ms: 300}
       - - load: resume
-        - wait: 1.5s # This is the longest time between two snapshots.
+        - wait: {ms: 1500} # Another snapshot is written.
   # The next snapshot may repair the disk, and a crash hides damage in memory, so both orders are tried.
   - choose:
-      - [{heal: victim}, {wait: 100ms}]
+      - [{heal: victim}, {wait: {ms: 100}}]
       - [{heal: victim}, verify]
       - []
   - fault: {kind: power-loss, target: victim}

@@ -2,7 +2,9 @@
 //!
 //! Each module below holds the aliases of the module that it is named after, which re-exports them. `methods` has the
 //! former names of methods. `fault`, `plan` and `runner` have the released structs, and convert them to their successors.
+//! `explore` has the methods of the search that were replaced.
 
+mod explore;
 mod fault;
 pub(crate) mod plan;
 pub(crate) mod runner;

@@ -17,6 +17,7 @@
 //! | `scenario` | reads, checks and varies scenarios |
 //! | `explore` | decides what a search tries next |
 //! | `cleanup` | the journals, and the cleanup after a harness that was killed |
+//! | `simulation` | runs whole searches on the fake cluster of `fakes`, in tests |
 
 mod cleanup;
 mod cluster;
@@ -24,6 +25,8 @@ mod cluster;
 mod compat;
 pub mod explore;
 mod faults;
+#[doc(hidden)]
+pub mod internal;
 mod names;
 mod planning;
 mod points;
@@ -33,6 +36,8 @@ pub mod stream;
 
 #[cfg(test)]
 mod fakes;
+#[cfg(test)]
+mod simulation;
 
 pub use capability::{
     Capabilities, available, check, check_at, check_faults, need_archive, need_archive_disk,

@@ -35,7 +35,7 @@ pub(crate) mod recovery;
 mod replicas;
 mod server_checks;
 mod server_load;
-mod server_logs;
+pub(crate) mod server_logs;
 pub mod servers;
 pub mod session;
 mod suspect;

@@ -37,8 +37,9 @@ settings:
       - commit-without-majority
 
 server:
-  # -I and -S skip the site packages, which shortens the start.
-  start: [python3, -I, -S, raft_mistakes.py, "{addr:8080}", "{data}", "{peers}", "{set.snapshot.entries}", "{set.mistake}"]
+  # -I and -S skip the site packages, which shortens the start. -X only names an import, so that evidence packs have it.
+  start: [python3, -I, -S, -X, imports=../../../systems/examples/toykv/toykv.py, raft_mistakes.py,
+          "{addr:8080}", "{data}", "{peers}", "{set.snapshot.entries}", "{set.mistake}"]
   lists:
     peers: {of: others, each: "{peer:8080}"}
   ready: {post: /kv, body: {op: read, key: ready}}

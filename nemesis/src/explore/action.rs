@@ -1,4 +1,4 @@
-//! The actions that can be injected at a site, and the scheduled fault that implements each.
+//! The table of the actions that can be injected at a site. A new action is a variant of [`Action`] and a row of the table.
 
 use super::{Phase, Site};
 use crate::hold::Packets;
@@ -6,16 +6,11 @@ use crate::links::Shape;
 use crate::names::named;
 use crate::power_loss::Survivors;
 use crate::{Kind, ScheduledFault, Stream, Target, Variant};
+use testbed::disk::Point;
 
-/// Most crashed servers are restarted at once, before their peers have noticed. Some stay down for an election.
-const DOWNTIMES_MS: [u64; 8] = [0, 0, 0, 0, 0, 0, 0, 600];
-/// Time for a server to react to an I/O error. It is usually short, because the next snapshot may repair the damage.
-const ERRORS_MS: [u64; 3] = [50, 50, 300];
-/// Time for a server that carries on to write more behind what has failed, or to back off for a second and then clean up.
-const SURVIVED_ERRORS_MS: [u64; 3] = [200, 600, 1_500];
-const DELAYS_MS: [u64; 4] = [100, 300, 700, 1_500];
-const CUTS_MS: [u64; 3] = [300, 1_000, 2_500];
-const HOLD_MS: u64 = 1_500;
+/// The durations of the faults that crash no server. A crashed one is restarted at once. After a short fault, no snapshot
+/// has repaired the damage yet. During a long one, a server can time out, or back off and then clean up.
+const DURATIONS_MS: [u64; 3] = [50, 300, 1_500];
 
 named! {
     /// What is injected at a site.
@@ -56,62 +51,86 @@ const WITNESS_ACTIONS: [(Action, Action); 4] = [
     (Action::IoError, Action::WitnessIoError),
 ];
 
+/// What the fault of an action hits.
+#[derive(Clone, Copy, PartialEq)]
+enum Victim {
+    /// The server that is at the site.
+    Server,
+    All,
+    /// The leader that it catches up from.
+    Sender,
+    /// Its links, in this way.
+    Links(Variant),
+}
+
+struct Row {
+    kind: Kind,
+    victim: Victim,
+    applies_at: fn(&Site) -> bool,
+    /// The operations at which it is tried first. A rename publishes a file and an unlink discards one, so a kill after them
+    /// is the most likely to leave inconsistent files. A power loss has the most to take before a sync.
+    promising: &'static [&'static str],
+}
+
 impl Action {
+    #[rustfmt::skip]
+    fn row(self) -> Row {
+        use Victim::{All, Links, Sender, Server};
+        let row = |kind, victim, applies_at, promising| Row { kind, victim, applies_at, promising };
+        let before = |site: &Site| site.point.is_before();
+        let catch_up = |site: &Site| site.phase == Phase::CatchUp;
+        let unsynced = |site: &Site| is_one_of(&site.point, &["after write", "before sync"]);
+        let holdable = |site: &Site| site.point.is_before() && matches!(site.phase, Phase::Steady | Phase::CatchUp | Phase::Recovery);
+        match self {
+            Self::Kill | Self::WitnessKill => row(Kind::Kill, Server, |_| true, &["after rename", "after unlink", "after truncate"]),
+            Self::PowerLoss | Self::WitnessPowerLoss => row(Kind::PowerLoss, Server, |_| true, &["before sync", "before sync-dir"]),
+            Self::TornWrite | Self::WitnessTornWrite => row(Kind::PowerLoss, Server, unsynced, &["before sync"]),
+            Self::IoError | Self::WitnessIoError => row(Kind::DiskError, Server, before, &["before sync"]),
+            Self::PowerLossAll => row(Kind::PowerLoss, All, |site| site.phase != Phase::Election, &["before sync"]),
+            Self::NoSpace => row(Kind::DiskFull, Server, before, &["before write"]),
+            Self::Delay => row(Kind::DiskSlow, Server, before, &[]),
+            Self::KillSender => row(Kind::Kill, Sender, catch_up, &["after write"]),
+            Self::CutLink => row(Kind::Partition, Links(Shape::One.into()), catch_up, &[]),
+            Self::HoldLink => row(Kind::Hold, Links(Packets::Incoming.into()), catch_up, &[]),
+            Self::KillAll => row(Kind::Kill, All, |_| false, &[]),
+            Self::Hold => row(Kind::DiskSlow, Server, holdable, &["before rename", "before sync"]),
+        }
+    }
+
     /// Returns whether the action applies at this site.
     pub fn applies_at(self, site: &Site) -> bool {
-        let point = &site.point;
         let is_in_phase = match site.phase {
             Phase::Start => false,
             Phase::Maintenance | Phase::Join | Phase::Election => !self.is_on_witness(),
             Phase::Truncation => self.is_on_witness(),
             Phase::Steady | Phase::CatchUp | Phase::Recovery => true,
         };
-        is_in_phase
-            && match self.base() {
-                Self::TornWrite => {
-                    point.operation() == if point.is_before() { "sync" } else { "write" }
-                }
-                Self::IoError | Self::NoSpace | Self::Delay => point.is_before(),
-                Self::KillSender | Self::CutLink | Self::HoldLink => site.phase == Phase::CatchUp,
-                Self::PowerLossAll => site.phase != Phase::Election,
-                Self::KillAll => false,
-                Self::Hold => {
-                    point.is_before()
-                        && matches!(site.phase, Phase::Steady | Phase::CatchUp | Phase::Recovery)
-                }
-                _ => true,
-            }
+        is_in_phase && (self.row().applies_at)(site)
+    }
+
+    /// Returns its rank at a point, from 0 to 3. The promising operations come first, and kills before the other actions.
+    pub(crate) fn rank(self, point: &Point) -> u32 {
+        2 * u32::from(!is_one_of(point, self.row().promising))
+            + u32::from(self.base() != Self::Kill)
     }
 
     /// Returns the kind of fault that injects it.
     pub fn kind(self) -> Kind {
-        match self {
-            Self::Kill | Self::KillSender | Self::KillAll | Self::WitnessKill => Kind::Kill,
-            Self::PowerLoss
-            | Self::PowerLossAll
-            | Self::TornWrite
-            | Self::WitnessPowerLoss
-            | Self::WitnessTornWrite => Kind::PowerLoss,
-            Self::IoError | Self::WitnessIoError => Kind::DiskError,
-            Self::NoSpace => Kind::DiskFull,
-            Self::Delay | Self::Hold => Kind::DiskSlow,
-            Self::CutLink => Kind::Partition,
-            Self::HoldLink => Kind::Hold,
-        }
+        self.row().kind
     }
 
     /// Returns the minimum size of a cluster in which it differs from the other actions.
     pub fn min_nodes(self) -> usize {
-        match self {
-            Self::PowerLossAll | Self::KillAll => 2,
-            _ if self.hits_transfer() || self.is_on_witness() => 3,
-            _ => 1,
+        match self.row().victim {
+            Victim::Server if !self.is_on_witness() => 1,
+            Victim::All => 2,
+            _ => 3,
         }
     }
 
     /// Returns whether the action kills the server that is at the site.
     pub fn is_crash(self) -> bool {
-        matches!(self.base(), Self::Kill | Self::KillAll) || self.kind() == Kind::PowerLoss
+        matches!(self.kind(), Kind::Kill | Kind::PowerLoss) && !self.hits_transfer()
     }
 
     /// Returns the same action without a hand-over.
@@ -139,25 +158,16 @@ impl Action {
     }
 
     pub(crate) fn hits_transfer(self) -> bool {
-        matches!(self, Self::KillSender | Self::CutLink | Self::HoldLink)
+        matches!(self.row().victim, Victim::Sender | Victim::Links(_))
     }
 
-    /// Draws a fault that injects it. The caller adds the crash point. `carries_on` means that servers keep running after an
-    /// error at that point.
-    pub(crate) fn draw_fault(self, carries_on: bool, stream: &mut Stream) -> ScheduledFault {
-        let durations: &[u64] = match self {
-            _ if self.is_error() && carries_on => &SURVIVED_ERRORS_MS,
-            _ if self.is_error() => &ERRORS_MS,
-            _ if self.is_on_witness() => &[0],
-            Self::Delay => &DELAYS_MS,
-            Self::CutLink => &CUTS_MS,
-            Self::HoldLink => &[HOLD_MS],
-            _ => &DOWNTIMES_MS,
-        };
-        let duration_ms = stream.pick(durations).copied().unwrap_or_default();
+    /// Draws a fault that injects it. The caller adds the crash point.
+    pub(crate) fn draw_fault(self, stream: &mut Stream) -> ScheduledFault {
+        let lasts = !matches!(self.kind(), Kind::Kill | Kind::PowerLoss) && self != Self::Hold;
+        let duration_ms = stream.pick(&DURATIONS_MS).filter(|_| lasts);
         let survivors = stream.pick(&Survivors::ALL).map(|way| (*way).into());
         self.fault(
-            duration_ms,
+            duration_ms.copied().unwrap_or(0),
             survivors.filter(|_| self.base() == Self::TornWrite),
         )
     }
@@ -166,20 +176,26 @@ impl Action {
     pub(crate) fn fault(self, duration_ms: u64, variant: Option<Variant>) -> ScheduledFault {
         let mut fault = ScheduledFault::new(self.kind(), Target::Matched, duration_ms);
         fault.variant = variant;
+        match self.row().victim {
+            Victim::Server => {}
+            Victim::All => fault.target = Target::All,
+            Victim::Sender => fault.target = Target::Leader,
+            Victim::Links(variant) => fault.variant = Some(variant),
+        }
         match self.base() {
-            Self::PowerLossAll | Self::KillAll => fault.target = Target::All,
-            Self::KillSender => fault.target = Target::Leader,
             Self::TornWrite => fault.variant = variant.or(Some(Survivors::Torn.into())),
             Self::Delay => fault.details.delay_ms = Some(duration_ms),
-            Self::CutLink => fault.variant = Some(Shape::One.into()),
-            Self::HoldLink => {
-                fault.variant = Some(Packets::Incoming.into());
-                fault.details.peers = Some(Target::Leader);
-            }
+            Self::HoldLink => fault.details.peers = Some(Target::Leader),
             _ => {}
         }
         fault
     }
+}
+
+/// Returns whether a point is at one of these sides of operations, such as `after rename`.
+fn is_one_of(point: &Point, operations: &[&str]) -> bool {
+    let side = if point.is_before() { "before" } else { "after" };
+    (operations.iter()).any(|each| each.split_once(' ') == Some((side, point.operation())))
 }
 
 #[cfg(test)]
@@ -192,7 +208,7 @@ mod tests {
     fn the_fault_of_every_action_can_be_scheduled() {
         let mut stream = Stream::derive(1, "actions");
         for action in Action::ALL {
-            let mut fault = action.draw_fault(false, &mut stream);
+            let mut fault = action.draw_fault(&mut stream);
             let point = "before sync log".parse().unwrap();
             fault.wait_for(&point, &Target::Follower, Duration::from_secs(1));
             let mut plan = FaultPlan::from_faults(1, 3, Duration::from_secs(9), &[fault]);

@@ -6,21 +6,16 @@
 //! Power losses at crash points and those of a scenario's own steps are counted apart. A store may fail whenever a write is torn,
 //! and yet survive the power losses of an idle server that a scenario needs.
 
+use super::Explorer;
+use super::heuristics::{Heuristic, TURNS};
 use crate::{Kind, ScheduledFault};
-
-/// Groups of faults that tend to expose the same bugs. Kills are not listed, because every site must get one.
-const GROUPS: [&[Kind]; 2] = [&[Kind::PowerLoss], &[Kind::DiskError, Kind::DiskFull]];
-/// A group counts as masking other bugs once at least this many of its episodes have failed, and at least one in
-/// `MAX_EPISODES_PER_FAILURE`.
-const MIN_FAILURES: u32 = 2;
-const MAX_EPISODES_PER_FAILURE: u32 = 4;
-/// A masking group is enabled once in this many rounds.
-const PERIOD: u32 = 4;
+use itertools::Itertools;
+use std::collections::BTreeMap;
 
 #[derive(Default)]
 pub(crate) struct Masking {
-    at_points: Tallies,
-    in_steps: Tallies,
+    /// By the kind of fault, and by whether it was injected at a point.
+    tallies: BTreeMap<(Kind, bool), Tally>,
     /// The kinds that every round leaves out.
     pub excluded: Vec<Kind>,
 }
@@ -32,59 +27,44 @@ pub(crate) struct Omitted {
 }
 
 #[derive(Default)]
-struct Tallies([Tally; GROUPS.len()]);
-
-#[derive(Default)]
 struct Tally {
     episodes: u32,
     failures: u32,
-    /// Rounds that have begun while the group was masking.
+    /// Rounds that have begun while the kind was masking.
     rounds: u32,
 }
 
 impl Masking {
     /// Records an episode with these faults.
     pub fn record_episode(&mut self, faults: &[ScheduledFault], has_failed: bool) {
-        let kinds = |at_point: bool| {
-            let has_point = |fault: &&ScheduledFault| fault.trigger.file.is_some() == at_point;
-            Vec::from_iter(faults.iter().filter(has_point).map(|fault| fault.kind))
-        };
-        self.at_points.record(&kinds(true), has_failed);
-        self.in_steps.record(&kinds(false), has_failed);
+        let faults = (faults.iter()).filter(|fault| Explorer::EXCLUDABLE.contains(&fault.kind));
+        for key in faults
+            .map(|fault| (fault.kind, fault.trigger.file.is_some()))
+            .unique()
+        {
+            let tally = self.tallies.entry(key).or_default();
+            tally.episodes += 1;
+            tally.failures += u32::from(has_failed);
+        }
     }
 
+    /// A kind that has failed repeatedly, and in one episode out of `TURNS` or more, takes part in one round out of `TURNS`.
     pub fn begin_round(&mut self) -> Omitted {
+        let (mut at_points, mut in_steps) = (self.excluded.clone(), self.excluded.clone());
+        for ((kind, is_at_point), tally) in &mut self.tallies {
+            let is_masking = tally.failures > 1 && tally.episodes <= tally.failures * TURNS;
+            tally.rounds += u32::from(is_masking && Heuristic::Masking.is_on());
+            let omitted = if *is_at_point {
+                &mut at_points
+            } else {
+                &mut in_steps
+            };
+            omitted.extend((is_masking && !tally.rounds.is_multiple_of(TURNS)).then_some(*kind));
+        }
         Omitted {
-            at_points: [self.excluded.clone(), self.at_points.begin_round()].concat(),
-            in_steps: [self.excluded.clone(), self.in_steps.begin_round()].concat(),
+            at_points,
+            in_steps,
         }
-    }
-}
-
-impl Tallies {
-    fn record(&mut self, kinds: &[Kind], has_failed: bool) {
-        for (group, tally) in GROUPS.iter().zip(&mut self.0) {
-            if kinds.iter().any(|kind| group.contains(kind)) {
-                tally.episodes += 1;
-                tally.failures += u32::from(has_failed);
-            }
-        }
-    }
-
-    /// Returns the kinds of fault that the next round leaves out.
-    fn begin_round(&mut self) -> Vec<Kind> {
-        let mut omitted = Vec::new();
-        for (group, tally) in GROUPS.iter().zip(&mut self.0) {
-            if tally.failures >= MIN_FAILURES
-                && tally.episodes <= tally.failures * MAX_EPISODES_PER_FAILURE
-            {
-                tally.rounds += 1;
-                if !tally.rounds.is_multiple_of(PERIOD) {
-                    omitted.extend(*group);
-                }
-            }
-        }
-        omitted
     }
 }
 
@@ -94,37 +74,38 @@ mod tests {
     use crate::Target;
     use std::time::Duration;
 
+    fn step(kind: Kind) -> ScheduledFault {
+        ScheduledFault::new(kind, Target::One, 0)
+    }
+
     #[test]
     fn faults_that_fail_nearly_everywhere_take_part_in_every_fourth_round() {
-        let mut tallies = Tallies::default();
-        tallies.record(&[Kind::Kill, Kind::PowerLoss], true);
-        assert_eq!(tallies.begin_round(), []);
-        tallies.record(&[Kind::DiskFull, Kind::PowerLoss], true);
-        let rounds = Vec::from_iter((0..5).map(|_| tallies.begin_round() == [Kind::PowerLoss]));
+        let mut masking = Masking::default();
+        masking.record_episode(&[Kind::Kill, Kind::PowerLoss].map(step), true);
+        assert_eq!(masking.begin_round().in_steps, []);
+        masking.record_episode(&[Kind::DiskFull, Kind::PowerLoss].map(step), true);
+        let rounds = [(); 5].map(|()| masking.begin_round().in_steps == [Kind::PowerLoss]);
         assert_eq!(rounds, [true, true, true, false, true]);
     }
 
     #[test]
     fn faults_that_seldom_fail_and_kills_are_never_left_out() {
-        let mut tallies = Tallies::default();
+        let mut masking = Masking::default();
         for episode in 0..50 {
-            tallies.record(&[Kind::DiskError], episode % 10 == 0);
-            tallies.record(&[Kind::Kill], true);
+            masking.record_episode(&[step(Kind::DiskError)], episode % 10 == 0);
+            masking.record_episode(&[step(Kind::Kill)], true);
         }
-        assert_eq!(tallies.begin_round(), []);
+        assert_eq!(masking.begin_round().in_steps, []);
     }
 
     #[test]
     fn failures_at_crash_points_leave_the_power_losses_of_steps_in_place() {
-        let (mut masking, step) = (
-            Masking::default(),
-            ScheduledFault::new(Kind::PowerLoss, Target::One, 0),
-        );
-        let (mut at_point, point) = (step.clone(), "before sync log".parse().unwrap());
+        let (mut masking, mut at_point) = (Masking::default(), step(Kind::PowerLoss));
+        let point = "before sync log".parse().unwrap();
         at_point.wait_for(&point, &Target::One, Duration::from_secs(1));
         for _ in 0..2 {
             masking.record_episode(std::slice::from_ref(&at_point), true);
-            masking.record_episode(std::slice::from_ref(&step), false);
+            masking.record_episode(&[step(Kind::PowerLoss)], false);
         }
         let omitted = masking.begin_round();
         assert_eq!(

@@ -8,18 +8,18 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | `action` | the actions, and the scheduled fault that stands for each |
+//! | `scheduler` | which scenario runs next |
 //! | `sites` | the known sites, how often each was tried, and which to arm |
-//! | `shares` | how the time is divided among the scenarios |
-//! | `coverage` | what the rounds do that only inject what is untried |
-//! | `pace` | how long the store takes to start, to elect a leader and to compact its log |
+//! | `action` | the table of the actions |
+//! | `pace` | how long the steps wait, by how long the store takes to start, to elect a leader and to compact its log |
 //! | `masking` | which faults fail so often that most rounds leave them out |
+//! | `heuristics` | the switches with which each heuristic is measured |
 
 mod action;
-mod coverage;
+pub(crate) mod heuristics;
 mod masking;
 pub(crate) mod pace;
-mod shares;
+pub(crate) mod scheduler;
 pub(crate) mod sites;
 
 pub use action::Action;
@@ -29,13 +29,13 @@ use crate::names::named;
 use crate::scenario::draw::SnapshotRate;
 use crate::scenario::{LoadControl, Scenario};
 use crate::{Kind, ScheduledFault};
-use coverage::Coverage;
 use masking::Masking;
 use pace::Pace;
 use parking_lot::{Mutex, MutexGuard};
+use scheduler::Scheduler;
 use serde::{Deserialize, Serialize};
-use shares::Shares;
-use sites::{Reachable, Sites};
+use sites::Sites;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -159,24 +159,22 @@ pub struct Explorer {
 
 pub(crate) struct State {
     pub sites: Sites,
-    pub shares: Shares,
-    pub coverage: Coverage,
+    pub scheduler: Scheduler,
     pub pace: Pace,
     /// Whether it only repeats one scenario, as a test does.
     pub is_repeating: bool,
     pub masking: Masking,
+    /// The maintenance tasks that have been performed, each with whether it has sites of its own.
+    pub tasks: BTreeMap<String, bool>,
     pub injections: u64,
-    /// Moving average of the time from the end of a fault until the servers are verified.
+    /// The time that the last verification took.
     pub recovery: Duration,
-    /// The actions that the last round's cluster supported.
-    pub actions: Vec<Action>,
 }
 
 /// What an explorer knows about its current round.
+#[derive(Default)]
 pub(crate) struct RoundState {
-    pub is_for_coverage: bool,
     pub snapshots: SnapshotRate,
-    pub reachable: Reachable,
     pub log: RoundLog,
     /// The step that it is taking.
     pub activity: String,
@@ -185,37 +183,22 @@ pub(crate) struct RoundState {
     pub is_ending: bool,
 }
 
-impl RoundState {
-    fn new() -> Mutex<Self> {
-        Mutex::new(Self {
-            is_for_coverage: false,
-            snapshots: SnapshotRate::Fixed,
-            reachable: Reachable::default(),
-            log: RoundLog::default(),
-            activity: String::new(),
-            is_proving_failure: false,
-            is_ending: false,
-        })
-    }
-}
-
 impl Explorer {
     /// Starts a search. `is_own` selects the sites that it tries first, so that several machines can share the work.
     pub fn new(is_own: impl Fn(&Site) -> bool + Send + 'static) -> Self {
         let state = Mutex::new(State {
             sites: Sites::new(Box::new(is_own)),
-            shares: Shares::new(Scenario::built_in().cloned()),
-            coverage: Coverage::default(),
+            scheduler: Scheduler::new(Scenario::built_in().cloned()),
             pace: Pace::default(),
             is_repeating: false,
             masking: Masking::default(),
+            tasks: BTreeMap::new(),
             injections: 0,
             recovery: Duration::ZERO,
-            actions: Vec::new(),
         });
         Self {
             state: Arc::new(state),
-            round: RoundState::new(),
+            round: Mutex::default(),
             load: Arc::default(),
             added_sync: None,
         }
@@ -225,7 +208,7 @@ impl Explorer {
     pub fn fork(&self) -> Self {
         Self {
             state: self.state.clone(),
-            round: RoundState::new(),
+            round: Mutex::default(),
             load: Arc::default(),
             added_sync: self.added_sync.clone(),
         }
@@ -266,45 +249,20 @@ impl Explorer {
     /// Returns the scenario of an explorer that was created by [`Self::repeating`].
     pub fn repeated_scenario(&self) -> Option<Scenario> {
         let state = self.state();
-        let scenario = state.shares.scenarios().next();
+        let scenario = state.scheduler.scenarios().next();
         scenario.filter(|_| state.is_repeating).cloned()
     }
 
     /// Replaces the built-in scenarios.
     pub fn set_scenarios(&self, scenarios: impl IntoIterator<Item = Scenario>) {
-        self.state().shares = Shares::new(scenarios);
+        self.state().scheduler = Scheduler::new(scenarios);
     }
 
-    /// Makes its next round a coverage round, unless nothing is left to try. Such a round only injects what is untried, crashes
-    /// each recovery again and again, and has load only while a step needs it.
-    pub fn prefer_coverage(&self) {
-        let state = self.state();
-        let scenarios = state.shares.possible(None);
-        let next = (state.coverage).peek(scenarios, &state.sites, &state.actions);
-        self.round().is_for_coverage = next.is_some();
-    }
-
-    pub fn is_for_coverage(&self) -> bool {
-        self.round().is_for_coverage
-    }
-
-    /// Decides whether the next round has a long checkpoint interval, which the caller then sets. Without this call,
-    /// every scenario runs in every round.
-    pub fn choose_rare_snapshots(&self) -> bool {
-        let snapshots = if self.is_for_coverage() {
-            SnapshotRate::Frequent
-        } else {
-            self.state().shares.next_snapshot_rate()
-        };
-        self.round().snapshots = snapshots;
-        snapshots == SnapshotRate::Rare
-    }
-
-    /// Adds the time that an earlier search has spent on each scenario, and the number of its episodes.
+    /// Adds the time that an earlier search has spent on each scenario, and the number of its episodes. The time is shared
+    /// anew.
     pub fn remember_scenarios<'n>(&self, used: impl Iterator<Item = (&'n str, Duration, u32)>) {
-        let shares = &mut self.state().shares;
-        used.for_each(|(name, time, episodes)| shares.remember(name, time, episodes));
-        shares.level();
+        let scheduler = &mut self.state().scheduler;
+        used.for_each(|(name, _, episodes)| scheduler.remember(name, episodes));
     }
 
     /// Returns the state through which the scenarios steer the clients.
@@ -342,12 +300,6 @@ impl Explorer {
         self.state().sites.remember(site, tries);
     }
 
-    /// Stops counting an injection as a try, because it got no verdict.
-    #[doc(hidden)]
-    pub fn retract(&self, hit: &Hit) {
-        self.state().sites.retract_try(&hit.site, hit.action);
-    }
-
     /// Marks a site as known from an earlier build, so that those that are new in this one come first.
     pub fn mark_as_old(&self, site: &Site) {
         self.state().sites.mark_as_old(site);
@@ -364,12 +316,7 @@ impl Explorer {
 
     /// Returns the actions that the last round's cluster supported.
     pub fn actions(&self) -> Vec<Action> {
-        self.state().actions.clone()
-    }
-
-    /// Returns how long it has recently taken from the end of a fault until the servers were verified.
-    pub fn recovery_time(&self) -> Duration {
-        self.state().recovery
+        self.state().scheduler.actions.clone()
     }
 
     /// Returns the number of injections that this explorer has made.

@@ -1,62 +1,55 @@
-//! Learns how long a store takes to start, to elect a leader and to compact its log. Scenarios derive their timeouts
-//! from that, because an election takes half a second in one store and twelve in another.
+//! How long the steps of a scenario wait. An election takes half a second in one store and twelve in another, so `Pace` learns
+//! how long a store takes to start, to elect a leader and to compact its log.
 
+use super::heuristics::{Heuristic, MAX_ATTEMPTS, TURNS};
 use std::time::Duration;
 
-/// Initial downtime of a follower, for a store that does not report when its log is compacted.
-const FIRST_ABSENCE: Duration = Duration::from_millis(1_500);
-const COSTLY_ABSENCE: Duration = Duration::from_secs(3);
-/// Maximum downtime of a follower.
+/// Interval at which a step checks its condition. A new leader must be noticed before its first request has crossed a
+/// delayed link.
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(8);
+/// The same for conditions that are not urgent. Each poll costs the servers a connection.
+pub(crate) const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// Time for servers to finish what they have just begun or reported: to replicate an entry, or to clean up after a phase.
+pub(crate) const SETTLING_TIME: Duration = Duration::from_millis(40);
+/// Maximum time for something that a healthy cluster does at once, unless a fault blocks it or the machine is slow.
+pub(crate) const GRACE_TIME: Duration = Duration::from_millis(300);
+/// The time of load within which a store with frequent snapshots writes one.
+pub(crate) const SNAPSHOT_TIME: Duration = Duration::from_millis(1_500);
+/// The load of a test runs for this long before its first episode, so that there are snapshots.
+pub const WARM_UP: Duration = Duration::from_secs(2);
+/// Maximum time to wait for a point, or for the end of a phase.
+pub(crate) const POINT_TIMEOUT: Duration = Duration::from_secs(10);
+/// A follower's downtime is worth shortening if it lasts this long, and is ended at the maximum.
+pub(crate) const COSTLY_ABSENCE: Duration = Duration::from_secs(3);
 pub(crate) const MAX_ABSENCE: Duration = Duration::from_secs(24);
-/// What is assumed until a start or an election has been timed.
-const ASSUMED_START: Duration = Duration::from_secs(3);
-const ASSUMED_ELECTION: Duration = Duration::from_millis(1_500);
+/// What is assumed for a start or an election until it has been timed.
+pub(crate) const ASSUMED_TIME: Duration = Duration::from_millis(1_500);
 /// Bounds of the time to wait for a leader or a write. Some systems take 20 seconds to elect one.
 const MIN_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_TIMEOUT: Duration = Duration::from_secs(30);
-/// A restart is tried this often before it must have forced a snapshot.
-const SHORTCUT_TRIALS: u32 = 3;
-/// One catch-up in this many does without it, since a restart also drops the old appends that race with a snapshot.
-const SHORTCUT_PERIOD: u32 = 6;
 
+#[derive(Default)]
 pub(crate) struct Pace {
     start: Option<Duration>,
+    fastest_start: Option<Duration>,
     election: Option<Duration>,
     /// Whether the last wait for a started server was in vain. Some stores do not respond without a quorum.
     pub is_silent_alone: bool,
-    /// Downtime of the next follower, unless the store reports when it has fallen far enough behind.
-    pub absence: Duration,
+    /// How much longer than `SNAPSHOT_TIME` the next follower stays away.
+    extra_absence: Duration,
     /// Downtime of the last follower.
     pub last_absence: Duration,
-    shortcut: RestartShortcut,
-}
-
-/// What restarting the other servers has done for the catch-ups of a follower.
-#[derive(Default)]
-struct RestartShortcut {
-    /// The catch-ups that could have used it.
-    chances: u32,
-    successes: u32,
-    failures: u32,
-}
-
-impl Default for Pace {
-    fn default() -> Self {
-        Self {
-            start: None,
-            election: None,
-            is_silent_alone: false,
-            absence: FIRST_ABSENCE,
-            last_absence: Duration::ZERO,
-            shortcut: RestartShortcut::default(),
-        }
-    }
+    /// The catch-ups for which the other servers could have been restarted, and how often that did or did not force a snapshot.
+    restart_chances: u32,
+    restart_successes: u32,
+    restart_failures: u32,
 }
 
 impl Pace {
     /// Records the time from a server's start to its first response. It must not have waited for other servers to start.
     pub fn record_start(&mut self, took: Duration) {
         self.start = Some(slow_average(self.start, took));
+        self.fastest_start = Some(self.fastest_start.unwrap_or(took).min(took));
     }
 
     /// Records the time from the loss of a leader to the election of the next, or a wait for one that was in vain.
@@ -64,15 +57,20 @@ impl Pace {
         self.election = Some(slow_average(self.election, took));
     }
 
-    /// Returns how long to wait for a started server.
+    /// Returns how long to wait for a started server. If it only responds with a quorum, its slower starts have included a
+    /// wait for one.
     pub fn start_timeout(&self) -> Duration {
-        let factor = if self.is_silent_alone { 1 } else { 2 };
-        self.start.map_or(ASSUMED_START, |start| factor * start)
+        let start = if self.is_silent_alone {
+            self.fastest_start
+        } else {
+            self.start
+        };
+        2 * start.unwrap_or(ASSUMED_TIME)
     }
 
     /// Returns the time within which a server without a leader should ask for votes.
     pub fn election(&self) -> Duration {
-        self.election.unwrap_or(ASSUMED_ELECTION)
+        self.election.unwrap_or(ASSUMED_TIME)
     }
 
     /// Returns how long to wait for the next acknowledged write. There usually is a leader already.
@@ -83,42 +81,40 @@ impl Pace {
     /// Returns how long to wait for a leader.
     pub fn timeout(&self) -> Duration {
         self.election.map_or(MAX_TIMEOUT, |election| {
-            (5 * election + self.start_timeout()).clamp(MIN_TIMEOUT, MAX_TIMEOUT)
+            (5 * election + 2 * self.start.unwrap_or(ASSUMED_TIME)).clamp(MIN_TIMEOUT, MAX_TIMEOUT)
         })
     }
 
-    /// Returns whether leaving a follower behind takes so long that each catch-up should be used for many injections.
-    pub fn is_catch_up_costly(&self) -> bool {
-        self.last_absence >= COSTLY_ABSENCE
+    /// Returns the downtime of the next follower, unless the store reports when it has fallen far enough behind.
+    pub fn absence(&self) -> Duration {
+        SNAPSHOT_TIME + self.extra_absence
     }
 
-    /// Decides whether the next follower is left behind by restarting the other servers.
-    pub fn take_restart_shortcut(&mut self, is_for_coverage: bool) -> bool {
-        let RestartShortcut {
-            chances,
-            successes,
-            failures,
-        } = &mut self.shortcut;
-        *chances += 1;
-        let works = *successes > 0 && *failures <= 2 * *successes;
-        let is_due = is_for_coverage || !chances.is_multiple_of(SHORTCUT_PERIOD);
-        (works || *chances <= SHORTCUT_TRIALS) && is_due
+    /// Decides whether the next follower is left behind by restarting the other servers. Some catch-ups do without that, since
+    /// a restart also drops the old appends that race with a snapshot.
+    pub fn take_restart_shortcut(&mut self) -> bool {
+        self.restart_chances += 1;
+        let works =
+            self.restart_successes > 0 && self.restart_failures <= 2 * self.restart_successes;
+        let is_due = !self.restart_chances.is_multiple_of(TURNS) && Heuristic::Restarts.is_on();
+        (works || self.restart_chances <= MAX_ATTEMPTS) && is_due
     }
 
     /// Records whether a follower was seen to need a snapshot after such a restart.
     pub fn record_restart_shortcut(&mut self, has_worked: bool) {
-        self.shortcut.successes += u32::from(has_worked);
-        self.shortcut.failures += u32::from(!has_worked);
+        self.restart_successes += u32::from(has_worked);
+        self.restart_failures += u32::from(!has_worked);
     }
 
     /// Adapts the follower's downtime to whether the last one needed a snapshot. If that is unknown, cycles through all
     /// downtimes.
     pub fn record_catch_up(&mut self, needed_snapshot: Option<bool>) {
-        self.absence = match needed_snapshot {
-            Some(true) => FIRST_ABSENCE.max(self.absence * 9 / 10),
-            None if self.absence >= MAX_ABSENCE / 2 => FIRST_ABSENCE,
-            _ => MAX_ABSENCE.min(self.absence * 2),
+        let absence = match needed_snapshot {
+            Some(true) => self.absence() * 9 / 10,
+            None if self.absence() >= MAX_ABSENCE / 2 => SNAPSHOT_TIME,
+            _ => MAX_ABSENCE.min(self.absence() * 2),
         };
+        self.extra_absence = absence.saturating_sub(SNAPSHOT_TIME);
     }
 }
 
@@ -137,10 +133,10 @@ mod tests {
 
     #[test]
     fn the_restart_shortcut_is_kept_only_if_it_forces_snapshots() {
-        for (works, expected) in [(false, 3), (true, 10)] {
+        for (works, expected) in [(false, 3), (true, 9)] {
             let (mut pace, mut uses) = (Pace::default(), 0);
             for _ in 0..12 {
-                if pace.take_restart_shortcut(false) {
+                if pace.take_restart_shortcut() {
                     uses += 1;
                     pace.record_restart_shortcut(works);
                 }

@@ -1,11 +1,12 @@
-//! Fake disks that only record the faults applied to them.
+//! Fake disks that record the faults applied to them. They have points if the cluster runs a `store`.
 
+use super::points::ScriptedPoints;
 use super::{Fault, State};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
-use testbed::disk::{Activity, Disk, DiskFault, Flip, TornWrite};
-use testbed::{NodeId, ProcessState};
+use testbed::NodeId;
+use testbed::disk::{Activity, Disk, DiskFault, Flip, Freeze, Point, PointAction, TornWrite};
 
 /// When a server writes data to its disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,6 +28,14 @@ impl FakeDisk {
         state.record_action(format!("{what} {}", self.id));
         state
     }
+
+    fn with_points<T>(&self, access: impl FnOnce(&mut ScriptedPoints) -> T) -> testbed::Result<T> {
+        let mut state = self.state.lock().unwrap();
+        let missing = || testbed::Error::Unsupported("this disk has no crash points".into());
+        Ok(access(
+            &mut state.replica(&self.id).ok_or_else(missing)?.points,
+        ))
+    }
 }
 
 impl Disk for FakeDisk {
@@ -39,15 +48,16 @@ impl Disk for FakeDisk {
                 .map(|time| tokio::time::Instant::now() + time);
         }
         state.disk_faults.insert(self.id.clone(), fault);
-        let server = state.servers.get_mut(&self.id);
-        if let (true, Some((_, now))) = (exits, server.and_then(|entry| entry.process.as_mut())) {
-            *now = ProcessState::Gone;
+        state.hit_at_point.remove(&self.id);
+        if exits {
+            state.exit(&self.id);
         }
     }
 
     fn met(&self) -> u64 {
-        match self.state.lock().unwrap().disk_faults.get(&self.id) {
-            None | Some(DiskFault::None) => 0,
+        let state = self.state.lock().unwrap();
+        match state.disk_faults.get(&self.id) {
+            None | Some(DiskFault::None) => state.hit_at_point.contains(&self.id).into(),
             Some(_) => 7,
         }
     }
@@ -65,7 +75,10 @@ impl Disk for FakeDisk {
     }
 
     fn lose_power(&self) -> testbed::Result<u64> {
-        drop(self.record_action("lose power"));
+        let mut state = self.record_action("lose power");
+        if (state.replica(&self.id)).is_some_and(|replica| replica.has_received_snapshot) {
+            state.store.as_mut().unwrap().log("snap/origin is empty");
+        }
         Ok(4096)
     }
 
@@ -86,8 +99,53 @@ impl Disk for FakeDisk {
     }
 
     fn tear(&self, tear: TornWrite) -> testbed::Result<(u64, u64)> {
-        drop(self.record_action("tear"));
+        if let Some(replica) = self.record_action("tear").replica(&self.id) {
+            replica.is_torn = true;
+        }
         Ok((4096, tear.piece))
+    }
+
+    fn arm(&self, points: &[Point]) -> testbed::Result<()> {
+        self.with_points(|scripted| scripted.arm(points, false))
+    }
+
+    fn arm_all_except(&self, points: &[Point]) -> testbed::Result<()> {
+        self.with_points(|scripted| scripted.arm(points, true))
+    }
+
+    fn skip(&self, passes: u64) -> testbed::Result<()> {
+        self.with_points(|scripted| scripted.skips = passes)
+    }
+
+    fn drain_points(&self) -> testbed::Result<Vec<(Point, u64)>> {
+        let passes = self.with_points(|scripted| std::mem::take(&mut scripted.passes));
+        Ok(passes.unwrap_or_default())
+    }
+
+    fn frozen(&self) -> testbed::Result<Option<Freeze>> {
+        Ok(self
+            .with_points(|scripted| scripted.freeze())
+            .unwrap_or_default())
+    }
+
+    fn act(&self, action: PointAction) -> testbed::Result<()> {
+        let mut state = self.state.lock().unwrap();
+        if let Some(exits) = (state.store.as_mut()).and_then(|store| store.act(&self.id, action)) {
+            state.hit_at_point.insert(self.id.clone());
+            if exits {
+                state.exit(&self.id);
+            }
+        }
+        Ok(())
+    }
+
+    fn unsynced_files(&self) -> testbed::Result<Vec<(String, bool)>> {
+        let mut state = self.state.lock().unwrap();
+        let files = state.replica(&self.id).into_iter().flat_map(|replica| {
+            let origin = replica.has_received_snapshot.then_some("snap/origin");
+            origin.into_iter().chain(["lock"])
+        });
+        Ok(files.map(|path| (path.to_owned(), false)).collect())
     }
 
     fn corrupt_among(

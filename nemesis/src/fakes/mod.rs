@@ -1,8 +1,12 @@
 //! A fake cluster for tests. Servers are plain states and blocked links are a set. The log grows by one entry per
 //! millisecond of virtual time while a majority is connected. Every action on the cluster is recorded.
+//!
+//! `store` replaces that model with one that has delays, clients and scripted `points`, on which a whole search can run.
 
 mod disk;
 mod network;
+mod points;
+mod store;
 mod system;
 
 use crate::links::Link;
@@ -26,6 +30,7 @@ use tokio::time::Instant;
 pub(crate) use disk::DiskUse;
 use disk::FakeDisk;
 use network::FakeNetwork;
+pub(crate) use store::Timing;
 
 /// Ways in which the fake can misbehave.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -131,6 +136,9 @@ struct State {
     done: Vec<String>,
     /// Path of the fault journal. Its newest record is added to the action log before the next action.
     journal: Option<PathBuf>,
+    store: Option<store::Store>,
+    /// The nodes on which an operation has been failed or delayed at a point, since their disk fault was last set.
+    hit_at_point: BTreeSet<NodeId>,
 }
 
 struct Server {
@@ -202,6 +210,8 @@ impl FakeCluster {
             next_pid: 201,
             done: Vec::new(),
             journal: None,
+            store: None,
+            hit_at_point: BTreeSet::new(),
         }));
         let node = |id: NodeId| -> Arc<dyn Node> {
             Arc::new(FakeNode {
@@ -252,9 +262,7 @@ impl FakeCluster {
 
     /// Crashes a server, as a bug in it would.
     pub(crate) fn crash(&self, node: &str) {
-        let mut state = self.lock();
-        let server = state.servers.get_mut(&NodeId::new(node)).unwrap();
-        server.process.as_mut().unwrap().1 = ProcessState::Gone;
+        self.lock().exit(&NodeId::new(node));
     }
 
     /// Returns all recorded actions, one per line.
@@ -328,6 +336,9 @@ impl State {
 
     /// Simulates the elections and replication since the last call.
     fn advance(&mut self) {
+        if self.store.is_some() {
+            return;
+        }
         let quorum = self.members.len() / 2 + 1;
         let can_lead = |state: &State, node: &NodeId| {
             state.members.contains(node)
@@ -409,7 +420,12 @@ impl Node for FakeNode {
             started: pid as u64 * 10,
         };
         let refuses_corrupt_data = state.has(Fault::RefusesCorruptData);
+        let state = &mut *state;
         let server = state.servers.get_mut(&self.id).unwrap();
+        if let Some(store) = &mut state.store {
+            store.start(&self.id, server.last_index);
+            server.snapshots = 0;
+        }
         let now = if refuses_corrupt_data && server.is_corrupt {
             ProcessState::Gone
         } else {

@@ -19,8 +19,8 @@ impl System for FakeSystem {
         "fake"
     }
 
-    fn supports(&self, _op: &Op) -> bool {
-        false
+    fn supports(&self, op: &Op) -> bool {
+        self.0.lock().store.is_some() && matches!(op, Op::Write { .. })
     }
 
     async fn setup(&self, _env: Arc<dyn Environment>) -> systems::Result<()> {
@@ -31,7 +31,11 @@ impl System for FakeSystem {
         Ok(())
     }
 
-    async fn connect(&self, _node: &NodeId) -> systems::Result<Box<dyn Client>> {
+    async fn connect(&self, node: &NodeId) -> systems::Result<Box<dyn Client>> {
+        // Only the step `fill` connects, once for each of its writes.
+        if let Some(replica) = self.0.lock().replica(node) {
+            replica.tail += 1;
+        }
         Ok(Box::new(NoClient))
     }
 
@@ -42,6 +46,15 @@ impl System for FakeSystem {
     async fn perform_upkeep(&self, task: &str) -> systems::Result<()> {
         self.status(&NodeId::numbered(1), Duration::ZERO).await?;
         self.0.lock().record_action(task.to_owned());
+        let has_started = self
+            .0
+            .lock()
+            .store
+            .as_mut()
+            .map(|store| store.start_task(task));
+        if has_started.is_some() {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
         Ok(())
     }
 
@@ -156,7 +169,7 @@ impl Monitor for FakeSystem {
             .filter(|leader| state.connected_peers(leader).contains(node));
         let leads = state.leader.as_ref() == Some(node);
         let server = &state.servers[node];
-        Ok(ServerStatus {
+        let status = ServerStatus {
             role: if leads { "leader" } else { "follower" }.into(),
             term: state.term,
             leader: with_leader.map(|leader| leader.to_string()),
@@ -176,7 +189,12 @@ impl Monitor for FakeSystem {
             }),
             voters: state.members.iter().map(NodeId::to_string).collect(),
             ..ServerStatus::default()
-        })
+        };
+        let Some(store) = &state.store else {
+            return Ok(status);
+        };
+        (store.status(node, status))
+            .ok_or_else(|| systems::Error::Failed(format!("{node}: starting")))
     }
 
     fn tells_log_start(&self) -> bool {

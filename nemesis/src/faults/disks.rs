@@ -136,6 +136,10 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
     disk: &Arc<dyn Disk>,
     operation: impl FnOnce(&dyn Disk) -> T + Send + 'static,
 ) -> Result<T> {
+    // A fake disk never blocks, and another thread would make a simulation depend on the scheduler.
+    if cfg!(test) {
+        return Ok(operation(disk.as_ref()));
+    }
     let disk = Arc::clone(disk);
     tokio::task::spawn_blocking(move || operation(disk.as_ref()))
         .await

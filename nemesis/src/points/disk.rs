@@ -6,9 +6,14 @@ use crate::faults::disks::run_blocking;
 use async_trait::async_trait;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use testbed::Node;
 use testbed::disk::{Disk, Freeze, Point, PointAction};
 
-pub(super) struct FileOperations(pub Arc<dyn Disk>);
+struct FileOperations(Arc<dyn Disk>);
+
+pub(super) fn source(node: &dyn Node) -> Option<Box<dyn PointSource>> {
+    Some(Box::new(FileOperations(node.disk()?)))
+}
 
 #[async_trait]
 impl PointSource for FileOperations {

@@ -1,7 +1,7 @@
 //! Points inside a running server at which one operation can be stopped, and the faults that are injected there.
 //!
 //! A [`PointSource`] reports the points that one node's server passes, and stops it at one of them. The search, its coverage and
-//! its findings know points only by their names and through this trait.
+//! its findings know points only by their names and through this trait. A new source is a file and a line in `SOURCES`.
 //!
 //! | module | job |
 //! |---|---|
@@ -19,13 +19,18 @@ pub(crate) use at_point::{AtPoint, REACHED_BY};
 pub(crate) use hold::HeldOperation;
 pub(crate) use trap::Trap;
 
-use crate::{Context, Result};
+use crate::{Context, Error, Result};
 use async_trait::async_trait;
+use futures::future::{join_all, try_join_all};
 use std::collections::BTreeMap;
-use testbed::NodeId;
 use testbed::disk::{Freeze, Point, PointAction};
+use testbed::{Node, NodeId};
 
-/// The points at which a source stops its server.
+/// Each returns its points of a node, if it has any there.
+const SOURCES: &[fn(&dyn Node) -> Option<Box<dyn PointSource>>] = &[disk::source];
+
+/// The points at which a source stops its server. It ignores those of other sources.
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Selection {
     Only(Vec<Point>),
     /// This includes the points that the server has never passed.
@@ -47,9 +52,53 @@ pub(crate) trait PointSource: Send + Sync {
     async fn act(&self, action: PointAction) -> Result<()>;
 }
 
-/// Returns the points of a node, or an error if it has none.
-pub(crate) fn source(ctx: &Context, node: &NodeId) -> Result<impl PointSource + use<>> {
-    Ok(disk::FileOperations(crate::faults::disks::for_node(
-        ctx, node,
-    )?))
+/// Returns all points of a node, or an error if it has none.
+pub(crate) fn source(ctx: &Context, id: &NodeId) -> Result<impl PointSource + use<>> {
+    let node = ctx.node(id)?;
+    let sources = Vec::from_iter(SOURCES.iter().filter_map(|source| source(node.as_ref())));
+    if sources.is_empty() {
+        return Err(Error::Failed(format!(
+            "{id}: its disk does not support fault injection"
+        )));
+    }
+    Ok(sources)
+}
+
+/// Returns what the operation at a point acts on, such as the kind of file `snap/*.tmp`.
+pub(crate) fn subject(point: &Point) -> String {
+    let name = point.to_string();
+    let operands = name.splitn(3, ' ').last().unwrap_or_default();
+    operands.split(" -> ").next().unwrap_or_default().to_owned()
+}
+
+#[async_trait]
+impl PointSource for Vec<Box<dyn PointSource>> {
+    async fn totals(&self) -> Result<BTreeMap<Point, u64>> {
+        let totals = try_join_all(self.iter().map(|source| source.totals())).await?;
+        Ok(totals.into_iter().flatten().collect())
+    }
+
+    async fn take_passes(&self) -> Result<Vec<(Point, u64)>> {
+        Ok(try_join_all(self.iter().map(|source| source.take_passes()))
+            .await?
+            .concat())
+    }
+
+    async fn arm(&self, selection: Selection, skips: u64) -> Result<()> {
+        let armed = self
+            .iter()
+            .map(|source| source.arm(selection.clone(), skips));
+        try_join_all(armed).await.map(drop)
+    }
+
+    async fn hit(&self) -> Result<Option<Freeze>> {
+        let hits = try_join_all(self.iter().map(|source| source.hit())).await?;
+        Ok(hits.into_iter().flatten().max_by_key(|hit| hit.elapsed))
+    }
+
+    async fn act(&self, action: PointAction) -> Result<()> {
+        // One source that fails must not leave the others stopped.
+        let results = join_all(self.iter().map(|source| source.act(action))).await;
+        results.into_iter().collect()
+    }
 }

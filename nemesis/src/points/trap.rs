@@ -61,11 +61,6 @@ impl<'c> Trap<'c> {
         self.add(node, Selection::Only(points)).await
     }
 
-    /// Arms all points but these on one more node.
-    pub async fn arm_all_except(&mut self, node: &NodeId, points: Vec<Point>) -> Result<()> {
-        self.add(node, Selection::AllExcept(points)).await
-    }
-
     /// Delays the operation at which an armed node is frozen, and arms another point meanwhile.
     pub async fn delay(&self, node: &NodeId, delay: Duration, next: &Point) -> Result<()> {
         let points = source(self.ctx, node)?;
@@ -73,7 +68,8 @@ impl<'c> Trap<'c> {
         points.arm(Selection::Only(vec![next.clone()]), 0).await
     }
 
-    async fn add(&mut self, node: &NodeId, selection: Selection) -> Result<()> {
+    /// Arms a selection of points on one more node.
+    pub async fn add(&mut self, node: &NodeId, selection: Selection) -> Result<()> {
         let points = source(self.ctx, node)?;
         self.armed.push(node.clone());
         points.arm(selection, self.skips).await

@@ -2,18 +2,18 @@
 //! one scenario is a round too.
 //!
 //! `play` executes the steps of an episode's scenario. Where a step injects at crash points, `chain` does so and
-//! `window` waits for them. `sequel` decides what follows a crash. A site is a crash point together with a phase and a role.
+//! `window` waits for them. A site is a crash point together with a phase and a role.
 
 mod chain;
 mod play;
-mod sequel;
 mod unsynced;
 mod window;
 
 use super::{Flow, Run};
-use crate::explore::sites::Reachable;
+use crate::explore::heuristics::MAX_ATTEMPTS;
+use crate::explore::pace::{GRACE_TIME, POINT_TIMEOUT, SETTLING_TIME, SLOW_POLL_INTERVAL, WARM_UP};
 use crate::explore::{Action, Episode, Explorer, Omitted, Phase, Role};
-use crate::scenario::draw::{Conditions, SnapshotRate};
+use crate::scenario::draw::Conditions;
 use crate::scenario::{LoadControl, Scenario};
 use crate::{Capabilities, Kind, Result, ScheduledFault, Stream, Target, View, faults::disks};
 use parking_lot::Mutex;
@@ -25,30 +25,13 @@ use testbed::NodeId;
 use tokio::time::Instant;
 use unsynced::CaughtUp;
 
-const VERIFICATION_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The round ends if an episode has no verdict within this time, in addition to a server's startup time.
 const VERIFICATION_TIMEOUT: Duration = Duration::from_secs(90);
-/// Margin added to the pauses of a schedule, in case it runs on a slower machine.
-const PAUSE_MARGIN_MS: u64 = 300;
-/// Long enough for the observer of a schedule to notice a stuck server, and to postpone the next fault.
-const MAX_PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(8);
-/// The load of a test runs for this long before its first episode, so that there are snapshots.
-const WARM_UP: Duration = Duration::from_secs(2);
-/// Minimum duration of an episode, so that a scenario without faults does not spin.
-const MIN_EPISODE: Duration = Duration::from_millis(50);
-/// The time of an episode counts this many times if it found no crash point at all, as in a store that only changes mapped
-/// memory. That leaves the time to the faults that need none.
-const FUTILE_SURCHARGE: u32 = 20;
-/// After this many exits in a row, a server will most likely never start, and the search need not wait for the proof.
-const SUSPICIOUS_EXITS: usize = 3;
 
 pub(super) struct Round<'r, 'a> {
     run: &'r Run<'a>,
     explorer: &'r Explorer,
     load: Arc<LoadControl>,
-    is_for_coverage: bool,
-    /// The phase whose backlog the current episode is meant to reduce.
-    covering: Mutex<Option<Phase>>,
     stream: Mutex<Stream>,
     /// What the cluster allows in any round.
     conditions: Conditions,
@@ -59,6 +42,9 @@ pub(super) struct Round<'r, 'a> {
     /// Number of the plan's own faults that have been used.
     other_faults_used: Mutex<usize>,
     episode: Mutex<Episode>,
+    episode_began: Mutex<Instant>,
+    /// The number of its new points, and of its injections that were never made before.
+    novelties: Mutex<u32>,
     /// The nodes that have received an I/O error, after which a server is allowed to exit.
     nodes_with_errors: Mutex<Vec<NodeId>>,
     /// The last uninterrupted catch-up of this episode. `lost_after` is the catch-up that preceded a power loss.
@@ -80,26 +66,24 @@ impl<'r, 'a> Round<'r, 'a> {
                 && (*action != Action::PowerLossAll || conditions.restart != Restart::Operator)
         };
         let mut actions = Vec::from_iter(Action::ALL.into_iter().filter(is_possible));
-        state.actions.clone_from(&actions);
+        state.scheduler.actions.clone_from(&actions);
         let omitted = state.masking.begin_round();
         actions.retain(|action| !omitted.at_points.contains(&action.kind()));
-        let round = &mut *explorer.round();
-        round.is_ending = false;
-        round.reachable = Reachable::new(round.snapshots == SnapshotRate::Rare);
+        explorer.round().is_ending = false;
         let load = explorer.load();
         load.reset();
         Self {
             run,
             explorer,
             load,
-            is_for_coverage: round.is_for_coverage,
-            covering: Mutex::default(),
             stream: Mutex::new(Stream::derive(run.plan.seed, "nemesis/explore")),
             conditions,
             actions,
             omitted,
             other_faults_used: Mutex::default(),
             episode: Mutex::default(),
+            episode_began: Mutex::new(Instant::now()),
+            novelties: Mutex::default(),
             nodes_with_errors: Mutex::default(),
             caught_up: Mutex::default(),
             lost_after: Mutex::default(),
@@ -118,19 +102,16 @@ impl<'r, 'a> Round<'r, 'a> {
         let end = (run.ctx.clock).at(Duration::from_millis(run.plan.duration_ms));
         loop {
             self.explorer.set_activity("await a healthy cluster");
-            self.need_load(false);
             let any_leader = ScheduledFault::new(Kind::Kill, Target::Leader, 0);
             let Some(view) = run.await_turn(&any_leader).await? else {
                 break;
             };
             let Some(scenario) = self.next_scenario(&view) else {
-                // A coverage round has tried everything, and makes room for another round.
-                if !self.is_for_coverage {
-                    run.wait(end, None).await?;
-                }
+                run.wait(end, None).await?;
                 break;
             };
             let began = Instant::now();
+            *self.episode_began.lock() = began;
             let played = Play::new(self, view).run(&scenario).await;
             self.load.set_load(None);
             // An exit that no injected error explains is a violation, which later episodes would only obscure.
@@ -139,7 +120,8 @@ impl<'r, 'a> Round<'r, 'a> {
             if !is_verified || Instant::now() >= end || self.explorer.round().is_ending {
                 break;
             }
-            run.wait(began + MIN_EPISODE, None).await?;
+            // A scenario without faults must not spin.
+            run.wait(began + SETTLING_TIME, None).await?;
         }
         self.explorer.set_activity("final checks");
         run.wait_after_last_fault(Instant::now()).await
@@ -154,6 +136,7 @@ impl<'r, 'a> Round<'r, 'a> {
         let (ctx, nodes) = (self.run.ctx, self.run.ctx.node_ids());
         let starting = Vec::from_iter(nodes.iter().map(|node| (node.clone(), Role::Server)));
         self.record_passes(Phase::Start, &starting).await;
+        *self.novelties.lock() = 0;
         disks::usage::await_first_write(ctx, &nodes).await;
         if let Err(bypass @ crate::Error::NoEffect(_)) = disks::usage::check(ctx, &nodes).await {
             self.explorer.round().log.bypass = Some(bypass.to_string());
@@ -172,7 +155,9 @@ impl<'r, 'a> Round<'r, 'a> {
         };
         let with_reason =
             |scenario: &Scenario| (scenario.clone(), conditions.why_not(&scenario.steps));
-        self.explorer.round().log.scenarios = state.shares.scenarios().map(with_reason).collect();
+        self.explorer.round().log.scenarios =
+            state.scheduler.scenarios().map(with_reason).collect();
+        state.scheduler.conditions = conditions.clone();
         if !state.is_repeating {
             conditions.snapshots = self.explorer.round().snapshots;
             conditions.has_other_faults = !plan.faults.is_empty();
@@ -183,31 +168,7 @@ impl<'r, 'a> Round<'r, 'a> {
                 }
             }
         }
-        let (possible, stream) = (
-            state.shares.possible(Some(&conditions)),
-            &mut self.stream.lock(),
-        );
-        if self.is_for_coverage {
-            let (scenario, phase, backlog) =
-                (state.coverage).peek(possible, &state.sites, &self.actions)?;
-            let name = scenario.name().to_owned();
-            state.coverage.begin(phase, backlog);
-            *self.covering.lock() = Some(phase);
-            // A hand-over takes several times as long as an injection, so it is left out where it is optional.
-            let without_hand_over = Conditions {
-                restart: Restart::AllNodes,
-                ..conditions.clone()
-            };
-            let plain = state.shares.draw(&name, &without_hand_over, stream);
-            return plain.or_else(|| state.shares.draw(&name, &conditions, stream));
-        }
-        drop(possible);
-        state.shares.next(&conditions, stream)
-    }
-
-    /// Suspends or resumes the load of a coverage round. The load is most of the CPU time that a cluster uses.
-    fn need_load(&self, is_needed: bool) {
-        self.load.set_resting(self.is_for_coverage && !is_needed);
+        (state.scheduler).next(&conditions, &state.sites, &mut self.stream.lock())
     }
 
     fn can_transfer(&self) -> bool {
@@ -222,6 +183,7 @@ impl<'r, 'a> Round<'r, 'a> {
             .any(|exit| !exit.with_host && !errors.contains(&exit.node))
     }
 
+    /// Returns whether a server will most likely never start, so that the search need not wait for the proof.
     fn has_crash_loop(&self) -> bool {
         let ctx = self.run.ctx;
         let crash_loops = ctx
@@ -229,7 +191,7 @@ impl<'r, 'a> Round<'r, 'a> {
             .nodes()
             .iter()
             .filter_map(|node| self.run.supervisor.crash_loop(node.id(), ctx.clock.now()));
-        crash_loops.map(|crash_loop| crash_loop.exits.len()).max() >= Some(SUSPICIOUS_EXITS)
+        crash_loops.map(|crash_loop| crash_loop.exits.len()).max() >= Some(MAX_ATTEMPTS as usize)
     }
 
     /// Waits until the observer has verified the servers, and returns whether it has.
@@ -243,7 +205,6 @@ impl<'r, 'a> Round<'r, 'a> {
         }
         let timeout = VERIFICATION_TIMEOUT + 2 * run.ctx.servers()?.answers_within();
         self.explorer.set_activity("verify");
-        self.need_load(false);
         loop {
             self.explorer.round().is_proving_failure = self.has_crash_loop();
             let is_verified = run.observer.lock().has_verified();
@@ -251,7 +212,7 @@ impl<'r, 'a> Round<'r, 'a> {
                 + if is_verified {
                     Duration::ZERO
                 } else {
-                    VERIFICATION_POLL_INTERVAL
+                    SLOW_POLL_INTERVAL
                 };
             let is_over = run.wait(until, None).await? == Flow::Stop || began.elapsed() >= timeout;
             if is_verified || is_over {
@@ -259,22 +220,14 @@ impl<'r, 'a> Round<'r, 'a> {
                     self.episode.lock().unchecked = run.observer.lock().why_unchecked();
                 }
                 if let Some(last) = self.episode.lock().schedule.last_mut() {
-                    // Cap the pause: detecting a failure can take much longer than a passing schedule needs.
-                    let pause = if is_over {
-                        began.elapsed().min(MAX_PAUSE_AFTER_FAILURE)
-                    } else {
-                        began.elapsed()
-                    };
-                    last.pause_ms = last
-                        .pause_ms
-                        .max(pause.as_millis() as u64 + PAUSE_MARGIN_MS);
+                    // Proving a failure can take much longer than a schedule needs to notice it, and to postpone its next fault.
+                    let limit = if is_over { POINT_TIMEOUT } else { timeout };
+                    let pause = began.elapsed().min(limit) + GRACE_TIME;
+                    last.pause_ms = last.pause_ms.max(pause.as_millis() as u64);
                 }
-                let recovery = &mut self.explorer.state().recovery;
-                *recovery = if is_over {
-                    *recovery
-                } else {
-                    (*recovery * 3 + began.elapsed()) / 4
-                };
+                if !is_over {
+                    self.explorer.state().recovery = began.elapsed();
+                }
                 return Ok(!is_over);
             }
         }
@@ -312,21 +265,12 @@ impl<'r, 'a> Round<'r, 'a> {
         state
             .masking
             .record_episode(&episode.schedule, !is_verified);
-        let is_futile = episode.schedule.is_empty() && !state.sites.has_seen(Phase::Steady);
-        let cost = if is_futile {
-            took * FUTILE_SURCHARGE
-        } else {
-            took
-        };
-        // A scenario that fails at once would otherwise end every round.
-        match self.covering.lock().take() {
-            Some(phase) => state.coverage.charge(phase, cost),
-            None => (state.shares).charge(scenario, cost, |phase| state.sites.is_lagging(phase)),
-        }
-        if let Some(first) = episode.hits.first().filter(|_| !is_verified) {
-            state.sites.record_violation(first.action);
-        }
-        if !episode.schedule.is_empty() || state.is_repeating {
+        let novelties = std::mem::take(&mut *self.novelties.lock());
+        (state.scheduler).charge(scenario, &episode, novelties);
+        // An episode without faults has shown nothing, unless its scenario is meant to leave the cluster alone.
+        let inject = episode.scenario.as_ref().and_then(Scenario::own_injection);
+        let is_idle = inject.is_some_and(|inject| inject.observe_ms.is_some());
+        if !episode.schedule.is_empty() || is_idle || state.is_repeating {
             self.explorer
                 .round()
                 .log

@@ -1,5 +1,6 @@
 //! Decides whether a cluster allows a scenario, and flattens one into the steps of an episode.
 
+use super::Scenario;
 use super::step::{Need, Step};
 use crate::{Capabilities, Kind, Stream};
 use std::collections::BTreeMap;
@@ -90,6 +91,14 @@ impl Conditions {
             }
             _ => (step.kinds().iter()).find_map(|kind| self.unavailable.get(kind).cloned()),
         })
+    }
+
+    /// Returns whether the needs of all alternatives of a scenario are met.
+    pub fn allows_every_branch(&self, scenario: &Scenario) -> bool {
+        let mut needs = scenario
+            .all_steps()
+            .filter(|step| matches!(step, Step::Needs(_)));
+        needs.all(|step| self.why_not(std::slice::from_ref(step)).is_none())
     }
 
     /// Returns whether a minority can be kept stale, and then be started with one more server.

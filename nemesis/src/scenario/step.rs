@@ -390,6 +390,11 @@ impl Inject {
             .any(|action| *action == Action::Hold)
     }
 
+    /// Returns whether it leaves the choice of the point and of the action entirely to the search.
+    pub fn is_open(&self) -> bool {
+        self.hits.is_none() && self.actions.is_empty() && self.observe_ms.is_none()
+    }
+
     /// Returns whether the search may choose an action. A hold needs the steps that follow it, so it must be listed.
     pub fn allows(&self, action: Action) -> bool {
         let is_default = self.actions.is_empty() && action != Action::Hold;

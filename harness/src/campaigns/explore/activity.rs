@@ -64,15 +64,6 @@ impl Activity {
             .count()
     }
 
-    /// Returns the numbers of coverage rounds and of other rounds, without those that only wait for a proof.
-    pub fn rounds(&self) -> (usize, usize) {
-        let rounds = self.jobs.values().flat_map(|job| &job.round);
-        let searching = rounds.filter(|(explorer, _)| !explorer.is_proving_failure());
-        let (for_coverage, others): (Vec<_>, Vec<_>) =
-            searching.partition(|(explorer, _)| explorer.is_for_coverage());
-        (for_coverage.len(), others.len())
-    }
-
     /// Forgets the pressure of the jobs that have ended, which must not excuse one that runs alone.
     pub fn reset_gauge(&mut self) {
         self.gauge = Gauge::new();

@@ -152,8 +152,11 @@ pub(super) fn suspects(checked: &CheckedRun, episodes: &[Episode]) -> Vec<usize>
         let first = episode.schedule.first();
         first.is_none_or(|fault| fault.start_ms as f64 <= limit_ms)
     });
-    let count = before.count();
-    (count.saturating_sub(MAX_SUSPECTS)..count).collect()
+    let mut suspects = Vec::from_iter(0..before.count());
+    if suspects.iter().any(|at| !episodes[*at].schedule.is_empty()) {
+        suspects.retain(|at| !episodes[*at].schedule.is_empty());
+    }
+    suspects.split_off(suspects.len().saturating_sub(MAX_SUSPECTS))
 }
 
 /// Returns a check of the store that could not decide. Gates and the check of a scenario only verify that a run followed

@@ -23,8 +23,8 @@ use std::time::{Duration, Instant};
 pub(super) const CONFIRMATION_BUDGET: (Duration, u32) = (Duration::from_secs(15), 5);
 const VARIANT_BUDGET: (Duration, u32) = (Duration::from_secs(8), 3);
 const FINDING_BUDGET: (Duration, u32) = (Duration::from_secs(60), 20);
-/// Maximum number of runs of a variant while they prove nothing.
-const MAX_RUNS: u32 = 2;
+/// Maximum number of runs of the same steps while they prove nothing.
+pub(super) const MAX_RUNS: usize = 2;
 
 /// The files of a finding, in the directory of the run that failed. The spec repeats the scenario. The timed spec has the
 /// same faults as a schedule, and exists only if a schedule can express them.

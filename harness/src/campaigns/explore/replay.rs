@@ -2,13 +2,12 @@
 
 use crate::spec::{Span, TestSpec};
 use nemesis::explore::{Action, Episode, Site};
+use nemesis::internal::WARM_UP;
 use nemesis::scenario::Scenario;
 use nemesis::{Kind, ScheduledFault};
 use std::time::Duration;
 use testbed::disk::{Filesystem, Point};
 
-/// The load runs for this long before the first fault, so that there are snapshots.
-const WARM_UP_MS: u64 = 2_000;
 /// Minimum pause between two repetitions, in which the replicas are compared.
 const MIN_PAUSE_MS: u64 = 600;
 /// Maximum estimate for the verification after a repetition. A failure takes much longer to prove.
@@ -91,7 +90,7 @@ impl Replay {
         let mut spec = self.spec_without_faults(round);
         spec.nemesis
             .extend((!self.scenario.is_empty()).then(|| file.to_owned()));
-        let needed = Duration::from_millis(WARM_UP_MS) + self.duration * min_repetitions;
+        let needed = WARM_UP + self.duration * min_repetitions;
         spec.time = Span::whole_seconds(time.max(needed));
         spec
     }
@@ -107,7 +106,7 @@ impl Replay {
             return None;
         }
         let mut spec = self.spec_without_faults(round);
-        let end_ms = (0..repetitions).fold(WARM_UP_MS, |now_ms, _| {
+        let end_ms = (0..repetitions).fold(WARM_UP.as_millis() as u64, |now_ms, _| {
             append_repetition(&mut spec.schedule, &episode.schedule, now_ms)
         });
         spec.time = Span(Duration::from_secs(end_ms.div_ceil(1_000)));

@@ -29,11 +29,7 @@ use std::time::{Duration, Instant};
 /// Duration of a round's load, before it is scaled by the spec's `fault_time_scale`. The load also lasts at least
 /// `LOAD_PER_OVERHEAD` times as long as deploying and checking a round.
 const ROUND_TIME: Duration = Duration::from_secs(20);
-const LOAD_PER_OVERHEAD: u32 = 4;
-/// A coverage round lasts this many times as long. Its history grows slowly, and it has nothing to gain from other settings.
-const COVERAGE_TIME_FACTOR: u32 = 3;
-/// While something is untried, there are up to this many coverage rounds for each other round that is running.
-const COVERAGE_ROUNDS_PER_OTHER: usize = 4;
+const LOAD_PER_OVERHEAD: u32 = 8;
 /// No round begins with less time than this left.
 const MIN_ROUND_TIME: Duration = Duration::from_secs(3);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
@@ -86,8 +82,6 @@ pub(super) struct Search<'a> {
     /// The shortest time that a round has taken besides its load.
     overhead: Option<Duration>,
     rounds_begun: usize,
-    /// The numbers of ordinary rounds and of coverage rounds.
-    rounds_of_kind: [usize; 2],
     /// The injections before it was resumed.
     injections_before: usize,
     /// The recent rounds in a row that have tried no new action.
@@ -166,16 +160,12 @@ pub(super) async fn run(
                 (number, Ended::Reduction(Box::new(reduction.await)))
             }));
         } else if result.is_ok() && has_room && (!is_over || repeat.is_some()) {
-            let (for_coverage, others) = activity.rounds();
             let (begun, session) = match repeat {
                 Some(run) => {
                     activity.reset_gauge();
                     (search.begin_repeat(run), session)
                 }
-                None => {
-                    let may_cover = for_coverage < COVERAGE_ROUNDS_PER_OTHER * others;
-                    (search.begin_round(may_cover), &launcher.rounds)
-                }
+                None => (search.begin_round(), &launcher.rounds),
             };
             match begun {
                 Ok(round) => {
@@ -237,7 +227,6 @@ impl<'a> Search<'a> {
                 .unwrap_or(now),
             explorer: resume_explorer(store, &header, &summary)?,
             rounds_begun: summary.rounds.len(),
-            rounds_of_kind: [summary.rounds.len(), 0],
             injections_before: summary.injections,
             fruitless_rounds: 0,
             errors: ConsecutiveErrors::default(),
@@ -277,7 +266,7 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    fn begin_round(&mut self, may_cover: bool) -> Result<Begun> {
+    fn begin_round(&mut self) -> Result<Begun> {
         let (index, explorer, session) = (
             self.rounds_begun,
             self.explorer.fork(),
@@ -287,26 +276,15 @@ impl<'a> Search<'a> {
             variation::round_seed(&self.header, index),
             self.launcher.binary.clone(),
         );
-        if may_cover && self.header.only.is_empty() {
-            explorer.prefer_coverage();
-        }
-        // Each kind of round cycles through all variations.
-        let count = &mut self.rounds_of_kind[usize::from(explorer.is_for_coverage())];
-        let variation = std::mem::replace(count, *count + 1);
         let mut spec = variation::draw(
             &self.spec,
             binary,
             session.environment(),
             seed,
-            variation,
+            index,
             &explorer,
         )?;
-        let factor = if explorer.is_for_coverage() {
-            COVERAGE_TIME_FACTOR
-        } else {
-            1
-        };
-        let default_time = (ROUND_TIME * factor * spec.fault_time_scale.unwrap_or(1))
+        let default_time = (ROUND_TIME * spec.fault_time_scale.unwrap_or(1))
             .max(self.overhead.unwrap_or_default() * LOAD_PER_OVERHEAD);
         spec.time = Span::whole_seconds(default_time.min(self.remaining()).max(MIN_ROUND_TIME));
         self.rounds_begun += 1;
@@ -368,6 +346,9 @@ fn resume_explorer(store: &Store, header: &Exploration, summary: &Summary) -> Re
         let time = Duration::try_from_secs_f64(known.seconds).unwrap_or_default();
         (known.scenario.name.as_str(), time, known.episodes)
     }));
+    for reached in summary.situations.iter().filter(|known| known.reached > 0) {
+        nemesis::internal::remember_situation(&explorer, &reached.name);
+    }
     for known in &summary.sites {
         // Skip sites that a later release wrote in a format that this one cannot parse.
         let Ok(site) = serde_json::from_value::<Site>(serde_json::json!(known.site)) else {

@@ -5,6 +5,7 @@
 //! necessary.
 
 use super::finding;
+use super::reduce::CONFIRMATION_BUDGET;
 use super::replay::Replay;
 use super::search::Search;
 use crate::exit::Result;
@@ -15,16 +16,11 @@ use nemesis::explore::Episode;
 use results::explore::{Entry, Finding, Round};
 use std::time::Duration;
 
-/// Maximum share of the elapsed time that reductions may take: for a finding that resembles a reduced one, and for a
-/// novel one.
-const MAX_SHARE: f64 = 0.15;
-const MAX_SHARE_FOR_NOVEL: f64 = 0.35;
+/// Maximum share of the elapsed time that reductions may take. A finding that resembles a reduced one gets half of it.
+const MAX_SHARE: f64 = 0.35;
 /// Minimum time after the search during which reductions may still start. The limit is half of the search's duration if
 /// that is longer.
 const MIN_OVERTIME: Duration = Duration::from_secs(120);
-/// Estimates for a reduction: the number of runs that fail, and the total time of those that pass.
-const FAILING_RUNS: u32 = 2;
-const PASSING_TIME: Duration = Duration::from_secs(20);
 
 /// A finding that has not been reduced.
 pub(super) struct Violation {
@@ -93,12 +89,7 @@ impl Budget {
         }
         let share =
             (self.reducing + reduction / self.jobs).div_duration_f64(self.elapsed + reduction);
-        share
-            <= if is_novel {
-                MAX_SHARE_FOR_NOVEL
-            } else {
-                MAX_SHARE
-            }
+        share <= MAX_SHARE / if is_novel { 1.0 } else { 2.0 }
     }
 }
 
@@ -130,7 +121,8 @@ impl Search<'_> {
             round: spec,
             seed: round.seed,
             suspects,
-            expected_reduction: time_to_fail * FAILING_RUNS + PASSING_TIME,
+            // The confirmation fails, and typically one variant does too. The others pass quickly.
+            expected_reduction: 2 * time_to_fail + CONFIRMATION_BUDGET.0,
         };
         let is_known =
             (self.summary.findings.iter()).any(|known| violation.duplicates(&known.finding));

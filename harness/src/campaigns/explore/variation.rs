@@ -10,6 +10,7 @@ use crate::spec::load::{LoadRule, RECOVERING};
 use crate::spec::{Background, Setting, Size, Span, TestSpec};
 use nemesis::Kind;
 use nemesis::explore::Explorer;
+use nemesis::internal::{RoundNeeds, plan_round};
 use nemesis::stream::Stream;
 use results::explore::Exploration;
 use std::path::PathBuf;
@@ -31,19 +32,15 @@ const OTHER_FAULTS: [Kind; 9] = [
 ];
 /// Time between two snapshots, in tenths of a second. Rounds cycle through these values: short intervals reach the
 /// crash points of a snapshot sooner, and long ones keep the next snapshot from repairing the damage.
-const INTERVAL_TENTHS: [u64; 5] = [3, 8, 5, 15, 2];
+const INTERVAL_TENTHS: [u64; 5] = [3, 8, 5, 12, 2];
 /// The same for the rounds with rare snapshots, in which no snapshot repairs a damaged log. It outlasts any round.
 const RARE_INTERVAL_TENTHS: u64 = 6_000;
+/// Rounds cycle through these too: whether there are large values, and whether the load goes on during recoveries.
+const LOADS: [(bool, bool); 3] = [(true, false), (true, true), (false, false)];
 const BACKGROUND_KEYS: u64 = 200;
-/// A server that recovers more slowly than this under load nearly always needs a snapshot.
-const SLOW_RECOVERY: Duration = Duration::from_secs(1);
-/// Interval between probes in rounds whose load pauses during recoveries. Probes write too.
-const QUIET_PROBE_INTERVAL: Span = Span(Duration::from_millis(120));
-/// Interval between probes, and between status samples, in a coverage round. At the usual intervals they cost an idle cluster of
+/// The default interval between probes, and between status samples. At the intervals of a test, they cost an idle cluster of
 /// etcd eight times the CPU time that it needs by itself.
-const COVERAGE_SAMPLE_INTERVAL: Span = Span(Duration::from_millis(250));
-/// Time between two snapshots in a coverage round, in tenths of a second.
-const COVERAGE_INTERVAL_TENTHS: u64 = 3;
+const SAMPLE_INTERVAL: Span = Span(Duration::from_millis(250));
 /// Minimum number of operations in a valid round. It is low because the last round may be very short.
 const MIN_OPS: u64 = 10;
 
@@ -55,7 +52,6 @@ pub(crate) fn default_spec(system: Option<&str>) -> Result<TestSpec> {
         rate: 300,
         clients: 10,
         prefill: Size(128 << 10),
-        probe_every: Span(Duration::from_millis(50)),
         ..TestSpec::default()
     };
     spec.with_defaults_of(system)
@@ -84,6 +80,15 @@ pub(crate) fn base_spec(mut spec: TestSpec) -> Result<TestSpec> {
         )));
     }
     spec.filesystem = spec.filesystem.or(Some(Filesystem::Ordered));
+    let defaults = TestSpec::default();
+    for (interval, default) in [
+        (&mut spec.probe_every, defaults.probe_every),
+        (&mut spec.status_every, defaults.status_every),
+    ] {
+        if *interval == default {
+            *interval = SAMPLE_INTERVAL;
+        }
+    }
     spec.quiet_period = Span(Duration::ZERO);
     spec.min_ops = spec.min_ops.min(MIN_OPS);
     spec.fail_fast = true;
@@ -107,7 +112,7 @@ pub(super) fn round_seed(header: &Exploration, index: usize) -> u64 {
     workloads::seed::derive(header.seed, &name) % 1_000_000_000
 }
 
-/// Draws the spec of the round with this index, with the rate of snapshots that the explorer chooses.
+/// Draws the spec of the round with this index, with what the explorer's next scenarios need.
 pub(super) fn draw(
     base: &TestSpec,
     binary: Option<PathBuf>,
@@ -120,7 +125,15 @@ pub(super) fn draw(
     let (mut spec, mut stream) = (base.clone(), Stream::derive(seed, "explore/variation"));
     spec.name = "round".into();
     let checked = check(&spec)?;
-    let (system, is_for_coverage) = (checked.system.as_ref(), explorer.is_for_coverage());
+    let system = checked.system.as_ref();
+    let intervals = system.intervals();
+    let can_vary =
+        (intervals.first()).is_some_and(|interval| !spec.settings.contains_key(interval.key));
+    let RoundNeeds {
+        has_rare_snapshots,
+        kinds: needed,
+        ..
+    } = plan_round(explorer, can_vary);
 
     let (requested, default_faults) = (&spec.nemesis, TestSpec::default().nemesis);
     let kinds = Vec::from_iter(requested.iter().filter_map(|name| name.parse().ok()));
@@ -136,26 +149,16 @@ pub(super) fn draw(
     let has_no_points = index > 0 && explorer.coverage().1 == 0;
     spec.nemesis = kinds
         .iter()
-        .filter(|kind| {
-            if is_for_coverage {
-                **kind == Kind::Wipe
-            } else {
-                stream.coin() || has_no_points
-            }
-        })
+        .filter(|kind| stream.coin() || has_no_points || needed.contains(kind))
         .map(Kind::to_string)
         .collect();
     make_faults_explicit(&mut spec);
 
-    let intervals = system.intervals();
-    let can_vary =
-        (intervals.first()).is_some_and(|interval| !spec.settings.contains_key(interval.key));
-    let has_rare_snapshots = can_vary && explorer.choose_rare_snapshots();
-
+    let (has_large_values, writes_during_recoveries) = LOADS[index % LOADS.len()];
     // Large values make log records span sectors, and make snapshots and their transfers take many writes.
     if spec.background.is_none()
         && prefill::takes_texts(system)
-        && (has_rare_snapshots || index % 3 != 2)
+        && (has_rare_snapshots || has_large_values)
     {
         spec.background = Some(Background {
             rate: (spec.rate / 4).max(1),
@@ -165,15 +168,7 @@ pub(super) fn draw(
         });
     }
     // Some bugs need writes during a recovery. But those writes can force a snapshot transfer, which masks other bugs.
-    let loaded_every = if explorer.recovery_time() > SLOW_RECOVERY {
-        4
-    } else {
-        2
-    };
-    if is_for_coverage {
-        spec.probe_every = spec.probe_every.max(COVERAGE_SAMPLE_INTERVAL);
-        spec.status_every = spec.status_every.max(COVERAGE_SAMPLE_INTERVAL);
-    } else if spec.nodes >= 3 && index % loaded_every != 1 {
+    if spec.nodes >= 3 && !writes_during_recoveries {
         let rule = LoadRule {
             servers: RECOVERING.into(),
             during: None,
@@ -181,14 +176,11 @@ pub(super) fn draw(
             read_percent: None,
         };
         spec.load.insert(0, rule);
-        spec.probe_every = spec.probe_every.max(QUIET_PROBE_INTERVAL);
     }
     // About half of the workload's operations write.
     let writes = spec.rate / 2 + spec.background.as_ref().map_or(0, |writes| writes.rate);
     let tenths = if has_rare_snapshots {
         RARE_INTERVAL_TENTHS
-    } else if is_for_coverage {
-        COVERAGE_INTERVAL_TENTHS
     } else {
         INTERVAL_TENTHS[index % INTERVAL_TENTHS.len()]
     };

@@ -1,4 +1,6 @@
 use super::*;
+use crate::Stream;
+use crate::points::Selection;
 
 const SEQUENCE: [&str; 4] = [
     "before sync log",
@@ -6,9 +8,10 @@ const SEQUENCE: [&str; 4] = [
     "before rename snap.tmp -> snap",
     "after rename snap.tmp -> snap",
 ];
+const STEADY: (Phase, Scope) = (Phase::Steady, Scope::All);
 
 fn passes(names: &[&str]) -> Vec<(Point, u64)> {
-    Vec::from_iter(names.iter().map(|name| (name.parse().unwrap(), 5)))
+    Vec::from_iter(names.iter().map(|name| (name.parse().unwrap(), 1)))
 }
 
 fn observed() -> Sites {
@@ -17,17 +20,18 @@ fn observed() -> Sites {
     sites
 }
 
-/// Simulates one episode of a store that passes these points, and returns the point at which it is killed.
-fn kill(sites: &mut Sites, names: &[&'static str]) -> Option<&'static str> {
+/// Simulates a window in which a server passes these points, and returns the injection.
+fn inject(
+    sites: &mut Sites,
+    window: (Phase, Scope),
+    names: &[&'static str],
+    actions: &[Action],
+) -> Option<(&'static str, Action)> {
     let stream = &mut Stream::derive(1, "test");
-    let choice = sites.choose(
-        Phase::Steady,
-        &[Role::Server],
-        &[Action::Kill],
-        &Reachable::default(),
-        stream,
-    );
-    let unarmed = sites.unarmed(&choice, Role::Server);
+    let choice = sites.choose(window, &[Role::Server], actions, stream);
+    let Selection::AllExcept(unarmed) = sites.selection(&choice, Role::Server) else {
+        panic!("new points must be armed");
+    };
     let Some(hit) = names
         .iter()
         .find(|name| !unarmed.contains(&name.parse().unwrap()))
@@ -35,12 +39,15 @@ fn kill(sites: &mut Sites, names: &[&'static str]) -> Option<&'static str> {
         sites.record_miss(&choice);
         return None;
     };
-    sites.observe(Phase::Steady, Role::Server, &passes(&[hit]));
-    sites.record_try(
-        &sites.site(Phase::Steady, Role::Server, &hit.parse().unwrap()),
-        Action::Kill,
-    );
-    Some(hit)
+    sites.observe(window.0, Role::Server, &passes(&[hit]));
+    let site = sites.site(window.0, Role::Server, &hit.parse().unwrap());
+    let action = sites.action_at(&choice, &site, stream);
+    sites.record_try(&site, action);
+    Some((hit, action))
+}
+
+fn kill(sites: &mut Sites, names: &[&'static str]) -> Option<&'static str> {
+    Some(inject(sites, STEADY, names, &[Action::Kill])?.0)
 }
 
 #[test]
@@ -53,12 +60,101 @@ fn renames_come_first_and_then_every_site_is_tried_equally_often() {
 }
 
 #[test]
+fn each_kind_of_file_has_an_error_before_any_injection_is_repeated() {
+    let names = [
+        "before write log",
+        "before sync log",
+        "before write new",
+        "before rename new -> now",
+        "after rename new -> now",
+        "before unlink old",
+    ];
+    let (mut sites, mut injections) = (Sites::new(Box::new(|_| true)), Vec::new());
+    sites.observe(Phase::Steady, Role::Server, &passes(&names));
+    while sites.lacks_errors(Phase::Steady, 0) {
+        let injection =
+            inject(&mut sites, STEADY, &names, &[Action::Kill, Action::IoError]).unwrap();
+        assert!(!injections.contains(&injection), "{injections:?}");
+        injections.push(injection);
+    }
+    assert_eq!(
+        sites.failed_files,
+        ["log", "new", "old"].map(String::from).into()
+    );
+}
+
+#[test]
 fn an_unreached_site_blocks_no_other_and_is_hit_once_it_is_reached() {
     let mut sites = observed();
     let frequent = &SEQUENCE[..3];
     let misses = (0..16).filter(|_| kill(&mut sites, frequent).is_none());
     assert_eq!(misses.count(), 4);
     assert_eq!(kill(&mut sites, &SEQUENCE[3..]), Some(SEQUENCE[3]));
+}
+
+#[test]
+fn a_scope_arms_only_its_sites() {
+    let mut sites = observed();
+    sites.observe(Phase::Steady, Role::Server, &passes(&[SEQUENCE[0]; 20]));
+    let kill_in = |sites: &mut Sites, scope| {
+        Some(inject(sites, (Phase::Steady, scope), &SEQUENCE, &[Action::Kill])?.0)
+    };
+    assert_eq!(kill_in(&mut sites, Scope::Rare), None);
+    assert_eq!(kill_in(&mut sites, Scope::Frequent), Some(SEQUENCE[0]));
+    assert_eq!(kill(&mut sites, &SEQUENCE[..1]), None);
+    assert_eq!(kill_in(&mut sites, Scope::Rare), Some(SEQUENCE[3]));
+    let untried = [(); 3].map(|()| kill_in(&mut sites, Scope::Untried));
+    assert_eq!(untried, [Some(SEQUENCE[1]), Some(SEQUENCE[2]), None]);
+}
+
+#[test]
+fn a_catch_up_does_not_await_a_point_that_has_turned_out_to_be_of_the_recovery() {
+    let (mut sites, names) = (observed(), ["after truncate log", "after write part"]);
+    sites.observe(Phase::CatchUp, Role::Server, &passes(&names));
+    sites.observe(Phase::Recovery, Role::Server, &passes(&names[..1]));
+    let injection = inject(
+        &mut sites,
+        (Phase::CatchUp, Scope::All),
+        &names,
+        &[Action::Kill],
+    );
+    assert_eq!(injection, Some((names[1], Action::Kill)));
+}
+
+#[test]
+fn a_point_is_hit_at_any_pass_if_it_recurs_soon() {
+    for (phase, name, expected) in [
+        (Phase::CatchUp, "after write part", vec![0, 1, 2]),
+        (Phase::Steady, "after write log", vec![0, 1, 2]),
+        (Phase::Steady, "after rename a -> b", vec![0]),
+    ] {
+        let (mut sites, stream) = (
+            Sites::new(Box::new(|_| true)),
+            &mut Stream::derive(1, "test"),
+        );
+        let windows = if name.contains("write") { 30 } else { 1 };
+        for _ in 0..30 {
+            sites.observe(Phase::Steady, Role::Leader, &passes(&["before sync log"]));
+        }
+        for _ in 0..windows {
+            sites.observe(phase, Role::Server, &[(name.parse().unwrap(), 3)]);
+        }
+        let skips = (0..40).map(|_| {
+            sites
+                .choose(
+                    (phase, Scope::All),
+                    &[Role::Server],
+                    &[Action::Kill],
+                    stream,
+                )
+                .skips
+        });
+        assert_eq!(
+            Vec::from_iter(BTreeSet::from_iter(skips)),
+            expected,
+            "{name}"
+        );
+    }
 }
 
 #[test]
@@ -134,62 +230,16 @@ fn unmaskable_names_cannot_add_sites_without_end() {
         &passes(&Vec::from_iter(names.iter().map(String::as_str))),
     );
     assert_eq!(sites.coverage(), (0, MAX_SITES));
-    assert_eq!(
-        sites.armed_if_full(&Choice::only_rare(Phase::Steady), Role::Server),
-        Some(vec![])
+    let choice = sites.choose(
+        (Phase::Steady, Scope::Rare),
+        &[Role::Server],
+        &[Action::Kill],
+        &mut Stream::derive(1, "test"),
     );
-}
-
-#[test]
-fn a_point_that_a_catch_up_passes_several_times_is_hit_at_its_start_middle_and_end() {
-    let (mut sites, stream) = (observed(), &mut Stream::derive(1, "test"));
-    let (phase, role, passed) = (
-        Phase::CatchUp,
-        Role::Follower,
-        passes(&["after write part"]),
-    );
-    sites.observe(phase, role, &passed);
-    let skips = [(); 3].map(|()| {
-        let choice = sites.choose(
-            phase,
-            &[role],
-            &[Action::Kill],
-            &Reachable::default(),
-            stream,
-        );
-        sites.record_try(&sites.site(phase, role, &passed[0].0), Action::Kill);
-        choice.skips
-    });
-    assert_eq!(skips, [0, 2, 4]);
-}
-
-#[test]
-fn later_writes_of_a_commit_are_hit_unless_the_point_is_rare() {
-    for (count, expected) in [(400, [0, 1, 2, 3]), (2, [0; 4])] {
-        let (mut sites, stream) = (
-            Sites::new(Box::new(|_| true)),
-            &mut Stream::derive(1, "test"),
-        );
-        let (phase, role, point) = (
-            Phase::Steady,
-            Role::Server,
-            "after write db".parse::<Point>().unwrap(),
-        );
-        sites.observe(phase, role, &[(point.clone(), count)]);
-        sites.record_steady_time(Duration::from_secs(2), &Reachable::default());
-        let skips = [(); 4].map(|()| {
-            let choice = sites.choose(
-                phase,
-                &[role],
-                &[Action::Kill],
-                &Reachable::default(),
-                stream,
-            );
-            sites.record_try(&sites.site(phase, role, &point), Action::Kill);
-            choice.skips
-        });
-        assert_eq!(skips, expected);
-    }
+    assert!(matches!(
+        sites.selection(&choice, Role::Server),
+        Selection::Only(_)
+    ));
 }
 
 #[test]
@@ -204,73 +254,6 @@ fn a_point_that_only_the_new_build_has_comes_first() {
 }
 
 #[test]
-fn a_coverage_round_kills_everywhere_and_then_tries_each_other_action_once() {
-    let (mut sites, mut injections) = (observed(), Vec::new());
-    let possible = [Action::IoError, Action::PowerLoss, Action::Kill];
-    while sites.backlog(Phase::Steady, &possible) > 0 {
-        let all = Reachable::default();
-        let choice = sites.choose_untried(Phase::Steady, &[Role::Server], &possible, &all);
-        let unarmed = sites.unarmed(&choice, Role::Server);
-        let is_armed = |name: &&str| !unarmed.contains(&name.parse().unwrap());
-        let hit = SEQUENCE
-            .into_iter()
-            .position(|name| is_armed(&name))
-            .unwrap();
-        let site = sites.site(Phase::Steady, Role::Server, &SEQUENCE[hit].parse().unwrap());
-        let action = choice.action_at(&site, &sites).unwrap();
-        sites.record_try(&site, action);
-        injections.push(format!("{hit} {action}"));
-    }
-    let kills = "0 kill, 1 kill, 2 kill, 3 kill";
-    let others = "0 power-loss, 0 eio, 1 power-loss, 2 power-loss, 2 eio, 3 power-loss";
-    assert_eq!(injections.join(", "), format!("{kills}, {others}"));
-}
-
-#[test]
-fn a_covered_steady_phase_still_leads_to_an_untried_recovery() {
-    let mut sites = observed();
-    for site in sites.in_order() {
-        sites.record_try(&site, Action::Kill);
-    }
-    let armed = |sites: &Sites| {
-        sites
-            .choose_untried(
-                Phase::Steady,
-                &[Role::Server],
-                &[Action::Kill],
-                &Reachable::default(),
-            )
-            .armed
-            .len()
-    };
-    assert_eq!(armed(&sites), 0);
-    sites.observe(
-        Phase::Recovery,
-        Role::Server,
-        &passes(&["after truncate log"]),
-    );
-    assert_eq!(armed(&sites), SEQUENCE.len());
-}
-
-#[test]
-fn a_site_that_does_not_recur_stops_holding_back_the_other_actions() {
-    let (mut sites, possible) = (observed(), [Action::Kill, Action::PowerLoss]);
-    for name in &SEQUENCE[..3] {
-        let site = sites.site(Phase::Steady, Role::Server, &name.parse().unwrap());
-        sites.record_try(&site, Action::Kill);
-    }
-    let mut armed = Vec::new();
-    for _ in 0..=MAX_MISSES {
-        let all = Reachable::default();
-        let choice = sites.choose_untried(Phase::Steady, &[Role::Server], &possible, &all);
-        armed.push(choice.armed.len());
-        sites.record_miss(&choice);
-    }
-    assert_eq!(armed, [1, 1, 1, 1, 4]);
-    assert!(!sites.lacks_kills(Phase::Steady));
-}
-
-#[test]
 fn a_maintenance_task_that_only_syncs_has_no_sites() {
     let mut sites = observed();
     let syncs = ["after create snap.tmp", "before sync a", "after sync-dir ."];
@@ -279,16 +262,4 @@ fn a_maintenance_task_that_only_syncs_has_no_sites() {
     let rewrite = ["after write a", "before sync a"];
     sites.observe(Phase::Maintenance, Role::Server, &passes(&rewrite));
     assert_eq!(sites.coverage(), (0, SEQUENCE.len() + 2));
-}
-
-#[test]
-fn sites_that_were_passed_without_a_leader_are_no_backlog_in_a_store_with_roles() {
-    let mut sites = observed();
-    assert!(sites.lacks_kills(Phase::Steady));
-    let passed = passes(&SEQUENCE[..1]);
-    sites.observe(Phase::Steady, Role::Follower, &passed);
-    let site = sites.site(Phase::Steady, Role::Follower, &passed[0].0);
-    sites.record_try(&site, Action::Kill);
-    assert!(!sites.lacks_kills(Phase::Steady));
-    assert_eq!(sites.backlog(Phase::Steady, &[Action::Kill]), 0);
 }

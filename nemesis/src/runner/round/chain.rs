@@ -1,8 +1,10 @@
 //! A chain of injections: each crash opens a window on the following recovery, in which the next fault may be injected.
 
 use super::Round;
-use super::sequel::{self, Persistence};
 use super::window::{Armed, Reached, Window};
+use crate::explore::heuristics::{Heuristic, TURNS};
+use crate::explore::pace::{POINT_TIMEOUT, SLOW_POLL_INTERVAL, WARM_UP};
+use crate::explore::sites::Scope;
 use crate::explore::{Action, Hit, Phase, Role};
 use crate::points::{HeldOperation, Trap};
 use crate::runner::injection::Injection;
@@ -16,11 +18,10 @@ use testbed::NodeId;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// A schedule waits for each point this many times as long as the exploration did, and at least `MIN_REPLAY_WAIT`.
+/// Maximum number of injections that the search chooses for one chain. Each costs little more than one start of the server.
+const MAX_CHAIN: usize = 10;
+/// A schedule waits for each point this many times as long as the exploration did.
 const REPLAY_WAIT_FACTOR: u32 = 3;
-const MIN_REPLAY_WAIT: Duration = Duration::from_secs(2);
-/// Maximum time to wait for a rename to recur. Snapshots are more frequent than this.
-const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What a chain may inject.
 pub(super) struct Chain {
@@ -47,12 +48,12 @@ pub(super) struct Chained {
 }
 
 /// A fault that has been injected at a site.
-struct Injected {
-    reached: Reached,
-    injection: Injection,
+pub(super) struct Injected {
+    pub reached: Reached,
+    pub injection: Injection,
     /// The end of its planned duration.
     end: Instant,
-    hit: PlannedHit,
+    pub hit: PlannedHit,
 }
 
 impl Round<'_, '_> {
@@ -65,11 +66,12 @@ impl Round<'_, '_> {
         view: &View,
         mut chain: Chain,
     ) -> Result<Chained> {
-        let (run, persistence) = (self.run, self.persistence(window.phase));
+        let run = self.run;
+        let max_length = (chain.planned.as_ref()).map_or(MAX_CHAIN, |planned| planned.len() + 1);
         let (mut next, mut interrupted, mut chained) =
             (Some(window), Vec::new(), Chained::default());
-        let (mut change, mut process_with_error) = (None, None);
-        for injections in 1..=persistence.max_injections() {
+        let (mut change, mut process_with_error, mut deadline) = (None, None, None);
+        for length in 1..=max_length {
             let Some(mut window) = next.take() else { break };
             let injected = self.inject_in(
                 &mut window,
@@ -87,8 +89,6 @@ impl Round<'_, '_> {
             else {
                 break;
             };
-            // A server that survives its fault should have something to write meanwhile.
-            self.need_load(!hit.action.is_crash() && window.phase == Phase::Steady);
             chained.victim = Some(reached.node.clone());
             process_with_error = run
                 .ctx
@@ -100,21 +100,27 @@ impl Round<'_, '_> {
                 break;
             }
             in_force = Some(injection);
+            // A chain may take twice as long as the rest of its episode, so a costly catch-up gets a long one.
+            let rest = self.episode_began.lock().elapsed() + self.explorer.state().recovery;
+            let is_over = Instant::now() > *deadline.get_or_insert(Instant::now() + 2 * rest);
             hit.replace_leader |= chain.planned.is_none()
-                && sequel::replaces_leader(&window, &reached, persistence, &mut self.stream.lock());
+                && self.replaces_leader(&window, &reached, is_over || length == max_length);
             if hit.replace_leader {
                 change = self.change_sender(&reached).await?;
-            } else {
-                next = sequel::next_window(
-                    &window,
-                    reached,
-                    injections,
-                    persistence,
-                    &mut self.stream.lock(),
-                );
+            }
+            // Many servers exit at an I/O error. Their recovery is like that from a crash.
+            let has_exited = async || {
+                hit.action.is_error() && matches!(run.ctx.running(&reached.node).await, Ok(None))
+            };
+            while Instant::now() < end && !has_exited().await && !*run.stop.borrow() {
+                run.wait(end.min(Instant::now() + SLOW_POLL_INTERVAL), None)
+                    .await?;
+            }
+            let goes_on = hit.action.is_crash() || !chain.stays_down && has_exited().await;
+            if goes_on && !hit.replace_leader {
+                next = Some(window.after_crash(reached.node, self.next_scope(is_over)));
             }
             chained.hits.push(hit);
-            run.wait(end, None).await?;
         }
         let mut killed_sender = None;
         if let Some(change) = change {
@@ -149,68 +155,28 @@ impl Round<'_, '_> {
         run.unwatched.lock().clear();
         chained.has_survived_error = process_with_error
             .is_some_and(|process| run.ctx.process(&process.node) == Some(process));
-        if let Some(hit) = chained.hits.last().filter(|_| chained.has_survived_error) {
-            self.explorer
-                .state()
-                .sites
-                .record_survived_error(&hit.site());
-        }
         Ok(chained)
     }
 
-    /// Waits until a server reaches a site of an armed window, and holds its operation there. The caller must heal that.
-    pub(super) async fn hold(
-        &self,
-        window: &Window,
-        armed: Armed,
-        trap: &mut Trap<'_>,
-        view: &View,
-    ) -> Result<Chained> {
-        let (_, is_healed) = watch::channel(true);
-        let targeted = async {
-            let Some(reached) = self.watch(window, &armed, trap, is_healed).await? else {
-                return Ok(None);
-            };
-            let fault = Action::Hold.fault(0, None);
-            let mut fault = at_site(fault, &reached, window, false, Duration::ZERO);
-            fault.trigger.skip = Some(trap.skips).filter(|skips| *skips > 0);
-            let hit = planned_hit(&reached, &fault, trap.skips);
-            let target = self.select_target_at(&fault, &reached, view, trap).await?;
-            Ok::<_, Error>(Some((reached, fault, target, hit)))
-        };
-        let mut chained = Chained::default();
-        match targeted.await {
-            Ok(Some((reached, fault, target, hit))) => {
-                let fault = self.schedule(fault, false);
-                if let Some((injection, _)) = self.inject_at(&reached, &fault, target).await? {
-                    chained.hits.push(hit);
-                    chained.victim = Some(reached.node);
-                    chained.in_force = Some(injection);
-                }
-                return Ok(chained);
-            }
-            Ok(None) => {}
-            Err(error) => tracing::warn!(%error, "cannot hold an operation"),
-        }
-        if let Err(error) = trap.keep_only(&[]).await {
-            tracing::warn!(%error, "cannot disarm the crash points");
-        }
-        Ok(chained)
+    /// Decides whether the leader is replaced during this injection, which ends the chain. The old leader would send its
+    /// snapshot again, and so repair the damage. That matters most if the follower has just published a file.
+    fn replaces_leader(&self, window: &Window, reached: &Reached, is_last: bool) -> bool {
+        let is_receiver_down = window.phase == Phase::CatchUp
+            && !window.is_degraded
+            && reached.action.is_crash()
+            && reached.action != Action::PowerLossAll
+            && Heuristic::NewLeader.is_on();
+        let is_exception = self.stream.lock().below(TURNS.into()) == 0;
+        let is_due = (reached.is_after_rename() || is_last) && !is_exception;
+        reached.action == Action::HoldLink || is_receiver_down && is_due
     }
 
-    /// Returns how persistently a chain that begins in this phase goes on.
-    fn persistence(&self, phase: Phase) -> Persistence {
-        let state = self.explorer.state();
-        // The kills of every phase come before the other actions of the recovery.
-        let is_recovery_due =
-            state.sites.lacks_kills(Phase::Recovery) || !state.sites.lacks_kills(phase);
-        let is_continued = matches!(phase, Phase::CatchUp | Phase::Join | Phase::Truncation);
-        if self.is_for_coverage && (is_recovery_due || is_continued) {
-            Persistence::Always
-        } else if state.pace.is_catch_up_costly() {
-            Persistence::ThroughCatchUp
-        } else {
-            Persistence::Sometimes
+    /// Returns the sites to arm after a crash. What was tried before is only repeated in some chains.
+    fn next_scope(&self, is_over: bool) -> Scope {
+        match self.stream.lock().below(TURNS.into()) {
+            _ if is_over || !Heuristic::Chains.is_on() => Scope::Rare,
+            0 => Scope::All,
+            _ => Scope::Untried,
         }
     }
 
@@ -227,7 +193,7 @@ impl Round<'_, '_> {
         let (run, mut trap) = (self.run, Trap::new(self.run.ctx));
         let armed = self.arm(window, &mut trap, chain).await;
         let (window, follows_fault) = (&*window, in_force.is_some());
-        let (healed, is_healed) = watch::channel(!follows_fault);
+        let (healed, is_healed) = watch::channel(false);
         let heal = async {
             if let Some(injection) = in_force {
                 run.announce_healing(&injection).await?;
@@ -246,76 +212,87 @@ impl Round<'_, '_> {
             healed.send_replace(true);
             Ok(())
         };
-        let inject = async {
-            let began = Instant::now();
-            let targeted = async {
-                let armed = armed?;
-                let Some(reached) = self.watch(window, &armed, &trap, is_healed).await? else {
-                    return Ok(None);
-                };
-                if !self.stall(&reached, chain.stall, &mut trap).await? {
-                    return Ok(None);
-                }
-                let (fault, replace_leader) = match armed {
-                    Armed::Planned(hit) => (
-                        hit.action.fault(hit.duration_ms, hit.variant),
-                        hit.replace_leader,
-                    ),
-                    _ => (self.draw_fault(&reached), false),
-                };
-                let hit = PlannedHit {
-                    replace_leader,
-                    ..planned_hit(&reached, &fault, trap.skips)
-                };
-                let mut fault = at_site(fault, &reached, window, follows_fault, began.elapsed());
-                fault.trigger.skip = Some(trap.skips).filter(|skips| *skips > 0);
-                let target = self
-                    .select_target_at(&fault, &reached, view, &mut trap)
-                    .await?;
-                Ok::<_, Error>(Some((reached, fault, target, hit)))
-            };
-            match targeted.await {
-                Ok(Some((reached, fault, target, hit))) => {
-                    // A maintenance task has no planned duration, so a fault that interrupts it also starts at its end.
-                    let fault =
-                        self.schedule(fault, follows_fault || window.phase == Phase::Maintenance);
-                    let started = self.inject_at(&reached, &fault, target).await?;
-                    return Ok(started.map(|(injection, end)| Injected {
-                        reached,
-                        injection,
-                        end,
-                        hit,
-                    }));
-                }
-                Ok(None) => {}
-                Err(error) => tracing::warn!(%error, "cannot inject at a crash point"),
-            }
-            if let Err(error) = trap.keep_only(&[]).await {
-                tracing::warn!(%error, "cannot disarm the crash points");
-            }
-            Ok(None)
-        };
+        let inject = self.inject_when_hit(
+            window,
+            armed,
+            &mut trap,
+            follows_fault.then_some(is_healed),
+            view,
+            chain.stall,
+        );
         let (healed, injected) = tokio::join!(heal, inject);
         healed.and(injected)
     }
 
-    fn draw_fault(&self, reached: &Reached) -> ScheduledFault {
-        let carries_on = self
-            .explorer
-            .state()
-            .sites
-            .has_survived_error(&reached.site);
-        reached
-            .action
-            .draw_fault(carries_on, &mut self.stream.lock())
+    /// Injects at the first site of an armed window that a server reaches. `is_healed` is present if the window begins with the
+    /// healing of a fault, and becomes true when that is over.
+    pub(super) async fn inject_when_hit(
+        &self,
+        window: &Window,
+        armed: Result<Armed>,
+        trap: &mut Trap<'_>,
+        is_healed: Option<watch::Receiver<bool>>,
+        view: &View,
+        stall: Duration,
+    ) -> Result<Option<Injected>> {
+        let (began, follows_fault) = (Instant::now(), is_healed.is_some());
+        let targeted = async {
+            let armed = armed?;
+            let Some(reached) = self.watch(window, &armed, trap, is_healed).await? else {
+                return Ok(None);
+            };
+            if !self.stall(&reached, stall, trap).await? {
+                return Ok(None);
+            }
+            let (fault, replace_leader) = match armed {
+                Armed::Planned(hit) => (
+                    hit.action.fault(hit.duration_ms, hit.variant),
+                    hit.replace_leader,
+                ),
+                _ => (reached.action.draw_fault(&mut self.stream.lock()), false),
+            };
+            let hit = PlannedHit {
+                action: reached.action,
+                at: reached.site.point.clone(),
+                role: reached.site.role,
+                phase: reached.site.phase,
+                skip: trap.skips,
+                variant: fault.variant.filter(|_| fault.kind == Kind::PowerLoss),
+                duration_ms: fault.duration_ms,
+                replace_leader,
+            };
+            let mut fault = at_site(fault, &reached, window, follows_fault, began.elapsed());
+            fault.trigger.skip = Some(trap.skips).filter(|skips| *skips > 0);
+            let target = self.select_target_at(&fault, &reached, view, trap).await?;
+            Ok::<_, Error>(Some((reached, fault, target, hit)))
+        };
+        match targeted.await {
+            Ok(Some((reached, fault, target, hit))) => {
+                // A maintenance task has no planned duration, so a fault that interrupts it also starts at its end.
+                let fault =
+                    self.schedule(fault, follows_fault || window.phase == Phase::Maintenance);
+                let started = self.inject_at(&reached, &fault, target).await?;
+                return Ok(started.map(|(injection, end)| Injected {
+                    reached,
+                    injection,
+                    end,
+                    hit,
+                }));
+            }
+            Ok(None) => {}
+            Err(error) => tracing::warn!(%error, "cannot inject at a crash point"),
+        }
+        if let Err(error) = trap.keep_only(&[]).await {
+            tracing::warn!(%error, "cannot disarm the crash points");
+        }
+        Ok(None)
     }
 
     /// Lets a rename pass, delays the next one of its kind, and waits until the node is frozen after that. The file that
     /// it publishes then lacks all that other threads have acknowledged meanwhile. Returns false if there is no next one.
     async fn stall(&self, reached: &Reached, delay: Duration, trap: &mut Trap<'_>) -> Result<bool> {
         let (node, site) = (&reached.node, &reached.site);
-        let is_after_rename = !site.point.is_before() && site.point.operation() == "rename";
-        if delay.is_zero() || !is_after_rename || site.phase != Phase::Steady {
+        if delay.is_zero() || !reached.is_after_rename() || site.phase != Phase::Steady {
             return Ok(true);
         }
         trap.keep_only(&[]).await?;
@@ -325,7 +302,7 @@ impl Round<'_, '_> {
             trap.delay(node, delay, &site.point).await?;
             trap.await_freeze().await
         };
-        let frozen = tokio::time::timeout(STALL_TIMEOUT + delay, delayed).await;
+        let frozen = tokio::time::timeout(POINT_TIMEOUT + delay, delayed).await;
         if frozen.is_err() {
             self.explorer.state().sites.record_try(site, reached.action);
         }
@@ -381,7 +358,8 @@ impl Round<'_, '_> {
         let started = self.run.start_injection(injection, || ()).await?;
         let mut state = self.explorer.state();
         // A failed injection also counts as an attempt, or it would be repeated forever.
-        state.sites.record_try(&reached.site, reached.action);
+        let is_first = state.sites.record_try(&reached.site, reached.action);
+        *self.novelties.lock() += u32::from(is_first);
         let Some((injection, end)) = started else {
             return Ok(None);
         };
@@ -440,19 +418,6 @@ impl Round<'_, '_> {
     }
 }
 
-fn planned_hit(reached: &Reached, fault: &ScheduledFault, skip: u64) -> PlannedHit {
-    PlannedHit {
-        action: reached.action,
-        at: reached.site.point.clone(),
-        role: reached.site.role,
-        phase: reached.site.phase,
-        skip,
-        variant: fault.variant.filter(|_| fault.kind == Kind::PowerLoss),
-        duration_ms: fault.duration_ms,
-        replace_leader: false,
-    }
-}
-
 /// Adds a site to a fault, in the form used by schedules.
 fn at_site(
     mut fault: ScheduledFault,
@@ -469,7 +434,7 @@ fn at_site(
         Some(Role::Follower) => Target::Follower,
         _ => Target::One,
     };
-    let within = MIN_REPLAY_WAIT.max(waited * REPLAY_WAIT_FACTOR);
+    let within = WARM_UP.max(waited * REPLAY_WAIT_FACTOR);
     fault.wait_for(&reached.site.point, &on, within);
     fault
 }

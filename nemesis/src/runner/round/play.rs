@@ -21,7 +21,7 @@ mod requests;
 mod waits;
 
 use super::Round;
-use crate::explore::Phase;
+use crate::explore::pace::POLL_INTERVAL;
 use crate::lag::Witness;
 use crate::runner::Flow;
 use crate::scenario::Scenario;
@@ -34,10 +34,6 @@ use std::time::Duration;
 use testbed::NodeId;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-
-/// Interval at which a step checks its condition. A new leader must be noticed before its first request has crossed a
-/// delayed link.
-const POLL_INTERVAL: Duration = Duration::from_millis(8);
 
 pub(super) struct Play<'p, 'r, 'a> {
     round: &'p Round<'r, 'a>,
@@ -116,7 +112,6 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             }
             tracing::debug!(?step, "step");
             self.round.explorer.set_activity(activity(&step));
-            self.round.need_load(needs_load(&step));
             match self.step(&mut step).await {
                 Ok(Acted::Yes) => filled.push(step),
                 Ok(Acted::No) => {}
@@ -292,15 +287,6 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
     /// Records that a schedule cannot repeat this episode.
     fn needs_scenario(&self) {
         self.round.episode.lock().needs_scenario = true;
-    }
-}
-
-/// Returns whether a step waits for something that only the load brings about.
-fn needs_load(step: &Step) -> bool {
-    match step {
-        Step::Inject(inject) => inject.phase == Phase::Steady,
-        Step::Wait(wait) => matches!(wait, Wait::Compaction { .. } | Wait::Ms(_)),
-        _ => false,
     }
 }
 

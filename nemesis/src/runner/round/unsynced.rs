@@ -7,13 +7,12 @@
 use super::Round;
 use super::chain::{Chain, Chained};
 use super::window::Window;
+use crate::explore::heuristics::Heuristic;
+use crate::explore::pace::POINT_TIMEOUT;
 use crate::explore::{Action, Site};
 use crate::{Result, Target, View, faults::disks};
 use std::time::Duration;
 use testbed::NodeId;
-
-/// How long a schedule waits for the crash point.
-const REPLAY_WAIT: Duration = Duration::from_secs(15);
 
 /// A catch-up that has completed.
 pub(super) struct CaughtUp {
@@ -40,7 +39,8 @@ impl Round<'_, '_> {
             let closed = files.into_iter().filter(|(_, is_open)| !is_open);
             let mut paths = closed.map(|(path, _)| path).peekable();
             if is_replay && paths.peek().is_some()
-                || self.explorer.state().sites.is_worth_losing(paths)
+                || Heuristic::UnsyncedFiles.is_on()
+                    && self.explorer.state().sites.is_worth_losing(paths)
             {
                 return Ok(Some(node));
             }
@@ -85,7 +85,7 @@ impl Round<'_, '_> {
             return;
         };
         power_loss.start_ms = previous.end_ms();
-        power_loss.wait_for(&site.point, &Target::Same, REPLAY_WAIT);
+        power_loss.wait_for(&site.point, &Target::Same, POINT_TIMEOUT);
         if let Some(hit) = episode
             .hits
             .iter_mut()

@@ -5,38 +5,28 @@ use super::Round;
 use super::chain::Chain;
 use super::unsynced::CaughtUp;
 use crate::cluster::servers::STATUS_TIMEOUT;
-use crate::explore::sites::Choice;
+use crate::explore::pace::{POINT_TIMEOUT, SETTLING_TIME, SLOW_POLL_INTERVAL, WARM_UP};
+use crate::explore::sites::{Choice, Scope};
 use crate::explore::{Action, Phase, Role, Site};
-use crate::points::{PointSource, Trap, source};
-use crate::runner::{SETTLE_POLL_INTERVAL, stopped};
+use crate::points::{PointSource, Selection, Trap, source};
+use crate::runner::stopped;
+use crate::scenario::draw::SnapshotRate;
 use crate::scenario::step::PlannedHit;
 use crate::{Result, View};
 use std::time::Duration;
 use testbed::NodeId;
 use testbed::disk::Point;
 use tokio::sync::{oneshot, watch};
-use tokio::time::{Instant, sleep};
-
-/// Maximum time for which a follower's catch-up is watched. The observer decides whether it is stuck.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a catch-up is watched if the store reports no applied index.
-const BLIND_CATCH_UP_TIME: Duration = Duration::from_secs(2);
-/// Maximum time to wait for a steady point that is filled in.
-const PLANNED_TIMEOUT: Duration = Duration::from_secs(10);
-/// A phase is watched for this much longer, since servers clean up after they report that they are done.
-const CLEANUP_TIME: Duration = Duration::from_millis(40);
+use tokio::time::sleep;
 
 pub(super) struct Window {
     pub phase: Phase,
     pub nodes: Vec<(NodeId, Role)>,
-    /// Whether only new and rare sites are armed.
-    pub only_rare: bool,
+    scope: Scope,
     /// Whether a member is out of the cluster, so that faults must avoid its node.
     pub is_degraded: bool,
     /// Whether the window's node is the target of the previous fault.
     pub is_on_victim: bool,
-    /// Whether it continues a phase after a crash, and so may begin beyond some of its sites.
-    is_continued: bool,
     /// If set, this action is injected at the first site that is reached.
     action: Option<Action>,
     end: End,
@@ -60,8 +50,7 @@ enum End {
 
 /// What a window injects.
 pub(super) enum Armed {
-    /// The search has chosen. A site that is only armed for being new or rare gets the second action.
-    Chosen(Choice, Action),
+    Chosen(Choice),
     Planned(PlannedHit),
     /// This action hits the next point, whichever that is.
     Anywhere(Action),
@@ -75,15 +64,20 @@ pub(super) struct Reached {
     pub action: Action,
 }
 
+impl Reached {
+    pub fn is_after_rename(&self) -> bool {
+        !self.site.point.is_before() && self.site.point.operation() == "rename"
+    }
+}
+
 impl Window {
     fn new(phase: Phase, nodes: Vec<(NodeId, Role)>, end: End) -> Self {
         Self {
             phase,
             nodes,
-            only_rare: false,
+            scope: Scope::All,
             is_degraded: false,
             is_on_victim: false,
-            is_continued: false,
             action: None,
             end,
             armed: None,
@@ -92,7 +86,7 @@ impl Window {
 
     pub fn steady(nodes: Vec<(NodeId, Role)>, idle: Option<Duration>) -> Self {
         Self {
-            only_rare: idle.is_some(),
+            scope: idle.map_or(Scope::All, |_| Scope::Rare),
             ..Self::new(Phase::Steady, nodes, End::After(idle))
         }
     }
@@ -153,15 +147,17 @@ impl Window {
         Self::new(Phase::Join, vec![(node, Role::Server)], End::Applied(goal))
     }
 
-    /// Returns the window that continues this catch-up after a fault, or `None` if this is not a catch-up.
-    pub fn continued(&self) -> Option<Self> {
-        let End::Applied(goal) = self.end else {
-            return None;
+    /// Returns the window that follows a crash of this node: the rest of its catch-up, or else its recovery.
+    pub fn after_crash(self, node: NodeId, scope: Scope) -> Self {
+        let next = match self.end {
+            End::Applied(goal) => Self::new(self.phase, self.nodes, End::Applied(goal)),
+            _ => Self::recovery(node),
         };
-        Some(Self {
-            is_continued: true,
-            ..Self::new(self.phase, self.nodes.clone(), End::Applied(goal))
-        })
+        Self {
+            scope,
+            is_degraded: self.is_degraded,
+            ..next
+        }
     }
 }
 
@@ -191,7 +187,8 @@ impl Round<'_, '_> {
         self.discard_passes(&window.nodes).await;
         let armed = match (window.action, &mut chain.planned) {
             (Some(action), _) => {
-                trap.arm_all_except(&window.nodes[0].0, Vec::new()).await?;
+                trap.add(&window.nodes[0].0, Selection::AllExcept(Vec::new()))
+                    .await?;
                 Armed::Anywhere(action)
             }
             (None, Some(planned)) => match planned.pop_front() {
@@ -212,48 +209,29 @@ impl Round<'_, '_> {
         trap: &mut Trap<'_>,
         actions: &[Action],
     ) -> Result<Armed> {
-        let (phase, roles) = (
-            window.phase,
-            Vec::from_iter(window.nodes.iter().map(|(_, role)| *role)),
-        );
+        let roles = Vec::from_iter(window.nodes.iter().map(|(_, role)| *role));
+        let scope = match (window.phase, window.scope, self.explorer.round().snapshots) {
+            (Phase::Steady, Scope::All, SnapshotRate::Rare) => Scope::Frequent,
+            (_, scope, _) => scope,
+        };
         let choice = {
-            let sites = &mut self.explorer.state().sites;
-            // A phase is first only observed, so that its whole sequence is learned.
-            if !sites.has_seen(phase) || actions.is_empty() {
+            let sites = &self.explorer.state().sites;
+            if !sites.has_seen(window.phase) || actions.is_empty() {
                 return Ok(Armed::Nothing);
             }
-            let reachable = &self.explorer.round().reachable;
-            if window.only_rare {
-                Choice::only_rare(phase)
-            } else if self.is_for_coverage {
-                let mut choice = sites.choose_untried(phase, &roles, actions, reachable);
-                if window.is_continued {
-                    choice.await_nothing();
-                }
-                choice
-            } else {
-                sites.choose(phase, &roles, actions, reachable, &mut self.stream.lock())
-            }
+            sites.choose(
+                (window.phase, scope),
+                &roles,
+                actions,
+                &mut self.stream.lock(),
+            )
         };
         trap.skips = choice.skips;
         for (node, role) in &window.nodes {
-            let (listed, unarmed) = {
-                let sites = &self.explorer.state().sites;
-                (
-                    sites.armed_if_full(&choice, *role),
-                    sites.unarmed(&choice, *role),
-                )
-            };
-            match listed {
-                Some(points) => trap.arm(node, points).await?,
-                None => trap.arm_all_except(node, unarmed).await?,
-            }
+            let selection = self.explorer.state().sites.selection(&choice, *role);
+            trap.add(node, selection).await?;
         }
-        let for_new_sites = match actions[0] {
-            Action::Hold => Action::Hold,
-            action => Action::Kill.like(action),
-        };
-        Ok(Armed::Chosen(choice, for_new_sites))
+        Ok(Armed::Chosen(choice))
     }
 
     /// Waits until a node is frozen at a site, or the window ends. `is_healed` becomes true when the previous fault is
@@ -263,9 +241,8 @@ impl Round<'_, '_> {
         window: &Window,
         armed: &Armed,
         trap: &Trap<'_>,
-        is_healed: watch::Receiver<bool>,
+        is_healed: Option<watch::Receiver<bool>>,
     ) -> Result<Option<Reached>> {
-        let began = Instant::now();
         let frozen = tokio::select! {
             biased;
             () = stopped(self.run.stop.clone()) => None,
@@ -290,16 +267,13 @@ impl Round<'_, '_> {
                     .map(|site| CaughtUp { node, site, faults });
         }
         let sites = &mut self.explorer.state().sites;
-        if window.phase == Phase::Steady {
-            sites.record_steady_time(began.elapsed(), &self.explorer.round().reachable);
-        }
         let node = window
             .nodes
             .iter()
             .find(|(node, _)| Some(node) == frozen.as_ref());
         let Some(((node, role), freeze)) = node.zip(freeze) else {
             // A task without file operations of its own gives no information about the sites of the other tasks.
-            if let Armed::Chosen(choice, _) = armed
+            if let Armed::Chosen(choice) = armed
                 && (window.phase != Phase::Maintenance
                     || sites.passes(window.phase) > passes_before)
             {
@@ -309,8 +283,8 @@ impl Round<'_, '_> {
         };
         let site = sites.site(window.phase, *role, &freeze.point);
         let (site, action) = match armed {
-            Armed::Chosen(choice, default) => {
-                let action = choice.action_at(&site, sites).unwrap_or(*default);
+            Armed::Chosen(choice) => {
+                let action = sites.action_at(choice, &site, &mut self.stream.lock());
                 (site, action)
             }
             Armed::Planned(hit) if hit.at.has_any_path() => (site, hit.action),
@@ -322,13 +296,20 @@ impl Round<'_, '_> {
         Ok(Some(Reached { node, site, action }))
     }
 
-    async fn await_end(&self, window: &Window, armed: &Armed, is_healed: watch::Receiver<bool>) {
-        stopped(is_healed).await;
+    async fn await_end(
+        &self,
+        window: &Window,
+        armed: &Armed,
+        is_healed: Option<watch::Receiver<bool>>,
+    ) {
+        if let Some(is_healed) = is_healed {
+            stopped(is_healed).await;
+        }
         match &window.end {
             End::After(time) => {
                 let overdue = match armed {
-                    Armed::Chosen(choice, _) => self.explorer.state().sites.steady_wait(choice),
-                    Armed::Planned(_) | Armed::Anywhere(_) => PLANNED_TIMEOUT,
+                    Armed::Chosen(choice) => self.explorer.state().sites.steady_wait(choice),
+                    Armed::Planned(_) | Armed::Anywhere(_) => POINT_TIMEOUT,
                     Armed::Nothing => Duration::ZERO,
                 };
                 sleep(time.unwrap_or(overdue)).await;
@@ -337,17 +318,18 @@ impl Round<'_, '_> {
             End::Healed => {}
             End::Responds(timeout) => {
                 let status = || self.run.ctx.status(&window.nodes[0].0, STATUS_TIMEOUT);
-                let _ = crate::until(*timeout, SETTLE_POLL_INTERVAL / 2, status).await;
+                let _ = crate::until(*timeout, SLOW_POLL_INTERVAL, status).await;
             }
             End::Elected(timeout) => {
                 let _ = tokio::time::timeout(*timeout, self.await_election(window)).await;
             }
             End::Applied(goal) => {
+                // The observer decides whether the server is stuck.
                 let caught_up = self.await_applied(&window.nodes[0].0, *goal);
-                let _ = tokio::time::timeout(CATCH_UP_TIMEOUT, caught_up).await;
+                let _ = tokio::time::timeout(POINT_TIMEOUT, caught_up).await;
             }
         }
-        sleep(CLEANUP_TIME).await;
+        sleep(SETTLING_TIME).await;
     }
 
     /// Returns when one of the window's servers leads.
@@ -359,22 +341,22 @@ impl Round<'_, '_> {
             .leader()
             .is_none()
         {
-            sleep(SETTLE_POLL_INTERVAL / 2).await;
+            sleep(SLOW_POLL_INTERVAL).await;
         }
     }
 
-    /// Returns when the server has applied this index, or has exited.
+    /// Returns when the server has applied this index, or has exited. Without indexes, it gets as long as a new cluster does.
     async fn await_applied(&self, node: &NodeId, goal: u64) {
         let ctx = self.run.ctx;
         if goal == 0 {
-            return sleep(BLIND_CATCH_UP_TIME).await;
+            return sleep(WARM_UP).await;
         }
         while !matches!(ctx.running(node).await, Ok(None)) {
             let status = ctx.status(node, STATUS_TIMEOUT).await;
             if status.is_ok_and(|status| status.applied.or(status.commit) >= Some(goal)) {
                 return;
             }
-            sleep(SETTLE_POLL_INTERVAL / 2).await;
+            sleep(SLOW_POLL_INTERVAL).await;
         }
     }
 
@@ -390,8 +372,7 @@ impl Round<'_, '_> {
             match self.drain_points(node).await {
                 Ok(passed) => {
                     let sites = &mut self.explorer.state().sites;
-                    sites.observe(phase, *role, &passed);
-                    self.explorer.round().reachable.observe(phase, &passed);
+                    *self.novelties.lock() += sites.observe(phase, *role, &passed);
                     let mut passed = passed
                         .iter()
                         .map(|(point, _)| sites.site(phase, *role, point));

@@ -5,6 +5,7 @@ use crate::campaigns::explore::activity::Usage;
 use crate::campaigns::explore::{outcome, retention};
 use crate::exit::Result;
 use crate::run::evaluation::CheckedRun;
+use crate::run::server_logs::{ServerLogs, mask_numbers};
 use crate::run_store::remove_data;
 use checker::Validity;
 use nemesis::explore::RoundLog;
@@ -72,6 +73,10 @@ impl Search<'_> {
 
         if begun.repeats.is_none() {
             self.record_discoveries(&log)?;
+            ServerLogs::new(&checked.folder, marks.load_end).read_cluster(|line, _| {
+                let (time, kind) = (line.time.unwrap_or_default(), mask_numbers(&line.text));
+                nemesis::internal::record_log_line(&self.explorer, &log.episodes, time, &kind);
+            });
         }
         let suspects = outcome::suspects(&checked, &log.episodes);
         let mut round = outcome::round(&checked, &log, suspects.last().copied());
@@ -114,7 +119,7 @@ impl Search<'_> {
         let hits = log.episodes.iter().flat_map(|episode| &episode.hits);
         for (hit, injection) in hits.zip(&round.injections) {
             if injection.outcome == Outcome::Undecided && round.repeats.is_none() {
-                self.explorer.retract(hit);
+                nemesis::internal::retract(&self.explorer, hit);
             }
         }
         if round.valid == Some(Validity::Invalid) {

@@ -3,7 +3,7 @@
 //! The steps are kept in the round's directory, so a search that is resumed still repeats them.
 
 use super::{Begun, Search};
-use crate::campaigns::explore::reduce::CONFIRMATION_BUDGET;
+use crate::campaigns::explore::reduce::{CONFIRMATION_BUDGET, MAX_RUNS};
 use crate::campaigns::explore::replay::Replay;
 use crate::exit::{At as _, Result};
 use crate::spec::TestSpec;
@@ -14,8 +14,6 @@ use std::time::Instant;
 
 const SPEC: &str = "repeat.yaml";
 const SCENARIO: &str = "repeat-scenario.yaml";
-/// Maximum number of repeats of one round while they prove nothing.
-const MAX_REPEATS: usize = 2;
 
 /// Writes the files that repeat these episodes into the directory of their round.
 pub(super) fn save(directory: &Path, round: &TestSpec, episodes: &[Episode]) -> Result<()> {
@@ -44,7 +42,7 @@ impl Search<'_> {
         };
         let mut open = self.summary.rounds_to_repeat().map(|round| &round.run);
         let has_files = |run: &str| self.launcher.store.path().join(run).join(SPEC).exists();
-        open.find(|run| repeats(run) < MAX_REPEATS && has_files(run))
+        open.find(|run| repeats(run) < MAX_RUNS && has_files(run))
             .cloned()
     }
 

@@ -91,6 +91,8 @@ class Trap:
         when, kind = self.fault["when"], self.fault["kind"]
         if kind in ERRORS:
             call.respond(ERRORS[kind])
+        elif kind == "held-operation":
+            self.fault["release"] = functools.partial(disk.perform, call)
         elif kind == "disk-slow":
             threading.Timer(self.fault["delay_ms"] / 1000, disk.perform, [call]).start()
         elif self.fault["target"] in ("leader", "follower", "others") and "on" in when:  # The fault hits another node.
@@ -261,6 +263,8 @@ class TracedCluster(Cluster):
         return []
 
     def heal(self, fault: Fault, nodes: list[str]) -> None:
+        if "release" in fault:
+            fault["release"]()
         for node in nodes:
             if fault["kind"] == "pause":
                 self.signal(node, signal.SIGCONT)

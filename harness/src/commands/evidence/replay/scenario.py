@@ -35,6 +35,7 @@ ACTIONS = {
     "kill": ("kill", "matched"), "kill-all": ("kill", "all"), "kill-sender": ("kill", "leader"),
     "power-loss": ("power-loss", "matched"), "torn-write": ("power-loss", "matched"), "power-loss-all": ("power-loss", "all"),
     "eio": ("disk-error", "matched"), "enospc": ("disk-full", "matched"), "delay": ("disk-slow", "matched"),
+    "hold": ("held-operation", "matched"),
 }  # fmt: skip
 
 
@@ -145,6 +146,10 @@ class ScenarioCluster(TracedCluster):
         self.named[step["as"]] = chosen + free[: max(0, count - len(chosen))]
 
     def step_fault(self, fault: Fault) -> None:
+        if fault["kind"] == "maintenance":
+            for task in listed(fault.get("task", list(STORE.get("upkeep", {})))):
+                self.start_task(task)
+            return
         kind, nodes = fault["kind"], self.resolve(fault.get("target", "leader"))
         peers = self.resolve(fault.get("peers", "all"))
         if not nodes:
@@ -182,7 +187,8 @@ class ScenarioCluster(TracedCluster):
         """Injects at one crash point after the other. Each is armed before the previous fault is healed."""
         nodes = self.resolve(step.get("on", "all"))
         # Without planned hits, any file operation will do.
-        hits = step.get("hits", [{"action": "kill", "at": "after **", "skip": random.randrange(8)}])
+        holds = "hold" in step.get("actions", [])
+        hits = step.get("hits", [{"action": "hold" if holds else "kill", "at": "before **" if holds else "after **", "skip": random.randrange(8)}])
         previous: list[Active] = []
         if not hits:
             self.begin_phase(step)
@@ -212,13 +218,17 @@ class ScenarioCluster(TracedCluster):
             previous = [Active(fault, victims)]
             self.active += previous
             time.sleep(hit.get("duration_ms", 0) / 1000)
-        self.heal_faults([each for each in previous if not (step.get("stay_down") and each.fault["kind"] in CRASHES)])
+        lasting = ("held-operation", *(CRASHES if step.get("stay_down") else ()))
+        self.heal_faults([each for each in previous if each.fault["kind"] not in lasting])
 
     def begin_phase(self, step: Fields) -> None:
         self.step_heal(step.get("healing", []))
-        if "task" not in step:
-            return
-        task = STORE["upkeep"][step["task"]]
+        if "task" in step:
+            self.start_task(step["task"])
+
+    def start_task(self, name: str) -> None:
+        task = STORE["upkeep"][name]
+        self.record(f"started the task {name}")
 
         def run(node: str, client: Client) -> None:
             value = None

@@ -10,7 +10,13 @@ use nemesis::scenario::Scenario;
 use serde_json::{Value, json};
 
 const NETWORK_FAULTS: [Kind; 3] = [Kind::Partition, Kind::Hold, Kind::SlowLink];
-const PROCESS_FAULTS: [Kind; 4] = [Kind::Kill, Kind::PowerLoss, Kind::Pause, Kind::Transfer];
+const PROCESS_FAULTS: [Kind; 5] = [
+    Kind::Kill,
+    Kind::PowerLoss,
+    Kind::Pause,
+    Kind::Transfer,
+    Kind::Maintenance,
+];
 const READ_CHECK: &str = "linearizable";
 
 pub(super) fn plan(case: &Case, spec: &TestSpec, description: &Value) -> Result<Value, String> {
@@ -86,9 +92,7 @@ fn expand(block: &Value) -> Result<Vec<Value>, String> {
                 let mut actions = planned
                     .chain(items(&fields["actions"]))
                     .filter_map(Value::as_str);
-                if let Some(action) =
-                    actions.find(|action| action.ends_with("-link") || *action == "hold")
-                {
+                if let Some(action) = actions.find(|action| action.ends_with("-link")) {
                     return unsupported("action", action);
                 }
                 expanded.push(json!({name: fields}));
@@ -110,9 +114,6 @@ mod tests {
         assert_eq!(
             refused,
             [
-                "hold-catch-up",
-                "hold-recovery",
-                "hold-snapshot",
                 "late-request",
                 "late-snapshot",
                 "membership",

@@ -4,6 +4,7 @@
 //! healed when a later step sees a response, or at the end of the episode.
 
 use super::{Acted, Halt, Play, Played};
+use crate::explore::heuristics::TURNS;
 use crate::faults::hold_requests::{self, HoldRequests};
 use crate::links::Link;
 use crate::members::Change;
@@ -19,9 +20,6 @@ use testbed::NodeId;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-/// One in this many of the plan's own faults is extended by `LONG_FAULT_FACTOR`.
-const LONG_FAULT_ODDS: u64 = 6;
-const LONG_FAULT_FACTOR: u64 = 5;
 /// Number of writes that are sent while a link waits for requests to hold.
 const WRITES_TO_HOLD: u64 = 2;
 
@@ -206,8 +204,9 @@ impl Play<'_, '_, '_> {
         let mut fault = round.run.plan.faults.iter().cycle().nth(*used)?.clone();
         *used += 1;
         (fault.number, fault.start_ms, fault.pause_ms) = (0, 0, 0);
-        if round.stream.lock().below(LONG_FAULT_ODDS) == 0 {
-            fault.duration_ms *= LONG_FAULT_FACTOR;
+        if round.stream.lock().below(TURNS.into()) == 0 {
+            // The long faults get as much time as all others together.
+            fault.duration_ms *= u64::from(TURNS);
         } else if fault.kind.stops_servers() && fault.kind != Kind::Pause {
             fault.duration_ms = 0;
         }

@@ -2,74 +2,40 @@
 //!
 //! Either may block the other, which is no violation. Both end when they are healed, and the servers must then recover.
 
-use super::super::chain::Chain;
+use super::super::chain::{Chain, Chained};
 use super::super::window::Window;
-use super::{Acted, Halt, Play, Played};
-use crate::explore::Phase;
+use super::faults::Active;
+use super::{Acted, Play, Played};
 use crate::maintenance::BackgroundTask;
 use crate::points::Trap;
 use crate::runner::injection::Injection;
-use crate::scenario::step::{Fault, Inject};
-use crate::{FaultTarget, Kind, ScheduledFault, Target};
-use std::time::Duration;
+use crate::scenario::step::Fault;
+use crate::{FaultTarget, Kind, Result, ScheduledFault, Target};
 
 impl Play<'_, '_, '_> {
-    /// Holds an operation of the step's phase. A server that is restarted for that is not waited for, since it may be held
-    /// before it responds.
-    pub(super) async fn hold(&mut self, step: &mut Inject) -> Played {
-        let round = self.round;
-        let nodes = self.servers(&step.on).await?;
-        if nodes.is_empty() {
-            return Err(Halt::Abandoned(format!("{} names no server", step.on)));
-        }
-        if !self.is_view_current {
-            self.refresh().await?;
-        }
-        if step.phase == Phase::Steady && step.hits.is_none() {
-            self.observe_steady(&nodes).await?;
-        }
-        let healed = self.take_active(&step.healing).await?;
-        let mut window = if step.phase == Phase::Recovery {
-            let timeout = round.explorer.state().pace.start_timeout();
-            Window::start(nodes[0].clone(), timeout)
-        } else {
-            self.window(step, &nodes).await
-        };
-        let mut chain = Chain {
-            actions: self.actions(step, true),
-            planned: step.hits.clone().map(Into::into),
-            stays_down: true,
-            stall: Duration::ZERO,
-        };
+    /// Holds an operation in a window that begins with a healing. A server that is restarted by that is not waited for, since it
+    /// may be held before it responds.
+    pub(super) async fn hold(
+        &mut self,
+        mut window: Window,
+        mut chain: Chain,
+        healed: Option<Active>,
+    ) -> Result<Chained> {
+        let (round, mut chained) = (self.round, Chained::default());
         let mut trap = Trap::new(round.run.ctx);
         let armed = round.arm(&mut window, &mut trap, &mut chain).await;
-        for active in healed {
+        if let Some(active) = healed {
             self.heal_one(active).await?;
         }
         // A start that is held says nothing about how long starts take.
         self.forget_restart_times();
-        let armed = match armed {
-            Ok(armed) => armed,
-            Err(error) => {
-                let _ = trap.keep_only(&[]).await;
-                return Err(Halt::Abandoned(error.to_string()));
-            }
-        };
-        let chained = round.hold(&window, armed, &mut trap, &self.view).await?;
-        let victim = Vec::from_iter(chained.victim.clone());
-        round.run.last_hit.lock().clone_from(&victim);
-        for name in step.victim.iter().chain(&step.survivor) {
-            self.names.insert(name.clone(), victim.clone());
+        let held = round.inject_when_hit(&window, armed, &mut trap, None, &self.view, chain.stall);
+        if let Some(held) = held.await? {
+            chained.hits.push(held.hit);
+            chained.victim = Some(held.reached.node);
+            chained.in_force = Some(held.injection);
         }
-        let wanted = step.hits.replace(chained.hits.clone()).unwrap_or_default();
-        step.actions.clear();
-        self.conclude(chained, &wanted);
-        if victim.is_empty() {
-            return Err(Halt::Abandoned(
-                "no server reached a point to hold it at".into(),
-            ));
-        }
-        Ok(())
+        Ok(chained)
     }
 
     /// Starts the step's maintenance task, or else each of the store's tasks in turn.

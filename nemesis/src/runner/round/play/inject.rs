@@ -2,68 +2,33 @@
 
 use super::super::chain::{Chain, Chained};
 use super::super::window::{Window, roles};
+use super::faults::Active;
 use super::{Acted, Halt, Play, Played};
-use crate::ScheduledFault;
 use crate::cluster::catch_up::highest_index;
+use crate::explore::pace::SNAPSHOT_TIME;
 use crate::explore::{Action, Phase};
 use crate::lag::Witness;
-use crate::runner::injection::Injection;
 use crate::scenario::step::{Inject, LoseUnsyncedFiles, Names, PlannedHit};
-use crate::{Kind, Target};
+use crate::{Kind, ScheduledFault, Target};
 use std::time::Duration;
 use testbed::NodeId;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
-/// How long the steady phase is observed before the first injection of a search, and before that of a round with rare
-/// snapshots, which only needs to see the points of the log.
-const FIRST_OBSERVATION: Duration = Duration::from_millis(1_500);
-const SHORT_OBSERVATION: Duration = Duration::from_millis(200);
-
 impl Play<'_, '_, '_> {
     pub(super) async fn inject(&mut self, step: &mut Inject) -> Played {
-        if step.holds() {
-            return self.hold(step).await;
-        }
-        let round = self.round;
+        let (round, holds) = (self.round, step.holds());
         let mut nodes = self.servers(&step.on).await?;
-        let mut healed = self.take_active(&step.healing).await?;
-        let mut in_force = healed.pop().map(|active| active.injection);
-        for other in healed {
+        let mut others = self.take_active(&step.healing).await?;
+        let mut healed = others.pop();
+        for other in others {
             self.heal_one(other).await?;
         }
         nodes.retain(|node| !self.is_silenced(node));
-        if nodes.is_empty() {
-            self.keep_in_force(in_force);
-            return Err(Halt::Abandoned(format!(
-                "{} names no running server",
-                step.on
-            )));
+        if let Err(halt) = self.prepare(step, &nodes, healed.as_mut()).await {
+            self.active.extend(healed);
+            return Err(halt);
         }
-        if let Some(wipe) = &mut in_force {
-            // The operator's commands also use the disk, and must not be mistaken for the server. The healing reports
-            // their errors.
-            let _ = wipe.nemesis.prepare_healing(round.run.ctx).await;
-        }
-        let away = in_force
-            .iter()
-            .flat_map(|injection| &injection.target.nodes);
-        let away = Vec::from_iter(away.cloned());
-        if !self.is_view_current {
-            let mut present = self.order.clone();
-            present.retain(|node| !away.contains(node));
-            if let Err(halt) = self.query(&present).await {
-                self.keep_in_force(in_force);
-                return Err(halt);
-            }
-        }
-        if step.stall_ms > 0 {
-            self.needs_scenario();
-        }
-        if step.phase == Phase::Steady && step.hits.is_none() {
-            self.observe_steady(&nodes).await?;
-        }
-
         let mut window = self.window(step, &nodes).await;
         window.is_degraded = !self.active.is_empty() || step.phase == Phase::Join;
         if let Some(hits) = &mut step.hits {
@@ -79,20 +44,25 @@ impl Play<'_, '_, '_> {
         if is_catch_up {
             self.witness = Witness::new(round.run.ctx, &nodes[0]).await.ok();
         }
-        let chained = if step.phase == Phase::Maintenance {
+        let chained = if holds {
+            self.hold(window, chain, healed).await?
+        } else if step.phase == Phase::Maintenance {
+            self.active.extend(healed);
             self.during_maintenance(&mut step.task, window, chain)
                 .await?
         } else {
+            let in_force = healed.map(|active| active.injection);
             round.chain(window, in_force, &self.view, chain).await?
         };
-        if is_catch_up {
-            self.count_snapshots(&nodes[0], step.phase, !chained.hits.is_empty())
-                .await;
+        let is_hit = !chained.hits.is_empty();
+        // A server that is held may not respond.
+        if is_catch_up && !(holds && is_hit) {
+            self.count_snapshots(&nodes[0], step.phase, is_hit).await;
         }
 
         let only = Some(&nodes[0]).filter(|_| nodes.len() == 1 && step.phase != Phase::Steady);
         let victim = Vec::from_iter(chained.victim.as_ref().or(only).cloned());
-        let survivor = if chained.has_survived_error {
+        let survivor = if chained.has_survived_error || holds {
             victim.clone()
         } else {
             Vec::new()
@@ -105,6 +75,47 @@ impl Play<'_, '_, '_> {
         let wanted = step.hits.replace(chained.hits.clone()).unwrap_or_default();
         step.actions.clear();
         self.conclude(chained, &wanted);
+        if holds && !is_hit {
+            return Err(Halt::Abandoned(
+                "no server reached a point to hold it at".into(),
+            ));
+        }
+        Ok(())
+    }
+
+    /// Learns the state of the cluster and the points of the steady phase, as far as they are needed and not known.
+    async fn prepare(
+        &mut self,
+        step: &Inject,
+        nodes: &[NodeId],
+        healed: Option<&mut Active>,
+    ) -> Played {
+        let (round, mut present) = (self.round, self.order.clone());
+        if nodes.is_empty() {
+            return Err(Halt::Abandoned(format!(
+                "{} names no running server",
+                step.on
+            )));
+        }
+        if let Some(Active { injection, .. }) = healed {
+            // The operator's commands after a wipe also use the disk, and must not be mistaken for the server. The healing
+            // reports their errors.
+            let _ = injection.nemesis.prepare_healing(round.run.ctx).await;
+            present.retain(|node| !injection.target.nodes.contains(node));
+        }
+        if !self.is_view_current {
+            self.query(&present).await?;
+        }
+        if step.stall_ms > 0 {
+            self.needs_scenario();
+        }
+        let is_known = round.explorer.state().sites.has_seen(Phase::Steady);
+        if step.phase == Phase::Steady && step.hits.is_none() && !is_known {
+            let nodes = roles(&self.view, nodes);
+            round.discard_passes(&nodes).await;
+            self.sleep(SNAPSHOT_TIME).await?;
+            round.record_passes(Phase::Steady, &nodes).await;
+        }
         Ok(())
     }
 
@@ -146,7 +157,7 @@ impl Play<'_, '_, '_> {
     }
 
     /// Keeps what a chain has left behind, and records whether it missed a point that was filled in.
-    pub(super) fn conclude(&mut self, chained: Chained, wanted: &[PlannedHit]) {
+    fn conclude(&mut self, chained: Chained, wanted: &[PlannedHit]) {
         self.needs_verification = true;
         self.is_view_current = false;
         // A store need not have the operation that a point with any path stands for.
@@ -155,42 +166,13 @@ impl Play<'_, '_, '_> {
             let why = format!("no server reached `{}`", missed.at);
             self.round.episode.lock().abandoned.get_or_insert(why);
         }
-        if chained.in_force.is_some() {
+        if let Some(injection) = chained.in_force {
             self.needs_scenario();
-        }
-        self.keep_in_force(chained.in_force);
-    }
-
-    fn keep_in_force(&mut self, injection: Option<Injection>) {
-        if let Some(injection) = injection {
             let _ = self.keep(Some((injection, Instant::now())), None, Names::default());
         }
     }
 
-    /// Learns the points of the steady phase, if the search or this round does not know them yet.
-    pub(super) async fn observe_steady(&mut self, nodes: &[NodeId]) -> Played {
-        let time = {
-            let sites = &self.round.explorer.state().sites;
-            let reachable = &self.round.explorer.round().reachable;
-            match (
-                sites.needs_observation(reachable),
-                sites.has_seen(Phase::Steady),
-            ) {
-                (false, _) => return Ok(()),
-                (true, false) => FIRST_OBSERVATION,
-                (true, true) => SHORT_OBSERVATION,
-            }
-        };
-        let nodes = roles(&self.view, nodes);
-        self.round.discard_passes(&nodes).await;
-        self.sleep(time).await?;
-        self.round.record_passes(Phase::Steady, &nodes).await;
-        let explorer = self.round.explorer;
-        (explorer.state().sites).record_steady_time(time, &explorer.round().reachable);
-        Ok(())
-    }
-
-    pub(super) async fn window(&self, step: &Inject, nodes: &[NodeId]) -> Window {
+    async fn window(&self, step: &Inject, nodes: &[NodeId]) -> Window {
         let (with_roles, node) = (roles(&self.view, nodes), nodes[0].clone());
         let goal = highest_index(&self.view);
         match step.phase {
@@ -201,6 +183,9 @@ impl Play<'_, '_, '_> {
                 Window::truncation(node, goal.max(own.map_or(0, |applied| applied + 1)))
             }
             Phase::Join => Window::join(node, goal),
+            Phase::Recovery if step.holds() => {
+                Window::start(node, self.round.explorer.state().pace.start_timeout())
+            }
             Phase::Recovery => Window::recovery(node),
             Phase::Election => Window::election(nodes, self.timeout()),
             _ => Window::steady(with_roles, step.observe_ms.map(Duration::from_millis)),
@@ -208,7 +193,7 @@ impl Play<'_, '_, '_> {
     }
 
     /// Returns the actions that the search may choose from.
-    pub(super) fn actions(&self, step: &Inject, is_degraded: bool) -> Vec<Action> {
+    fn actions(&self, step: &Inject, is_degraded: bool) -> Vec<Action> {
         let mut actions = self.round.actions.clone();
         actions.retain(|action| {
             let hits_others = *action == Action::PowerLossAll || action.hits_transfer();
@@ -225,18 +210,18 @@ impl Play<'_, '_, '_> {
         mut chain: Chain,
     ) -> Played<Chained> {
         let round = self.round;
+        let known = round.explorer.state().tasks.clone();
         if task.is_none() {
-            let tasks = round.run.ctx.system.maintenance();
-            let (state, stream) = (round.explorer.state(), &mut round.stream.lock());
-            let chosen = if round.is_for_coverage {
-                state.coverage.choose_task(&tasks, stream)
-            } else {
-                stream.pick(&tasks).copied()
-            };
+            // Many tasks have no file operations of their own. They get their turn in the scenarios that hold an operation.
+            let mut tasks = round.run.ctx.system.maintenance();
+            round.stream.lock().shuffle(&mut tasks);
+            let chosen = tasks
+                .into_iter()
+                .min_by_key(|task| known.get(*task).map(|has_sites| !has_sites));
             *task = chosen.map(str::to_owned);
         }
         // A task is only observed until it has shown sites of its own.
-        if !(task.as_ref()).is_some_and(|task| round.explorer.state().coverage.has_sites(task)) {
+        if task.as_ref().and_then(|task| known.get(task)) != Some(&true) {
             chain.actions.clear();
         }
         let mut maintenance = ScheduledFault::new(Kind::Maintenance, Target::All, 0);
@@ -257,7 +242,7 @@ impl Play<'_, '_, '_> {
         if let Some(task) = task {
             let state = &mut *round.explorer.state();
             let has_own_sites = state.sites.passes(Phase::Maintenance) > passes_before;
-            state.coverage.record_task(task, has_own_sites);
+            *state.tasks.entry(task.clone()).or_default() |= has_own_sites;
         }
         Ok(chained)
     }

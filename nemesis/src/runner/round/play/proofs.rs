@@ -6,6 +6,7 @@
 use super::{Play, Played, listed};
 use crate::cluster::snapshots::SnapshotCounter;
 use crate::explore::Situation;
+use crate::explore::pace::ASSUMED_TIME;
 use crate::links::Link;
 use crate::runner::injection::Injection;
 use crate::scenario::RequestKind;
@@ -14,11 +15,8 @@ use crate::scenario::step::{self, Names, Proof};
 use crate::{Context, View};
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
-use std::time::Duration;
 use systems::ServerStatus;
 use testbed::{NodeId, Process};
-
-const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What an episode has observed. Times are nanoseconds since the start of the run.
 pub(super) struct Evidence {
@@ -91,6 +89,10 @@ impl Evidence {
         self.held.insert(label.to_owned(), (link, time));
     }
 
+    pub fn has_held_requests(&self) -> bool {
+        !self.held.is_empty()
+    }
+
     pub fn record_leader(&mut self, leader: &NodeId, view: &View) {
         let term = view.status(leader).map_or(0, |status| status.term);
         self.leaders.push((leader.clone(), term));
@@ -161,7 +163,7 @@ impl Play<'_, '_, '_> {
         if self.is_silenced(node) {
             return None;
         }
-        self.round.run.ctx.status(node, STATUS_TIMEOUT).await.ok()
+        self.round.run.ctx.status(node, ASSUMED_TIME).await.ok()
     }
 
     /// Returns the number of acknowledged writes that began after all of these nodes had gone away.
@@ -182,8 +184,11 @@ impl Play<'_, '_, '_> {
     async fn tail(&mut self, on: &Names, than: &Names, wanted: Ordering) -> Played<Option<String>> {
         let (old, new) = (self.server(on).await?, self.server(than).await?);
         let (old_status, new_status) = tokio::join!(self.status(&old), self.status(&new));
+        // A store whose log is only estimated may give its commit index as the end of it, as etcd does.
+        let monitor = self.round.run.ctx.system.monitor();
+        let is_estimated = monitor.is_some_and(|monitor| monitor.entries_kept().is_some());
         let indexes = |status: Option<ServerStatus>| {
-            let status = status?;
+            let status = status.filter(|_| !is_estimated)?;
             status.commit.or(status.applied).zip(status.last_index)
         };
         let (length, order, successor) = match (indexes(old_status), indexes(new_status)) {

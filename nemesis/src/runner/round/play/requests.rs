@@ -1,6 +1,7 @@
 //! The steps that steer the clients.
 
-use super::{Halt, POLL_INTERVAL, Play, Played, listed};
+use super::{Halt, Play, Played, listed};
+use crate::explore::pace::{GRACE_TIME, POLL_INTERVAL, SETTLING_TIME};
 use crate::lag::filler;
 use crate::scenario::RequestKind;
 use crate::scenario::load::Goal;
@@ -8,12 +9,6 @@ use crate::scenario::step::{Fill, Load, Send, Write};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Maximum time for the operations in flight to complete after the load has paused. A fault may block them.
-const DRAIN_TIMEOUT: Duration = Duration::from_millis(300);
-/// Time for the last entries to reach all followers, and for the writes of `fill` to reach the log.
-const PROPAGATION_TIME: Duration = Duration::from_millis(40);
-/// Maximum time that `send` waits for an idle client.
-const DISPATCH_TIMEOUT: Duration = Duration::from_millis(100);
 /// Maximum number of writes of `fill` through client programs, whose processes also serve the status requests.
 const MAX_FILL_THROUGH_PROGRAMS: u64 = 8;
 
@@ -23,9 +18,8 @@ impl Play<'_, '_, '_> {
         let control = &self.round.load;
         control.set_load(Some(load));
         if load == Load::Pause {
-            self.until(DRAIN_TIMEOUT, || control.in_flight() == 0)
-                .await?;
-            self.sleep(PROPAGATION_TIME).await?;
+            self.until(GRACE_TIME, || control.in_flight() == 0).await?;
+            self.sleep(SETTLING_TIME).await?;
         }
         Ok(())
     }
@@ -73,8 +67,11 @@ impl Play<'_, '_, '_> {
         let (control, wait) = (&self.round.load, Duration::from_millis(step.wait_ms));
         let deadline = Instant::now() + wait;
         control.order(nodes.clone(), kind, Goal::Sent(count));
-        self.until(DISPATCH_TIMEOUT.max(wait), || control.tally().sent >= count)
-            .await?;
+        // The clients of these servers may all be waiting for earlier requests.
+        self.until((2 * SETTLING_TIME).max(wait), || {
+            control.tally().sent >= count
+        })
+        .await?;
         let sent = control.tally().sent;
         let remaining = deadline.saturating_duration_since(Instant::now());
         self.until(remaining, || control.tally().completed >= sent)
@@ -97,7 +94,7 @@ impl Play<'_, '_, '_> {
         }
         self.evidence
             .record_sent(&[node], RequestKind::Write, writes);
-        self.sleep(PROPAGATION_TIME).await
+        self.sleep(SETTLING_TIME).await
     }
 
     /// Waits up to `timeout` for a condition, and returns whether it holds.

@@ -1,9 +1,12 @@
 //! The step `wait`. Each condition uses what the status reports, and falls back on time where it reports too little.
 
-use super::{Halt, POLL_INTERVAL, Play, Played, listed};
+use super::{Halt, Play, Played, listed};
 use crate::Kind;
 use crate::cluster::catch_up::highest_index;
-use crate::explore::pace::MAX_ABSENCE;
+use crate::explore::heuristics::MAX_ATTEMPTS;
+use crate::explore::pace::{
+    ASSUMED_TIME, COSTLY_ABSENCE, MAX_ABSENCE, POLL_INTERVAL, SLOW_POLL_INTERVAL,
+};
 use crate::lag::FillerAmount;
 use crate::lag::compaction::have_discarded;
 use crate::lag::compaction::take_snapshots;
@@ -16,14 +19,6 @@ use tokio::time::Instant;
 
 /// Entries that a follower may have received beyond what was committed when it left.
 const ENTRIES_IN_FLIGHT: u64 = 10;
-/// Minimum time over which the log's growth rate is measured.
-const RATE_SAMPLE: Duration = Duration::from_secs(3);
-/// Maximum number of a candidate's terms to wait for, until it has the term that is wanted.
-const MAX_CAMPAIGNS: u32 = 5;
-/// Poll interval for a campaign, and for an election while no link is delayed. Each poll costs the servers a connection.
-const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(25);
-/// Maximum time for a new leader to commit, with delayed links. A leader without a no-op entry may never do so.
-const COMMIT_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 impl Play<'_, '_, '_> {
     pub(super) async fn wait(&mut self, wait: &mut Wait) -> Played {
@@ -65,7 +60,7 @@ impl Play<'_, '_, '_> {
                 if *restart == Some(RestartShortcut::IfFaster) {
                     *restart = self.is_restart_faster().then_some(RestartShortcut::Always);
                 }
-                let absence = self.round.explorer.state().pace.absence;
+                let absence = self.round.explorer.state().pace.absence();
                 let blind = blind_ms.get_or_insert(absence.as_millis() as u64);
                 let blind = Duration::from_millis(*blind);
                 if restart.is_some() {
@@ -113,10 +108,15 @@ impl Play<'_, '_, '_> {
             self.sleep(if is_delayed {
                 POLL_INTERVAL
             } else {
-                SLOW_POLL_INTERVAL
+                self.election_poll_interval()
             })
             .await?;
         }
+    }
+
+    /// Returns an interval that is short beside an election.
+    fn election_poll_interval(&self) -> Duration {
+        (self.round.explorer.state().pace.election() / 20).max(SLOW_POLL_INTERVAL)
     }
 
     /// Waits until these servers respond, or should have. Some do not without a quorum.
@@ -143,8 +143,8 @@ impl Play<'_, '_, '_> {
         let election = self.round.explorer.state().pace.election() * 5 / 4;
         let (mut current, mut campaigns) = (self.view.highest_term(), 0);
         let mut deadline = Instant::now() + election;
-        while current < term && campaigns < MAX_CAMPAIGNS && Instant::now() < deadline {
-            self.sleep(SLOW_POLL_INTERVAL).await?;
+        while current < term && campaigns <= MAX_ATTEMPTS && Instant::now() < deadline {
+            self.sleep(self.election_poll_interval()).await?;
             self.query(candidates).await?;
             if self.view.highest_term() > current {
                 (current, campaigns) = (self.view.highest_term(), campaigns + 1);
@@ -154,8 +154,9 @@ impl Play<'_, '_, '_> {
         Ok(())
     }
 
+    /// Waits until a new leader commits. One without a no-op entry may never do so.
     async fn await_commit(&mut self, node: &NodeId) -> Played {
-        let deadline = Instant::now() + COMMIT_TIMEOUT;
+        let deadline = Instant::now() + ASSUMED_TIME;
         let mut first = None;
         while Instant::now() < deadline {
             self.query(std::slice::from_ref(node)).await?;
@@ -175,24 +176,20 @@ impl Play<'_, '_, '_> {
     fn is_restart_faster(&self) -> bool {
         let system = self.round.run.ctx.system.as_ref();
         let pace = &mut self.round.explorer.state().pace;
-        let is_costly =
-            FillerAmount::beyond_retained_log(system).is_some() || pace.is_catch_up_costly();
+        let is_costly = FillerAmount::beyond_retained_log(system).is_some()
+            || pace.last_absence >= COSTLY_ABSENCE;
         // Only a store that reports a leader, and that a majority can restart, is sure to come back.
         let is_safe = self.evidence.reports_roles && system.restart() == Restart::Majority;
         // Without the counter, there is no telling whether it works.
         let counts_snapshots =
             (self.view.responses()).any(|(_, status)| status.snapshots_installed.is_some());
-        is_costly
-            && is_safe
-            && counts_snapshots
-            && pace.take_restart_shortcut(self.round.is_for_coverage)
+        is_costly && is_safe && counts_snapshots && pace.take_restart_shortcut()
     }
 
     /// Lets these servers write a snapshot, and restarts them.
     async fn compact_by_restart(&mut self, servers: &Names, snapshot_time: Duration) -> Played {
         self.has_compacted_by_restart = true;
         self.sleep(snapshot_time).await?;
-        self.round.need_load(false);
         let mut kill = Fault {
             kind: Kind::Kill,
             variant: None,
@@ -215,11 +212,15 @@ impl Play<'_, '_, '_> {
         let (ctx, began) = (self.round.run.ctx, Instant::now());
         self.refresh().await?;
         let needed = highest_index(&self.view) + ENTRIES_IN_FLIGHT;
-        self.write_filler().await;
         let retained_entries = ctx
             .system
             .monitor()
             .and_then(|monitor| monitor.entries_kept());
+        // The receiver of a held request would close its connection before a long log has been filled.
+        if retained_entries.is_some() && self.evidence.has_held_requests() {
+            return self.sleep(blind).await;
+        }
+        self.write_filler().await;
         let mut absent = self.absent_for_requested_snapshots();
         loop {
             if let Some(absent) = absent.take_if(|_| began.elapsed() >= blind) {
@@ -242,7 +243,7 @@ impl Play<'_, '_, '_> {
                 index.saturating_sub(needed) as f64 / retained_entries.unwrap_or(0).max(1) as f64;
             let is_too_slow = retained_entries.is_some()
                 && index > 0
-                && elapsed >= RATE_SAMPLE
+                && elapsed >= COSTLY_ABSENCE
                 && MAX_ABSENCE.mul_f64(progress) < elapsed;
             if is_compacted || is_too_slow || elapsed >= MAX_ABSENCE {
                 break;
