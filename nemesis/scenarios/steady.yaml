@@ -1,5 +1,5 @@
 about: a server reaches a crash point under load
-weight: 16
+weight: 20
 steps:
   - needs: [frequent-snapshots]
   - inject: {phase: steady, as: victim, survivor: survivor}

@@ -9,8 +9,6 @@ use std::time::{Duration, Instant};
 use testbed::process::usage::total_cpu_time;
 
 const DEFAULT_JOBS_PER_CPU: usize = 4;
-/// A larger number is only reached step by step. Too many clusters that start at once can take minutes to time out.
-const MAX_INITIAL_JOBS_PER_CPU: usize = 2;
 /// No job is added with less memory available than this, which three Java servers need.
 const MEMORY_PER_JOB: u64 = 1 << 30;
 /// A job is added while the CPUs are less busy than this.
@@ -108,7 +106,8 @@ impl Jobs {
         Self {
             max: requested.unwrap_or_else(default_max),
             limit: requested.map_or(1, |jobs| {
-                jobs.min(MAX_INITIAL_JOBS_PER_CPU * machine::cpus())
+                // The rest is reached step by step. Too many clusters that start at once can take minutes to time out.
+                jobs.min(DEFAULT_JOBS_PER_CPU * machine::cpus() / 2)
             }),
             busy: 0.0,
             pressure: 0.0,

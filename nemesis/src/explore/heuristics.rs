@@ -36,6 +36,8 @@ named! {
         Masking = "masking",
         /// Servers are restarted to discard the log that they retain.
         Restarts = "restarts",
+        /// In a quiet round, the load only runs while a step needs it.
+        Rest = "rest",
     }
 }
 

@@ -175,6 +175,8 @@ pub(crate) struct State {
 #[derive(Default)]
 pub(crate) struct RoundState {
     pub snapshots: SnapshotRate,
+    /// Whether its load pauses during recoveries, and so may rest whenever no step needs it.
+    pub is_quiet: bool,
     pub log: RoundLog,
     /// The step that it is taking.
     pub activity: String,

@@ -19,8 +19,7 @@ pub(crate) const SNAPSHOT_TIME: Duration = Duration::from_millis(1_500);
 pub const WARM_UP: Duration = Duration::from_secs(2);
 /// Maximum time to wait for a point, or for the end of a phase.
 pub(crate) const POINT_TIMEOUT: Duration = Duration::from_secs(10);
-/// A follower's downtime is worth shortening if it lasts this long, and is ended at the maximum.
-pub(crate) const COSTLY_ABSENCE: Duration = Duration::from_secs(3);
+/// Maximum downtime of a follower.
 pub(crate) const MAX_ABSENCE: Duration = Duration::from_secs(24);
 /// What is assumed for a start or an election until it has been timed.
 pub(crate) const ASSUMED_TIME: Duration = Duration::from_millis(1_500);

@@ -10,7 +10,7 @@ mod unsynced;
 mod window;
 
 use super::{Flow, Run};
-use crate::explore::heuristics::MAX_ATTEMPTS;
+use crate::explore::heuristics::{Heuristic, MAX_ATTEMPTS};
 use crate::explore::pace::{GRACE_TIME, POINT_TIMEOUT, SETTLING_TIME, SLOW_POLL_INTERVAL, WARM_UP};
 use crate::explore::{Action, Episode, Explorer, Omitted, Phase, Role};
 use crate::scenario::draw::Conditions;
@@ -102,6 +102,7 @@ impl<'r, 'a> Round<'r, 'a> {
         let end = (run.ctx.clock).at(Duration::from_millis(run.plan.duration_ms));
         loop {
             self.explorer.set_activity("await a healthy cluster");
+            self.need_load(false);
             let any_leader = ScheduledFault::new(Kind::Kill, Target::Leader, 0);
             let Some(view) = run.await_turn(&any_leader).await? else {
                 break;
@@ -171,6 +172,12 @@ impl<'r, 'a> Round<'r, 'a> {
         (state.scheduler).next(&conditions, &state.sites, &mut self.stream.lock())
     }
 
+    /// Suspends or resumes the load of a quiet round. The load is most of the CPU time that a cluster uses.
+    fn need_load(&self, is_needed: bool) {
+        let may_rest = self.explorer.round().is_quiet && Heuristic::Rest.is_on();
+        self.load.set_resting(may_rest && !is_needed);
+    }
+
     fn can_transfer(&self) -> bool {
         !self.conditions.unavailable.contains_key(&Kind::Transfer)
     }
@@ -205,6 +212,7 @@ impl<'r, 'a> Round<'r, 'a> {
         }
         let timeout = VERIFICATION_TIMEOUT + 2 * run.ctx.servers()?.answers_within();
         self.explorer.set_activity("verify");
+        self.need_load(false);
         loop {
             self.explorer.round().is_proving_failure = self.has_crash_loop();
             let is_verified = run.observer.lock().has_verified();

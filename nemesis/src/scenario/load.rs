@@ -10,6 +10,8 @@ use testbed::NodeId;
 
 /// Number of acknowledged writes that are remembered. A proof counts no more than these.
 const MAX_REMEMBERED_WRITES: usize = 100_000;
+/// The load does not rest before this many acknowledged writes. A run is unknown unless every kind of operation has succeeded.
+const MIN_WRITES_BEFORE_REST: usize = 150;
 /// The first writes of an order are appends. The loss of one always shows, whereas a register is soon overwritten.
 const FIRST_APPENDS: u64 = 3;
 
@@ -30,6 +32,8 @@ pub struct LoadControl(Mutex<State>);
 struct State {
     /// `None` leaves the load to the spec.
     load: Option<Load>,
+    /// Whether the spec's load is suspended to save CPU time. The probes go on.
+    is_resting: bool,
     order: Option<Order>,
     /// Number of orders so far, which identifies the current one.
     orders: u64,
@@ -70,12 +74,14 @@ struct Open {
 impl LoadControl {
     /// Returns whether the clients may send nothing but ordered requests.
     pub fn is_paused(&self) -> bool {
-        self.0.lock().load == Some(Load::Pause)
+        let state = self.0.lock();
+        let is_resting = state.is_resting && state.acknowledged.len() >= MIN_WRITES_BEFORE_REST;
+        (state.load).map_or(is_resting, |load| load == Load::Pause)
     }
 
     /// Returns whether not even probes may be sent.
     pub fn is_silent(&self) -> bool {
-        self.is_paused()
+        self.0.lock().load == Some(Load::Pause)
     }
 
     /// Returns whether the load runs even during recoveries.
@@ -138,6 +144,10 @@ impl LoadControl {
 
     pub(crate) fn set_load(&self, load: Option<Load>) {
         self.0.lock().load = load;
+    }
+
+    pub(crate) fn set_resting(&self, is_resting: bool) {
+        self.0.lock().is_resting = is_resting;
     }
 
     /// Replaces the current order.

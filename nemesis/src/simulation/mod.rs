@@ -134,7 +134,8 @@ impl Search {
         ) = (self.rounds.replace(self.rounds.get() + 1), self.profile);
         let mut stream = Stream::derive(self.seed, &format!("round {index}"));
         let explorer = self.explorer.fork();
-        let wanted = crate::internal::plan_round(&explorer, true);
+        let is_quiet = nodes > 1 && index % 3 != 1;
+        let wanted = crate::internal::plan_round(&explorer, true, is_quiet);
         let interval =
             Duration::from_millis(SNAPSHOT_INTERVALS_MS[index % SNAPSHOT_INTERVALS_MS.len()]);
         timing.snapshots = if wanted.has_rare_snapshots {
@@ -142,7 +143,8 @@ impl Search {
         } else {
             timing.snapshots.max(interval)
         };
-        let mut plan = FaultPlan::quiet(stream.below(1 << 32), nodes, ROUND_TIME);
+        let time = ROUND_TIME / if wanted.has_rare_snapshots { 2 } else { 1 };
+        let mut plan = FaultPlan::quiet(stream.below(1 << 32), nodes, time);
         for kind in OTHER_FAULTS
             .into_iter()
             .filter(|kind| nodes > 1 || *kind == Kind::Kill)
@@ -174,7 +176,6 @@ impl Search {
             stop,
         };
         let began = self.began.elapsed();
-        let is_quiet = nodes > 1 && index % 3 != 1;
         tokio::select! {
             biased;
             () = cluster.run_store(timing, explorer.load(), ctx.clock, is_quiet) => unreachable!(),

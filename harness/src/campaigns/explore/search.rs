@@ -276,17 +276,19 @@ impl<'a> Search<'a> {
             variation::round_seed(&self.header, index),
             self.launcher.binary.clone(),
         );
+        let time = (ROUND_TIME * self.spec.fault_time_scale.unwrap_or(1))
+            .max(self.overhead.unwrap_or_default() * LOAD_PER_OVERHEAD);
+        let environment = session.environment();
         let mut spec = variation::draw(
             &self.spec,
             binary,
-            session.environment(),
+            environment,
             seed,
             index,
+            time,
             &explorer,
         )?;
-        let default_time = (ROUND_TIME * spec.fault_time_scale.unwrap_or(1))
-            .max(self.overhead.unwrap_or_default() * LOAD_PER_OVERHEAD);
-        spec.time = Span::whole_seconds(default_time.min(self.remaining()).max(MIN_ROUND_TIME));
+        spec.time = Span::whole_seconds(spec.time.0.min(self.remaining()).max(MIN_ROUND_TIME));
         self.rounds_begun += 1;
         if index == self.summary.rounds.len() {
             session

@@ -112,13 +112,14 @@ pub(super) fn round_seed(header: &Exploration, index: usize) -> u64 {
     workloads::seed::derive(header.seed, &name) % 1_000_000_000
 }
 
-/// Draws the spec of the round with this index, with what the explorer's next scenarios need.
+/// Draws the spec of the round with this index, with what the explorer's next scenarios need. It lasts up to `time`.
 pub(super) fn draw(
     base: &TestSpec,
     binary: Option<PathBuf>,
     environment: &str,
     seed: u64,
     index: usize,
+    time: Duration,
     explorer: &Explorer,
 ) -> Result<TestSpec> {
     let check = |spec: &TestSpec| prepare::check_explorable(spec.clone(), binary.clone());
@@ -129,11 +130,16 @@ pub(super) fn draw(
     let intervals = system.intervals();
     let can_vary =
         (intervals.first()).is_some_and(|interval| !spec.settings.contains_key(interval.key));
+    let (has_large_values, writes_during_recoveries) = LOADS[index % LOADS.len()];
+    let is_quiet = spec.nodes >= 3 && !writes_during_recoveries;
     let RoundNeeds {
         has_rare_snapshots,
         kinds: needed,
         ..
-    } = plan_round(explorer, can_vary);
+    } = plan_round(explorer, can_vary, is_quiet);
+
+    // Few scenarios need rare snapshots, and they would get far more than their share.
+    spec.time = Span(time / if has_rare_snapshots { 2 } else { 1 });
 
     let (requested, default_faults) = (&spec.nemesis, TestSpec::default().nemesis);
     let kinds = Vec::from_iter(requested.iter().filter_map(|name| name.parse().ok()));
@@ -154,7 +160,6 @@ pub(super) fn draw(
         .collect();
     make_faults_explicit(&mut spec);
 
-    let (has_large_values, writes_during_recoveries) = LOADS[index % LOADS.len()];
     // Large values make log records span sectors, and make snapshots and their transfers take many writes.
     if spec.background.is_none()
         && prefill::takes_texts(system)
@@ -168,7 +173,7 @@ pub(super) fn draw(
         });
     }
     // Some bugs need writes during a recovery. But those writes can force a snapshot transfer, which masks other bugs.
-    if spec.nodes >= 3 && !writes_during_recoveries {
+    if is_quiet {
         let rule = LoadRule {
             servers: RECOVERING.into(),
             during: None,

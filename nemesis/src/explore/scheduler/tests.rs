@@ -62,8 +62,8 @@ fn a_situation_is_attempted_until_it_is_reached_but_not_for_ever() {
 
 #[test]
 fn time_is_shared_by_weight_and_by_what_is_new() {
-    // The weights are 16 and 2.
-    for (seconds, novelties, expected) in [(1, 0, 10), (4, 0, 3), (1, 1, 39)] {
+    // The weights are 20 and 2.
+    for (seconds, novelties, expected) in [(1, 0, 8), (4, 0, 2), (1, 1, 34)] {
         let mut scheduler = scheduler(&["other-fault", "steady"]);
         let names = run(&mut scheduler, &sites(), 90, |name, episode| {
             let is_light = name == "other-fault";

@@ -89,6 +89,8 @@ impl Round<'_, '_> {
             else {
                 break;
             };
+            // A server that survives its fault should have something to write meanwhile.
+            self.need_load(!hit.action.is_crash() && window.phase == Phase::Steady);
             chained.victim = Some(reached.node.clone());
             process_with_error = run
                 .ctx

@@ -21,6 +21,7 @@ mod requests;
 mod waits;
 
 use super::Round;
+use crate::explore::Phase;
 use crate::explore::pace::POLL_INTERVAL;
 use crate::lag::Witness;
 use crate::runner::Flow;
@@ -112,6 +113,7 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             }
             tracing::debug!(?step, "step");
             self.round.explorer.set_activity(activity(&step));
+            self.round.need_load(needs_load(&step));
             match self.step(&mut step).await {
                 Ok(Acted::Yes) => filled.push(step),
                 Ok(Acted::No) => {}
@@ -287,6 +289,15 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
     /// Records that a schedule cannot repeat this episode.
     fn needs_scenario(&self) {
         self.round.episode.lock().needs_scenario = true;
+    }
+}
+
+/// Returns whether a step waits for something that only the load brings about, or tests a fault against it.
+fn needs_load(step: &Step) -> bool {
+    match step {
+        Step::Inject(inject) => matches!(inject.phase, Phase::Steady | Phase::Maintenance),
+        Step::Wait(wait) => matches!(wait, Wait::Compaction { .. } | Wait::Ms(_)),
+        _ => matches!(step, Step::RandomFault | Step::LoseUnsyncedFiles(_)),
     }
 }
 

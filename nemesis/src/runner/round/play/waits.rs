@@ -5,7 +5,7 @@ use crate::Kind;
 use crate::cluster::catch_up::highest_index;
 use crate::explore::heuristics::MAX_ATTEMPTS;
 use crate::explore::pace::{
-    ASSUMED_TIME, COSTLY_ABSENCE, MAX_ABSENCE, POLL_INTERVAL, SLOW_POLL_INTERVAL,
+    ASSUMED_TIME, MAX_ABSENCE, POLL_INTERVAL, SLOW_POLL_INTERVAL, SNAPSHOT_TIME,
 };
 use crate::lag::FillerAmount;
 use crate::lag::compaction::have_discarded;
@@ -177,7 +177,7 @@ impl Play<'_, '_, '_> {
         let system = self.round.run.ctx.system.as_ref();
         let pace = &mut self.round.explorer.state().pace;
         let is_costly = FillerAmount::beyond_retained_log(system).is_some()
-            || pace.last_absence >= COSTLY_ABSENCE;
+            || pace.last_absence >= 2 * SNAPSHOT_TIME;
         // Only a store that reports a leader, and that a majority can restart, is sure to come back.
         let is_safe = self.evidence.reports_roles && system.restart() == Restart::Majority;
         // Without the counter, there is no telling whether it works.
@@ -190,6 +190,7 @@ impl Play<'_, '_, '_> {
     async fn compact_by_restart(&mut self, servers: &Names, snapshot_time: Duration) -> Played {
         self.has_compacted_by_restart = true;
         self.sleep(snapshot_time).await?;
+        self.round.need_load(false);
         let mut kill = Fault {
             kind: Kind::Kill,
             variant: None,
@@ -243,7 +244,7 @@ impl Play<'_, '_, '_> {
                 index.saturating_sub(needed) as f64 / retained_entries.unwrap_or(0).max(1) as f64;
             let is_too_slow = retained_entries.is_some()
                 && index > 0
-                && elapsed >= COSTLY_ABSENCE
+                && elapsed >= 2 * SNAPSHOT_TIME
                 && MAX_ABSENCE.mul_f64(progress) < elapsed;
             if is_compacted || is_too_slow || elapsed >= MAX_ABSENCE {
                 break;
