@@ -20,6 +20,8 @@ named! {
         Weights = "weights",
         /// An action is first tried at its promising operations.
         Ranks = "ranks",
+        /// A site that has had other actions yields to those that have had none.
+        Spread = "spread",
         /// A site that was awaited in vain is postponed.
         Misses = "misses",
         /// A point that recurs is also hit at a later pass.
@@ -50,6 +52,11 @@ thread_local! {
 }
 
 impl Heuristic {
+    /// Returns the term that it adds to a sum, which is zero if it is switched off.
+    pub fn weigh(self, term: u32) -> u32 {
+        if self.is_on() { term } else { 0 }
+    }
+
     pub fn is_on(self) -> bool {
         DISABLED.get() != Some(self)
     }

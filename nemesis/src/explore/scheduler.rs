@@ -147,13 +147,9 @@ impl Scheduler {
             entry.abandoned += u32::from(episode.abandoned.is_some());
             entry.attempts *= u32::from(new_situations == 0);
             novelties += new_situations + std::mem::take(&mut entry.credit);
-            let rate = f64::from(novelties)
+            let rate = f64::from(Heuristic::Novelty.weigh(novelties))
                 * NOVELTY_TIME.div_duration_f64(episode.took.max(EXPECTED_TIME));
-            entry.last_charge = episode.took.div_f64(if Heuristic::Novelty.is_on() {
-                1.0 + rate
-            } else {
-                1.0
-            });
+            entry.last_charge = episode.took.div_f64(1.0 + rate);
             entry.charged += entry.last_charge;
             entry.spent += episode.took;
             entry.running = entry.running.saturating_sub(1);

@@ -70,62 +70,77 @@ fn the_classic_crash_bugs_and_the_race_are_found_in_the_first_two_minutes() {
     }
 }
 
-/// Returns the mean time to each bug of each store, in seconds. A bug that is not found counts with the whole time.
-fn mean_times(disabled: Option<Heuristic>) -> BTreeMap<(&'static str, &'static str), f64> {
-    DISABLED.set(disabled);
-    let mut times = BTreeMap::new();
-    for (profile, seed) in itertools::iproduct!(PROFILES, 0..BENCHMARK_SEEDS) {
-        let found = search(Explorer::new(|_| true), profile, seed, 1, BENCHMARK_TIME).found;
-        for bug in BUGS.iter().filter(|bug| bug.is_possible(profile.nodes)) {
-            let time = found
-                .get(bug.name)
-                .map_or(BENCHMARK_TIME, |time| BENCHMARK_TIME.min(*time));
-            *times.entry((profile.name, bug.name)).or_default() +=
-                time.as_secs_f64() / BENCHMARK_SEEDS as f64;
-        }
-    }
-    times
+/// The means over all seeds.
+#[derive(Default)]
+struct Means {
+    /// The time to each bug of each store. A bug that is not found counts with the whole time.
+    seconds: BTreeMap<(&'static str, &'static str), f64>,
+    /// The number of sites that a search has hit.
+    sites: f64,
 }
 
-/// Prints how much longer the bugs take without each heuristic: on each store, and for the bug that suffers most.
+impl Means {
+    fn measure(disabled: Option<Heuristic>) -> Self {
+        DISABLED.set(disabled);
+        let (mut means, seeds) = (Self::default(), BENCHMARK_SEEDS as f64);
+        for (profile, seed) in itertools::iproduct!(PROFILES, 0..BENCHMARK_SEEDS) {
+            let outcome = search(Explorer::new(|_| true), profile, seed, 1, BENCHMARK_TIME);
+            for bug in BUGS.iter().filter(|bug| bug.is_possible(profile.nodes)) {
+                let time = outcome
+                    .found
+                    .get(bug.name)
+                    .unwrap_or(&BENCHMARK_TIME)
+                    .min(&BENCHMARK_TIME);
+                *means.seconds.entry((profile.name, bug.name)).or_default() +=
+                    time.as_secs_f64() / seeds;
+            }
+            let in_time = outcome
+                .episodes
+                .iter()
+                .filter(|(end, _)| *end <= BENCHMARK_TIME);
+            let sites = in_time
+                .flat_map(|(_, episode)| &episode.hits)
+                .map(|hit| &hit.site);
+            means.sites += BTreeSet::from_iter(sites).len() as f64 / seeds / PROFILES.len() as f64;
+        }
+        means
+    }
+
+    /// Returns the mean time to a bug of one store, or of all.
+    fn mean(&self, store: Option<&str>) -> f64 {
+        let of_store =
+            (self.seconds.iter()).filter(|((name, _), _)| store.is_none_or(|store| store == *name));
+        of_store.clone().map(|(_, time)| time).sum::<f64>() / of_store.count() as f64
+    }
+}
+
+/// Prints the mean time to a bug and the sites that were hit, with all heuristics and without each of them. `HEURISTICS` selects
+/// some, separated by commas.
 #[test]
 #[ignore = "a benchmark; ARCHITECTURE.md has its command"]
-fn ablation() {
-    let all = mean_times(None);
-    for profile in PROFILES {
-        let times = all.iter().filter(|((store, _), _)| *store == profile.name);
-        let times = Vec::from_iter(times.map(|(_, time)| *time));
+fn benchmark() {
+    let (all, only) = (Means::measure(None), std::env::var("HEURISTICS").ok());
+    let print = |label: &str, means: &Means| {
+        let stores =
+            PROFILES.map(|store| format!("{} {:.0} s", store.name, means.mean(Some(store.name))));
+        let loss = |key: &&(&str, &str)| (means.seconds[*key] - all.seconds[*key]) as i64;
+        let key @ (store, bug) = all.seconds.keys().max_by_key(loss).unwrap();
         println!(
-            "{}: {:.0} s to each of {} bugs",
-            profile.name,
-            times.iter().sum::<f64>() / times.len() as f64,
-            times.len()
+            "{label}: {:.1} s ({}), {:.0} sites; {bug} on {store}: {:.0} s instead of {:.0} s",
+            means.mean(None),
+            stores.join(", "),
+            means.sites,
+            means.seconds[key],
+            all.seconds[key],
         );
-    }
-    let only = std::env::var("HEURISTICS").unwrap_or_default();
-    let is_selected =
-        |each: &Heuristic| only.is_empty() || only.split(',').any(|name| name == each.name());
-    for heuristic in Heuristic::ALL.into_iter().filter(is_selected) {
-        let without = mean_times(Some(heuristic));
-        let percent = |store: &str| {
-            let sum = |times: &BTreeMap<(&str, &str), f64>| {
-                let of_store = times
-                    .iter()
-                    .filter(|((name, _), _)| store == "all" || *name == store);
-                of_store.map(|(_, time)| time).sum::<f64>()
-            };
-            format!(
-                "{store} {:+.1} %",
-                100.0 * (sum(&without) / sum(&all) - 1.0)
-            )
-        };
-        let stores = std::iter::once("all").chain(PROFILES.map(|profile| profile.name));
-        let stores = Vec::from_iter(stores.map(percent)).join(", ");
-        let loss = |key: &&(&str, &str)| (without[*key] - all[*key]) as i64;
-        let key @ (store, bug) = all.keys().max_by_key(loss).unwrap();
-        println!(
-            "without {heuristic}: {stores}; {bug} on {store}: {:.0} s instead of {:.0} s",
-            without[key], all[key]
-        );
+    };
+    print("all", &all);
+    for heuristic in Heuristic::ALL {
+        if (only.as_ref()).is_none_or(|only| only.split(',').any(|name| name == heuristic.name())) {
+            print(
+                &format!("without {heuristic}"),
+                &Means::measure(Some(heuristic)),
+            );
+        }
     }
 }

@@ -29,7 +29,7 @@ use std::time::{Duration, Instant};
 /// Duration of a round's load, before it is scaled by the spec's `fault_time_scale`. The load also lasts at least
 /// `LOAD_PER_OVERHEAD` times as long as deploying and checking a round.
 const ROUND_TIME: Duration = Duration::from_secs(20);
-const LOAD_PER_OVERHEAD: u32 = 8;
+const LOAD_PER_OVERHEAD: u32 = 12;
 /// No round begins with less time than this left.
 const MIN_ROUND_TIME: Duration = Duration::from_secs(3);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);

@@ -1,6 +1,6 @@
 //! Chooses the sites to arm, and the action for the one that is hit.
 //!
-//! Each action has a *cost* at each site: its tries there, plus its rank. The cheapest sites are armed together, and the first
+//! Each action has a *cost* at each site: its tries there, its rank, and the other actions tried there. The cheapest sites are armed together, and the first
 //! that a server reaches gets its cheapest action. An awaited site that is not reached no longer holds back the costlier ones,
 //! but it stays armed. So do all points that were never seen, so a rare one is hit at its first appearance.
 
@@ -63,7 +63,7 @@ impl Sites {
                 Scope::Rare => known.misses > 0 && known.tries.is_empty(),
                 Scope::All | Scope::Untried => true,
             };
-            let misses = known.misses * u32::from(Heuristic::Misses.is_on());
+            let misses = Heuristic::Misses.weigh(known.misses);
             // Another miss would end a chain, so that awaits such a site last.
             let expected = (
                 misses > 0 && scope == Scope::Untried,
@@ -107,35 +107,32 @@ impl Sites {
         if !action.applies_at(site) {
             return None;
         }
-        let tries = |site: &Site| self.known.get(site)?.tries.get(&action).copied();
-        let is_first_error = action.base() == Action::IoError && !self.has_failed(&site.point);
-        // The same operation is less promising in a second role, and outside the steady phase if that has it too.
-        let is_shared = site.phase != Phase::Steady && self.is_known_in(Phase::Steady, &site.point)
-            || Role::ALL.into_iter().any(|role| {
-                tries(&Site {
-                    role,
-                    ..site.clone()
-                }) > tries(site)
+        let known = self.known.get(site);
+        let tries_as = |role| {
+            let known = self.known.get(&Site {
+                role,
+                ..site.clone()
             });
-        let rank = if !Heuristic::Ranks.is_on() {
-            0
-        } else if is_first_error {
-            1
-        } else {
-            action.rank(&site.point) + 2 * u32::from(is_shared)
+            known
+                .and_then(|known| known.tries.get(&action).copied())
+                .unwrap_or(0)
         };
-        let is_old = self.known.get(site).is_some_and(|known| known.is_old);
-        let postponed = MAX_ATTEMPTS * (u32::from(is_old) + u32::from(!(self.is_own)(site)));
-        let all_tries = self
-            .known
-            .get(site)
-            .into_iter()
-            .flat_map(|known| &known.tries);
-        let other_actions = all_tries.filter(|(other, _)| **other != action).count() as u32;
-        let tries = tries(site).unwrap_or(0);
-        // Each kind of file has had an error before anything is repeated.
-        let other_actions = if is_first_error { 0 } else { other_actions };
-        Some((tries + other_actions + rank + postponed, tries > 0))
+        let tries = tries_as(site.role);
+        // An operation is less promising in a second role, and outside the steady phase if that has it too.
+        let is_shared = Role::ALL.into_iter().any(|role| tries_as(role) > tries)
+            || site.phase != Phase::Steady && self.is_known_in(Phase::Steady, &site.point);
+        let tried_actions = known.iter().flat_map(|known| known.tries.keys());
+        let other_actions = tried_actions.filter(|other| **other != action).count() as u32;
+        let rank = if action.base() == Action::IoError && !self.has_failed(&site.point) {
+            // The first error on a kind of file comes after the promising kills, and before any repeat.
+            Heuristic::Ranks.weigh(1)
+        } else {
+            Heuristic::Ranks.weigh(action.rank(site) + 2 * u32::from(is_shared))
+                + Heuristic::Spread.weigh(other_actions)
+        };
+        let postponed =
+            u32::from(known.is_some_and(|known| known.is_old)) + u32::from(!(self.is_own)(site));
+        Some((tries + rank + MAX_ATTEMPTS * postponed, tries > 0))
     }
 
     /// Returns the cheapest action for a site that was hit. Another round may have been there since it was armed. Among equals,
