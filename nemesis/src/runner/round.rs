@@ -21,7 +21,7 @@ use play::Play;
 use std::sync::Arc;
 use std::time::Duration;
 use systems::Restart;
-use testbed::NodeId;
+use testbed::{NodeId, Process};
 use tokio::time::Instant;
 use unsynced::CaughtUp;
 
@@ -47,6 +47,8 @@ pub(super) struct Round<'r, 'a> {
     novelties: Mutex<u32>,
     /// The nodes that have received an I/O error, after which a server is allowed to exit.
     nodes_with_errors: Mutex<Vec<NodeId>>,
+    /// The last count of installed snapshots that each process has reported in a catch-up of this episode. A crash resets it.
+    installations: Mutex<Vec<(Process, u64)>>,
     /// The last uninterrupted catch-up of this episode. `lost_after` is the catch-up that preceded a power loss.
     caught_up: Mutex<Option<CaughtUp>>,
     lost_after: Mutex<Option<CaughtUp>>,
@@ -85,6 +87,7 @@ impl<'r, 'a> Round<'r, 'a> {
             episode_began: Mutex::new(Instant::now()),
             novelties: Mutex::default(),
             nodes_with_errors: Mutex::default(),
+            installations: Mutex::default(),
             caught_up: Mutex::default(),
             lost_after: Mutex::default(),
         }
@@ -261,6 +264,7 @@ impl<'r, 'a> Round<'r, 'a> {
 
     fn finish_episode(&self, scenario: &str, took: Duration, is_verified: bool) {
         self.anchor_power_loss(!is_verified);
+        self.installations.lock().clear();
         let episode = Episode {
             is_verified,
             took,

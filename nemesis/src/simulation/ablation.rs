@@ -53,6 +53,27 @@ fn every_scenario_situation_and_kind_of_file_comes_early_with_any_number_of_jobs
 }
 
 #[test]
+fn an_installed_snapshot_is_proved_although_a_crash_has_reset_the_counter() {
+    let steps = "[
+        {name: {as: absent, from: followers}},
+        {name: {as: others, except: absent, count: all}},
+        {fault: {kind: kill, target: absent}},
+        {wait: {compaction: {on: others}}},
+        {load: resume},
+        {inject: {phase: catch-up, on: absent, healing: absent, hits: [{action: kill, at: before sync wal/1, skip: 2}]}},
+        {situation: {name: snapshot-transfer, proof: {installed-snapshot: absent}}}]";
+    let explorer = Explorer::repeating(crate::scenario::tests::parse(steps));
+    // This store retains so much of its log that the restarted follower needs no second snapshot.
+    let outcome = search(explorer, SLOW, 1, 1, Duration::from_secs(1));
+    let (_, episode) = &outcome.episodes[0];
+    assert_eq!(
+        (episode.hits.len(), episode.situations.len()),
+        (1, 1),
+        "{episode:?}"
+    );
+}
+
+#[test]
 fn the_classic_crash_bugs_and_the_race_are_found_in_the_first_two_minutes() {
     let outcome = search(
         Explorer::new(|_| true),

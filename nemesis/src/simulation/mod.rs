@@ -55,18 +55,19 @@ const FAST: Profile = Profile {
     },
     is_fragile: false,
 };
+const SLOW: Profile = Profile {
+    name: "slow",
+    timing: Timing {
+        start: Duration::from_millis(1_000),
+        election: Duration::from_millis(1_500),
+        snapshots: Duration::from_secs(2),
+        retention: Duration::from_secs(15),
+    },
+    ..FAST
+};
 const PROFILES: [Profile; 4] = [
     FAST,
-    Profile {
-        name: "slow",
-        timing: Timing {
-            start: Duration::from_millis(1_000),
-            election: Duration::from_millis(1_500),
-            snapshots: Duration::from_secs(2),
-            retention: Duration::from_secs(15),
-        },
-        ..FAST
-    },
+    SLOW,
     Profile {
         name: "single",
         nodes: 1,
@@ -102,7 +103,9 @@ fn search(explorer: Explorer, profile: Profile, seed: u64, jobs: usize, time: Du
     // The fake network cannot hold single requests.
     let is_possible =
         |scenario: &&Scenario| !["late-request", "late-snapshot"].contains(&scenario.name());
-    explorer.set_scenarios(Scenario::built_in().filter(is_possible).cloned());
+    if explorer.repeated_scenario().is_none() {
+        explorer.set_scenarios(Scenario::built_in().filter(is_possible).cloned());
+    }
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_time().start_paused(true).build().unwrap();
     runtime.block_on(async {

@@ -352,8 +352,17 @@ impl Round<'_, '_> {
             return sleep(WARM_UP).await;
         }
         while !matches!(ctx.running(node).await, Ok(None)) {
-            let status = ctx.status(node, STATUS_TIMEOUT).await;
-            if status.is_ok_and(|status| status.applied.or(status.commit) >= Some(goal)) {
+            let process = ctx.process(node);
+            let status = ctx.status(node, STATUS_TIMEOUT).await.ok();
+            let count = status
+                .as_ref()
+                .and_then(|status| status.snapshots_installed);
+            if let Some((process, count)) = process.zip(count) {
+                let installations = &mut self.installations.lock();
+                installations.retain(|(other, _)| *other != process);
+                installations.push((process, count));
+            }
+            if status.is_some_and(|status| status.applied.or(status.commit) >= Some(goal)) {
                 return;
             }
             sleep(SLOW_POLL_INTERVAL).await;

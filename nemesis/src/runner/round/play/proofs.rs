@@ -252,11 +252,25 @@ impl Play<'_, '_, '_> {
             .snapshots_installed
             .or(status.snapshots_installed_total)?;
         let mut before = self.evidence.before.status(node)?.clone();
-        // A restart resets the counter.
-        if self.round.run.ctx.process(node).as_ref() != self.evidence.processes.get(node) {
-            before.snapshots_installed = Some(0);
-        }
-        Some(SnapshotCounter::new(&before).observe(&status))
+        let (first, current) = (
+            self.evidence.processes.get(node),
+            self.round.run.ctx.process(node),
+        );
+        // A restart resets the counter, so the counts of the processes that have crashed since are added.
+        let count_before = |process| {
+            before
+                .snapshots_installed
+                .filter(|_| process == first)
+                .unwrap_or(0)
+        };
+        let installations = self.round.installations.lock();
+        let crashed = (installations.iter())
+            .filter(|(process, _)| process.node == *node && Some(process) != current.as_ref());
+        let earlier =
+            crashed.map(|(process, count)| count.saturating_sub(count_before(Some(process))));
+        let earlier = earlier.sum::<u64>() * u64::from(status.snapshots_installed_total.is_none());
+        before.snapshots_installed = Some(count_before(current.as_ref()));
+        Some(earlier + SnapshotCounter::new(&before).observe(&status))
     }
 
     /// Like [`Self::installed_snapshots`], from the log of a server that has caught up. It counts at most one.
