@@ -26,8 +26,10 @@ use std::collections::BTreeMap;
 use testbed::disk::{Freeze, Point, PointAction};
 use testbed::{Node, NodeId};
 
-/// Each returns its points of a node, if it has any there.
-const SOURCES: &[fn(&dyn Node) -> Option<Box<dyn PointSource>>] = &[disk::source];
+/// Returns the points of one kind that a node has, if it has any.
+type Open = fn(&dyn Node) -> Option<Box<dyn PointSource>>;
+
+const SOURCES: &[Open] = &[disk::source];
 
 /// The points at which a source stops its server. It ignores those of other sources.
 #[derive(Clone, Debug, PartialEq)]
