@@ -3,15 +3,21 @@
 pub use crate::explore::pace::WARM_UP;
 pub use crate::explore::scheduler::RoundNeeds;
 
+use crate::Kind;
 use crate::explore::{Episode, Explorer, Hit};
 use crate::scenario::Scenario;
 use crate::scenario::draw::SnapshotRate;
 
 /// Returns what an explorer needs of its round. `can_vary_snapshots` is whether the caller can set their interval,
-/// and `is_quiet` whether it pauses the load during recoveries.
-pub fn plan_round(explorer: &Explorer, can_vary_snapshots: bool, is_quiet: bool) -> RoundNeeds {
+/// `is_quiet` whether it pauses the load during recoveries, and `other_faults` the kinds that it may draw.
+pub fn plan_round(
+    explorer: &Explorer,
+    can_vary_snapshots: bool,
+    is_quiet: bool,
+    other_faults: &[Kind],
+) -> RoundNeeds {
     let state = explorer.state();
-    let mut needs = state.scheduler.round_needs(&state.sites);
+    let mut needs = state.scheduler.round_needs(&state.sites, other_faults);
     needs.has_rare_snapshots &= can_vary_snapshots;
     explorer.round().is_quiet = is_quiet;
     explorer.round().snapshots = match (can_vary_snapshots, needs.has_rare_snapshots) {

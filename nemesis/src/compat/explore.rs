@@ -16,7 +16,7 @@ impl Explorer {
     /// Decides whether the next round has a long checkpoint interval, which the caller then sets. Without this call,
     /// every scenario runs in every round.
     pub fn choose_rare_snapshots(&self) -> bool {
-        crate::internal::plan_round(self, true, false).has_rare_snapshots
+        crate::internal::plan_round(self, true, false, &crate::Kind::ALL).has_rare_snapshots
     }
 
     /// Returns how long it last took from the end of a fault until the servers were verified.

@@ -101,11 +101,11 @@ impl Scheduler {
         }
     }
 
-    /// Returns what the next round should allow. Its snapshots are rare if the first scenario that cares needs that.
-    pub fn round_needs(&self, sites: &Sites) -> RoundNeeds {
+    /// Returns what the next round should allow, if it can draw these other faults. Its snapshots are rare if the first scenario
+    /// that cares needs that.
+    pub fn round_needs(&self, sites: &Sites, other_faults: &[Kind]) -> RoundNeeds {
         let allows = |snapshots, entry: &Entry| {
-            let mut conditions = self.conditions.clone();
-            conditions.snapshots = snapshots;
+            let conditions = self.conditions.in_round(snapshots, other_faults);
             conditions.why_not(&entry.scenario.steps).is_none()
         };
         let cares = |entry: &&Entry| {

@@ -163,14 +163,8 @@ impl<'r, 'a> Round<'r, 'a> {
             state.scheduler.scenarios().map(with_reason).collect();
         state.scheduler.conditions = conditions.clone();
         if !state.is_repeating {
-            conditions.snapshots = self.explorer.round().snapshots;
-            conditions.has_other_faults = !plan.faults.is_empty();
-            // These change the membership, so only the rounds that have drawn them use them.
-            for kind in [Kind::Members, Kind::Wipe] {
-                if plan.count(kind) == 0 {
-                    conditions.unavailable.insert(kind, String::new());
-                }
-            }
+            let other_faults = Vec::from_iter(plan.faults.iter().map(|fault| fault.kind));
+            conditions = conditions.in_round(self.explorer.round().snapshots, &other_faults);
         }
         (state.scheduler).next(&conditions, &state.sites, &mut self.stream.lock())
     }

@@ -69,6 +69,19 @@ impl Conditions {
         }
     }
 
+    /// Returns what a round with these snapshots and these other faults allows.
+    pub fn in_round(&self, snapshots: SnapshotRate, other_faults: &[Kind]) -> Self {
+        let mut round = self.clone();
+        (round.snapshots, round.has_other_faults) = (snapshots, !other_faults.is_empty());
+        // These change the membership, so only the rounds that have drawn them use them.
+        for kind in [Kind::Members, Kind::Wipe] {
+            if !other_faults.contains(&kind) {
+                round.unavailable.insert(kind, String::new());
+            }
+        }
+        round
+    }
+
     /// Returns why these steps are impossible, or `None` if some choice of their alternatives is possible.
     pub fn why_not(&self, steps: &[Step]) -> Option<String> {
         steps.iter().find_map(|step| match step {

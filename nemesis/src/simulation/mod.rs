@@ -138,7 +138,7 @@ impl Search {
         let mut stream = Stream::derive(self.seed, &format!("round {index}"));
         let explorer = self.explorer.fork();
         let is_quiet = nodes > 1 && index % 3 != 1;
-        let wanted = crate::internal::plan_round(&explorer, true, is_quiet);
+        let wanted = crate::internal::plan_round(&explorer, true, is_quiet, &OTHER_FAULTS);
         let interval =
             Duration::from_millis(SNAPSHOT_INTERVALS_MS[index % SNAPSHOT_INTERVALS_MS.len()]);
         timing.snapshots = if wanted.has_rare_snapshots {

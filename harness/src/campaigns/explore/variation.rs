@@ -127,20 +127,6 @@ pub(super) fn draw(
     spec.name = "round".into();
     let checked = check(&spec)?;
     let system = checked.system.as_ref();
-    let intervals = system.intervals();
-    let can_vary =
-        (intervals.first()).is_some_and(|interval| !spec.settings.contains_key(interval.key));
-    let (has_large_values, writes_during_recoveries) = LOADS[index % LOADS.len()];
-    let is_quiet = spec.nodes >= 3 && !writes_during_recoveries;
-    let RoundNeeds {
-        has_rare_snapshots,
-        kinds: needed,
-        ..
-    } = plan_round(explorer, can_vary, is_quiet);
-
-    // Few scenarios need rare snapshots, and they would get far more than their share.
-    spec.time = Span(time / if has_rare_snapshots { 2 } else { 1 });
-
     let (requested, default_faults) = (&spec.nemesis, TestSpec::default().nemesis);
     let kinds = Vec::from_iter(requested.iter().filter_map(|name| name.parse().ok()));
     let kinds = checked.available(
@@ -151,6 +137,20 @@ pub(super) fn draw(
         },
         environment,
     )?;
+    let intervals = system.intervals();
+    let can_vary =
+        (intervals.first()).is_some_and(|interval| !spec.settings.contains_key(interval.key));
+    let (has_large_values, writes_during_recoveries) = LOADS[index % LOADS.len()];
+    let is_quiet = spec.nodes >= 3 && !writes_during_recoveries;
+    let RoundNeeds {
+        has_rare_snapshots,
+        kinds: needed,
+        ..
+    } = plan_round(explorer, can_vary, is_quiet, &kinds);
+
+    // Few scenarios need rare snapshots, and they would get far more than their share.
+    spec.time = Span(time / if has_rare_snapshots { 2 } else { 1 });
+
     // Without crash points, these faults are all that the search has.
     let has_no_points = index > 0 && explorer.coverage().1 == 0;
     spec.nemesis = kinds

@@ -103,11 +103,19 @@ fn a_store_without_points_gets_the_other_faults() {
 fn the_next_round_allows_the_scenarios_that_have_not_run() {
     let (mut scheduler, sites) = (scheduler(&["rejoin", "short-lived-leaders"]), sites());
     scheduler.remember("short-lived-leaders", MAX_ATTEMPTS);
-    let needs = scheduler.round_needs(&sites);
+    let needs = scheduler.round_needs(&sites, &Kind::ALL);
     assert!(!needs.has_rare_snapshots && needs.kinds.contains(&Kind::Wipe));
 
     scheduler.remember("rejoin", MAX_ATTEMPTS);
     scheduler.entry("short-lived-leaders").unwrap().episodes = 0;
-    let needs = scheduler.round_needs(&sites);
+    let needs = scheduler.round_needs(&sites, &Kind::ALL);
     assert!(needs.has_rare_snapshots && !needs.kinds.contains(&Kind::Wipe));
+}
+
+#[test]
+fn a_scenario_whose_fault_no_round_draws_does_not_prevent_rare_snapshots() {
+    let mut scheduler = scheduler(&["rejoin", "short-lived-leaders"]);
+    scheduler.remember("short-lived-leaders", MAX_ATTEMPTS);
+    let is_rare = |kind| scheduler.round_needs(&sites(), &[kind]).has_rare_snapshots;
+    assert_eq!([Kind::Wipe, Kind::Kill].map(is_rare), [false, true]);
 }
