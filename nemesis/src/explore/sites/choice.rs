@@ -118,9 +118,12 @@ impl Sites {
                 .unwrap_or(0)
         };
         let tries = tries_as(site.role);
-        // An operation is less promising in a second role, and outside the steady phase if that has it too.
+        // An operation is less promising in a second role, and outside the steady phase if that has it too. But a kill then
+        // leaves other files behind: a received snapshot is renamed like the server's own, and the log does not continue it.
+        let is_steady_too =
+            site.phase != Phase::Steady && self.is_known_in(Phase::Steady, &site.point);
         let is_shared = Role::ALL.into_iter().any(|role| tries_as(role) > tries)
-            || site.phase != Phase::Steady && self.is_known_in(Phase::Steady, &site.point);
+            || is_steady_too && action.base() != Action::Kill;
         let tried_actions = known.iter().flat_map(|known| known.tries.keys());
         let other_actions = tried_actions.filter(|other| **other != action).count() as u32;
         let rank = if action.base() == Action::IoError && !self.has_failed(&site.point) {
