@@ -205,7 +205,7 @@ impl Play<'_, '_, '_> {
         *used += 1;
         (fault.number, fault.start_ms, fault.pause_ms) = (0, 0, 0);
         if round.stream.lock().below(TURNS.into()) == 0 {
-            // The long faults get as much time as all others together.
+            // The long faults get about as much time as all others together.
             fault.duration_ms *= u64::from(TURNS);
         } else if fault.kind.stops_servers() && fault.kind != Kind::Pause {
             fault.duration_ms = 0;
