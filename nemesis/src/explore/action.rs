@@ -111,10 +111,14 @@ impl Action {
     /// Returns its rank at a site, from 0 to 3. The promising operations come first, and kills before the other actions.
     pub(crate) fn rank(self, site: &Site) -> u32 {
         let is_kill = self.base() == Self::Kill;
-        // A transfer begins again after each kill, so one chain can take its sites in their order. A kill at its end could not.
-        let is_sweep = is_kill && matches!(site.phase, Phase::CatchUp | Phase::Join);
-        let is_promising = is_sweep || is_one_of(&site.point, self.row().promising);
-        2 * u32::from(!is_promising) + u32::from(!is_kill)
+        if is_one_of(&site.point, self.row().promising) {
+            u32::from(!is_kill)
+        } else if is_kill && matches!(site.phase, Phase::CatchUp | Phase::Join) {
+            // A transfer begins again after each kill, so one chain can take all these sites in their order.
+            1
+        } else {
+            2 + u32::from(!is_kill)
+        }
     }
 
     /// Returns the kind of fault that injects it.
