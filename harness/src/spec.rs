@@ -78,6 +78,9 @@ pub(crate) struct TestSpec {
     #[serde(rename(serialize = "upkeep"), alias = "upkeep")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub maintenance: Option<bool>,
+    /// The kinds of traffic of the description to send during the load. An exploration draws them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub traffic: Vec<String>,
     /// Unchecked bulk writes during the load.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub background: Option<Background>,
@@ -187,6 +190,7 @@ impl Default for TestSpec {
             prefill: Size(1 << 20),
             overwrites: None,
             maintenance: None,
+            traffic: Vec::new(),
             background: None,
             upgrade_to: None,
             upgrade_once: false,

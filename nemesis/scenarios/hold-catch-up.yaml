@@ -1,4 +1,4 @@
-about: one file operation of a follower that catches up is held, while the maintenance tasks run and the cluster goes on
+about: one file operation of a follower that catches up is held, while maintenance tasks run and the cluster goes on
 weight: 4
 steps:
   - needs: [three-nodes, frequent-snapshots]

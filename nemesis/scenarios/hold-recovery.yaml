@@ -1,4 +1,4 @@
-about: one file operation of a restarting server is held, while the maintenance tasks run and the cluster goes on
+about: one file operation of a restarting server is held, while maintenance tasks run and the cluster goes on
 weight: 1
 steps:
   - needs: [three-nodes, frequent-snapshots]

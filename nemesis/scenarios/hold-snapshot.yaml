@@ -1,4 +1,4 @@
-about: one file operation of a server under load is held, while the maintenance tasks run and the cluster goes on
+about: one file operation of a server under load is held, while maintenance tasks run and the cluster goes on
 weight: 2
 steps:
   - needs: [frequent-snapshots]

@@ -1,6 +1,6 @@
 about: acts on the cluster while `victim` is held at a point, releases or crashes it, and restarts it to see what its disk has
 steps:
-  - try: [{fault: {kind: maintenance, as: tasks}}]
+  - try: [{repeat: {times: 3, steps: [{task: {}}]}}]
   - choose:
       - []
       - - needs: [leader, three-nodes]

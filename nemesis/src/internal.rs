@@ -3,10 +3,70 @@
 pub use crate::explore::pace::WARM_UP;
 pub use crate::explore::scheduler::RoundNeeds;
 
+pub use crate::faults::task::{TRANSFER_TASK, TaskResult};
+
 use crate::Kind;
 use crate::explore::{Episode, Explorer, Hit};
 use crate::scenario::Scenario;
 use crate::scenario::draw::SnapshotRate;
+use crate::scenario::step::{Need, Step};
+
+/// A limit that the store states, and has not kept.
+#[derive(Clone, Debug)]
+pub struct Breach {
+    pub kind: BreachKind,
+    pub node: testbed::NodeId,
+    /// A clause that follows the node's name: `did not exit within 5s of SIGTERM`.
+    pub description: String,
+    /// When the time began to count, in nanoseconds since the start of the run.
+    pub since: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BreachKind {
+    SlowShutdown,
+    StuckTask,
+    NoFailover,
+    MinorityWrite,
+}
+
+/// Receives the result of a comparison of idle replicas: whether the round may go on.
+pub type Convergence = tokio::sync::oneshot::Receiver<bool>;
+
+/// The name under which [`leave_alone`] forbids rollbacks.
+pub const ROLLBACK: &str = "rollback";
+
+/// Returns whether a scenario of the search needs an even number of nodes.
+pub fn wants_even_nodes(explorer: &Explorer) -> bool {
+    let needs_them =
+        |step: &Step| matches!(step, Step::Needs(needs) if needs.contains(&Need::EvenNodes));
+    (explorer.state().scheduler.scenarios()).any(|scenario| scenario.all_steps().any(needs_them))
+}
+
+/// Returns whether a round has shown that idle servers can be upgraded. Only then can a failed upgrade be a violation.
+pub fn is_upgrade_rehearsed(explorer: &Explorer) -> bool {
+    let state = explorer.state();
+    state.is_upgrade_rehearsed || state.is_repeating
+}
+
+pub fn record_rehearsal(explorer: &Explorer) {
+    explorer.state().is_upgrade_rehearsed = true;
+}
+
+/// Keeps the search from starting the tasks, and from changing the settings, that have these names.
+pub fn leave_alone(explorer: &Explorer, names: impl IntoIterator<Item = String>) {
+    explorer.state().untouchable.extend(names);
+}
+
+/// Declares that an explorer's round has a node more than the others.
+pub fn mark_as_enlarged(explorer: &Explorer) {
+    explorer.round().is_enlarged = true;
+}
+
+/// Returns the variants of a scenario that lack one task, or one fault beside a task or a hold.
+pub fn with_fewer_side_steps(scenario: &Scenario) -> Vec<crate::scenario::Variant> {
+    scenario.with_fewer_side_steps()
+}
 
 /// Returns what an explorer needs of its round. `can_vary_snapshots` is whether the caller can set their interval,
 /// `is_quiet` whether it pauses the load during recoveries, and `other_faults` the kinds that it may draw.

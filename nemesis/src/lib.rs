@@ -242,6 +242,11 @@ pub trait Nemesis: Send {
     }
     /// Undoes the fault and verifies the result. Idempotent.
     async fn heal(&mut self, ctx: &Context) -> Result<Effect>;
+    /// Returns the stated limit that the store has exceeded since the last call.
+    #[doc(hidden)]
+    fn take_breach(&mut self) -> Option<internal::Breach> {
+        None
+    }
 }
 
 /// Creates the nemesis for a fault.

@@ -17,6 +17,7 @@ mod targeting;
 
 use crate::cluster::context::Context;
 use crate::explore::Explorer;
+use crate::internal::{Breach, Convergence};
 use crate::view::View;
 use crate::{Error, FaultJournal, FaultPlan, Kind, Result, ScheduledFault, Supervisor, Target};
 use checker::history::faults::FaultRecord;
@@ -77,6 +78,14 @@ pub trait Observer: Send {
         None
     }
     fn unexpected_exit(&mut self, _exit: &UnexpectedExit) {}
+    #[doc(hidden)]
+    fn breach(&mut self, _breach: Breach) {}
+    /// Begins to compare the replicas of a cluster whose load is paused. If `is_unchanged`, nothing was written since the
+    /// last such comparison.
+    #[doc(hidden)]
+    fn compare_idle_replicas(&mut self, _is_unchanged: bool) -> Option<Convergence> {
+        None
+    }
 }
 
 /// A server that exited unexpectedly.

@@ -19,6 +19,11 @@ settings:
   heartbeat.ms: {default: 50, from: 1, to: 10000, help: time between two heartbeats of the leader}
   election.ms: {default: 500, from: 10, to: 50000, try: [1000], help: time without a heartbeat before a follower starts an election; etcd's own default is 1000}
   quota.bytes: {default: 2147483648, from: 1048576, help: size of the database at which etcd refuses writes}
+  # An empty value leaves these to etcd.
+  pre-vote: {default: "", draw: [true, false], help: "whether a server asks for votes before it raises its term; on by default from 3.5"}
+  batch.interval: {default: "", draw: [10ms, 2s], help: maximum time between two commits of the database}
+  batch.limit: {default: "", draw: [10, 10000], help: maximum number of operations in one commit of the database}
+  kept-files: {default: "", draw: [1, 5], help: number of old snapshots and log files to keep}
 
 server:
   version: [etcd, --version]
@@ -39,6 +44,12 @@ server:
     - --quota-backend-bytes={set.quota.bytes}
     - --logger=zap
     - --log-level=warn
+  environment:
+    ETCD_PRE_VOTE: "{set.pre-vote}"
+    ETCD_BACKEND_BATCH_INTERVAL: "{set.batch.interval}"
+    ETCD_BACKEND_BATCH_LIMIT: "{set.batch.limit}"
+    ETCD_MAX_SNAPSHOTS: "{set.kept-files}"
+    ETCD_MAX_WALS: "{set.kept-files}"
   lists:
     members: {each: "{peer}=http://{peer:2380}"}
   ready: {get: /health, ok: {json.health: "true"}}
@@ -123,6 +134,62 @@ maintenance:
     requests: {post: /v3/maintenance/defragment, body: {}}
   backup:
     requests: {post: /v3/maintenance/snapshot, body: {}}
+  defragment-one:
+    target: any
+    servers: target
+    requests: {post: /v3/maintenance/defragment, body: {}}
+  update-member:
+    target: any
+    requests: {post: /v3/cluster/member/update, body: {ID: "{target.id}", peerURLs: ["http://{target:2380}"]}}
+
+# The keys begin with `t/`.
+traffic:
+  lease:
+    draw: {id: {from: 1, to: 8}, key: [t/a, t/b, t/c, t/d]}
+    requests:
+      # No lease expires during a run, since that would change an idle cluster.
+      - {post: /v3/lease/grant, body: {ID: "{id}", TTL: 86400}, ok: {json.message: [null, "*lease already exists"]}}
+      - {post: /v3/kv/put, body: {key: "{key|base64}", lease: "{id}"}}
+  revoke:
+    draw: {id: {from: 1, to: 8}}
+    requests: {post: /v3/lease/revoke, body: {ID: "{id}"}, ok: {json.message: [null, "*lease not found"]}}
+  transaction:
+    # It fails if the revision is compacted or in the future.
+    draw: {key: [t/a, t/b, t/c, t/d], version: {from: 0, to: 3}, revision: [0, 1, 500, 1000000]}
+    requests:
+      post: /v3/kv/txn
+      body:
+        compare: [{key: "{key|base64}", target: VERSION, result: LESS, version: "{version}"}]
+        success:
+          - requestPut: {key: "{key|base64}", value: "{version|base64}"}
+          - requestRange: {key: "{key|base64}", revision: "{revision}"}
+        failure: [{requestDeleteRange: {key: "{key|base64}", range_end: dDA=}}]
+      ok: {json.message: [null, "*required revision*"]}
+  user:
+    draw: {name: [ann, bob, eve], change: [add, delete]}
+    requests:
+      post: /v3/auth/user/{change}
+      body: {name: "{name}", options: {no_password: true}}
+      ok: {json.message: [null, "*user name*"]}
+  role:
+    draw: {name: [reader, writer], change: [add, delete]}
+    requests:
+      post: /v3/auth/role/{change}
+      body: {name: "{name}", role: "{name}"}
+      ok: {json.message: [null, "*role name*"]}
+
+digest:
+  revision: {post: /v3/maintenance/status, body: {}, value: json.header.revision}
+  key-count: {post: /v3/kv/range, body: {key: AA==, range_end: AA==, count_only: true, serializable: true}, value: json.count}
+  keys: {post: /v3/kv/range, body: {key: dC8=, range_end: dDA=, serializable: true}, value: json.kvs}
+  leases: {post: /v3/lease/leases, body: {}, value: json.leases}
+  users: {post: /v3/auth/user/list, body: {}, value: json.users}
+  roles: {post: /v3/auth/role/list, body: {}, value: json.roles}
+  members: {post: /v3/cluster/member/list, body: {}, value: json.members.*.ID}
+
+# A request may have 1.5 MiB. etcd states no times, so these are many times what it needs.
+limits: {value-size: 1MiB, shutdown: 30s, failover: 20s}
+cluster: {quorum: majority}
 
 tuning:
   store-defaults: {snapshot.count: 100000}

@@ -2,9 +2,9 @@
 Events have a subject each, and are watched through a pull consumer.
 
 Argument: `leader` if reads are answered by the stream's leader, `any` if by any of its servers.
-A second one is the setting `lists`.
+The others are the settings `lists`, `replicas`, `retention` and `compression`.
 
-The functions in `PROCEDURES` are the steps of the description's sections `members` and `backup`.
+The functions in `PROCEDURES` are the steps of the description's other sections.
 """
 import base64
 import json
@@ -17,12 +17,13 @@ from contextlib import closing
 from lines import Refused, serve
 
 direct = sys.argv[1] == "any"
-lists_are_messages = sys.argv[2:] == ["messages"]
+lists, replica_count, retention, compression = sys.argv[2:] + ["value", "all", "limits", "none"][len(sys.argv[2:]) :]
+lists_are_messages = lists == "messages"
 # Another write was first, or (2.11 and newer) is under way.
 WRONG_LAST_SEQUENCE = (10071, 10164)
 BATCH = 1000
 NO_SUITABLE_PEERS, UNAVAILABLE, NOT_IN_STREAM, NOT_IN_CLUSTER, NO_REPLACEMENT = 10005, 10008, 10040, 10044, 10075
-NAME_IN_USE, NO_SUCH_STREAM = 10130, 10059
+NAME_IN_USE, NO_SUCH_STREAM, NO_SUCH_CONSUMER = 10130, 10059, 10014
 MAX_REPLICAS = 5
 # Without a leader, most requests get no response at all.
 SILENCE_SECONDS = 3
@@ -56,19 +57,30 @@ class Connection:
         if not body or "error" in json.loads(body):
             raise Refused(f"no stream: {body.decode() or headers.strip()}")
         if json.loads(body).get("streams"):
-            self.has_stream = True
-            return
+            return self.retain_messages()
         stream = {
             "name": "KV_b",
             "subjects": ["$KV.b.>"],
-            "num_replicas": replicas,
+            "num_replicas": replicas if replica_count == "all" else int(replica_count),
+            "retention": retention,
             "max_msgs_per_subject": 1,
             "allow_direct": True,
             "storage": "file",
+            **({"compression": compression} if compression != "none" else {}),
         }
         headers, body = self.ask("$JS.API.STREAM.CREATE.KV_b", json.dumps(stream).encode())
         if not body or "error" in json.loads(body):
             raise Refused(f"no stream: {body.decode() or headers.strip()}")
+        self.retain_messages()
+
+    def retain_messages(self) -> None:
+        """Gives an interest stream the consumer for which it keeps all messages. No write is sent before that exists."""
+        try:
+            if retention == "interest" and "error" in call(self, "CONSUMER.INFO.KV_b.keeper", None, (NO_SUCH_CONSUMER,)):
+                config = {"durable_name": "keeper", "ack_policy": "explicit"}
+                call(self, "CONSUMER.DURABLE.CREATE.KV_b.keeper", {"stream_name": "KV_b", "config": config})
+        except RuntimeError as error:
+            raise Refused(f"no consumer: {error}") from error
         self.has_stream = True
 
     def ask(self, subject, data=b"", headers=""):
@@ -165,13 +177,20 @@ class Connection:
         which is drawn at random, so consumers are made until one is on this node.
         """
         config = {"ack_policy": "none", "num_replicas": 1, "mem_storage": True, "inactive_threshold": 5 * 10**9}
+        if retention == "interest":
+            # Its consumers must have as many replicas as the stream.
+            del config["num_replicas"]
         while self.copy is None:
+            if replica_count != "all" and node not in holders(call(self, f"STREAM.INFO.{stream}")):
+                raise Refused(f"not-a-replica: {node} does not hold the stream")
             request = json.dumps({"stream_name": stream, "config": config}).encode()
             consumer = json.loads(self.ask(f"$JS.API.CONSUMER.CREATE.{stream}", request)[1])
             if "error" in consumer:
                 raise RuntimeError(consumer["error"]["description"])
             if node_of(consumer["cluster"]["leader"]) == node:
                 self.copy = list(self.pull(f"{stream}.{consumer['name']}")) if consumer["num_pending"] else []
+            if retention == "interest":
+                self.ask(f"$JS.API.CONSUMER.DELETE.{stream}.{consumer['name']}")
         return self.copy
 
     def pull(self, consumer):
@@ -303,14 +322,80 @@ def restore(connection: Connection, directory: str) -> None:
         time.sleep(POLL_SECONDS)
 
 
-PROCEDURES = {"remove-server": remove_server, "scale-stream": scale_stream, "back-up": back_up, "restore": restore}
+def holders(info: dict) -> list[str]:
+    """Returns the nodes that hold a stream. Only its leader knows them for certain."""
+    cluster = info["cluster"]
+    if not cluster.get("leader"):
+        raise RuntimeError("the stream has no leader")
+    return [node_of(name) for name in (cluster["leader"], *(replica["name"] for replica in cluster.get("replicas", [])))]
+
+
+def step_down(connection: Connection, group: str) -> None:
+    if group == "stream":
+        call(connection, "STREAM.LEADER.STEPDOWN.KV_b")
+        return
+    with closing(Connection(*connection.socket.getpeername(), SILENCE_SECONDS, {"user": "admin", "pass": "admin"})) as admin:
+        call(admin, "META.LEADER.STEPDOWN")
+
+
+def edit_stream(connection: Connection, **changes: object) -> None:
+    call(connection, "STREAM.UPDATE.KV_b", {**call(connection, "STREAM.INFO.KV_b")["config"], **changes})
+
+
+def check_stream(connection: Connection, evacuated: str = "") -> None:
+    """Fails unless the stream has as many replicas as it should, all are current, and none is on the evacuated node."""
+    info = call(connection, "STREAM.INFO.KV_b")
+    are_current = all(replica["current"] for replica in info["cluster"].get("replicas", []))
+    is_evacuated = evacuated not in holders(info) or info["config"].get("placement", {}).get("tags") != [f"not-{evacuated}"]
+    if not (are_current and is_evacuated and len(holders(info)) == info["config"]["num_replicas"]):
+        raise RuntimeError(f"the stream is on {json.dumps(info['cluster'])}")
+
+
+def publish_once(connection: Connection, subject: str, message_id: str) -> None:
+    """Publishes a message that the stream drops if it has recently seen its id."""
+    connection.ask(f"$KV.b.t.{subject}", message_id.encode(), f"Nats-Msg-Id: {message_id}")
+
+
+def consume(connection: Connection, name: str, ack_policy: str, max_deliver: str, reply: str) -> None:
+    """Creates or updates a durable consumer, fetches a message, and replies to it."""
+    name = f"traffic-{name}"
+    config = {"durable_name": name, "filter_subject": "$KV.b.t.*", "ack_policy": ack_policy, "max_deliver": int(max_deliver)}
+    connection.ask(f"$JS.API.CONSUMER.DURABLE.CREATE.KV_b.{name}", json.dumps({"stream_name": "KV_b", "config": config}).encode())
+    request = json.dumps({"batch": 1, "no_wait": True})
+    connection.socket.sendall(f"PUB $JS.API.CONSUMER.MSG.NEXT.KV_b.{name} {connection.inbox}.next {len(request)}\r\n{request}\r\n".encode())
+    _, acknowledge_to, _, _ = connection.receive()
+    if acknowledge_to.startswith("$JS.ACK."):
+        connection.ask(acknowledge_to, reply.encode())
+
+
+def consumer_names(connection: Connection) -> list[str]:
+    return [name for name in call(connection, "CONSUMER.NAMES.KV_b")["consumers"] or [] if name.startswith("traffic-")]
+
+
+PROCEDURES = {
+    "remove-server": remove_server,
+    "scale-stream": scale_stream,
+    "back-up": back_up,
+    "restore": restore,
+    "step-down": step_down,
+    "move-stream": lambda connection, tag: edit_stream(connection, placement={"tags": [tag]}),
+    "set-replicas": lambda connection, count: edit_stream(connection, num_replicas=int(count)),
+    "check-stream": check_stream,
+    "publish-once": publish_once,
+    "purge": lambda connection, subject: call(connection, "STREAM.PURGE.KV_b", {"filter": f"$KV.b.t.{subject}"}),
+    "consume": consume,
+    "delete-consumer": lambda connection, name: call(connection, f"CONSUMER.DELETE.KV_b.traffic-{name}", None, (NO_SUCH_CONSUMER,)),
+    "consumer-names": consumer_names,
+}
 
 
 def perform(connection, request):
     if request["f"] == "form":
         # Clients would ask for a replica on every node, which fails while the last server has not joined.
         servers = int(request["value"][0])
-        return connection.make_stream(min(servers, MAX_REPLICAS)) if servers < len(request["addresses"]) else None
+        # The procedures need the stream too, and an interest stream its consumer.
+        is_needed = servers < len(request["addresses"]) or replica_count != "all" or retention != "limits"
+        return connection.make_stream(min(servers, MAX_REPLICAS)) if is_needed else None
     if request["f"] in PROCEDURES:
         with closing(Connection(*connection.socket.getpeername(), SILENCE_SECONDS)) as own:
             return PROCEDURES[request["f"]](own, *request["value"])

@@ -8,6 +8,9 @@ settings:
   reads: {default: leader, one-of: [leader, any], help: "which servers serve reads from their own state; any server may be stale, and a leader may be for the 10 s until it notices a partition"}
   lists: {default: value, one-of: [value, messages], help: "a list is one value that is replaced, or a message for each element, which the leader reads"}
   sync: {default: late, one-of: [late, always], help: "always: before a write is acknowledged (NATS 2.10 and newer); late: every 2 minutes"}
+  replicas: {default: all, one-of: [all, 1, 2, 3], draw: [all, 1, 2], help: "servers that hold the stream; all: each server, up to five"}
+  retention: {default: limits, one-of: [limits, interest], draw: [interest], help: "interest: a message is kept until every consumer has acknowledged it, which one consumer never does"}
+  compression: {default: none, one-of: [none, s2], draw: [none, s2], help: how full blocks of messages are compressed (NATS 2.10 and newer)}
 
 server:
   version: [nats-server, --version]
@@ -18,6 +21,7 @@ server:
       http: "{addr:8222}"
       jetstream {{ store_dir: "{data}", max_mem: 64M, max_file: 1G, include "sync-{set.sync}.conf" }}
       cluster {{ name: main, listen: "{addr:6222}", no_advertise: true, routes: [{routes}] }}
+      server_tags: [{tags}]
       # Only the system account may remove a server. Other clients still need no login.
       accounts {{ $SYS {{ users: [{{ user: admin, password: admin }}] }} }}
     name.conf: "server_name: {node}"
@@ -25,6 +29,8 @@ server:
     sync-always.conf: "sync_interval: always"
   lists:
     routes: {of: others, each: "nats://{peer:6222}"}
+    # A stream is moved off n1 by requiring the tag `not-n1`.
+    tags: {of: others, each: '"not-{peer}"'}
   addresses: per-peer
   start: [nats-server, -c, "{dir}/nats.conf"]
   bootstrap: {client: [form, "{count}"]}
@@ -60,6 +66,46 @@ backup:
 maintenance:
   # Writes dirty data back now, which the kernel does by itself only after half a minute.
   writeback: {servers: each, command: [find, "{data}", -type, f, -exec, sync, "{{}}", +]}
+  step-down:
+    draw: {group: [stream, metadata]}
+    requests: {client: [step-down, "{group}"]}
+    may: [failover]
+  move:
+    when: {replicas: [1, 2]}
+    target: leader
+    requests: {client: [move-stream, "not-{target}"]}
+    settled: {client: [check-stream, "{target}"]}
+  scale:
+    when: {replicas: [1, 2, 3]}
+    draw: {replicas: [1, 2, 3]}
+    requests: {client: [set-replicas, "{replicas}"]}
+    settled: {client: [check-stream]}
+
+# Its subjects begin with `$KV.b.t.`, and the names of its consumers with `traffic-`.
+traffic:
+  publish:
+    draw: {subject: {from: 1, to: 20}, id: {from: 1, to: 200}}
+    requests: {client: [publish-once, "{subject}", "{id}"]}
+  purge:
+    draw: {subject: {from: 1, to: 20}}
+    requests: {client: [purge, "{subject}"]}
+  consume:
+    # Some of these updates are rejected.
+    draw: {name: [a, b], ack: [explicit, all], max-deliver: [-1, 2], reply: [+ACK, -NAK, +TERM]}
+    requests: {client: [consume, "{name}", "{ack}", "{max-deliver}", "{reply}"]}
+  delete-consumer:
+    draw: {name: [a, b]}
+    requests: {client: [delete-consumer, "{name}"]}
+
+digest:
+  messages: {port: 8222, get: "/jsz?accounts=true&streams=true", value: json.account_details.0.stream_detail.0.state.messages}
+  bytes: {port: 8222, get: "/jsz?accounts=true&streams=true", value: json.account_details.0.stream_detail.0.state.bytes}
+  last-sequence: {port: 8222, get: "/jsz?accounts=true&streams=true", value: json.account_details.0.stream_detail.0.state.last_seq}
+  consumers: {client: [consumer-names], value: json}
+
+# A message may have 1 MiB with its headers, but a read of the leader returns it in Base64.
+limits: {value-size: 512KiB, shutdown: 30s, failover: 45s}
+cluster: {replicas: "{set.replicas}"}
 
 durability:
   may-lose:
@@ -72,6 +118,6 @@ durability:
       source: https://docs.nats.io/nats-concepts/jetstream
 
 client:
-  program: [python3, -S, nats.py, "{set.reads}", "{set.lists}"]
+  program: [python3, -S, nats.py, "{set.reads}", "{set.lists}", "{set.replicas}", "{set.retention}", "{set.compression}"]
   operations: [read, write, cas, append, list, publish, watch]
   local-reads: [read, list]

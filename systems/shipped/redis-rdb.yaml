@@ -9,7 +9,7 @@ defaults: {nodes: 1}
 
 settings:
   save: {default: "10 1", help: "when a snapshot is written: SECONDS CHANGES, as in redis.conf; empty: never", means: interval-seconds-changes}
-  rdbcompression: {default: "yes", one-of: ["yes", "no"], help: whether strings in a snapshot are compressed}
+  rdbcompression: {default: "yes", one-of: ["yes", "no"], draw: ["no"], help: whether strings in a snapshot are compressed}
 
 server:
   version: [redis-server, --version]
@@ -32,6 +32,11 @@ backup:
     - redis: [SAVE]
     - command: [cp, "{data}/dump.rdb", "{backup}"]
   restore: {command: [cp, "{backup}/dump.rdb", "{data}"]}
+
+maintenance:
+  save: {requests: {redis: [BGSAVE, SCHEDULE], ok: {error: [null, ERR]}}}
+
+limits: {shutdown: 30s}
 
 durability:
   may-lose:

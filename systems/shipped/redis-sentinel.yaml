@@ -16,7 +16,9 @@ settings:
     help: "growth of the append-only file, from which Redis starts, until it is rewritten; 0: never"
     means: interval-percent
   auto-aof-rewrite-min-size: {default: 8mb, help: "a smaller append-only file is not rewritten; Redis' own default is 64mb"}
-  repl-backlog-size: {default: 1048576, from: 16384, to: 1073741824, help: bytes of recent writes kept for replicas; one that misses more needs a full resynchronization}
+  repl-backlog-size: {default: 1048576, from: 16384, to: 1073741824, draw: [16384], help: bytes of recent writes kept for replicas; one that misses more needs a full resynchronization}
+  repl-diskless-load: {default: disabled, one-of: [disabled, on-empty-db, swapdb], draw: [on-empty-db, swapdb], help: whether a replica loads a snapshot straight from the socket}
+  aof-use-rdb-preamble: {default: "yes", one-of: ["yes", "no"], draw: ["yes", "no"], help: whether a rewritten append-only file begins with an RDB snapshot}
   down-after.ms: {default: 1000, from: 100, to: 600000, help: time without a response before a Sentinel considers a server down}
   min-replicas-to-write:
     default: 0
@@ -38,6 +40,8 @@ server:
       auto-aof-rewrite-percentage {set.auto-aof-rewrite-percentage}
       auto-aof-rewrite-min-size {set.auto-aof-rewrite-min-size}
       save "{set.save}"
+      repl-diskless-load {set.repl-diskless-load}
+      aof-use-rdb-preamble {set.aof-use-rdb-preamble}
       repl-backlog-size {set.repl-backlog-size}
       repl-diskless-sync-delay 0
       crash-memcheck-enabled no
@@ -114,6 +118,36 @@ backup:
 maintenance:
   # ERR: a rewrite is under way already.
   rewrite: {every: 60m, servers: each, requests: {redis: [BGREWRITEAOF], ok: {error: [null, ERR]}}}
+  save: {target: any, servers: target, requests: {redis: [BGSAVE, SCHEDULE], ok: {error: [null, ERR]}}}
+  disconnect-replicas: {target: leader, servers: target, requests: {redis: [CLIENT, KILL, TYPE, replica]}}
+
+# Its keys begin with `t:`.
+traffic:
+  hash:
+    draw: {field: {from: 1, to: 200}}
+    requests: {redis: [HINCRBY, "t:hash", "{field}", 1]}
+  sorted-set:
+    draw: {member: {from: 1, to: 200}, score: {from: 1, to: 1000}}
+    requests: [{redis: [ZADD, "t:scores", "{score}", "{member}"]}, {redis: [ZREMRANGEBYRANK, "t:scores", 150, -1]}]
+  random-removal:
+    draw: {member: {from: 1, to: 50}}
+    requests: [{redis: [SADD, "t:set", "{member}", "-{member}"]}, {redis: [SPOP, "t:set"]}]
+  script:
+    # Half of them fail after their first write, which stays.
+    draw: {key: ["t:counter", "t:hash"]}
+    requests:
+      redis: [EVAL, "redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[2])", 2, "t:counter", "{key}"]
+      ok: {error: [null, WRONGTYPE, ERR]}
+
+digest:
+  key-count: {redis: [DBSIZE], value: json}
+  hash: {redis: [HVALS, "t:hash"], value: json}
+  sorted-set: {redis: [ZRANGE, "t:scores", 0, -1, WITHSCORES], value: json}
+  set: {redis: [SMEMBERS, "t:set"], value: json}
+  counter: {redis: [GET, "t:counter"], value: json}
+
+# A master waits for up to 10 s for its replicas when it stops. A value may have 512 MiB.
+limits: {value-size: 1MiB, shutdown: 30s}
 
 # A failover is not declared: a master that has been replaced goes on acknowledging writes, for no stated time.
 durability:

@@ -14,6 +14,7 @@ settings:
     help: log entries between two snapshots; rqlite keeps 1.25 times as many, and its own default is 8192
     means: interval-entries
   snapshot.check.ms: {default: 100, from: 1, to: 3600000, help: time between two checks whether a snapshot is due; rqlite's own default is 10000}
+  snapshot.wal.bytes: {default: 4194304, from: 1, draw: [65536, 4194304], help: size of SQLite's write-ahead log at which a snapshot is due}
   reads:
     default: strong
     one-of: [strong, linearizable, weak, none]
@@ -32,6 +33,7 @@ server:
     - -join={peers}
     - -raft-snap={set.snapshot.count}
     - -raft-snap-int={set.snapshot.check.ms}ms
+    - -raft-snap-wal-size={set.snapshot.wal.bytes}
     - -raft-log-level=INFO
     - "{data}"
   lists:
@@ -85,6 +87,38 @@ backup:
 maintenance:
   snapshot: {servers: each, requests: {post: "/snapshot?trailing_logs=1"}}
   backup: {requests: {get: /db/backup}}
+  vacuum: {requests: {post: /db/execute, body: [VACUUM], ok: {status: 200, json.results.0.error: null}}}
+
+traffic:
+  schema-change:
+    # A statement that does not fit the schema fails.
+    draw:
+      statement:
+        - CREATE TABLE t (id INTEGER PRIMARY KEY, n INTEGER UNIQUE)
+        - ALTER TABLE t ADD COLUMN note TEXT DEFAULT 'none'
+        - ALTER TABLE t DROP COLUMN note
+        - CREATE INDEX t_by_n ON t (n)
+        - DROP INDEX t_by_n
+    requests: {post: /db/execute, body: ["{statement}"]}
+  transaction:
+    # It is rolled back if the second number is taken. rqlite replaces random() before it replicates a statement.
+    draw: {n: {from: 1, to: 30}}
+    requests:
+      post: /db/execute?transaction
+      body: ["INSERT INTO t (n) VALUES (random())", "INSERT INTO t (n) VALUES ({n})", "DELETE FROM t WHERE id % 31 = {n}"]
+
+digest:
+  schema: {post: "/db/query?level=none", body: [SELECT sql FROM sqlite_master], value: json.results.0.values}
+  rows: {post: "/db/query?level=none", body: [SELECT * FROM t], value: json.results.0.values}
+  sizes:
+    post: /db/query?level=none
+    body: ["SELECT count(*), total(length(v)), (SELECT count(*) FROM elements) FROM registers"]
+    value: json.results.0.values
+  members: {get: "/status?key=store", value: json.nodes.*.id}
+
+# rqlite states no limits, so these are many times what it needs.
+limits: {value-size: 1MiB, shutdown: 30s, failover: 30s}
+cluster: {quorum: majority}
 
 operations:
   read:
@@ -101,6 +135,10 @@ operations:
     body: [["UPDATE registers SET v = ? WHERE k = ? AND v = ?", "{to}", "{key}", "{from}"]]
     ok: {status: 200, json.results.0.rows_affected: 1}
     fail: {status: 200, json.error: null, json.results.0.error: null}
+  delete:
+    post: /db/execute?timeout={set.forward.timeout.ms}ms
+    body: [["DELETE FROM registers WHERE k = ?", "{key}"]]
+    ok: {status: 200, json.error: null, json.results.0: "*", json.results.0.error: null}
   append:
     post: /db/execute?timeout={set.forward.timeout.ms}ms
     body: [["INSERT INTO elements (k, v) VALUES (?, ?)", "{key}", "{value|json}"]]

@@ -7,9 +7,11 @@ from lines import Refused, serve
 
 fresh = sys.argv[1] == "sync"
 CREATE, GET, SET, SYNC = 1, 4, 5, 9
+DELETE, GET_ACL, SET_ACL, CHILDREN, MULTI = 2, 6, 7, 12, 14
 RECONFIG, AUTH = 16, 100
 AUTH_XID = -4
-NO_NODE, BAD_VERSION, EXISTS = -101, -103, -110
+NO_NODE, BAD_VERSION, EXISTS, NOT_EMPTY = -101, -103, -110, -111
+TRAFFIC = "/traffic"
 
 
 def text(value):
@@ -99,8 +101,57 @@ class Connection:
         null, any_version = struct.pack("!i", -1), struct.pack("!q", -1)
         self.ask(RECONFIG, b"".join(text(part) if part else null for part in (joining, leaving, "")) + any_version)
 
+    def attempt(self, kind: int, data: bytes) -> None:
+        """Sends a request that the state of the tree may rule out."""
+        try:
+            self.ask(kind, data)
+        except Failed as error:
+            if error.code not in (NO_NODE, BAD_VERSION, EXISTS, NOT_EMPTY):
+                raise
+
+    def dump(self, path: str) -> dict:
+        """Returns the metadata and the permissions of this server's nodes from `path` down."""
+        try:
+            response = self.ask(CHILDREN, text(path) + b"\0")
+        except Failed as error:
+            if error.code == NO_NODE:
+                return {}
+            raise
+        count, offset, nodes = struct.unpack_from("!i", response)[0], 4, {}
+        for _ in range(count):
+            end = offset + 4 + struct.unpack_from("!i", response, offset)[0]
+            nodes.update(self.dump(f"{path}/{response[offset + 4 : end].decode()}"))
+            offset = end
+        names = ("czxid", "mzxid", "version", "cversion", "aversion", "length", "children", "pzxid")
+        stat = dict(zip(names, struct.unpack_from("!qq16xiii8xiiq", response, offset)))
+        return {**nodes, path: {**stat, "permissions": struct.unpack_from("!4xi", self.ask(GET_ACL, text(path)))[0]}}
+
+
+def new_node(path: str, flags: int = 0) -> bytes:
+    return text(path) + text("") + ANYBODY + struct.pack("!i", flags)
+
+
+def send_traffic(connection: Connection, kind: str, name: str, *arguments: str) -> None:
+    path, any_version = f"{TRAFFIC}/{name}", struct.pack("!i", -1)
+    if kind == "create":
+        connection.attempt(CREATE, new_node(TRAFFIC))
+        connection.attempt(CREATE, new_node(path, int(arguments[0])))
+    elif kind == "delete-node":
+        connection.attempt(DELETE, text(path) + any_version)
+    elif kind == "set-acl":
+        acl = struct.pack("!ii", 1, int(arguments[0])) + text("world") + text("anyone")
+        connection.attempt(SET_ACL, text(path) + acl + any_version)
+    else:
+        child, version = f"{path}/{arguments[0]}", struct.pack("!i", int(arguments[1]))
+        steps = [(CREATE, new_node(child)), (SET, text(path) + text(child) + version), (DELETE, text(child) + any_version), (-1, b"")]
+        connection.attempt(MULTI, b"".join(struct.pack("!i?i", kind, kind == -1, -1) + data for kind, data in steps))
+
 
 def perform(connection, request):
+    if request["f"] in ("create", "delete-node", "set-acl", "multi"):
+        return send_traffic(connection, request["f"], *request["value"])
+    if request["f"] == "dump":
+        return connection.dump(TRAFFIC)
     if request["f"] == "members":
         return connection.members()
     if request["f"] == "remove-member":
@@ -115,6 +166,8 @@ def perform(connection, request):
     if f in ("read", "list"):
         held, _ = connection.get(path)
         return [int(word) for word in held.split()] if f == "list" and held else held
+    if f == "delete":
+        return connection.attempt(DELETE, text(path) + struct.pack("!i", -1))
     if f == "write":
         # Refused for certain, it may be asked again in the other form.
         while not (connection.put(path, str(value), -1) or connection.put(path, str(value), None)):

@@ -8,6 +8,10 @@ settings:
   reads: {default: sync, one-of: [sync, local], help: "local: each server reads its own state, which may be stale; sync: it first catches up with its leader, which asks no quorum and may just have been replaced"}
   snap.count: {default: 1000, from: 2, to: 10000000, help: "snapCount: a snapshot is written after half to all of this many log entries, at random", means: interval-entries}
   commit.log: {default: 500, from: 1, to: 10000000, help: entries that a leader keeps in memory for followers; ZooKeeper raises anything below 500 to 500}
+  prealloc.kib: {default: 65536, from: 1, to: 1048576, draw: [64], help: "preAllocSize: the amount by which a log file is extended"}
+  log-limit.kib: {default: "-1", draw: [128, "-1"], help: "txnLogSizeLimitInKb: the size at which a new log file begins; -1: none"}
+  snapshot.size-factor: {default: "0.33", draw: ["0.33", "10"], help: "snapshotSizeFactor: a follower gets entries from the leader's files, up to this multiple of a snapshot's size"}
+  async-sending: {default: false, one-of: [false, true], draw: [false, true], help: "learner.asyncSending: a follower sends from a thread of its own"}
   heap.mib: {default: 256, from: 64, to: 1000000, help: heap size of each server}
   jit.tier: {default: 1, one-of: [1, 4], help: "highest tier of Java's compiler: 1 takes the least CPU time for each restart, and 4, Java's default, suits measurements"}
   home: {default: /usr/share/java, help: "where Debian's package puts zookeeper.jar, or the directory of a release on this machine, with its lib/"}
@@ -120,6 +124,10 @@ server:
     - -XX:-UsePerfData
     - -Dzookeeper.snapCount={set.snap.count}
     - -Dzookeeper.commitLogCount={set.commit.log}
+    - -Dzookeeper.preAllocSize={set.prealloc.kib}
+    - -Dzookeeper.txnLogSizeLimitInKb={set.log-limit.kib}
+    - -Dzookeeper.snapshotSizeFactor={set.snapshot.size-factor}
+    - -Dzookeeper.learner.asyncSending={set.async-sending}
     # Only the superuser may change the members. This is the digest of super:shakedown.
     - -Dzookeeper.DigestAuthenticationProvider.superDigest=super:4/EpCOdKu1inxoGl9KAGwIyywd8=
     # Without a binding for SLF4J, the server logs nothing, not even why it cannot start.
@@ -159,11 +167,42 @@ backup:
   full: {command: [python3, -S, "{dir}/backup.py", "{addr}", "{data}/version-2", "{backup}"]}
   restore: {command: [cp, -R, "{backup}", "{data}/version-2"]}
 
+maintenance:
+  purge:
+    target: any
+    servers: target
+    command: [java, -XX:TieredStopAtLevel=1, -XX:-UsePerfData, -cp, "{set.home}/zookeeper.jar:{set.home}/lib/*", org.apache.zookeeper.server.PurgeTxnLog, "{data}", -n, 3]
+
+# Its nodes are below /traffic.
+traffic:
+  create:
+    # The flag 2 makes a sequential node.
+    draw: {path: [a, b, a/x, b/x], flags: [0, 2]}
+    requests: {client: [create, "{path}", "{flags}"]}
+  delete:
+    draw: {path: [a, b, a/x, b/x]}
+    requests: {client: [delete-node, "{path}"]}
+  set-acl:
+    draw: {path: [a, b], permissions: [31, 29]}
+    requests: {client: [set-acl, "{path}", "{permissions}"]}
+  multi:
+    # It fails unless the version is right.
+    draw: {path: [a, b], child: [x, y], version: [-1, 0, 1]}
+    requests: {client: [multi, "{path}", "{child}", "{version}"]}
+
+digest:
+  tree: {client: [dump], value: json}
+  members: {client: [members], value: json}
+
+# A node may hold 1 MiB, but a leader keeps its last 500 entries on its heap. ZooKeeper states no times.
+limits: {value-size: 64KiB, shutdown: 30s, failover: 45s}
+cluster: {quorum: majority}
+
 tuning:
   store-defaults: {snap.count: 100000}
   log-entries: [python3, -S, "{dir}/log-entries.py", "{addr}", "{data}/version-2"]
 
 client:
   program: [python3, -S, zookeeper.py, "{set.reads}"]
-  operations: [read, write, cas, append, list]
+  operations: [read, write, cas, delete, append, list]
   local-reads: [read, list]

@@ -1,5 +1,6 @@
 //! What a store needs from its cluster and its clients: the section `cluster` of a description.
 
+use crate::described::template::Template;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -29,7 +30,15 @@ pub enum Clients {
     Leader,
 }
 
-#[derive(Clone, Copy, Debug, Default, Deserialize, JsonSchema)]
+/// The servers that must run for a write to be acknowledged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Quorum {
+    /// More than half of the members.
+    Majority,
+}
+
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 #[schemars(rename = "Cluster")]
 pub(crate) struct Section {
@@ -37,4 +46,8 @@ pub(crate) struct Section {
     pub restart: Restart,
     /// Which servers the clients send their requests to.
     pub clients: Clients,
+    /// The servers that must run for a write to be acknowledged. Without it, that is not checked.
+    pub quorum: Option<Quorum>,
+    /// `all`, or a number if only some servers hold the data, and tasks may change which.
+    pub replicas: Option<Template>,
 }

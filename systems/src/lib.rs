@@ -21,6 +21,8 @@ mod exchanges;
 mod guarantees;
 pub mod image;
 #[doc(hidden)]
+pub mod internal;
+#[doc(hidden)]
 pub mod library;
 pub mod log_excerpt;
 pub mod maelstrom;
@@ -143,7 +145,7 @@ pub trait System: Send + Sync {
     fn recovery_settings(&self) -> Vec<(&'static str, Vec<String>)> {
         Vec::new()
     }
-    /// Returns settings with small values that make rare file operations frequent, such as the size of a log segment.
+    /// Returns settings with the values that an exploration draws, such as small sizes that make a log roll over often.
     fn small_sizes(&self) -> Vec<(&'static str, Vec<String>)> {
         Vec::new()
     }
@@ -246,6 +248,10 @@ pub trait System: Send + Sync {
     }
     /// Returns the interface that tuning uses to load and inspect the state, if that state can be cloned.
     fn tunable(&self) -> Option<&dyn Tunable> {
+        None
+    }
+    #[doc(hidden)]
+    fn operator(&self) -> Option<&dyn internal::Operator> {
         None
     }
 }

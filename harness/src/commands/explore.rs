@@ -54,9 +54,15 @@ pub struct Explore {
     #[arg(long, value_delimiter = ',')]
     pub nemesis: Option<Vec<String>>,
     /// Faults that the store does not promise to survive, separated by commas: power-loss, disk-error, disk-full, disk-slow,
-    /// or names of scenarios
+    /// `tasks`, `traffic`, or names of scenarios, tasks and traffic
     #[arg(long, value_name = "FAULTS", value_delimiter = ',')]
     pub without: Vec<String>,
+    /// Also upgrade servers to the release in this directory, and roll them back
+    #[arg(long, value_name = "DIR")]
+    pub upgrade_to: Option<PathBuf>,
+    /// With --upgrade-to: do not roll back to the old release
+    #[arg(long)]
+    pub upgrade_once: bool,
     /// Add the scenario in this file to the built-in ones; may be repeated
     #[arg(long = "scenario", value_name = "FILE")]
     pub scenarios: Vec<PathBuf>,
@@ -218,6 +224,8 @@ impl Explore {
             explore::make_faults_explicit(&mut spec);
         }
         spec.filesystem = self.filesystem.or(spec.filesystem);
+        spec.upgrade_to = self.upgrade_to.clone().or(spec.upgrade_to);
+        spec.upgrade_once |= self.upgrade_once;
         spec.seed = self.seed.or(spec.seed);
         Ok(spec)
     }
@@ -237,6 +245,7 @@ impl Explore {
                 !self.without.is_empty(),
                 !self.scenarios.is_empty(),
                 !self.only.is_empty(),
+                self.upgrade_to.is_some() || self.upgrade_once,
             ]
             .contains(&true)
             || [

@@ -82,6 +82,7 @@ macro_rules! convert_spec {
                 Self {
                     filesystem,
                     maintenance: spec.upkeep,
+                    traffic: Vec::new(),
                     fault_time_scale: spec.stretch,
                     quiet_period: spec.quiet,
                     schedule: convert_all(&spec.schedule),

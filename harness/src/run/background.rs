@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use systems::System;
 use testbed::NodeId;
+use tokio::sync::RwLockReadGuard;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use workloads::keys::PRELOAD;
@@ -26,8 +27,6 @@ const MIN_KEYS: u64 = 1_000;
 
 /// Starts the writers that the spec requests. They stop when the returned set is dropped.
 pub(super) fn start(prepared: &PreparedRun, recovering: &Recovering) -> JoinSet<()> {
-    let mut rules = prepared.spec.load.iter();
-    let pauses = rules.any(|rule| rule.servers == RECOVERING && rule.rate == Some(0));
     let mut tasks = JoinSet::new();
     if let Some(background) = &prepared.spec.background {
         for number in 0..background.clients {
@@ -35,8 +34,7 @@ pub(super) fn start(prepared: &PreparedRun, recovering: &Recovering) -> JoinSet<
                 system: prepared.system.clone(),
                 nodes: prepared.nodes(),
                 node: number,
-                pauses_while: pauses.then(|| recovering.clone()),
-                control: prepared.load_control(),
+                gate: Gate::new(prepared, recovering),
                 deadline: prepared.spec.deadline.0,
                 every: Duration::from_secs_f64(background.clients as f64 / background.rate as f64),
                 keys: keys(background, prepared.spec.prefill),
@@ -56,13 +54,47 @@ pub(crate) fn keys(background: &Background, prefill: Size) -> u64 {
     }
 }
 
+/// Decides when writes outside the history may be sent: they pause with the load.
+pub(super) struct Gate {
+    recovering: Recovering,
+    pauses_during_recoveries: bool,
+    control: Option<Arc<LoadControl>>,
+}
+
+impl Gate {
+    pub fn new(prepared: &PreparedRun, recovering: &Recovering) -> Self {
+        let mut rules = prepared.spec.load.iter();
+        Self {
+            recovering: recovering.clone(),
+            pauses_during_recoveries: rules
+                .any(|rule| rule.servers == RECOVERING && rule.rate == Some(0)),
+            control: prepared.load_control(),
+        }
+    }
+
+    /// Returns a guard to hold during a write, or `None` if the load is paused.
+    pub fn enter(&self) -> Option<RwLockReadGuard<'_, ()>> {
+        let writing = self
+            .recovering
+            .control()
+            .unrecorded_writes
+            .try_read()
+            .ok()?;
+        let is_paused = match &self.control {
+            Some(control) if control.is_paused() => true,
+            Some(control) if control.is_forced() => false,
+            _ => self.pauses_during_recoveries && self.recovering.is_active(),
+        };
+        (!is_paused).then_some(writing)
+    }
+}
+
 struct Writer {
     system: Arc<dyn System>,
     nodes: Vec<NodeId>,
     /// Index of the current node, modulo the number of nodes.
     node: usize,
-    pauses_while: Option<Recovering>,
-    control: Option<Arc<LoadControl>>,
+    gate: Gate,
     deadline: Duration,
     every: Duration,
     keys: u64,
@@ -86,9 +118,9 @@ impl Writer {
                 tokio::time::sleep_until(due).await;
                 let earliest = Instant::now().checked_sub(MAX_BACKLOG).unwrap_or(due);
                 due = due.max(earliest) + self.every;
-                if self.is_paused() {
+                let Some(_writing) = self.gate.enter() else {
                     continue;
-                }
+                };
                 count += 1;
                 let op = Op::Write {
                     key: Key::Int(PRELOAD + rng.random_range(0..self.keys) as i64),
@@ -99,17 +131,6 @@ impl Writer {
                 }
             }
             self.next_node().await;
-        }
-    }
-
-    fn is_paused(&self) -> bool {
-        match &self.control {
-            Some(control) if control.is_paused() => true,
-            Some(control) if control.is_forced() => false,
-            _ => self
-                .pauses_while
-                .as_ref()
-                .is_some_and(Recovering::is_active),
         }
     }
 

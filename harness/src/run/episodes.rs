@@ -10,7 +10,7 @@ use nemesis::explore::{Episode, Explorer};
 use nemesis::scenario::Scenario;
 use results::RunDir;
 use results::amounts::pluralize;
-use results::explore::{EpisodeRecord, Situation};
+use results::explore::{EpisodeRecord, Situation, TaskRecord};
 use serde::{Deserialize, Serialize};
 
 /// The name of the check in `results.json`.
@@ -37,6 +37,12 @@ pub(crate) fn record(episode: &Episode) -> EpisodeRecord {
     record.seconds = episode.took.as_secs_f64();
     record.abandoned.clone_from(&episode.abandoned);
     record.unchecked.clone_from(&episode.unchecked);
+    record.tasks = Vec::from_iter(
+        episode
+            .tasks
+            .iter()
+            .map(|task| TaskRecord::new(task.name, task.error.clone())),
+    );
     let situations = episode.situations.iter();
     record.situations = situations
         .map(|each| Situation::new(&each.name, &each.proof))

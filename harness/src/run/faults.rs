@@ -9,6 +9,7 @@ use crate::spec::stored::SavedSpec;
 use crate::watch::recent::{Recent, ServiceLevel};
 use anyhow::Context as _;
 use checker::history::faults::{FaultRecord, Step};
+use nemesis::internal::{Breach, Convergence};
 use parking_lot::Mutex;
 use results::RunDir;
 use std::collections::{BTreeMap, BTreeSet};
@@ -212,6 +213,20 @@ impl nemesis::Observer for StepForwarder {
 
     fn why_unchecked(&mut self) -> Option<String> {
         self.listeners.recovery.why_unchecked().map(str::to_owned)
+    }
+
+    fn breach(&mut self, breach: Breach) {
+        self.listeners
+            .recovery
+            .note_breach(breach, self.clock.now());
+    }
+
+    fn compare_idle_replicas(&mut self, is_unchanged: bool) -> Option<Convergence> {
+        Some(
+            self.listeners
+                .recovery
+                .request_idle_comparison(is_unchanged),
+        )
     }
 
     fn unexpected_exit(&mut self, exit: &nemesis::UnexpectedExit) {

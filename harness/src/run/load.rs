@@ -247,6 +247,7 @@ impl<'a> RunState<'a> {
         let mut load_stopped = stop_load.subscribe();
         let recovering = Recovering::new(self.control.clone());
         let mut background = super::background::start(self.prepared, &recovering);
+        super::traffic::start(self.prepared, &recovering, &mut background);
         let operations = generator(self.prepared, &active, &self.watchers.recent, &recovering);
         let mut generator = WriteTracker {
             generator: operations,
@@ -483,6 +484,18 @@ impl<'a> RunState<'a> {
                 .run
                 .not_exercised
                 .extend(skip_reason.map(|why| format!("Replicas: not compared, since {why}.")));
+        }
+        // The traffic and the tasks leave no trace in the history.
+        let may_differ = !spec.traffic.is_empty() || self.prepared.explorer.is_some();
+        if let Some(ctx) = self
+            .nemesis
+            .as_ref()
+            .filter(|_| may_differ && spec.compare_replicas && !has_failed)
+        {
+            tokio::select! {
+                compared = replicas::compare_final_digests(ctx, self.directory) => compared?,
+                () = self.interrupt.wait() => {}
+            }
         }
         if let Some(online) = self.online {
             let verdicts = tokio::task::spawn_blocking(|| online.finish()).await;

@@ -32,13 +32,14 @@ pub mod program;
 mod record;
 mod recovering;
 pub(crate) mod recovery;
-mod replicas;
+pub(crate) mod replicas;
 mod server_checks;
 mod server_load;
 pub(crate) mod server_logs;
 pub mod servers;
 pub mod session;
 mod suspect;
+mod traffic;
 mod upgrade;
 pub mod vagrant;
 mod validation;
@@ -90,7 +91,7 @@ pub(crate) async fn execute(
     };
     let recording = async {
         deploy(&prepared, &processes, progress).await?;
-        if prepared.plan.count(nemesis::Kind::Upgrade) > 0 {
+        if upgrade::needs_rehearsal(&prepared) {
             upgrade::rehearse(&prepared, &processes, progress, interrupt).await?;
             deploy(&prepared, &processes, progress).await?;
         }

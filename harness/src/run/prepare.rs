@@ -112,6 +112,14 @@ impl ValidatedTest {
         {
             progress.note(&format!("background: skipped, because {why}"));
         }
+        if let Some(explorer) = &explorer {
+            // Only scenarios upgrade the servers of a round.
+            kinds.retain(|kind| *kind != Kind::Upgrade);
+            let forbidden = spec
+                .upgrade_once
+                .then(|| nemesis::internal::ROLLBACK.to_owned());
+            nemesis::internal::leave_alone(explorer, forbidden);
+        }
         let plan = match explorer {
             Some(_) if scenario.is_some() => FaultPlan::quiet(seed, spec.nodes, spec.time.0),
             Some(_) => super::plan::other_faults(&spec, &kinds, seed, system.as_ref())?,

@@ -26,6 +26,10 @@ impl Recovering {
         Self { control, since }
     }
 
+    pub fn control(&self) -> &Control {
+        &self.control
+    }
+
     /// Starts a recovery when a disruptive fault is healed.
     pub fn note(&self, record: &FaultRecord) {
         if record.step == Step::Heal && Consequences::from_name(&record.kind).needs_recovery {

@@ -145,6 +145,10 @@ pub fn check(
             integrity::CHECK,
             expected(integrity::CHECK).then(|| integrity::verdict(&events, &injected)),
         ),
+        (
+            replicas::DIGEST_CHECK,
+            replicas::check_digests(&events, &injected),
+        ),
         (CLIENTS, uncertainty(&run.misunderstood)),
         (HELPERS, uncertainty(&helpers)),
         (failed_steps::CHECK, failed_steps::check(directory)),

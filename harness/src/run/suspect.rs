@@ -202,6 +202,7 @@ impl Evidence<'_> {
             .filter_map(|event| match (&event.kind, check) {
                 (EventKind::Failed(finding), recovery::CHECK)
                 | (EventKind::IntegrityFailed(finding), recovery::integrity::CHECK)
+                | (EventKind::DigestDiffered(finding), replicas::DIGEST_CHECK)
                 | (EventKind::StatusViolated(finding), recovery::STATUS_CHECK)
                 | (EventKind::ReplicaDiverged(finding), replicas::CHECK) => Some(finding.clone()),
                 _ => None,

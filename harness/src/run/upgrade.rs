@@ -27,7 +27,8 @@ const ROLLBACK_DELAY: Duration = Duration::from_secs(6);
 /// ones.
 pub fn add_fault(spec: &mut TestSpec) {
     let name = Kind::Upgrade.to_string();
-    if spec.upgrade_to.is_some() && !spec.nemesis.contains(&name) {
+    if spec.upgrade_to.is_some() && !spec.nemesis.contains(&name) && spec.scenario_entry().is_none()
+    {
         if spec.nemesis == TestSpec::default().nemesis {
             spec.nemesis.clear();
         }
@@ -68,6 +69,15 @@ pub fn described(system: &dyn System) -> Option<(String, String)> {
     ))
 }
 
+pub fn needs_rehearsal(prepared: &PreparedRun) -> bool {
+    match &prepared.explorer {
+        Some(explorer) => {
+            prepared.spec.upgrade_to.is_some() && !nemesis::internal::is_upgrade_rehearsed(explorer)
+        }
+        None => prepared.plan.count(Kind::Upgrade) > 0,
+    }
+}
+
 /// Performs the planned upgrade and rollback on the deployed cluster without load, and then wipes the cluster.
 pub async fn rehearse(
     prepared: &PreparedRun,
@@ -79,11 +89,9 @@ pub async fn rehearse(
         return Ok(());
     };
     let (system, nodes, servers) = (prepared.system.as_ref(), prepared.nodes(), ctx.servers()?);
-    let at_once = prepared
-        .plan
-        .faults
-        .iter()
-        .all(|fault| fault.kind != Kind::Upgrade || fault.target == Target::All);
+    let mut faults = prepared.plan.faults.iter();
+    let at_once = prepared.explorer.is_none()
+        && faults.all(|fault| fault.kind != Kind::Upgrade || fault.target == Target::All);
     let directions = [
         (Direction::ToNew, "upgrade to the new release", ""),
         (
@@ -128,6 +136,9 @@ pub async fn rehearse(
             .releases()
             .into_iter()
             .for_each(|releases| releases.choose(node, false));
+    }
+    if let Some(explorer) = prepared.explorer.as_ref().filter(|_| !interrupt.happened()) {
+        nemesis::internal::record_rehearsal(explorer);
     }
     Ok(())
 }

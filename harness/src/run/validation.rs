@@ -161,6 +161,7 @@ pub(crate) fn validate(mut spec: TestSpec, binary: Option<PathBuf>) -> Result<Va
         spec.workloads = default_workloads;
     }
     workload::check_served(&spec.workloads, system.as_ref())?;
+    super::traffic::check(&spec, system.as_ref())?;
     let uses_client_program =
         |description: &Description| description.client.is_some() || description.maelstrom.is_some();
     if described.is_some_and(uses_client_program) {

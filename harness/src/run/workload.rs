@@ -59,6 +59,11 @@ pub fn defaults_for(system: &dyn System) -> Vec<String> {
     }
 }
 
+/// Returns whether a system supports the workload that deletes keys.
+pub(crate) fn can_delete(system: &dyn System) -> bool {
+    check_served(&["churn".to_owned()], system).is_ok()
+}
+
 /// Returns the checkers for a history of these workloads.
 pub fn checkers(names: &[String]) -> Result<Vec<Box<dyn Checker>>> {
     let mut checkers = by_names(names)?.checkers();

@@ -19,6 +19,7 @@ mod filesystem;
 mod fixtures;
 mod gc;
 mod membership;
+mod operations;
 mod output;
 mod parts;
 mod paths;

@@ -117,7 +117,7 @@ steps:
   - wait: {compaction: {on: others}}
   - load: pause
   - inject: {phase: catch-up, on: absent, healing: absent, hits: [{action: hold, at: before sync incoming}]}
-  - fault: {kind: maintenance, as: tasks}
+  - task: {name: cleanup}
   - heal: absent
   - wait: 300ms
   - fault: {kind: kill, target: absent}";

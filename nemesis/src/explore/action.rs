@@ -102,6 +102,7 @@ impl Action {
         let is_in_phase = match site.phase {
             Phase::Start => false,
             Phase::Maintenance | Phase::Join | Phase::Election => !self.is_on_witness(),
+            Phase::Shutdown => self.is_crash() && self.min_nodes() == 1,
             Phase::Truncation => self.is_on_witness(),
             Phase::Steady | Phase::CatchUp | Phase::Recovery => true,
         };

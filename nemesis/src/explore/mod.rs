@@ -35,7 +35,7 @@ use parking_lot::{Mutex, MutexGuard};
 use scheduler::Scheduler;
 use serde::{Deserialize, Serialize};
 use sites::Sites;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,6 +61,8 @@ named! {
         Election = "election",
         /// It is a deposed leader, and its successor overwrites its unreplicated entries.
         Truncation = "truncation",
+        /// It has received SIGTERM.
+        Shutdown = "shutdown",
     }
 }
 
@@ -115,6 +117,8 @@ pub struct Episode {
     /// Why its scenario did not run to the end, although the run went on.
     pub abandoned: Option<String>,
     pub situations: Vec<Situation>,
+    #[doc(hidden)]
+    pub tasks: Vec<crate::internal::TaskResult>,
     /// Its duration, including the verification.
     pub took: Duration,
     pub hits: Vec<Hit>,
@@ -166,6 +170,13 @@ pub(crate) struct State {
     pub masking: Masking,
     /// The maintenance tasks that have been performed, each with whether it has sites of its own.
     pub tasks: BTreeMap<String, bool>,
+    /// How often each scenario has started each task.
+    pub task_tries: BTreeMap<(String, &'static str), u32>,
+    pub is_upgrade_rehearsed: bool,
+    /// The tasks and settings that the search leaves alone.
+    pub untouchable: BTreeSet<String>,
+    /// For each scenario that a round has considered, why none of them has allowed it.
+    pub unavailable: BTreeMap<String, Option<String>>,
     pub injections: u64,
     /// The time that the last verification took.
     pub recovery: Duration,
@@ -177,6 +188,8 @@ pub(crate) struct RoundState {
     pub snapshots: SnapshotRate,
     /// Whether its load pauses during recoveries, and so may rest whenever no step needs it.
     pub is_quiet: bool,
+    /// Whether it has a node more than the other rounds.
+    pub is_enlarged: bool,
     pub log: RoundLog,
     /// The step that it is taking.
     pub activity: String,
@@ -195,6 +208,10 @@ impl Explorer {
             is_repeating: false,
             masking: Masking::default(),
             tasks: BTreeMap::new(),
+            task_tries: BTreeMap::new(),
+            is_upgrade_rehearsed: false,
+            untouchable: BTreeSet::new(),
+            unavailable: BTreeMap::new(),
             injections: 0,
             recovery: Duration::ZERO,
         });

@@ -79,7 +79,7 @@ impl Sites {
     pub fn site(&self, phase: Phase, role: Role, point: &Point) -> Site {
         let is_steady = self.is_known_in(Phase::Steady, point);
         let (phase, role) = match phase {
-            Phase::Maintenance if is_steady => (Phase::Steady, role),
+            Phase::Maintenance | Phase::Shutdown if is_steady => (Phase::Steady, role),
             // As at the first start of the cluster, the creation of a data directory counts as installation.
             Phase::Join if !is_steady && self.is_known_in(Phase::Start, point) => {
                 (Phase::Start, Role::Server)

@@ -1,7 +1,7 @@
 //! The `maintenance` fault: runs an operator's task under load, such as a compaction, a defragmentation or a backup.
 //!
 //! Proof: the store reports that the task is done. Another fault may interrupt it, so it is retried. There is nothing
-//! to undo.
+//! to undo. A scenario starts its tasks through `task` instead.
 
 use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_survive};
 use crate::planning::overlap::Overlap;
@@ -13,14 +13,11 @@ use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use serde_json::json;
 use std::time::Duration;
-use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 /// Time after which a failed task is no longer retried.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
-/// A scenario goes on without a task that has not finished by then.
-const BLOCKED_AFTER: Duration = Duration::from_secs(1);
+pub(super) const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 pub static DEFINITION: Definition = Definition {
     name: "maintenance",
@@ -50,63 +47,6 @@ pub struct Maintenance {
     task: Option<String>,
 }
 
-/// A task that a scenario starts while other faults are active. It is tried once, and may fail or be blocked by them.
-pub(crate) struct BackgroundTask {
-    task: String,
-    running: JoinSet<systems::Result<()>>,
-}
-
-impl BackgroundTask {
-    pub fn new(task: String) -> Self {
-        let running = JoinSet::new();
-        Self { task, running }
-    }
-
-    /// Waits for the task, and describes its result. Returns `None` if it is still running, or has been described before.
-    async fn result(&mut self, limit: Duration) -> Option<String> {
-        Some(
-            match timeout(limit, self.running.join_next()).await.ok()?? {
-                Ok(Ok(())) => "done".to_owned(),
-                Ok(Err(error)) => format!("failed: {error}"),
-                Err(error) => format!("failed: {error}"),
-            },
-        )
-    }
-}
-
-#[async_trait]
-impl Nemesis for BackgroundTask {
-    fn kind(&self) -> Kind {
-        Kind::Maintenance
-    }
-
-    fn limit(&self) -> Duration {
-        RETRY_TIMEOUT * 2
-    }
-
-    async fn inject(&mut self, ctx: &Context, _target: &FaultTarget) -> Result<Effect> {
-        let (at, system, task) = (ctx.clock.now(), ctx.system.clone(), self.task.clone());
-        self.running
-            .spawn(async move { system.perform_upkeep(&task).await });
-        let result = self.result(BLOCKED_AFTER).await;
-        let proof = proof_from([
-            ("task", json!(self.task)),
-            (
-                "result",
-                json!(result.as_deref().unwrap_or("still running")),
-            ),
-        ]);
-        Ok(Effect { at, proof })
-    }
-
-    async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
-        let result = self.result(RETRY_TIMEOUT).await;
-        self.running.shutdown().await;
-        let proof = result.map(|result| proof_from([("result", json!(result))]));
-        Ok(Effect::now(ctx, proof.unwrap_or_default()))
-    }
-}
-
 #[async_trait]
 impl Nemesis for Maintenance {
     fn kind(&self) -> Kind {
@@ -122,9 +62,12 @@ impl Nemesis for Maintenance {
     }
 
     async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
+        let mut tasks = systems::internal::tasks(ctx.system.as_ref());
+        // Only a scenario allows for the effects of a task.
+        tasks.retain(|task| task.effects.is_empty());
         let drawn = Stream::derive(target.seed(), "task")
-            .pick(&ctx.system.maintenance())
-            .copied();
+            .pick(&tasks)
+            .map(|task| task.name);
         let task = self.task.as_deref().or(drawn).unwrap_or_default();
         let (at, began, mut tries) = (ctx.clock.now(), Instant::now(), 1);
         while let Err(error) = ctx.system.perform_upkeep(task).await {

@@ -27,6 +27,8 @@ pub mod power_loss;
 pub mod reboot;
 pub mod slow_link;
 pub mod starve;
+pub(crate) mod stop;
+pub(crate) mod task;
 pub mod transfer;
 pub mod upgrade;
 mod wipe;

@@ -7,7 +7,8 @@
 use crate::cluster::servers::Servers;
 use crate::deck::{self, Deck, Draw};
 use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_may_exit};
-use crate::kill::{self, Kill};
+use crate::faults::stop::terminate;
+use crate::kill::Kill;
 use crate::names::named;
 use crate::planning::overlap::{Overlap, Resource};
 use crate::schedule::Schedule;
@@ -17,7 +18,7 @@ use crate::{
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use futures::future::try_join_all;
-use testbed::{NodeId, Process, ProcessState, Signal};
+use testbed::NodeId;
 
 pub static DEFINITION: Definition = Definition {
     name: "upgrade",
@@ -106,7 +107,15 @@ impl Nemesis for Upgrade {
         self.restart.killed = Servers::on_nodes(ctx, &target.nodes)?;
         // The signal may affect clients immediately.
         let at = ctx.clock.now();
-        try_join_all(self.restart.killed.iter().map(|server| stop(ctx, server))).await?;
+        let timeout = ctx.servers()?.answers_within();
+        target.nodes.iter().for_each(|node| ctx.forget(node));
+        try_join_all(
+            self.restart
+                .killed
+                .iter()
+                .map(|server| terminate(ctx, server, timeout)),
+        )
+        .await?;
         for node in &target.nodes {
             releases.choose(node, self.direction == Direction::ToNew);
         }
@@ -125,20 +134,6 @@ impl Nemesis for Upgrade {
 
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
         self.restart.heal(ctx).await
-    }
-}
-
-/// Stops a server as a service manager does: with SIGTERM, and with SIGKILL if that takes too long.
-async fn stop(ctx: &Context, server: &Process) -> Result<()> {
-    let node = ctx.node(&server.node)?;
-    ctx.forget(&server.node);
-    node.signal(server, Signal::Terminate).await?;
-    match node
-        .await_state(server, ProcessState::Gone, ctx.servers()?.answers_within())
-        .await
-    {
-        Ok(_) => Ok(()),
-        Err(_) => kill::ensure_dead(ctx, server).await,
     }
 }
 

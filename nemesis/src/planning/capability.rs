@@ -103,6 +103,10 @@ pub fn check_at(kinds: &[Kind], capabilities: &Capabilities, system: &dyn System
 /// Fails if a scheduled fault has a variant or a task that the system does not support.
 pub fn check_faults(faults: &[ScheduledFault], system: &dyn System) -> Result<()> {
     let (name, tasks) = (system.name(), system.maintenance());
+    let has_effects = |name: &str| {
+        let mut tasks = systems::internal::tasks(system).into_iter();
+        tasks.any(|task| task.name == name && !task.effects.is_empty())
+    };
     let loses_data = system
         .admin()
         .is_some_and(|admin| admin.removed_member() == RemovedMember::LosesData);
@@ -111,6 +115,11 @@ pub fn check_faults(faults: &[ScheduledFault], system: &dyn System) -> Result<()
         let why = match &fault.details.task {
             Some(task) if !tasks.contains(&task.as_str()) => {
                 format!("{name} has no task `{task}` (known: {})", tasks.join(", "))
+            }
+            Some(task) if has_effects(task) => {
+                format!(
+                    "the task `{task}` has `may`, so only the step `task` of a scenario can start it"
+                )
             }
             _ if fault.kind == Kind::Members
                 && fault.variant_as() != Some(Change::Replace)

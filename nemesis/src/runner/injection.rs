@@ -16,6 +16,8 @@ pub(super) struct Injection {
     pub target: FaultTarget,
     /// The variant to record, if it is not one that a schedule can name.
     pub variant: Option<&'static str>,
+    /// Whether its servers may exit, although those of its kind do not.
+    pub may_exit: bool,
 }
 
 impl Injection {
@@ -25,6 +27,7 @@ impl Injection {
             fault: fault.clone(),
             target,
             variant: None,
+            may_exit: false,
         }
     }
 
@@ -32,6 +35,9 @@ impl Injection {
         let mut record = record(&self.fault, &self.target, step, effect);
         if let Some(variant) = self.variant {
             record.variant = variant.to_owned();
+        }
+        if let Some(traits) = &mut record.traits {
+            traits.ends_servers |= self.may_exit;
         }
         record
     }
@@ -87,6 +93,7 @@ impl Run<'_> {
             .await?;
 
         let injected = self.inject(active.nemesis.as_mut(), &active.target).await;
+        self.report_breach(&mut active);
         let resumed = self.resume_disks(fault, &active.target).await;
         let mut effect = match injected.and_then(|effect| resumed.map(|()| effect)) {
             Ok(effect) => effect,
@@ -160,7 +167,9 @@ impl Run<'_> {
         mut active: Injection,
         limit: Option<Duration>,
     ) -> Result<Option<(Injection, Error)>> {
-        let effect = match self.undo(active.nemesis.as_mut(), limit).await {
+        let healed = self.undo(active.nemesis.as_mut(), limit).await;
+        self.report_breach(&mut active);
+        let effect = match healed {
             Ok(effect) => effect,
             Err(error) => return Ok(Some((active, error))),
         };
@@ -168,6 +177,12 @@ impl Run<'_> {
         self.record_step(&active.record(Step::Healed, effect))
             .await?;
         Ok(None)
+    }
+
+    fn report_breach(&self, active: &mut Injection) {
+        if let Some(breach) = active.nemesis.take_breach() {
+            self.observer.lock().breach(breach);
+        }
     }
 
     /// Injects a fault with a timeout. The stop signal cancels the injection.

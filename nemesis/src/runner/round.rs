@@ -47,18 +47,26 @@ pub(super) struct Round<'r, 'a> {
     novelties: Mutex<u32>,
     /// The nodes that have received an I/O error, after which a server is allowed to exit.
     nodes_with_errors: Mutex<Vec<NodeId>>,
+    /// The processes that have received those errors.
+    failed_processes: Mutex<Vec<Process>>,
     /// The last count of installed snapshots that each process has reported in a catch-up of this episode. A crash resets it.
     installations: Mutex<Vec<(Process, u64)>>,
     /// The last uninterrupted catch-up of this episode. `lost_after` is the catch-up that preceded a power loss.
     caught_up: Mutex<Option<CaughtUp>>,
     lost_after: Mutex<Option<CaughtUp>>,
+    /// The nodes that run the new release.
+    upgraded: Mutex<Vec<NodeId>>,
 }
 
 impl<'r, 'a> Round<'r, 'a> {
     pub fn new(run: &'r Run<'a>, explorer: &'r Explorer) -> Self {
         let capabilities = Capabilities::from_environment(run.ctx.env.as_ref());
-        let conditions = Conditions::new(&capabilities, run.ctx.system.as_ref());
+        let mut conditions = Conditions::new(&capabilities, run.ctx.system.as_ref());
         let state = &mut *explorer.state();
+        let may_use = |name: &str| !state.untouchable.contains(name);
+        conditions.tasks.retain(|task| may_use(task.name));
+        conditions.may_roll_back = may_use(crate::internal::ROLLBACK);
+        conditions.changeable.retain(|(name, _)| may_use(name));
         let hands_over = conditions.allows_hand_over();
         let is_possible = |action: &Action| {
             capabilities.nodes >= action.min_nodes()
@@ -68,7 +76,9 @@ impl<'r, 'a> Round<'r, 'a> {
                 && (*action != Action::PowerLossAll || conditions.restart != Restart::Operator)
         };
         let mut actions = Vec::from_iter(Action::ALL.into_iter().filter(is_possible));
-        state.scheduler.actions.clone_from(&actions);
+        if actions.len() > state.scheduler.actions.len() {
+            state.scheduler.actions.clone_from(&actions);
+        }
         let omitted = state.masking.begin_round();
         actions.retain(|action| !omitted.at_points.contains(&action.kind()));
         explorer.round().is_ending = false;
@@ -87,9 +97,11 @@ impl<'r, 'a> Round<'r, 'a> {
             episode_began: Mutex::new(Instant::now()),
             novelties: Mutex::default(),
             nodes_with_errors: Mutex::default(),
+            failed_processes: Mutex::default(),
             installations: Mutex::default(),
             caught_up: Mutex::default(),
             lost_after: Mutex::default(),
+            upgraded: Mutex::default(),
         }
     }
 
@@ -121,7 +133,9 @@ impl<'r, 'a> Round<'r, 'a> {
             // An exit that no injected error explains is a violation, which later episodes would only obscure.
             let is_verified = played? && !self.has_unexplained_exit();
             self.finish_episode(scenario.name(), began.elapsed(), is_verified);
-            if !is_verified || Instant::now() >= end || self.explorer.round().is_ending {
+            // An episode begins with the old release.
+            let is_ending = self.explorer.round().is_ending || !self.upgraded.lock().is_empty();
+            if !is_verified || Instant::now() >= end || is_ending {
                 break;
             }
             // A scenario without faults must not spin.
@@ -157,11 +171,24 @@ impl<'r, 'a> Round<'r, 'a> {
             has_other_faults: !state.is_repeating,
             ..self.conditions.clone()
         };
-        let with_reason =
-            |scenario: &Scenario| (scenario.clone(), conditions.why_not(&scenario.steps));
+        let is_unusual = conditions.promises.is_partial || self.explorer.round().is_enlarged;
+        if !is_unusual || state.unavailable.is_empty() {
+            state.scheduler.conditions = conditions.clone();
+        }
+        // Rounds differ in their size and their settings.
+        let with_reason = |scenario: &Scenario| {
+            let why = conditions.why_not(&scenario.steps);
+            let known = state
+                .unavailable
+                .entry(scenario.name().to_owned())
+                .or_insert(why.clone());
+            if why.is_none() || known.is_some() && !is_unusual {
+                *known = why;
+            }
+            (scenario.clone(), known.clone())
+        };
         self.explorer.round().log.scenarios =
             state.scheduler.scenarios().map(with_reason).collect();
-        state.scheduler.conditions = conditions.clone();
         if !state.is_repeating {
             let other_faults = Vec::from_iter(plan.faults.iter().map(|fault| fault.kind));
             conditions = conditions.in_round(self.explorer.round().snapshots, &other_faults);
@@ -173,6 +200,16 @@ impl<'r, 'a> Round<'r, 'a> {
     fn need_load(&self, is_needed: bool) {
         let may_rest = self.explorer.round().is_quiet && Heuristic::Rest.is_on();
         self.load.set_resting(may_rest && !is_needed);
+    }
+
+    /// Returns whether every earlier fault is healed, and no server has got an I/O error, after which it may stop working.
+    fn is_undamaged(&self) -> bool {
+        self.run.unhealed.lock().is_empty() && self.processes_with_errors().next().is_none()
+    }
+
+    fn processes_with_errors(&self) -> impl Iterator<Item = Process> {
+        let processes = self.failed_processes.lock().clone().into_iter();
+        processes.filter(|process| self.run.ctx.process(&process.node).as_ref() == Some(process))
     }
 
     fn can_transfer(&self) -> bool {

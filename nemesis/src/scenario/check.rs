@@ -18,7 +18,7 @@ const MAX_FILL_WRITES: u64 = 500;
 const MAX_WEIGHT: u64 = 1_000;
 const MAX_NODES: usize = 9;
 /// The faults that can stay active while other steps run. The others wait for the cluster, or choose their own nodes.
-const LASTING_KINDS: [Kind; 12] = [
+const LASTING_KINDS: [Kind; 11] = [
     Kind::Kill,
     Kind::PowerLoss,
     Kind::Pause,
@@ -30,7 +30,6 @@ const LASTING_KINDS: [Kind; 12] = [
     Kind::Transfer,
     Kind::Members,
     Kind::Wipe,
-    Kind::Maintenance,
 ];
 
 /// What is wrong, and the path of its top-level field in the file.
@@ -87,7 +86,7 @@ struct Scope {
 impl Scope {
     fn step(&mut self, step: &Step) -> Checked {
         match step {
-            Step::Needs(_) | Step::RandomFault | Step::Load(_) | Step::Verify => {}
+            Step::Needs(_) | Step::RandomFault | Step::Load(_) | Step::Verify | Step::Converge => {}
             Step::Name(naming) => {
                 self.servers(&[&naming.from, &naming.except, &naming.with])?;
                 self.define(&naming.name)?;
@@ -95,22 +94,33 @@ impl Scope {
             Step::Fault(step) => {
                 if !LASTING_KINDS.contains(&step.kind) {
                     let kinds = LASTING_KINDS.iter().join(", ");
+                    let other = if step.kind == Kind::Maintenance {
+                        "task"
+                    } else {
+                        "scheduled"
+                    };
                     return Err(format!(
-                        "`fault` is for {kinds}. Run `{}` with the step `scheduled`",
+                        "`fault` is for {kinds}. Run `{}` with the step `{other}`",
                         step.kind
                     ));
                 }
                 self.servers(&[&step.target, &step.peers.clone().unwrap_or_default()])?;
-                let target = match (step.kind, &step.task) {
-                    (Kind::Maintenance, _) => Target::All,
-                    (_, Some(_)) => return Err("`task` is for the kind `maintenance`".into()),
-                    (_, None) => Target::Leader,
-                };
-                let mut planned = ScheduledFault::new(step.kind, target, 0);
+                let mut planned = ScheduledFault::new(step.kind, Target::Leader, 0);
                 planned.variant = step.variant;
                 planned.details.peers = step.peers.as_ref().map(|_| Target::Follower);
                 check_fault(&planned)?;
                 self.labels.extend(step.label.clone());
+            }
+            Step::Stop(stop) => {
+                self.servers(&[&stop.target])?;
+                self.labels.extend(stop.label.clone());
+            }
+            Step::Task(task) => {
+                self.servers(&Vec::from_iter(&task.target))?;
+                if task.name.is_none() && !task.arguments.0.is_empty() {
+                    return Err("`arguments` needs the `name` of their task".into());
+                }
+                self.labels.extend(task.label.clone());
             }
             Step::Scheduled(planned) => check_fault(planned)?,
             Step::HoldRequests(hold) => {
@@ -177,7 +187,11 @@ impl Scope {
                     "the phase `{phase}` begins when a fault is healed. Name it under `healing`"
                 ));
             }
-            Phase::Maintenance | Phase::Join | Phase::Election | Phase::Truncation
+            Phase::Maintenance
+            | Phase::Join
+            | Phase::Election
+            | Phase::Truncation
+            | Phase::Shutdown
                 if inject.holds() =>
             {
                 return Err("`hold` is for the phases `steady`, `catch-up` and `recovery`".into());
@@ -191,6 +205,9 @@ impl Scope {
             }
             _ if inject.task.is_some() && phase != Phase::Maintenance => {
                 return Err("`task` is for the phase `maintenance`".into());
+            }
+            _ if inject.task.is_none() && !inject.arguments.0.is_empty() => {
+                return Err("`arguments` needs their `task`".into());
             }
             _ if inject.observe_ms.is_some() && phase != Phase::Steady => {
                 return Err("`observe_ms` is for the phase `steady`".into());

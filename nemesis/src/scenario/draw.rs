@@ -1,10 +1,16 @@
 //! Decides whether a cluster allows a scenario, and flattens one into the steps of an episode.
 
 use super::Scenario;
-use super::step::{Need, Step};
+use super::step::{Need, NewSettings, Release, Step, Values, Wait};
+use crate::explore::Phase;
 use crate::{Capabilities, Kind, Stream};
+use itertools::Itertools;
 use std::collections::BTreeMap;
+use systems::internal::{Promises, Task};
 use systems::{Restart, System};
+
+const PARTIAL: &str = "only some servers hold the data";
+const NO_TASKS: &str = "the store has no tasks under `maintenance`";
 
 /// How often a round's servers write snapshots.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -29,6 +35,12 @@ pub(crate) struct Conditions {
     pub no_disks: Option<String>,
     pub has_other_faults: bool,
     pub has_bounded_loss: bool,
+    pub promises: Promises,
+    /// The tasks that a step may start.
+    pub tasks: Vec<Task>,
+    /// The settings that a restart may change, with their values.
+    pub changeable: Vec<(&'static str, Vec<String>)>,
+    pub may_roll_back: bool,
 }
 
 impl Conditions {
@@ -37,6 +49,19 @@ impl Conditions {
         let unavailable = Kind::ALL.into_iter().filter_map(|kind| {
             let error = crate::check_at(&[kind], capabilities, system).err()?;
             Some((kind, error.to_string()))
+        });
+        let mut changeable = system.small_sizes();
+        // A setting without a value could not be restored.
+        let has_value = |name| {
+            system
+                .operator()
+                .is_some_and(|operator| operator.setting(name).is_some())
+        };
+        changeable.retain(|(name, _)| {
+            has_value(name)
+                && system
+                    .servers()
+                    .is_some_and(|servers| servers.can_set(name))
         });
         Self {
             nodes: capabilities.nodes,
@@ -52,6 +77,10 @@ impl Conditions {
                     .iter()
                     .any(|loss| loss.is_bounded())
             }),
+            promises: systems::internal::promises(system),
+            tasks: crate::faults::task::available(system, capabilities.nodes),
+            changeable,
+            may_roll_back: true,
         }
     }
 
@@ -66,6 +95,13 @@ impl Conditions {
             no_disks: None,
             has_other_faults: true,
             has_bounded_loss: true,
+            promises: Promises {
+                needs_majority: true,
+                ..Promises::default()
+            },
+            tasks: vec![Task::default()],
+            changeable: vec![Default::default()],
+            may_roll_back: true,
         }
     }
 
@@ -102,8 +138,56 @@ impl Conditions {
                 let why = self.no_disks.as_ref()?;
                 Some(format!("crash points need simulated disks, but {why}"))
             }
+            Step::Wait(Wait::Compaction { .. }) if self.promises.is_partial => Some(PARTIAL.into()),
+            Step::Task(task) => {
+                self.why_no_task(task.name.as_deref(), &task.arguments, task.target.is_some())
+            }
+            Step::Inject(inject) if inject.task.is_some() => {
+                self.why_no_task(inject.task.as_deref(), &inject.arguments, false)
+            }
+            Step::Inject(inject) if inject.phase == Phase::Maintenance && self.tasks.is_empty() => {
+                Some(NO_TASKS.into())
+            }
+            Step::Stop(stop)
+                if matches!(stop.set, Some(NewSettings::Open(_))) && self.changeable.is_empty() =>
+            {
+                Some("no setting that a restart can change has values under `draw`".into())
+            }
+            Step::Stop(stop) if stop.release == Some(Release::Old) && !self.may_roll_back => {
+                Some("`upgrade_once` forbids a rollback".into())
+            }
             _ => (step.kinds().iter()).find_map(|kind| self.unavailable.get(kind).cloned()),
         })
+    }
+
+    fn why_no_task(
+        &self,
+        name: Option<&str>,
+        arguments: &Values,
+        needs_target: bool,
+    ) -> Option<String> {
+        let Some(name) = name else {
+            return match self
+                .tasks
+                .iter()
+                .find(|task| task.target.is_some() || !needs_target)
+            {
+                Some(_) => None,
+                None if self.tasks.is_empty() => Some(NO_TASKS.into()),
+                None => Some("no task under `maintenance` has a `target`".into()),
+            };
+        };
+        let Some(task) = self.tasks.iter().find(|task| task.name == name) else {
+            let known = self.tasks.iter().map(|task| task.name).join(", ");
+            return Some(format!(
+                "with these settings, there is no task `{name}` (known: {known})"
+            ));
+        };
+        let unknown = arguments
+            .0
+            .keys()
+            .find(|argument| !task.arguments.contains_key(*argument));
+        unknown.map(|argument| format!("the task `{name}` draws no `{argument}`"))
     }
 
     /// Returns whether the needs of all alternatives of a scenario are met.
@@ -123,6 +207,13 @@ impl Conditions {
     fn why_unmet(&self, need: Need) -> Option<String> {
         let why = match (need, self.restart) {
             (Need::Leader, _) if !self.reports_roles => "the servers do not report a leader",
+            (Need::Leader | Need::OddNodes, _) if self.promises.is_partial => PARTIAL,
+            (Need::EvenNodes, _) if self.nodes < 4 || self.nodes % 2 == 1 => {
+                "it needs 4, 6 or 8 nodes"
+            }
+            (Need::MajorityQuorum, _) if !self.promises.needs_majority => {
+                "the description does not state `cluster.quorum`"
+            }
             (Need::OneNode, _) if self.nodes > 1 => "it is for a single node",
             (Need::ThreeNodes | Need::OddNodes, _) if self.nodes < 3 => "it needs at least 3 nodes",
             (Need::OddNodes, _) if self.nodes.is_multiple_of(2) => {
@@ -131,7 +222,9 @@ impl Conditions {
             (Need::MajorityRestart, Restart::AllNodes) => {
                 "the store needs all its nodes to restart"
             }
-            (Need::MajorityRestart, Restart::Operator) => "the store needs an operator to restart",
+            (Need::MajorityRestart | Need::FullRestart, Restart::Operator) => {
+                "the store needs an operator to restart"
+            }
             (Need::FrequentSnapshots, _) if self.snapshots == SnapshotRate::Rare => {
                 "it needs frequent snapshots"
             }

@@ -1,9 +1,11 @@
 //! Formats a scenario as a YAML file with one step on each line, and as sentences for a report.
 
 use super::Scenario;
-use super::step::{Fault, Load, Names, PlannedHit, RestartShortcut, Step, Wait};
+use super::step::{
+    Fault, Load, Names, NewSettings, PlannedHit, Release, RestartShortcut, Step, Stop, Values, Wait,
+};
 use crate::ScheduledFault;
-use crate::explore::Action;
+use crate::explore::{Action, Phase};
 use crate::{Kind, Target};
 use itertools::Itertools;
 use serde_yaml::Value;
@@ -55,6 +57,19 @@ fn flow(value: &Value) -> String {
 fn describe(step: &Step) -> Vec<String> {
     let line = match step {
         Step::Fault(fault) => describe_fault(fault),
+        Step::Stop(stop) => describe_stop(stop),
+        Step::Task(task) => {
+            let name = task
+                .name
+                .as_ref()
+                .map_or("a task".into(), |name| describe_task(name, &task.arguments));
+            let target = task
+                .target
+                .as_ref()
+                .map(|target| format!(", aimed at {target}"));
+            format!("start {name}{}", target.unwrap_or_default())
+        }
+        Step::Converge => "compare the idle replicas".into(),
         Step::Scheduled(fault) => {
             let seconds = fault.duration_ms as f64 / 1e3;
             format!("{} of `{}` for {seconds:.1} s", fault.title(), fault.target)
@@ -72,12 +87,15 @@ fn describe(step: &Step) -> Vec<String> {
             let task = inject
                 .task
                 .iter()
-                .map(|task| format!("maintenance task `{task}`"));
+                .map(|task| describe_task(task, &inject.arguments));
+            let stop = (inject.phase == Phase::Shutdown)
+                .then(|| format!("graceful stop of {}", inject.on));
             let on = Some(&inject.on).filter(|on| !on.is_all());
             let hits = step.hits().iter().flat_map(|hit| describe_hit(hit, on));
             return healing(&inject.healing)
                 .into_iter()
                 .chain(task)
+                .chain(stop)
                 .chain(hits)
                 .collect();
         }
@@ -124,16 +142,38 @@ fn healing(names: &Names) -> Option<String> {
     (!names.is_empty()).then(|| format!("heal {names}"))
 }
 
+fn assigned(values: &Values) -> String {
+    values
+        .0
+        .iter()
+        .map(|(name, value)| format!("{name}={value}"))
+        .join(" ")
+}
+
+fn describe_task(name: &str, arguments: &Values) -> String {
+    let arguments = (!arguments.0.is_empty()).then(|| format!(" with {}", assigned(arguments)));
+    format!("maintenance task `{name}`{}", arguments.unwrap_or_default())
+}
+
+fn describe_stop(stop: &Stop) -> String {
+    let mut line = format!("graceful stop of {}", stop.target);
+    match stop.release {
+        Some(Release::New) => line += ", for an upgrade",
+        Some(Release::Old) => line += ", for a rollback",
+        None => {}
+    }
+    if let Some(NewSettings::Given(settings)) = &stop.set {
+        line += &format!(", for a start with {}", assigned(settings));
+    }
+    line
+}
+
 fn describe_fault(fault: &Fault) -> String {
     let mut planned = ScheduledFault::new(fault.kind, Target::One, 0);
     planned.variant = fault.variant;
     let label = fault.label.as_ref().map(|label| format!(" (`{label}`)"));
     let (title, target, label) = (planned.title(), &fault.target, label.unwrap_or_default());
     match &fault.peers {
-        _ if fault.kind == Kind::Maintenance => match &fault.task {
-            Some(task) => format!("start the maintenance task `{task}`"),
-            None => "start each maintenance task".to_owned(),
-        },
         Some(peers) if fault.kind == Kind::Transfer => format!("leadership transfer to {peers}"),
         Some(peers) => format!("{title} between {target} and {peers}{label}"),
         None => format!("{title} of {target}{label}"),

@@ -146,6 +146,11 @@ impl LoadControl {
         self.0.lock().load = load;
     }
 
+    /// Ends a pause. A load that was resumed stays so.
+    pub(crate) fn end_pause(&self) {
+        self.0.lock().load.take_if(|load| *load == Load::Pause);
+    }
+
     pub(crate) fn set_resting(&self, is_resting: bool) {
         self.0.lock().is_resting = is_resting;
     }

@@ -2,9 +2,12 @@
 
 use super::Scenario;
 use crate::explore::{Action, Phase, Role, Site};
+use crate::faults::task::TRANSFER_TASK;
 use crate::{Kind, ScheduledFault, Variant};
 use serde::de::{self, Deserializer};
 use serde::{Deserialize, Serialize, Serializer};
+use serde_json::Value;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Not;
 use testbed::disk::Point;
@@ -22,6 +25,8 @@ pub(crate) enum Step {
     Needs(Vec<Need>),
     Name(Naming),
     Fault(Fault),
+    Stop(Stop),
+    Task(Task),
     HoldRequests(HoldRequests),
     /// Heals the faults with these labels, and the unlabelled faults of these servers.
     Heal(Names),
@@ -39,6 +44,8 @@ pub(crate) enum Step {
     Situation(Situation),
     /// Heals all faults, and waits until the servers have recovered and their data is checked.
     Verify,
+    /// Pauses the load, and waits until the replicas are the same.
+    Converge,
     /// Runs one of the alternatives that are possible.
     Choose(Vec<Vec<Step>>),
     /// Runs the steps if they are possible.
@@ -58,6 +65,8 @@ pub(crate) enum Need {
     ThreeNodes,
     /// A minority and one more server are a majority.
     OddNodes,
+    /// There are 4, 6 or 8 nodes.
+    EvenNodes,
     /// After all servers have crashed, a majority of them restarts without the others and without an operator.
     MajorityRestart,
     /// The round does not have a long checkpoint interval.
@@ -66,6 +75,10 @@ pub(crate) enum Need {
     RareSnapshots,
     /// The store may lose its last writes, up to a time or a number.
     BoundedLoss,
+    /// The store can serve again after all its servers were stopped.
+    FullRestart,
+    /// The store states that a write needs a majority.
+    MajorityQuorum,
 }
 
 /// One name or a list of names, of servers or of faults.
@@ -112,9 +125,69 @@ pub(crate) struct Fault {
     pub peers: Option<Names>,
     #[serde(default, rename = "as", skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
-    /// The task of a `maintenance`, if not each in turn.
+}
+
+/// Stops servers with SIGTERM. Healing starts them again.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Stop {
+    #[serde(default = "Names::leader")]
+    pub target: Names,
+    #[serde(default, rename = "as", skip_serializing_if = "Option::is_none")]
+    pub label: Option<String>,
+    /// The settings of that one start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub task: Option<String>,
+    pub set: Option<NewSettings>,
+    /// The release that the servers run from then on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub release: Option<Release>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(
+    untagged,
+    expecting = "`drawn`, or a map from settings to their values"
+)]
+pub(crate) enum NewSettings {
+    Open(Drawn),
+    Given(Values),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Drawn {
+    Drawn,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Release {
+    Old,
+    New,
+}
+
+/// Values by name. A number or a boolean stands for its text.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub(crate) struct Values(pub BTreeMap<String, String>);
+
+/// Starts an operator's task, which may be refused or time out. Healing waits until it has settled, and undoes it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Task {
+    /// The task, unless the search chooses it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// The server that it is aimed at, if it has a target. By default, one in the role that the task states.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub target: Option<Names>,
+    /// Its arguments, as far as they are not drawn.
+    #[serde(skip_serializing_if = "is_default")]
+    pub arguments: Values,
+    /// Whether the next step begins at once. Otherwise it waits briefly for the response.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub background: bool,
+    #[serde(rename = "as", skip_serializing_if = "Option::is_none")]
+    pub label: Option<String>,
 }
 
 /// Holds the next requests from one server to another until it is healed, and lets their repetitions pass.
@@ -170,6 +243,9 @@ pub(crate) struct Inject {
     /// The maintenance task, unless it is drawn.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub task: Option<String>,
+    /// The arguments of that task, as far as they are not drawn.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub arguments: Values,
     /// The injections, unless the search chooses them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hits: Option<Vec<PlannedHit>>,
@@ -369,6 +445,10 @@ impl Step {
     pub fn kinds(&self) -> Vec<Kind> {
         let own = match self {
             Self::Fault(fault) => Some(fault.kind),
+            Self::Stop(stop) if stop.release.is_some() => Some(Kind::Upgrade),
+            Self::Stop(_) => Some(Kind::Kill),
+            Self::Task(task) if task.name.as_deref() == Some(TRANSFER_TASK) => Some(Kind::Transfer),
+            Self::Task(_) => Some(Kind::Maintenance),
             Self::Scheduled(fault) => Some(fault.kind),
             Self::HoldRequests(_) => Some(Kind::Hold),
             Self::Inject(inject) if inject.holds() => Some(Action::Hold.kind()),
@@ -448,6 +528,22 @@ impl Names {
 
     pub fn has(&self, name: &str) -> bool {
         self.0.iter().any(|other| other == name)
+    }
+}
+
+impl<'de> Deserialize<'de> for Values {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = |(name, value)| match value {
+            Value::String(text) => Ok((name, text)),
+            Value::Number(_) | Value::Bool(_) => Ok((name, value.to_string())),
+            _ => Err(de::Error::custom(format!("`{name}` needs a single value"))),
+        };
+        let values = BTreeMap::<String, Value>::deserialize(deserializer)?;
+        values
+            .into_iter()
+            .map(text)
+            .collect::<Result<_, _>>()
+            .map(Self)
     }
 }
 

@@ -8,7 +8,7 @@ use std::fmt;
 use text::units::Unit;
 
 /// The steps that have a value: the name, what the value is, and an example.
-const VALUES: [(&str, &str, &str); 18] = [
+const VALUES: [(&str, &str, &str); 20] = [
     ("needs", "a list of requirements", "[three-nodes]"),
     (
         "name",
@@ -16,6 +16,8 @@ const VALUES: [(&str, &str, &str); 18] = [
         "{as: victim, from: followers}",
     ),
     ("fault", "a kind of fault", "{kind: kill, target: leader}"),
+    ("stop", "servers", "{target: leader}"),
+    ("task", "a map, which may be empty", "{name: compaction}"),
     (
         "hold-requests",
         "a link and a label",

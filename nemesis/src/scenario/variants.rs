@@ -68,30 +68,42 @@ impl Scenario {
             let position = variants.partition_point(|other| other.scenario.hits().len() <= last);
             variants.insert(position, self.variant(change, steps));
         }
-        variants.extend(self.with_less_during_a_hold());
         variants
     }
 
-    /// Returns a variant without each of the labelled faults that follow a hold.
-    fn with_less_during_a_hold(&self) -> impl Iterator<Item = Variant> {
-        let is_hold = |step: &Step| matches!(step, Step::Inject(inject) if inject.holds());
-        let later = self.steps.iter().skip_while(move |step| !is_hold(step));
-        later.filter_map(|step| {
-            let Step::Fault(Fault {
-                kind,
-                label: Some(label),
-                ..
-            }) = step
-            else {
-                return None;
+    /// Returns a variant without each task, and without each labelled fault that runs beside a hold or a task.
+    pub(crate) fn with_fewer_side_steps(&self) -> Vec<Variant> {
+        let stays_under_way = |step: &Step| {
+            matches!(step, Step::Task(_)) || matches!(step, Step::Inject(inject) if inject.holds())
+        };
+        let steps = self.steps.iter().enumerate();
+        let later = steps.skip_while(|(_, step)| !stays_under_way(step));
+        let variants = later.filter_map(|(index, step)| {
+            let (change, label) = match step {
+                Step::Task(task) => (
+                    format!("no task `{}`", task.name.as_ref()?),
+                    task.label.as_ref(),
+                ),
+                Step::Fault(fault) => (
+                    format!("no {} meanwhile", fault.kind),
+                    Some(fault.label.as_ref()?),
+                ),
+                Step::Stop(stop) => ("no graceful stop".into(), Some(stop.label.as_ref()?)),
+                _ => return None,
             };
             let mut steps = self.steps.clone();
-            steps.retain(|other| other != step && *other != Step::Heal(Names::one(label)));
-            let variant = self.variant(format!("no {kind} during the hold"), steps);
+            steps.remove(index);
+            // The wait for an election belongs to the fault before it.
+            if matches!(steps.get(index), Some(Step::Wait(Wait::Campaign { .. }))) {
+                steps.remove(index);
+            }
+            steps.retain(|other| label.is_none_or(|label| *other != Step::Heal(Names::one(label))));
+            let variant = self.variant(change, steps);
             // Another step may refer to the label.
             super::check::scenario(&variant.scenario).ok()?;
             Some(variant)
-        })
+        });
+        variants.collect()
     }
 
     /// Returns the variants that keep all steps but only some injections, fewest first. A prefix would lack the hand-over.
@@ -260,7 +272,6 @@ fn without_points(inject: &Inject) -> Option<Vec<Step>> {
             target: target.clone(),
             peers: planned.details.peers.as_ref().map(|_| Names::one(LEADER)),
             label: label.clone(),
-            task: None,
         }));
         if let Some(label) = label {
             steps.push(Step::Wait(Wait::Ms(hit.duration_ms)));

@@ -59,6 +59,9 @@ pub struct Exploration {
     /// Why the store gets neither a prefill nor large values.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub why_no_large_values: Option<String>,
+    /// A sentence for each kind of action and data that the store's description does not allow.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub not_described: Vec<String>,
     /// The command that continues it.
     pub resume: String,
     /// The coverage of the exploration that it continues.
@@ -182,6 +185,9 @@ pub struct Round {
     /// The time that its steps took, by their names.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub steps: BTreeMap<String, StepTime>,
+    /// The kinds of traffic that it has sent.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub traffic: Vec<String>,
     /// Unknown only if a check could not decide. A fault that had no effect is merely not counted.
     pub valid: Option<Validity>,
     pub reason: String,
@@ -267,7 +273,26 @@ pub struct EpisodeRecord {
     pub unchecked: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub situations: Vec<Situation>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub tasks: Vec<TaskRecord>,
     pub outcome: Outcome,
+}
+
+/// A maintenance task that an episode has started.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct TaskRecord {
+    pub name: String,
+    /// Why it was skipped, has failed or has not responded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+}
+
+impl TaskRecord {
+    pub fn new(name: &str, error: Option<String>) -> Self {
+        let name = name.to_owned();
+        Self { name, error }
+    }
 }
 
 /// A state of the cluster that an episode has reached.

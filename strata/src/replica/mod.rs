@@ -303,4 +303,9 @@ impl Replica {
     pub fn machine(&self) -> &Machine {
         &self.machine
     }
+
+    /// Returns the checksum of the applied state, which depends only on its contents.
+    pub(crate) fn checksum(&mut self) -> crate::types::StateChecksum {
+        crate::types::StateChecksum(self.machine.capture().pages.sum())
+    }
 }

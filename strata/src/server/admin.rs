@@ -1,6 +1,7 @@
 //! The HTTP admin endpoints of [`crate::api`]: `POST /admin/members`, `/admin/transfer`, `/admin/snapshot` and
-//! `/admin/durable`.
+//! `/admin/durable`, and `GET /admin/digest`.
 
+use super::core::Job;
 use super::http::{AppState, Body, bad_request};
 use super::snapshots;
 use crate::api::{
@@ -9,7 +10,7 @@ use crate::api::{
 use crate::archive::inventory;
 use crate::raft::Change;
 use crate::replica::{Admin, Input, MAX_ADMIN_TIMEOUT_MS};
-use crate::types::{ClusterId, ServerId, ShardId};
+use crate::types::{ClusterId, ServerId, ShardId, StateChecksum};
 use axum::Json;
 use axum::extract::State;
 use serde::de::DeserializeOwned;
@@ -51,6 +52,21 @@ pub async fn snapshot(State(app): State<AppState>) -> Result<Json<SnapshotTaken>
     app.ensure_ready()?;
     let snapshot = snapshots::take(&app).await?;
     Ok(Json(SnapshotTaken { snapshot }))
+}
+
+/// Responds with the checksum of each shard's state. Servers that have applied the same entries have the same checksums.
+pub async fn digest(State(app): State<AppState>) -> Result<Json<Vec<StateChecksum>>, ApiError> {
+    app.ensure_ready()?;
+    let mut checksums = Vec::new();
+    for shard in (0..).map(ShardId).take_while(|shard| app.jobs.has(*shard)) {
+        let (reply, checksum) = tokio::sync::oneshot::channel();
+        // A job that is not delivered drops its sender.
+        let _ = app.jobs.send(shard, Job::Digest(reply));
+        let checksum = tokio::time::timeout(STUCK_REPLICA_TIMEOUT, checksum).await;
+        let stuck = || ApiError::new("no-answer", true, "the server is stopping or stuck");
+        checksums.push(checksum.ok().and_then(Result::ok).ok_or_else(stuck)?);
+    }
+    Ok(Json(checksums))
 }
 
 /// Responds once the given entry or snapshot would survive the loss of all servers. It queries the archive itself, so

@@ -7,7 +7,7 @@ use super::waiting::Reply;
 use super::{ServerError, archive, checkpointing, peers, snapshots, storage, thread};
 use crate::raft::InvariantViolation;
 use crate::replica::{Admin, Effect, Input, Replica, Ticket};
-use crate::types::{Index, ShardId};
+use crate::types::{Index, ShardId, StateChecksum};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
@@ -29,6 +29,8 @@ pub enum Job {
     Input(Input),
     /// A client or admin request, and the channel for its response.
     Call(Input, Reply),
+    /// Reports the checksum of a shard's state.
+    Digest(tokio::sync::oneshot::Sender<StateChecksum>),
     /// Transfers leadership of all of a thread's shards and reports their applied indexes. Sent once per thread.
     Stop {
         done: Sender<(ShardId, Index)>,
@@ -155,6 +157,10 @@ impl Core {
                     let slot = &mut self.slots[shard.index() / self.threads];
                     slot.replies.insert(reply.ticket, reply);
                     slot.step(&self.sinks, input)?;
+                }
+                Ok((shard, Job::Digest(reply))) => {
+                    // The requester may have timed out.
+                    let _ = reply.send(self.slots[shard.index() / self.threads].replica.checksum());
                 }
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return Ok(()),

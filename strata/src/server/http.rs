@@ -85,6 +85,7 @@ pub async fn serve(port: ClientListener, shared: Arc<Shared>, jobs: Jobs, layout
         .route("/status", get(status))
         .route("/metrics", get(metrics))
         .route("/admin/checkpoint", post(checkpoint))
+        .route("/admin/digest", get(admin::digest))
         .route("/admin/members", post(admin::members))
         .route("/admin/transfer", post(admin::transfer))
         .route("/admin/snapshot", post(admin::snapshot))

@@ -23,10 +23,16 @@ server:
     reports: {id: json.id, snapshots-installed: json.received}
   transfer: {post: "/transfer/{target.id}"}
 
+digest:
+  state: {post: /own-digest, value: json}
+limits: {value-size: 256KiB, failover: 20s}
+cluster: {quorum: majority}
+
 operations:
   read: {post: "/read/{key|url}", value: json}
   write: {post: "/write/{key|url}", body: "{value}"}
   cas: {post: "/cas/{key|url}/{from|url}", body: "{to}"}
+  delete: {post: "/delete/{key|url}"}
   append: {post: "/append/{key|url}", body: "{value}"}
   list: {post: "/list/{key|url}", value: json}
 local-reads:

@@ -14,7 +14,7 @@ server:
   paths: ["{here}/bin"]
   version: [hashicorp-raft, --version]
   addresses: shared
-  start: [hashicorp-raft, "{node}", "{addr}", "{data}", "{peers}", "{set.snapshot.entries}", "{set.in-flight}"]
+  start: [hashicorp-raft, "{node}", "{addr}", "{data}", "{peers}", "{set.snapshot.entries}", "{set.in-flight}", "{state}"]
   lists:
     peers: {each: "{peer}={peer:9000}"}
   ready: {post: /ready}
@@ -29,10 +29,29 @@ server:
       snapshots-installed: json.received
   transfer: {post: "/transfer/{target}", fail: {status: 409}}
 
+members:
+  list: {post: /members, value: json}
+  remove: {post: "/remove/{target}"}
+  promote: {post: "/add-voter/{target}"}
+
+maintenance:
+  snapshot: {target: any, servers: target, requests: {post: /snapshot}}
+  demote:
+    target: follower
+    requests: {post: "/demote/{target}"}
+    undo: {post: "/add-voter/{target}"}
+
+digest:
+  state: {post: /own-digest, value: json}
+  members: {post: /members, value: json}
+limits: {value-size: 256KiB, shutdown: 15s, failover: 20s}
+cluster: {quorum: majority}
+
 operations:
   read: {post: "/read/{key|url}", value: json}
   write: {post: "/write/{key|url}", body: "{value}"}
   cas: {post: "/cas/{key|url}/{from|url}", body: "{to}"}
+  delete: {post: "/delete/{key|url}"}
   append: {post: "/append/{key|url}", body: "{value}"}
   list: {post: "/list/{key|url}", value: json}
 local-reads:

@@ -199,11 +199,15 @@ impl Described {
             let directory = files::create(&server, number).await?;
             server
                 .values
-                .insert("backup", directory.display().to_string());
-            server.values.insert("backup.number", number.to_string());
+                .insert("backup".into(), directory.display().to_string());
+            server
+                .values
+                .insert("backup.number".into(), number.to_string());
             if let Some(base) = base {
                 let base = files::directory(&server, base.number);
-                server.values.insert("base", base.display().to_string());
+                server
+                    .values
+                    .insert("base".into(), base.display().to_string());
             }
             self.perform(server.clone(), path, steps, self.policy().timeout)
                 .await?;
@@ -300,7 +304,8 @@ impl Described {
             .deployment
             .on(local_source.unwrap_or(&backup.nodes[0]))?;
         let copy = files::copy(&source, &node, backup, self.policy().timeout).await?;
-        node.values.insert("backup", copy.display().to_string());
+        node.values
+            .insert("backup".into(), copy.display().to_string());
         Ok(node)
     }
 }

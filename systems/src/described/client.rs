@@ -9,6 +9,7 @@ use super::operations;
 use super::request::{Connections, Request};
 use super::response::ServerResponse;
 use super::template::{Placeholder, Resolver};
+use crate::internal::NOT_A_REPLICA;
 use crate::request::{Failure, outcome};
 use crate::{Client, Result};
 use async_trait::async_trait;
@@ -175,7 +176,21 @@ impl Client for RequestClient {
     }
 
     async fn read_own(&mut self, read: &Op, deadline: Duration) -> Outcome {
-        self.perform(&self.description.own, read, deadline).await.0
+        let (outcome, response) = self.perform(&self.description.own, read, deadline).await;
+        // The `fail` of a local read recognizes a server that holds no replica.
+        let request = operations::name(read).and_then(|name| self.description.own.get(name));
+        let mut refusals = request.into_iter().flat_map(|request| &request.fail.0);
+        match (outcome, response) {
+            (Outcome::Fail(_), Some(response))
+                if refusals.any(|refusal| refusal.hold(&response, &self.node)) =>
+            {
+                Outcome::Fail(Reason::new(format!(
+                    "{NOT_A_REPLICA}: {}",
+                    response.in_short()
+                )))
+            }
+            (outcome, _) => outcome,
+        }
     }
 
     fn disconnect(&mut self) {

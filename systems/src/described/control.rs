@@ -5,6 +5,7 @@ use super::response::ServerResponse;
 use super::status::{ReportedStatus, StatusField};
 use super::template::Resolver;
 use super::{Described, NodeContext, description, lines, members};
+use crate::internal::Operator;
 use crate::request::connect;
 use crate::{Admin, Error, Monitor, RemovedMember, Result, ServerStatus};
 use async_trait::async_trait;
@@ -187,7 +188,14 @@ impl Monitor for Described {
             let _ = self.failed_steps.record_optional("server.status", result);
         }
         match status {
-            Ok(reported) => Ok(self.deployment.translate(id, reported)),
+            Ok(reported) => {
+                let mut status = self.deployment.translate(id, reported);
+                // A server that holds no replica need not know the leader.
+                if status.leader.is_none() && self.promises().is_partial {
+                    status.leader = self.deployment.last_leader();
+                }
+                Ok(status)
+            }
             Err(error) => Err(self.processes.no_status(id, error).await),
         }
     }
@@ -281,7 +289,8 @@ impl Admin for Described {
     }
 
     fn changes_members(&self) -> bool {
-        self.extensions.members.is_some()
+        // A removed server may hold the only copy.
+        self.extensions.members.is_some() && !self.promises().is_partial
     }
 
     async fn remove_member(&self, node: &NodeId, limit: Duration) -> Result<()> {

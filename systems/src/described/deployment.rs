@@ -150,6 +150,14 @@ impl Deployment {
         (state.last_leader, state.absent) = (None, None);
     }
 
+    pub fn last_leader(&self) -> Option<String> {
+        self.state
+            .lock()
+            .last_leader
+            .as_ref()
+            .map(NodeId::to_string)
+    }
+
     /// Converts a reported status, replacing server ids with node names.
     pub fn translate(&self, id: &NodeId, reported: ReportedStatus) -> ServerStatus {
         let ReportedStatus {

@@ -1,34 +1,30 @@
-//! Routine maintenance tasks (the section `maintenance`), such as compaction, defragmentation and vacuum.
+//! The sections `maintenance` and `traffic`: an operator's tasks, and requests whose results are not checked.
 
-use super::description::DurationField;
+use super::description::{DurationField, EmptyResolver, Setting};
 use super::request::{OneOrMany, Request};
-use super::template::{Check, Template};
-use super::{Described, NodeContext, steps};
-use crate::{Result, Servers};
+use super::steps::{self, Steps};
+use super::template::{Check, Placeholder, Template};
+use crate::internal::{self, Argument, TaskEffect, TaskTarget};
 use schemars::JsonSchema;
 use serde::Deserialize;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 #[doc(hidden)]
 pub use crate::compat::described_maintenance::*;
 
-/// Minimum timeout of one step.
-const TIMEOUT: Duration = Duration::from_secs(60);
-
-/// One maintenance task.
+/// The basic fields of a maintenance task.
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(from = "Task")]
+#[schemars(inline)]
 pub struct MaintenanceTask {
     /// The interval between runs of the task. If unset, only the fault `maintenance` runs it.
     pub every: Option<DurationField>,
     /// The servers on which the task runs.
-    #[serde(default)]
     pub servers: MaintenanceScope,
     /// Requests to send in order. `{value}` is the value that the previous request read.
-    #[serde(default)]
     pub requests: OneOrMany<Request>,
     /// A command to run on the node after the requests.
-    #[serde(default)]
     pub command: Vec<Template>,
 }
 
@@ -44,74 +40,261 @@ pub enum MaintenanceScope {
     Each,
 }
 
-impl MaintenanceTask {
-    pub(super) fn check(&self, known: Check<'_>) -> std::result::Result<(), String> {
-        if self.requests.0.is_empty() && self.command.is_empty() {
-            return Err("`requests` or a `command` is needed".into());
-        }
-        if self
-            .every
-            .is_some_and(|every| every.0 < Duration::from_secs(1))
-        {
-            return Err("`every` must be at least 1s".into());
-        }
-        steps::check(&self.requests.0, known)?;
-        self.command.iter().try_for_each(|word| word.check(known))
+/// One maintenance task.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
+#[schemars(rename = "MaintenanceTask")]
+pub(crate) struct Task {
+    /// The interval between runs of the task. If unset, only faults and scenarios run it.
+    pub every: Option<DurationField>,
+    /// The task exists only if each of these settings has one of these values.
+    when: BTreeMap<String, Values>,
+    /// The server that the task is about, which is `{target}`.
+    pub target: Option<TaskTarget>,
+    /// The servers on which the task runs.
+    pub servers: Scope,
+    /// Placeholders whose values are drawn for each run.
+    draw: BTreeMap<String, Values>,
+    /// The task is skipped unless these steps succeed.
+    #[serde(rename = "if")]
+    pub precondition: Steps,
+    /// Requests to send in order. `{value}` is the value that the previous request read.
+    requests: Steps,
+    /// A command to run on the node after the requests.
+    command: Vec<Template>,
+    /// The task is over when these steps succeed.
+    pub settled: Steps,
+    /// On a healthy cluster, it is a violation if the task has not settled within this time.
+    pub within: Option<DurationField>,
+    /// Steps that revert the task afterwards. They must also succeed if it has not taken effect.
+    pub undo: Steps,
+    /// The effects that the task is allowed to have.
+    pub may: Vec<TaskEffect>,
+}
+
+/// The servers on which a task runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[schemars(rename = "Servers")]
+pub(crate) enum Scope {
+    /// Runs on the first server where it succeeds.
+    #[default]
+    One,
+    /// Runs on all servers, one at a time.
+    Each,
+    /// Runs on its target.
+    Target,
+}
+
+/// One kind of traffic.
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub(crate) struct Traffic {
+    /// It is sent only if each of these settings has one of these values.
+    #[serde(default)]
+    when: BTreeMap<String, Values>,
+    /// Placeholders whose values are drawn each time.
+    #[serde(default)]
+    draw: BTreeMap<String, Values>,
+    /// Requests to send to one server, until one fails. `{value}` is the value that the previous request read.
+    requests: Steps,
+}
+
+/// A value, a list of values, or a range of whole numbers.
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
+#[serde(
+    untagged,
+    deny_unknown_fields,
+    expecting = "a value, a list of values, or a range such as {from: 1, to: 9}"
+)]
+enum Values {
+    One(Template),
+    List(Vec<Template>),
+    Range { from: u64, to: u64 },
+}
+
+impl Values {
+    fn resolve(&self) -> Result<Argument, String> {
+        let texts = match self {
+            Self::Range { from, to } if from <= to => return Ok(Argument::Between(*from, *to)),
+            Self::Range { .. } => return Err("`from` must not be above `to`".into()),
+            Self::List(values) if values.is_empty() => return Err("the list is empty".into()),
+            Self::List(values) => values.as_slice(),
+            Self::One(value) => std::slice::from_ref(value),
+        };
+        let texts = texts.iter().map(|text| text.fill(&EmptyResolver));
+        texts.collect::<Result<_, _>>().map(Argument::OneOf)
     }
 
-    pub(super) async fn perform(&self, system: &Described, name: &str) -> Result<()> {
-        let mut failed = Ok(());
-        for node in system.deployment.env()?.nodes() {
-            let context = system.deployment.on(node.id())?;
-            match self.perform_on(system, name, context).await {
-                Ok(()) if self.servers == MaintenanceScope::One => return Ok(()),
-                outcome => failed = failed.and(outcome),
-            }
+    fn contains(&self, value: &str) -> bool {
+        match self.resolve() {
+            Ok(Argument::OneOf(values)) => values.iter().any(|other| other == value),
+            Ok(Argument::Between(min, max)) => value
+                .parse()
+                .is_ok_and(|number| (min..=max).contains(&number)),
+            Err(_) => false,
         }
-        failed
+    }
+}
+
+impl From<Task> for MaintenanceTask {
+    fn from(task: Task) -> Self {
+        Self {
+            every: task.every,
+            servers: match task.servers {
+                Scope::Each => MaintenanceScope::Each,
+                Scope::One | Scope::Target => MaintenanceScope::One,
+            },
+            requests: task.requests,
+            command: task.command,
+        }
+    }
+}
+
+impl From<Traffic> for Task {
+    fn from(traffic: Traffic) -> Self {
+        Self {
+            when: traffic.when,
+            draw: traffic.draw,
+            requests: traffic.requests,
+            ..Self::default()
+        }
+    }
+}
+
+impl Task {
+    /// Returns a task as the file has it, with the basic fields as a program may have set them since.
+    pub fn with_basics(written: Option<&Self>, basics: &MaintenanceTask) -> Self {
+        let mut task = written.cloned().unwrap_or_default();
+        (task.every, task.requests, task.command) = (
+            basics.every,
+            basics.requests.clone(),
+            basics.command.clone(),
+        );
+        task.servers = match basics.servers {
+            MaintenanceScope::Each => Scope::Each,
+            MaintenanceScope::One if task.servers == Scope::Target => Scope::Target,
+            MaintenanceScope::One => Scope::One,
+        };
+        task
     }
 
-    async fn perform_on(&self, system: &Described, name: &str, node: NodeContext) -> Result<()> {
+    /// Returns its requests, followed by its command.
+    pub fn steps(&self) -> Vec<Request> {
         let command = (!self.command.is_empty()).then(|| Request {
             command: self.command.clone(),
             ..Request::default()
         });
-        let steps = Vec::from_iter(self.requests.0.iter().cloned().chain(command));
-        let timeout = TIMEOUT.max(system.answers_within());
-        let path = format!("maintenance.{name}");
-        Ok(system.perform(node, &path, &steps, timeout).await?)
+        self.requests.0.iter().cloned().chain(command).collect()
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use crate::described::Description;
+    pub fn applies(&self, settings: &BTreeMap<String, String>) -> bool {
+        let holds = |(key, values): (&String, &Values)| {
+            settings
+                .get(key)
+                .is_some_and(|value| values.contains(value))
+        };
+        self.when.iter().all(holds)
+    }
 
-    #[test]
-    fn invalid_maintenance_tasks_and_tuning_values_are_rejected() {
-        for (fields, expected) in [
-            (
-                "maintenance: {sweep: {every: 5s}}",
-                "maintenance.sweep: `requests` or",
-            ),
-            (
-                "maintenance: {sweep: {every: 0s, command: [a]}}",
-                "at least 1s",
-            ),
-            (
-                "maintenance: {sweep: {every: 5s, requests: {get: '/{value}'}}}",
-                "needs a request before it",
-            ),
-            (
-                "settings: {a: {default: 1, to: 5, help: h, try: [6]}}",
-                "settings.a.try",
-            ),
-        ] {
-            let text = format!(
-                "{{system: a, port: 1, server: {{start: [a]}}, operations: {{read: {{get: /}}}}, {fields}}}"
-            );
-            let refusal = Description::parse(&text, "a.yaml").unwrap_err().to_string();
-            assert!(refusal.contains(expected), "{refusal}");
+    pub fn summary(&self, name: &'static str) -> internal::Task {
+        let arguments = self
+            .draw
+            .iter()
+            .filter_map(|(name, values)| Some((name.clone(), values.resolve().ok()?)));
+        internal::Task {
+            name,
+            target: self.target,
+            arguments: arguments.collect(),
+            settles: !self.settled.0.is_empty(),
+            settle_limit: self.within.map(|within| within.0),
+            has_undo: !self.undo.0.is_empty(),
+            has_precondition: !self.precondition.0.is_empty(),
+            effects: self.may.clone(),
         }
+    }
+
+    /// Validates the task. `known` accepts the placeholders that are not drawn.
+    pub(super) fn check(
+        &self,
+        settings: &BTreeMap<String, Setting>,
+        has_client: bool,
+        known: Check<'_>,
+    ) -> Result<(), String> {
+        let may_exit = self.may.contains(&TaskEffect::Exit);
+        let mistakes = [
+            (
+                self.steps().is_empty(),
+                "`requests` or a `command` is needed",
+            ),
+            (
+                self.every
+                    .is_some_and(|every| every.0 < Duration::from_secs(1)),
+                "`every` must be at least 1s",
+            ),
+            (
+                self.target.is_none() && self.servers == Scope::Target,
+                "`servers: target` needs a `target`",
+            ),
+            (
+                self.target.is_none() && may_exit,
+                "`may: [exit]` needs a `target`",
+            ),
+            (
+                self.every.is_some() && !self.may.is_empty(),
+                "a task with `may` runs only as a fault, so it cannot have `every`",
+            ),
+            (
+                self.within.is_some() && self.settled.0.is_empty(),
+                "`within` needs `settled`",
+            ),
+        ];
+        if let Some((_, problem)) = mistakes.into_iter().find(|(applies, _)| *applies) {
+            return Err(problem.into());
+        }
+        for (key, values) in &self.when {
+            let Some(setting) = settings.get(key) else {
+                let hint = text::similar::hint(key, settings.keys().map(String::as_str));
+                return Err(format!("`when`: there is no setting `{key}`{hint}"));
+            };
+            let checked = values.resolve().and_then(|values| match values {
+                Argument::OneOf(values) => {
+                    values.iter().try_for_each(|value| setting.accept(value))
+                }
+                Argument::Between(..) => Ok(()),
+            });
+            checked.map_err(|problem| format!("`when`: `{key}`: {problem}"))?;
+        }
+        for (name, values) in &self.draw {
+            let placeholder: Placeholder = name.parse()?;
+            if known(&placeholder).is_ok() || name == "value" || placeholder.name != *name {
+                return Err(format!(
+                    "`draw`: the name `{name}` is taken. Choose another"
+                ));
+            }
+            values
+                .resolve()
+                .map_err(|problem| format!("`draw`: `{name}`: {problem}"))?;
+        }
+        let known: Check<'_> = &|name| match name.name.split('.').next() {
+            _ if self.draw.contains_key(&name.name) => Ok(()),
+            Some("target") if known(name).is_err() && self.target.is_none() => {
+                Err(format!("`{{{}}}` needs the field `target`", name.name))
+            }
+            _ => known(name),
+        };
+        let steps = self.steps();
+        for (field, steps) in [
+            ("", &steps),
+            ("`if`: ", &self.precondition.0),
+            ("`settled`: ", &self.settled.0),
+            ("`undo`: ", &self.undo.0),
+        ] {
+            steps::check(steps, known).map_err(|problem| format!("{field}{problem}"))?;
+            if !has_client && steps.iter().any(|step| !step.client.is_empty()) {
+                return Err(format!("{field}`client` needs a client program"));
+            }
+        }
+        Ok(())
     }
 }

@@ -15,6 +15,7 @@
 //! | `control`, `status` | readiness, status and admin requests; the status that servers report |
 //! | `steps`, `command`, `failed_steps` | an operator's procedure as a list of requests and commands; one command on a node; the procedures that have failed |
 //! | [`maintenance`], `snapshots`, `members`, `backups`, `durability` | the sections that consist of such procedures |
+//! | `operator` | performs tasks and traffic, and reads digests |
 
 mod backups;
 mod body;
@@ -36,6 +37,7 @@ mod members;
 mod node_context;
 mod nodes;
 pub mod operations;
+mod operator;
 mod placeholders;
 mod placement;
 mod programs;
@@ -55,6 +57,7 @@ pub use helpers::HELPER_EXITS;
 pub use programs::{add_imports, join, named_files};
 
 use crate::durability::Storage;
+use crate::internal::Operator;
 use crate::maelstrom::client::MaelstromClient;
 use crate::registry::Options;
 use crate::{
@@ -89,6 +92,7 @@ const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct Described {
     description: &'static Description,
     extensions: Extensions,
+    repertoire: operator::Repertoire,
     catalog: backups::Catalog,
     program: PathBuf,
     /// The file that identifies the tested store in the results.
@@ -199,6 +203,7 @@ impl Described {
         }
         Ok(Self {
             description,
+            repertoire: operator::Repertoire::new(description, &extensions),
             extensions,
             catalog: backups::Catalog::default(),
             releases: Releases::new(&named.unwrap_or_default()),
@@ -325,6 +330,12 @@ impl System for Described {
         named.filter(|(_, values)| !values.is_empty()).collect()
     }
 
+    fn small_sizes(&self) -> Vec<(&'static str, Vec<String>)> {
+        let settings = self.description.settings.iter();
+        let named = settings.map(|(key, setting)| (key.as_str(), setting.values_to_draw()));
+        named.filter(|(_, values)| !values.is_empty()).collect()
+    }
+
     fn restart(&self) -> crate::Restart {
         self.extensions.cluster.restart
     }
@@ -334,21 +345,22 @@ impl System for Described {
     }
 
     fn upkeep(&self) -> Vec<(&'static str, Duration)> {
-        let tasks = self.description.upkeep.iter();
+        let tasks = self.maintenance().into_iter();
         tasks
-            .filter_map(|(name, task)| Some((name.as_str(), task.every?.0)))
+            .filter_map(|name| Some((name, self.repertoire.tasks[name].every?.0)))
             .collect()
     }
 
     fn maintenance(&self) -> Vec<&'static str> {
-        self.description.upkeep.keys().map(String::as_str).collect()
+        self.tasks().iter().map(|task| task.name).collect()
     }
 
     async fn perform_upkeep(&self, task: &str) -> Result<()> {
-        match self.description.upkeep.get(task) {
-            Some(steps) => steps.perform(self, task).await,
-            None => Err(self.unsupported_error(&format!("perform `{task}`"))),
-        }
+        self.perform_whole_task(task).await
+    }
+
+    fn operator(&self) -> Option<&dyn Operator> {
+        Some(self)
     }
 
     async fn setup(&self, env: Arc<dyn Environment>) -> Result<()> {
@@ -556,7 +568,8 @@ impl Servers for Described {
     }
 
     fn rejoins_empty(&self) -> bool {
-        self.extensions.rejoins_empty()
+        // The server may hold the only copy.
+        self.extensions.rejoins_empty() && !self.promises().is_partial
     }
 
     async fn prepare_empty(&self, id: &NodeId, timeout: Duration) -> Result<()> {

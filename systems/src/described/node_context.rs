@@ -39,7 +39,7 @@ pub struct NodeContext {
     pub(super) target: Option<(NodeId, String)>,
     pub(super) leader: Option<NodeId>,
     /// Additional placeholders of a procedure, such as `{value}`.
-    pub(super) values: BTreeMap<&'static str, String>,
+    pub(super) values: BTreeMap<Cow<'static, str>, String>,
 }
 
 impl NodeContext {

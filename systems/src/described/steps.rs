@@ -6,6 +6,7 @@ use super::template::Check;
 use super::{Described, NodeContext};
 use crate::backups::RestoreError;
 use crate::{Error, Result};
+use serde_json::Value;
 use std::time::Duration;
 use testbed::NodeId;
 use tokio::time::{Instant, sleep};
@@ -125,12 +126,25 @@ impl Described {
     /// Like [`Self::perform`], but an error does not name the procedure.
     pub(super) async fn perform_steps(
         &self,
-        mut node: NodeContext,
+        node: NodeContext,
         path: &str,
         steps: &[Request],
         timeout: Duration,
     ) -> std::result::Result<(), StepError> {
-        let id = node.node().id().clone();
+        self.read_by_steps(node, path, steps, timeout)
+            .await
+            .map(drop)
+    }
+
+    /// Like [`Self::perform_steps`], and returns the last value that a step has read.
+    pub(super) async fn read_by_steps(
+        &self,
+        mut node: NodeContext,
+        path: &str,
+        steps: &[Request],
+        timeout: Duration,
+    ) -> std::result::Result<Value, StepError> {
+        let (id, mut last_value) = (node.node().id().clone(), Value::Null);
         for step in steps {
             if !step.command.is_empty() {
                 let argv = node.command(&step.command, path)?;
@@ -160,12 +174,13 @@ impl Described {
                     .read(&response)
                     .map_err(|why| StepError::refused(message(why)))?;
                 match plain(&value) {
-                    Some(value) => node.values.insert("value", value.into_owned()),
+                    Some(value) => node.values.insert("value".into(), value.into_owned()),
                     None => node.values.remove("value"),
                 };
+                last_value = value;
             }
         }
-        Ok(())
+        Ok(last_value)
     }
 
     /// Returns the running servers other than `except`, with the leader first.

@@ -1,17 +1,19 @@
 //! The adapter for strata, the reference system. It runs one `strata serve` per node, and uses its HTTP API.
 //!
 //! [`settings`] lists the options, `client` performs operations, `admin` changes leadership and membership, `status`
-//! polls the servers, and `shards` assigns objects to shards. Servers are named `n1`, `n2`, ... by their position among
+//! polls the servers, `operator` performs tasks, and `shards` assigns objects to shards. Servers are named `n1`, `n2`, ... by their position among
 //! the nodes, and use the same names to report their leader.
 
 mod admin;
 mod archive;
 mod client;
 pub mod operations;
+mod operator;
 pub mod settings;
 mod shards;
 mod status;
 
+use crate::internal::{Call, Operator};
 use crate::{
     Admin, Archive, Client, Error, Guarantees, IntervalSetting, Monitor, Processes, Releases,
     Result, Servers, SettingDoc, System, data_dir,
@@ -40,6 +42,14 @@ pub const NAME: &str = "strata";
 pub const CLIENT_PORT: u16 = 7000;
 /// The port on which servers connect to each other.
 pub const PEER_PORT: u16 = 7001;
+
+/// The options that an exploration draws besides sizes. None of them weakens a guarantee.
+const DRAWN: [(&str, &[&str]); 4] = [
+    ("checkpoint.mode", &["levels", "full", "incremental"]),
+    ("checkpoint.capture", &["cow", "dirty-flush"]),
+    ("transfer.mode", &["delta", "full"]),
+    ("log.retention", &["trailing=100", "none"]),
+];
 
 /// Interval between readiness checks.
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -209,6 +219,27 @@ impl System for Strata {
             ("log.segment", segment),
             ("transfer.chunk", vec!["16KiB".into()]),
         ]
+        .into_iter()
+        .chain(
+            DRAWN.map(|(key, values)| (key, values.iter().map(|value| (*value).into()).collect())),
+        )
+        .collect()
+    }
+
+    fn maintenance(&self) -> Vec<&'static str> {
+        self.names()
+    }
+
+    async fn perform_upkeep(&self, task: &str) -> Result<()> {
+        let call = Call {
+            name: task.to_owned(),
+            ..Call::default()
+        };
+        self.perform(&call).await.map(drop)
+    }
+
+    fn operator(&self) -> Option<&dyn Operator> {
+        Some(self)
     }
 
     fn settings(&self) -> Vec<SettingDoc> {

@@ -349,6 +349,11 @@ impl Settings {
         Self::parse(&overrides)
     }
 
+    /// Returns a value that is passed to the servers.
+    pub(super) fn get(&self, key: &str) -> Option<String> {
+        self.values.get(key).cloned()
+    }
+
     pub(super) fn shards(&self) -> usize {
         let shards = self.values.get("shards");
         shards.and_then(|text| text.parse().ok()).unwrap_or(1)

@@ -5,6 +5,7 @@
 
 pub mod bank;
 mod batches;
+mod churn;
 pub(crate) mod kafka;
 pub mod ledger;
 mod locks;
@@ -190,6 +191,11 @@ workloads! {
         about: "append to two lists in one transaction; after a crash it must be in both or in neither",
         create: |_| Box::new(batches::Batches::default()),
     }
+    CHURN {
+        name: "churn", model: "key-value", keys: Registers in 80, weight: 1, options: CHURN,
+        about: "write, delete and read a few keys, one of them with large values; must be linearizable",
+        create: |settings| Box::new(churn::Churn::new(settings.get("max-bytes"))),
+    }
 }
 
 const _: () = verify(ALL, DEFINITIONS);
@@ -279,6 +285,12 @@ const WATCH: &[WorkloadOption] = &[
         "percentage of published values that are removed again",
     ),
 ];
+const CHURN: &[WorkloadOption] = &[option(
+    "max-bytes",
+    0,
+    [0, 16 << 20],
+    "size of the largest value; 0 for numbers only",
+)];
 const TRANSACTIONS: &[WorkloadOption] = &[
     option("keys", 8, [1, 64], "number of keys in use at a time"),
     option(

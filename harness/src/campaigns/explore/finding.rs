@@ -23,7 +23,7 @@ pub(super) fn describe(
         .copied()
         .unwrap_or(("", &failed.results.reason));
     (finding.symptom, finding.reason) = (symptom.to_owned(), reason.to_owned());
-    (finding.steps, finding.conditions) = (replay.scenario.describe(), replay.conditions());
+    (finding.steps, finding.conditions) = (replay.describe(), replay.conditions());
     let hits = replay.hits();
     let hit = if is_mildest {
         hits.last()

@@ -10,6 +10,7 @@
 //! | `activity` | what the running jobs are doing, and the time that they take |
 //! | `library` | the built-in and the user's scenarios |
 //! | `variation` | the settings, load and other faults that are drawn for a round |
+//! | `gaps` | what the description does not let it test |
 //! | `outcome` | the record of a checked round, and the episode that a violation is attributed to |
 //! | `triage` | which violations are known, and when the others are reduced |
 //! | `replay` | the steps of a finding, the specs that repeat them, and their milder variants |
@@ -20,6 +21,7 @@
 
 mod activity;
 mod finding;
+mod gaps;
 pub(crate) mod library;
 mod missing_sync;
 mod outcome;
@@ -42,7 +44,9 @@ use nemesis::scenario::Scenario;
 use results::explore::{Exploration, Store, Summary};
 use results::report::Document;
 use std::path::PathBuf;
+use std::sync::Arc;
 use systems::System;
+use systems::described::Described;
 
 /// A search with fewer injections is unknown. It was too short, or its machine was overloaded.
 const MIN_INJECTIONS: usize = 10;
@@ -61,6 +65,8 @@ pub(crate) fn header(spec: &TestSpec, system: &dyn System, seed: u64) -> Explora
             spec.nodes >= 3
                 && (rejoins || system.admin().is_some_and(|admin| admin.changes_members()))
         }
+        // Many stores write nothing when they stop.
+        Phase::Shutdown => false,
         _ => true,
     };
     let mut header = Exploration::default();
@@ -73,6 +79,7 @@ pub(crate) fn header(spec: &TestSpec, system: &dyn System, seed: u64) -> Explora
         .unwrap_or_default();
     header.settings = spec.system_settings();
     header.why_no_large_values = crate::run::prefill::why_no_texts(spec, system);
+    header.not_described = gaps::sentences(spec, system);
     header.min_injections = MIN_INJECTIONS;
     header.version = env!("CARGO_PKG_VERSION").to_owned();
     header.started = jiff::Timestamp::now().to_string();
@@ -84,14 +91,44 @@ pub(crate) fn header(spec: &TestSpec, system: &dyn System, seed: u64) -> Explora
     header
 }
 
-/// Returns the excluded fault kinds and scenarios in the form that the header stores, or an error if one of them cannot be excluded.
+/// The names under `without` that stand for all tasks, and for all traffic.
+const ALL_TASKS: &str = "tasks";
+const ALL_TRAFFIC: &str = "traffic";
+
+/// Returns the names of the store's tasks and traffic, under any settings. A store that cannot be loaded has none.
+fn own_names(spec: &TestSpec) -> Vec<&'static str> {
+    let system: Option<Arc<dyn System>> = match systems::registry::described(&spec.system) {
+        Ok(Some(description)) => Described::uninstalled(description)
+            .ok()
+            .map(|system| Arc::new(system) as _),
+        _ => systems::by_name(&spec.system, Default::default()).ok(),
+    };
+    let names = system
+        .as_ref()
+        .and_then(|system| Some(system.operator()?.names()));
+    names
+        .into_iter()
+        .flatten()
+        .chain([nemesis::internal::TRANSFER_TASK])
+        .unique()
+        .collect()
+}
+
+/// Returns the excluded fault kinds, tasks, traffic and scenarios in the form that the header stores, or an error if one of them cannot be excluded.
 pub(crate) fn excluded_faults(names: &[String], spec: &TestSpec) -> Result<Vec<String>> {
     let excludable = Explorer::EXCLUDABLE.map(nemesis::Kind::name);
+    let own = own_names(spec);
     for name in names {
-        if !excludable.contains(&name.as_str())
+        if !excludable
+            .iter()
+            .chain(&own)
+            .chain(&[ALL_TASKS, ALL_TRAFFIC])
+            .any(|known| known == name)
             && Scenario::built_in().all(|each| each.name() != name)
         {
-            let choices = excludable.join(", ");
+            let choices = [&excludable[..], &[ALL_TASKS, ALL_TRAFFIC], &own]
+                .concat()
+                .join(", ");
             return Err(Failure::usage(format!(
                 "without: cannot exclude `{name}`. Choose from {choices}, or name a scenario"
             )));

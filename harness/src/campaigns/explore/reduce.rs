@@ -36,6 +36,14 @@ const ATTEMPT_SCENARIO: &str = "attempt.yaml";
 
 const REDUCTIONS: &[Reduction<Variant>] = &[
     ("fewer faults", |variant| variant.replay.shorter()),
+    ("less traffic", |variant| variant.replay.with_less_traffic()),
+    ("fewer side steps", |variant| {
+        variant.replay.with_fewer_side_steps()
+    }),
+    // A second task may be needless too.
+    ("still fewer side steps", |variant| {
+        variant.replay.with_fewer_side_steps()
+    }),
     ("no network faults", |variant| {
         variant.replay.without_network_faults()
     }),
@@ -94,7 +102,7 @@ pub(super) async fn reduce(launcher: &Launcher<'_>, violation: Violation) -> Res
     let (began, suspects) = (Instant::now(), &violation.suspects[..]);
     let candidate = |change: &str, episodes| Variant {
         change: change.to_owned(),
-        replay: Replay::new(episodes, violation.round.filesystem),
+        replay: Replay::new(episodes, &violation.round),
     };
     let mut candidates = vec![candidate(
         "the last episode alone",
@@ -202,7 +210,7 @@ impl Investigation<'_> {
         if finding.needs_point == Some(false)
             && !replay.scenario.is_empty()
             && let Trial::Failed(control) =
-                self.trial(Replay::without_faults(), VARIANT_BUDGET).await?
+                self.trial(replay.without_faults(), VARIANT_BUDGET).await?
         {
             finding.conditions = control.replay.conditions();
         }

@@ -1,6 +1,7 @@
 //! The steps that lead to a violation, the specs that repeat them, and their milder variants. No I/O.
 
 use crate::spec::{Span, TestSpec};
+use itertools::Itertools;
 use nemesis::explore::{Action, Episode, Site};
 use nemesis::internal::WARM_UP;
 use nemesis::scenario::Scenario;
@@ -20,6 +21,8 @@ pub(super) struct Replay {
     pub filesystem: Option<Filesystem>,
     /// The point after which the disks sync, although the store does not.
     pub added_sync: Option<Point>,
+    /// The kinds of traffic that are sent.
+    traffic: Vec<String>,
     /// The estimated duration of one repetition.
     duration: Duration,
 }
@@ -32,7 +35,7 @@ pub(super) struct Variant {
 }
 
 impl Replay {
-    pub fn new(episodes: &[Episode], filesystem: Option<Filesystem>) -> Self {
+    pub fn new(episodes: &[Episode], round: &TestSpec) -> Self {
         let duration_ms = |episode: &Episode| {
             let (first, last) = episode.schedule.first().zip(episode.schedule.last())?;
             let pause_ms = last.pause_ms.clamp(MIN_PAUSE_MS, MAX_VERIFICATION_MS);
@@ -45,8 +48,9 @@ impl Replay {
         };
         Self {
             scenario: Scenario::concat(episodes.iter().flat_map(|episode| &episode.scenario)),
-            filesystem,
+            filesystem: round.filesystem,
             added_sync: None,
+            traffic: round.traffic.clone(),
             duration: Duration::from_millis(episodes.iter().filter_map(duration_ms).sum()),
         }
     }
@@ -116,6 +120,10 @@ impl Replay {
     fn spec_without_faults(&self, round: &TestSpec) -> TestSpec {
         let mut spec = round.clone();
         spec.filesystem = self.filesystem.filter(|_| self.loses_power());
+        spec.traffic.clone_from(&self.traffic);
+        // Without the fault, the spec would get a rolling upgrade.
+        spec.upgrade_to
+            .take_if(|_| !self.scenario.kinds().contains(&Kind::Upgrade));
         (spec.name, spec.nemesis, spec.schedule) = ("finding".into(), Vec::new(), Vec::new());
         spec
     }
@@ -125,6 +133,7 @@ impl Replay {
             scenario,
             filesystem,
             added_sync: None,
+            traffic: self.traffic.clone(),
             duration: self.duration,
         };
         let change = change.to_owned();
@@ -139,6 +148,41 @@ impl Replay {
     pub fn shorter(&self) -> Vec<Variant> {
         let shorter = self.scenario.shorter().into_iter();
         shorter.map(|steps| self.with_steps(steps)).collect()
+    }
+
+    /// Returns the variants that lack one task, or one fault beside a task or a hold.
+    pub fn with_fewer_side_steps(&self) -> Vec<Variant> {
+        let fewer = nemesis::internal::with_fewer_side_steps(&self.scenario).into_iter();
+        fewer.map(|steps| self.with_steps(steps)).collect()
+    }
+
+    /// Returns the variant without traffic, and then those with a single kind.
+    pub fn with_less_traffic(&self) -> Vec<Variant> {
+        let none = (!self.traffic.is_empty()).then(|| ("no traffic".to_owned(), Vec::new()));
+        let single = self.traffic.iter().filter(|_| self.traffic.len() > 1);
+        let single = single.map(|name| (format!("only the traffic `{name}`"), vec![name.clone()]));
+        let variant = |(change, traffic): (String, _)| {
+            let mut variant = self.variant(&change, self.scenario.clone(), self.filesystem);
+            variant.replay.traffic = traffic;
+            variant
+        };
+        none.into_iter().chain(single).map(variant).collect()
+    }
+
+    /// Returns its steps as sentences.
+    pub fn describe(&self) -> Vec<String> {
+        let traffic = self
+            .traffic
+            .iter()
+            .map(|name| format!("`{name}`"))
+            .join(", ");
+        let traffic =
+            (!traffic.is_empty()).then(|| format!("throughout, send the traffic {traffic}"));
+        self.scenario
+            .describe()
+            .into_iter()
+            .chain(traffic)
+            .collect()
     }
 
     pub fn without_network_faults(&self) -> Vec<Variant> {
@@ -176,10 +220,10 @@ impl Replay {
         Some(self.with_steps(self.scenario.without_points()?))
     }
 
-    pub fn without_faults() -> Variant {
-        let change = "no faults".to_owned();
-        let replay = Self::new(&[], None);
-        Variant { change, replay }
+    pub fn without_faults(&self) -> Variant {
+        let mut variant = self.variant("no faults", Scenario::concat([]), None);
+        variant.replay.duration = Duration::ZERO;
+        variant
     }
 }
 
@@ -245,7 +289,11 @@ mod tests {
     }
 
     fn replay() -> Replay {
-        Replay::new(&[episode()], Some(Filesystem::Posix))
+        let round = TestSpec {
+            filesystem: Some(Filesystem::Posix),
+            ..TestSpec::default()
+        };
+        Replay::new(&[episode()], &round)
     }
 
     #[test]
@@ -260,7 +308,7 @@ mod tests {
             (&spec.nemesis[..], spec.time.0.as_secs()),
             (&["steps.yaml".to_owned()][..], 20)
         );
-        let control = Replay::without_faults().replay;
+        let control = replay().without_faults().replay;
         assert!(
             control
                 .spec(&spec, "steps.yaml", spec.time.0, 1)
@@ -298,6 +346,6 @@ mod tests {
             ["kill", "lost-data", "torn-write", "ordered"]
         );
         assert_eq!(replay().conditions(), "posix");
-        assert_eq!(Replay::without_faults().replay.conditions(), "no-fault");
+        assert_eq!(replay().without_faults().replay.conditions(), "no-fault");
     }
 }

@@ -220,12 +220,21 @@ impl<'a> Search<'a> {
         let store = launcher.store;
         let (header, entries) = (store.header()?, store.lines()?);
         let (summary, now) = (Summary::new(&header, &entries), Instant::now());
+        let spec = TestSpec::read(&Store::spec(store.path()))?;
+        let explorer = resume_explorer(store, &header, &summary)?;
+        let excludes_tasks = header.without.iter().any(|name| name == super::ALL_TASKS);
+        let tasks = super::own_names(&spec)
+            .into_iter()
+            .filter(|_| excludes_tasks)
+            .map(str::to_owned);
+        let fixed = header.without.iter().chain(header.settings.keys()).cloned();
+        nemesis::internal::leave_alone(&explorer, fixed.chain(tasks));
         Ok(Self {
-            spec: TestSpec::read(&Store::spec(store.path()))?,
+            spec,
             began: now
                 .checked_sub(Duration::from_secs_f64(summary.seconds))
                 .unwrap_or(now),
-            explorer: resume_explorer(store, &header, &summary)?,
+            explorer,
             rounds_begun: summary.rounds.len(),
             injections_before: summary.injections,
             fruitless_rounds: 0,
@@ -280,7 +289,7 @@ impl<'a> Search<'a> {
             .max(self.overhead.unwrap_or_default() * LOAD_PER_OVERHEAD);
         let environment = session.environment();
         let mut spec = variation::draw(
-            &self.spec,
+            (&self.spec, &self.header.without),
             binary,
             environment,
             seed,

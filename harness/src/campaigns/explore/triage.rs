@@ -103,7 +103,7 @@ impl Search<'_> {
         suspects: Vec<Episode>,
     ) -> Result<()> {
         let last = &suspects[suspects.len().saturating_sub(1)..];
-        let replay = Replay::new(last, spec.filesystem);
+        let replay = Replay::new(last, &spec);
         let mut finding = finding::describe(&replay, checked, last.first(), false);
         (finding.round, finding.run) = (round.run.clone(), round.run.clone());
         // Only a reduction shows which of the round's faults matter.

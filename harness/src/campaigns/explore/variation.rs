@@ -1,21 +1,22 @@
-//! Draws the parameters that vary between rounds: checkpoint intervals, background writes and the kinds of other
-//! faults.
+//! Draws the parameters that vary between rounds: settings, the size of the cluster, values, traffic and the kinds of
+//! other faults.
 //!
 //! Each round leaves out some of what is possible, because features mask each other's bugs (Groce et al., "Swarm Testing",
 //! ISSTA 2012). Nothing that the user has set is changed.
 
 use crate::exit::{Failure, Result};
-use crate::run::{prefill, prepare};
+use crate::run::{prefill, prepare, workload};
 use crate::spec::load::{LoadRule, RECOVERING};
 use crate::spec::{Background, Setting, Size, Span, TestSpec};
 use nemesis::Kind;
 use nemesis::explore::Explorer;
-use nemesis::internal::{RoundNeeds, plan_round};
+use nemesis::internal::{RoundNeeds, mark_as_enlarged, plan_round, wants_even_nodes};
 use nemesis::stream::Stream;
 use results::explore::Exploration;
 use std::path::PathBuf;
 use std::time::Duration;
-use systems::{IntervalSetting, Unit};
+use systems::internal::promises;
+use systems::{IntervalSetting, System, Unit};
 use testbed::disk::Filesystem;
 
 /// The other faults, if the spec names none. Faults that damage data or need an archive must be requested explicitly.
@@ -38,6 +39,16 @@ const RARE_INTERVAL_TENTHS: u64 = 6_000;
 /// Rounds cycle through these too: whether there are large values, and whether the load goes on during recoveries.
 const LOADS: [(bool, bool); 3] = [(true, false), (true, true), (false, false)];
 const BACKGROUND_KEYS: u64 = 200;
+/// Of so many rounds, one has a node more, and one writes in bulk. The load of the latter goes on during recoveries.
+const SPECIAL_ROUND_PERIOD: usize = 6;
+const ENLARGED_ROUND: usize = 2;
+const BULK_ROUND: usize = 4;
+/// A round at this rate fills a log segment of 64 MiB, and its few keys make a snapshot of several chunks.
+const BULK_BYTES_PER_SECOND: u64 = 4 << 20;
+const BULK_VALUE_BYTES: u64 = 256 << 10;
+const BULK_KEYS: u64 = 16;
+/// No value is larger, whatever the store allows, because the history holds it.
+const MAX_VALUE_BYTES: u64 = 4 << 20;
 /// The default interval between probes, and between status samples. At the intervals of a test, they cost an idle cluster of
 /// etcd eight times the CPU time that it needs by itself.
 const SAMPLE_INTERVAL: Span = Span(Duration::from_millis(250));
@@ -68,11 +79,6 @@ pub(crate) fn base_spec(mut spec: TestSpec) -> Result<TestSpec> {
         return Err(Failure::usage(format!(
             "nemesis: `{entry}` is a scenario. Add its file to an exploration with --scenario, or select it with --only"
         )));
-    }
-    if spec.upgrade_to.is_some() {
-        return Err(Failure::usage(
-            "upgrade_to: an exploration cannot upgrade servers. Use `shakedown test` for that",
-        ));
     }
     if let Some(name) = spec.nemesis.iter().find(|name| *name == Kind::Join.name()) {
         return Err(Failure::usage(format!(
@@ -114,7 +120,7 @@ pub(super) fn round_seed(header: &Exploration, index: usize) -> u64 {
 
 /// Draws the spec of the round with this index, with what the explorer's next scenarios need. It lasts up to `time`.
 pub(super) fn draw(
-    base: &TestSpec,
+    (base, without): (&TestSpec, &[String]),
     binary: Option<PathBuf>,
     environment: &str,
     seed: u64,
@@ -144,12 +150,27 @@ pub(super) fn draw(
     let is_quiet = spec.nodes >= 3 && !writes_during_recoveries;
     let RoundNeeds {
         has_rare_snapshots,
-        kinds: needed,
+        kinds: mut needed,
         ..
     } = plan_round(explorer, can_vary, is_quiet, &kinds);
 
-    // Few scenarios need rare snapshots, and they would get far more than their share.
-    spec.time = Span(time / if has_rare_snapshots { 2 } else { 1 });
+    // Few scenarios need rare snapshots or another node, and they would get far more than their share.
+    let is_enlarged = index % SPECIAL_ROUND_PERIOD == ENLARGED_ROUND
+        && !has_rare_snapshots
+        && can_enlarge(&spec, system, environment)
+        && wants_even_nodes(explorer);
+    spec.time = Span(
+        time / if has_rare_snapshots || is_enlarged {
+            2
+        } else {
+            1
+        },
+    );
+    if is_enlarged {
+        spec.nodes += 1;
+        needed.insert(Kind::Members);
+        mark_as_enlarged(explorer);
+    }
 
     // Without crash points, these faults are all that the search has.
     let has_no_points = index > 0 && explorer.coverage().1 == 0;
@@ -158,8 +179,22 @@ pub(super) fn draw(
         .filter(|kind| stream.coin() || has_no_points || needed.contains(kind))
         .map(Kind::to_string)
         .collect();
-    make_faults_explicit(&mut spec);
 
+    let max_value_bytes = promises(system)
+        .max_value_bytes
+        .map(|limit| limit.min(MAX_VALUE_BYTES));
+    let max_value_bytes = max_value_bytes.filter(|_| prefill::takes_texts(system));
+    if let Some(limit) = max_value_bytes
+        .filter(|_| spec.background.is_none() && index % SPECIAL_ROUND_PERIOD == BULK_ROUND)
+    {
+        let value = limit.clamp(1, BULK_VALUE_BYTES);
+        spec.background = Some(Background {
+            rate: (BULK_BYTES_PER_SECOND / value).min(spec.rate.max(1)),
+            clients: 2,
+            value: Size(value),
+            keys: BULK_KEYS,
+        });
+    }
     // Large values make log records span sectors, and make snapshots and their transfers take many writes.
     if spec.background.is_none()
         && prefill::takes_texts(system)
@@ -168,7 +203,11 @@ pub(super) fn draw(
         spec.background = Some(Background {
             rate: (spec.rate / 4).max(1),
             clients: 2,
-            value: Size(stream.between(600, 3_000)),
+            value: Size(
+                stream
+                    .between(600, 3_000)
+                    .min(max_value_bytes.unwrap_or(u64::MAX)),
+            ),
             keys: BACKGROUND_KEYS,
         });
     }
@@ -211,7 +250,65 @@ pub(super) fn draw(
             set_unless_given(&mut spec, key, value.clone());
         }
     }
+
+    // The drawn settings decide what else the store allows.
+    let drawn = check(&TestSpec {
+        nemesis: Vec::new(),
+        ..spec.clone()
+    })?;
+    let (system, kinds) = (drawn.system.as_ref(), drawn.available(&kinds, environment)?);
+    spec.nemesis
+        .retain(|name| kinds.iter().any(|kind| kind.name() == name));
+    make_faults_explicit(&mut spec);
+    let is_excluded = |name: &str| {
+        without
+            .iter()
+            .any(|other| other == name || other == super::ALL_TRAFFIC)
+    };
+    if spec.traffic.is_empty() {
+        let names = systems::internal::traffic(system)
+            .into_iter()
+            .map(|traffic| traffic.name);
+        spec.traffic.extend(
+            names
+                .filter(|name| stream.coin() && !is_excluded(name))
+                .map(str::to_owned),
+        );
+    }
+    // The checks of permitted losses tell the writes of a key apart by their values, which a deletion lacks.
+    let may_lose = system
+        .storage()
+        .is_some_and(|storage| !storage.permitted_losses().is_empty());
+    let has_default_workloads = spec.workloads == TestSpec::default().workloads;
+    if has_default_workloads && !may_lose && workload::can_delete(system) {
+        let max_bytes = max_value_bytes
+            .filter(|_| has_large_values)
+            .map_or(0, |limit| draw_size(limit, &mut stream));
+        spec.workloads = drawn.spec.workloads;
+        spec.workloads.push(format!("churn:max-bytes={max_bytes}"));
+    }
     Ok(spec)
+}
+
+/// Returns whether the cluster can get another node, and whether its size then matters to a scenario.
+fn can_enlarge(spec: &TestSpec, system: &dyn System, environment: &str) -> bool {
+    let is_local =
+        testbed::environments::by_name(environment).is_some_and(|known| !known.elsewhere);
+    // The description of an image may list its nodes.
+    let described = systems::registry::described(&spec.system).ok().flatten();
+    let is_image = described.is_some_and(|description| description.image_name().is_some());
+    let is_useful = promises(system).needs_majority
+        || system.admin().is_some_and(|admin| admin.changes_members());
+    [3, 5, 7].contains(&spec.nodes) && is_local && !is_image && is_useful
+}
+
+/// Draws the limit itself, or else a size that is uniform in its logarithm.
+fn draw_size(limit: u64, stream: &mut Stream) -> u64 {
+    if stream.coin() {
+        limit
+    } else {
+        limit >> stream.below(10)
+    }
 }
 
 fn set_unless_given(spec: &mut TestSpec, key: &str, value: String) {

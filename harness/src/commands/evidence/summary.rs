@@ -17,7 +17,7 @@ struct Promise {
 }
 
 /// The promises in the order in which they give a report its title. A server that cannot start explains the other symptoms.
-const PROMISES: [Promise; 11] = [
+const PROMISES: [Promise; 12] = [
     Promise {
         check: "recovery",
         broken: "a server does not recover",
@@ -42,6 +42,11 @@ const PROMISES: [Promise; 11] = [
         check: "replicas",
         broken: "replicas diverge",
         expected: "Servers that have caught up have the same data.",
+    },
+    Promise {
+        check: "digest",
+        broken: "the servers' states differ",
+        expected: "While nobody writes, all servers have the same state, and a restart does not change it.",
     },
     Promise {
         check: "linearizable",

@@ -37,6 +37,12 @@ pub enum EventKind {
         keys: usize,
     },
     ReplicaDiverged(Finding),
+    /// The digests of an idle cluster agreed, differed, or could not be compared.
+    DigestsAgreed,
+    DigestDiffered(Finding),
+    DigestsUnknown {
+        error: String,
+    },
     StatusViolated(Finding),
     /// The store's own integrity check has passed on a server, has reported damage, or has given no result.
     IntegrityPassed {

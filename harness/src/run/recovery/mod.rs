@@ -16,7 +16,7 @@
 //! | [`events`], [`verdict`] | the file, and the verdicts that follow from it |
 
 mod acknowledged;
-pub(super) mod events;
+pub(crate) mod events;
 mod fault_state;
 pub(super) mod integrity;
 mod invariants;

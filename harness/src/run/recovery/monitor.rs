@@ -11,10 +11,12 @@ use super::observer::Observer;
 use super::progress::{Cluster, Progress};
 use super::task::{Control, Reporter};
 use crate::exit::Result;
-use crate::run::replicas::LiveComparison;
+use crate::run::replicas::{IdleComparison, LiveComparison};
 use itertools::Itertools;
 use nemesis::Context;
+use nemesis::scenario::LoadControl;
 use server::Server;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 use verification::Attempts;
@@ -45,12 +47,20 @@ pub struct Settings {
     pub checks_integrity_under_load: bool,
 }
 
+/// What the monitor needs while a scenario has paused the load.
+pub struct Idle {
+    pub load: Arc<LoadControl>,
+    pub comparison: Option<IdleComparison>,
+}
+
 pub struct Monitor<'a> {
     ctx: &'a Context,
     control: &'a Control,
     reporter: &'a Reporter,
     observer: Observer,
     comparison: Option<LiveComparison>,
+    /// Present if scenarios can pause the load.
+    pub idle: Option<Idle>,
     /// Present if acknowledged writes are read back after each recovery.
     ledgers: Option<Ledgers>,
     servers: Vec<Server>,
@@ -85,6 +95,7 @@ impl<'a> Monitor<'a> {
             reporter,
             observer,
             comparison,
+            idle: None,
             ledgers,
             settings,
             period: None,
@@ -110,9 +121,15 @@ impl<'a> Monitor<'a> {
                     .iter_mut()
                     .for_each(|server| server.progress.verify_again());
             }
+            for breach in std::mem::take(&mut *self.control.breaches.lock()) {
+                self.reporter.record(breach)?;
+            }
             let period = self.control.fault_free_period();
-            if period.is_none() && finishing.is_none() {
+            // Measuring would write markers, and a server cannot prove its recovery without writes.
+            let is_idle = self.idle.as_ref().is_some_and(|idle| idle.load.is_silent());
+            if (period.is_none() || is_idle) && finishing.is_none() {
                 *self.control.postponement.lock() = None;
+                self.compare_idle_replicas().await?;
                 sleep(self.settings.tick).await;
                 continue;
             }

@@ -15,6 +15,7 @@ use results::observe::Sample;
 use std::sync::Arc;
 use std::time::Duration;
 use systems::Client;
+use systems::internal::is_not_a_replica;
 use systems::log_excerpt::{self, Severity};
 use testbed::{Node, NodeId, Process};
 
@@ -136,6 +137,7 @@ impl Observer {
             Some(markers) => self.write_marker(markers).await,
             None => None,
         };
+        let newest = written.or(self.head.first().copied()).unwrap_or(0);
         let (ctx, recent, is_sharded) = (&self.ctx, &self.recent, self.has_several_logs);
         let measuring =
             self.servers
@@ -151,7 +153,7 @@ impl Observer {
                         is_recent(ctx, recent.served_at(id.as_str()).filter(|at| *at >= since));
                     if let Some(markers) = markers {
                         measurement.position =
-                            Vec::from_iter(server.read_marker(ctx, markers).await);
+                            Vec::from_iter(server.read_marker(ctx, markers, newest).await);
                         // If markers are the only measure of progress, a server that cannot read them is not ready.
                         if measurement.position.is_empty()
                             && measurement.not_ready.is_none()
@@ -243,13 +245,15 @@ impl Server {
         client.as_mut()
     }
 
-    async fn read_marker(&mut self, ctx: &Context, markers: Requests) -> Option<u64> {
+    async fn read_marker(&mut self, ctx: &Context, markers: Requests, newest: u64) -> Option<u64> {
         let (_, read) = markers.marker(0)?;
         let client = self.client(ctx).await?;
         let outcome = client.read_own(&read, timeout(ctx)).await;
         // Reconnect, because a client may cache its reads for the lifetime of its connection.
         client.disconnect();
         match outcome {
+            // A server without a replica has nothing to catch up on.
+            _ if is_not_a_replica(ctx.system.as_ref(), &outcome) => Some(newest),
             Outcome::Ok(Ret::Value(Value::Int(marker))) => marker.try_into().ok(),
             Outcome::Ok(Ret::Value(Value::Text(marker))) => marker.parse().ok(),
             Outcome::Ok(Ret::Value(Value::Nil)) => Some(0),

@@ -1,27 +1,28 @@
 //! The background task of the recovery checks, and what it shares with the rest of the run.
 
 use super::acknowledged::Ledgers;
-use super::events::{self, Event, EventKind};
+use super::events::{self, Event, EventKind, Finding};
 use super::fault_state::FaultState;
 use super::integrity;
 use super::invariants::Invariants;
 use super::membership::Membership;
-use super::monitor::{Monitor, Settings, TICK};
+use super::monitor::{Idle, Monitor, Settings, TICK};
 use super::observer::Observer;
 use crate::exit::{Failure, Result};
 use crate::interrupt::Interrupt;
 use crate::run::durability::LossWatch;
 use crate::run::prepare::PreparedRun;
-use crate::run::replicas::{LiveComparison, Written};
+use crate::run::replicas::{IdleComparison, LiveComparison, Written};
 use crate::watch::recent::Recent;
 use checker::history::faults::FaultRecord;
+use nemesis::internal::{Breach, BreachKind, Convergence};
 use nemesis::{Context, FaultJournal, Supervisor};
 use parking_lot::Mutex;
 use results::RunDir;
 use results::lines::Lines;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use tokio::sync::watch;
+use tokio::sync::{RwLock, oneshot, watch};
 use tokio::time::sleep;
 
 /// How often an exploration checks the data after one fault, as long as the checks are inconclusive.
@@ -43,6 +44,12 @@ pub struct Control {
     pub(super) postponement: Mutex<Option<String>>,
     pub(super) is_confirming_divergence: AtomicBool,
     pub(super) verification: Mutex<Verification>,
+    /// The violations that the nemesis has seen, until the monitor records them.
+    pub(super) breaches: Mutex<Vec<EventKind>>,
+    /// A request to compare the idle replicas: whether they must be as last time, and where the result goes.
+    pub(super) idle_comparison: Mutex<Option<(bool, oneshot::Sender<bool>)>>,
+    /// Writers outside the history hold this for reading, so that a comparison can wait for them.
+    pub unrecorded_writes: RwLock<()>,
     nemesis_has_finished: AtomicBool,
     is_lost: AtomicBool,
     /// Set when the load is over. The value is true if the monitor should finish quickly because the verdict no longer
@@ -63,6 +70,29 @@ impl Control {
         if has_just_failed {
             *self.postponement.lock() = Some("a server has not returned".into());
         }
+    }
+
+    pub fn note_breach(&self, breach: Breach, now: u64) {
+        let finding = |symptom: &str| Finding {
+            node: breach.node.to_string(),
+            symptom: symptom.to_owned(),
+            description: breach.description.clone(),
+            error: None,
+            last_good: breach.since,
+            first_bad: now,
+        };
+        self.breaches.lock().push(match breach.kind {
+            BreachKind::SlowShutdown => EventKind::Failed(finding("slow-shutdown")),
+            BreachKind::StuckTask => EventKind::Failed(finding("stuck-task")),
+            BreachKind::NoFailover => EventKind::Failed(finding("no-failover")),
+            BreachKind::MinorityWrite => EventKind::StatusViolated(finding("minority-write")),
+        });
+    }
+
+    pub fn request_idle_comparison(&self, is_unchanged: bool) -> Convergence {
+        let (result, convergence) = oneshot::channel();
+        *self.idle_comparison.lock() = Some((is_unchanged, result));
+        convergence
     }
 
     /// Ends the run, because all data are lost and the restore has failed.
@@ -140,6 +170,14 @@ impl RecoveryMonitor {
         let comparison = compares.then(|| {
             LiveComparison::new(ctx.clone(), written.clone(), prepared.explorer.is_some())
         });
+        // Timers go on while the load is paused, and may change the state.
+        let is_really_idle = spec.maintenance != Some(true) && prepared.backups().is_none();
+        let idle = prepared.load_control().map(|load| Idle {
+            load,
+            comparison: spec
+                .compare_replicas
+                .then(|| IdleComparison::new(ctx.clone(), written.clone(), is_really_idle)),
+        });
         let may_roll_back = prepared
             .plan
             .faults
@@ -168,6 +206,7 @@ impl RecoveryMonitor {
             let checks_status = !observer.has_several_logs;
             let mut invariants = Invariants::new(settings.startup_timeout);
             let mut monitor = Monitor::new(&ctx, &shared, &reporter, observer, comparison, ledgers, settings);
+            monitor.idle = idle;
             tokio::select! {
                 monitor_result = monitor.run() => monitor_result?,
                 failure = supervise(&shared, &ctx, &journal) => return Err(failure),
@@ -223,6 +262,7 @@ impl Reporter {
     pub fn record(&self, kind: EventKind) -> Result<()> {
         if let EventKind::Failed(finding)
         | EventKind::ReplicaDiverged(finding)
+        | EventKind::DigestDiffered(finding)
         | EventKind::IntegrityFailed(finding)
         | EventKind::StatusViolated(finding) = &kind
         {

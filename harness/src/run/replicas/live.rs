@@ -38,7 +38,7 @@ const REREAD_DELAY: Duration = Duration::from_millis(200);
 const CONFIRMATION_DELAY: Duration = Duration::from_secs(1);
 
 /// The copies of one object, by node.
-type Reading = BTreeMap<String, Held>;
+pub(super) type Reading = BTreeMap<String, Held>;
 
 pub enum Comparison {
     Agreed {
@@ -82,14 +82,11 @@ impl LiveComparison {
     }
 
     async fn try_compare(&self, is_confirming: &AtomicBool) -> Option<Comparison> {
-        let (objects, mut clients) = (self.choose(), BTreeMap::new());
+        let objects = self.choose();
         if objects.is_empty() {
             return Some(Comparison::NothingToRead);
         }
-        for node in self.ctx.env.nodes() {
-            let client = self.ctx.system.connect(node.id()).await.ok()?;
-            clients.insert(node.id().to_string(), client);
-        }
+        let mut clients = self.connect().await?;
         let (started_at, mut keys, mut suspects) = (Instant::now(), 0, Vec::new());
         for object in objects {
             let read_at = self.ctx.clock.now();
@@ -124,6 +121,10 @@ impl LiveComparison {
             clients.values_mut().for_each(|client| client.disconnect());
             for suspect in std::mem::take(&mut suspects) {
                 let later = self.read(&mut clients, &suspect.object).await?;
+                // The replicas have moved.
+                if !later.keys().eq(suspect.first.keys()) {
+                    return None;
+                }
                 let is_idle = self.written.lock()[&suspect.object].last < suspect.read_at;
                 match suspect.outlier(&later, has_barrier, is_idle) {
                     Some(node) if is_last => {
@@ -143,7 +144,7 @@ impl LiveComparison {
 
     /// Chooses the objects that were written since they were last compared, lists and recent ones first, because a recovery
     /// loses or repeats the newest writes. The others follow, least recently compared first.
-    fn choose(&self) -> Vec<Object> {
+    pub(super) fn choose(&self) -> Vec<Object> {
         let written = self.written.lock();
         let rank = |object: &Object, writes: &super::written::Writes| {
             let is_register = matches!(object, Object::Register(_));
@@ -163,20 +164,40 @@ impl LiveComparison {
             .collect()
     }
 
-    async fn read(
+    /// Returns the copies of the servers that hold a replica, or `None` if one of them fails or there is none.
+    pub(super) async fn read(
         &self,
         clients: &mut BTreeMap<String, Box<dyn Client>>,
         object: &Object,
     ) -> Option<Reading> {
         let timeout = REQUEST_TIMEOUT.max(2 * self.ctx.system.late_after());
         let reads = clients.iter_mut().map(|(node, client)| async move {
-            let copy = read_once(client.as_mut(), object, timeout).await.ok()?;
-            Some((node.clone(), copy))
+            let copy = read_once(self.ctx.system.as_ref(), client.as_mut(), object, timeout)
+                .await
+                .ok()?;
+            Some(copy.map(|copy| (node.clone(), copy)))
         });
-        join_all(reads).await.into_iter().collect()
+        let copies = Option::<Vec<_>>::from_iter(join_all(reads).await)?;
+        Some(Reading::from_iter(copies.into_iter().flatten())).filter(|copies| !copies.is_empty())
     }
 
-    fn record_agreement(&self, object: &Object, time: u64) {
+    /// Returns a new client of each server.
+    pub(super) async fn connect(&self) -> Option<BTreeMap<String, Box<dyn Client>>> {
+        let mut clients = BTreeMap::new();
+        for node in self.ctx.env.nodes() {
+            clients.insert(
+                node.id().to_string(),
+                self.ctx.system.connect(node.id()).await.ok()?,
+            );
+        }
+        Some(clients)
+    }
+
+    pub(super) fn agreed_at(&self, object: &Object) -> u64 {
+        self.written.lock()[object].agreed_at
+    }
+
+    pub(super) fn record_agreement(&self, object: &Object, time: u64) {
         if let Some(writes) = self.written.lock().get_mut(object) {
             writes.agreed_at = time;
         }
@@ -244,7 +265,7 @@ impl LiveComparison {
                 "differs from the other servers although it has caught up. {difference}"
             ),
             error: None,
-            last_good: self.written.lock()[&suspect.object].agreed_at,
+            last_good: self.agreed_at(&suspect.object),
             first_bad: suspect.read_at,
         }
     }

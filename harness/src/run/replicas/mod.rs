@@ -1,13 +1,15 @@
 //! Checks that the replicas agree. After the last write, each server's local copy of the [`written`] objects is read.
-//! [`live`] also compares them under load, after each recovery.
+//! [`live`] also compares them under load, after each recovery, and [`idle`] while a scenario has paused the load.
 //!
 //! Keys that differ are read again until they agree or the store's recovery time has elapsed. The remaining differences
 //! are saved in the run directory, from which [`verdict`] evaluates them.
 
+mod idle;
 mod live;
 mod verdict;
 mod written;
 
+pub use idle::{DIGEST_CHECK, IdleComparison, check_digests, compare_final_digests};
 pub use live::{Comparison, LiveComparison};
 pub use verdict::{check, final_finding};
 pub use written::{Object, WriteTracker, Written};
@@ -23,7 +25,7 @@ use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use systems::Client;
+use systems::{Client, System};
 use testbed::NodeId;
 use tokio::time::{Instant, sleep};
 use workloads::keys::PRELOAD;
@@ -208,13 +210,17 @@ impl Replicas<'_> {
         before: Option<&Difference>,
     ) -> Option<Difference> {
         let deadline = self.prepared.spec.deadline.0.max(MIN_READ_TIMEOUT);
+        let system = self.prepared.system.as_ref();
         let reads = self.clients.iter_mut().map(|(node, client)| async move {
-            (node.clone(), read(client.as_mut(), object, deadline).await)
+            (
+                node.clone(),
+                read(system, client.as_mut(), object, deadline).await,
+            )
         });
         let mut held = BTreeMap::new();
         for (node, response) in join_all(reads).await {
             match response {
-                Ok(copy) => drop(held.insert(node.to_string(), copy)),
+                Ok(copy) => held.extend(copy.map(|copy| (node.to_string(), copy))),
                 Err(why) => {
                     self.clients.remove(&node);
                     self.copies.servers.remove(node.as_str());
@@ -222,6 +228,7 @@ impl Replicas<'_> {
                 }
             }
         }
+        self.copies.compared -= usize::from(held.is_empty() && before.is_none());
         (held.values().min() != held.values().max()).then(|| Difference {
             key: object.key().clone(),
             // A server may have stopped responding since the previous reading.
@@ -247,31 +254,35 @@ impl Replicas<'_> {
 }
 
 async fn read(
+    system: &dyn System,
     client: &mut dyn Client,
     object: &Object,
     deadline: Duration,
-) -> std::result::Result<Held, String> {
+) -> std::result::Result<Option<Held>, String> {
     for _ in 1..MAX_READ_ATTEMPTS {
-        if let Ok(copy) = read_once(client, object, deadline).await {
+        if let Ok(copy) = read_once(system, client, object, deadline).await {
             return Ok(copy);
         }
         sleep(PAUSE).await;
     }
-    read_once(client, object, deadline).await
+    read_once(system, client, object, deadline).await
 }
 
+/// Returns a server's copy of an object, or `None` if the server is not among the replicas.
 async fn read_once(
+    system: &dyn System,
     client: &mut dyn Client,
     object: &Object,
     deadline: Duration,
-) -> std::result::Result<Held, String> {
+) -> std::result::Result<Option<Held>, String> {
     match client.read_own(&object.read(), deadline).await {
-        Outcome::Ok(Ret::Value(value)) => Ok(Held::Value(value)),
+        outcome if systems::internal::is_not_a_replica(system, &outcome) => Ok(None),
+        Outcome::Ok(Ret::Value(value)) => Ok(Some(Held::Value(value))),
         Outcome::Ok(Ret::List(mut list)) => {
             if store::object_type(object.key()) == ObjectType::Set {
                 list.sort_unstable();
             }
-            Ok(Held::List(list))
+            Ok(Some(Held::List(list)))
         }
         Outcome::Ok(_) => Err("its response has no value".into()),
         Outcome::Fail(why) | Outcome::Info(why) => {

@@ -134,6 +134,7 @@ fn for_each_written(op: &Op, mut visit: impl FnMut(Object)) {
         Op::Add { key, .. } if store::object_type(key) == ObjectType::Set => visit(list(key)),
         Op::Append { key, .. } => visit(list(key)),
         Op::Write { key, .. }
+        | Op::Delete { key }
         | Op::Cas { key, .. }
         | Op::Concat { key, .. }
         | Op::Add { key, .. } => visit(register(key)),

@@ -67,6 +67,7 @@ impl Round<'_, '_> {
         mut chain: Chain,
     ) -> Result<Chained> {
         let run = self.run;
+        let unwatched = run.unwatched.lock().len();
         let max_length = (chain.planned.as_ref()).map_or(MAX_CHAIN, |planned| planned.len() + 1);
         let (mut next, mut interrupted, mut chained) =
             (Some(window), Vec::new(), Chained::default());
@@ -154,7 +155,8 @@ impl Round<'_, '_> {
             heal_in_turn(Vec::from_iter(killed_sender))
         );
         victim.and(sender)?;
-        run.unwatched.lock().clear();
+        // A stop or a task that the caller has begun keeps its servers unsupervised.
+        run.unwatched.lock().truncate(unwatched);
         chained.has_survived_error = process_with_error
             .is_some_and(|process| run.ctx.process(&process.node) == Some(process));
         Ok(chained)
@@ -351,6 +353,9 @@ impl Round<'_, '_> {
         }
         if reached.action.is_error() {
             self.nodes_with_errors.lock().push(reached.node.clone());
+            self.failed_processes
+                .lock()
+                .extend(self.run.ctx.process(&reached.node));
         }
         let mut injection = Injection::new(fault, target);
         if reached.action == Action::Hold {

@@ -1,28 +1,34 @@
 //! Executes the steps of one episode, and records them with their choices filled in.
 //!
 //! A step that cannot complete, such as a wait for a leader that is never elected, *abandons* the scenario up to its
-//! next `verify`. That is no violation: a store need not serve while faults are active. Whatever happens, all faults are
+//! next `verify`. That is no violation, unless the store states a limit that applies. Whatever happens, all faults are
 //! healed and the servers are verified.
 //!
 //! | module | steps |
 //! |---|---|
 //! | `faults` | `fault`, `hold-requests`, `heal`, and the faults of a schedule |
 //! | `inject` | `inject` and `lose-unsynced-files` |
-//! | `hold` | an `inject` with the action `hold`, and a `fault` of the kind `maintenance` |
+//! | `hold` | an `inject` with the action `hold` |
+//! | `tasks`, `stops` | `task` and `stop`, and an `inject` during either |
+//! | `demands` | `converge`, and what the store owes although faults are active |
 //! | `requests` | `load`, `write`, `send` and `fill` |
 //! | `waits` | `wait` |
 //! | `proofs` | `situation` |
 
+mod demands;
 mod faults;
 mod hold;
 mod inject;
 mod proofs;
 mod requests;
+mod stops;
+mod tasks;
 mod waits;
 
 use super::Round;
 use crate::explore::Phase;
 use crate::explore::pace::POLL_INTERVAL;
+use crate::faults::task::TaskState;
 use crate::lag::Witness;
 use crate::runner::Flow;
 use crate::scenario::Scenario;
@@ -31,6 +37,7 @@ use crate::{Error, Kind, Result, View};
 use faults::{Active, Restarting};
 use proofs::Evidence;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 use testbed::NodeId;
 use tokio::task::JoinSet;
@@ -38,6 +45,8 @@ use tokio::time::Instant;
 
 pub(super) struct Play<'p, 'r, 'a> {
     round: &'p Round<'r, 'a>,
+    /// The name of the scenario.
+    scenario: String,
     /// The state of the cluster when it was last queried. It may lack the servers that were not needed then.
     view: View,
     /// Whether `view` is of all servers, and no fault has begun since.
@@ -47,6 +56,12 @@ pub(super) struct Play<'p, 'r, 'a> {
     names: BTreeMap<String, Vec<NodeId>>,
     active: Vec<Active>,
     restarting: Vec<Restarting>,
+    /// The tasks that it has started.
+    tasks: Vec<Arc<TaskState>>,
+    /// Whether a server was started again.
+    has_restarted: bool,
+    /// Whether no step since the last `converge` may have changed the data.
+    is_unchanged: bool,
     /// Whether there has been a fault since the servers were last verified.
     needs_verification: bool,
     /// Whether servers were restarted to discard their logs.
@@ -96,6 +111,10 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             names: BTreeMap::new(),
             active: Vec::new(),
             restarting: Vec::new(),
+            scenario: String::new(),
+            tasks: Vec::new(),
+            has_restarted: false,
+            is_unchanged: false,
             needs_verification: false,
             has_compacted_by_restart: false,
             witness: None,
@@ -105,6 +124,7 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
 
     /// Runs a scenario whose alternatives are chosen, and returns whether the servers were verified afterwards.
     pub async fn run(mut self, scenario: &Scenario) -> Result<bool> {
+        scenario.name().clone_into(&mut self.scenario);
         let (mut filled, mut is_skipping, mut is_stopped) = (Vec::new(), false, false);
         for mut step in scenario.steps.iter().cloned() {
             is_skipping &= step != Step::Verify;
@@ -114,6 +134,7 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             tracing::debug!(?step, "step");
             self.round.explorer.set_activity(activity(&step));
             self.round.need_load(needs_load(&step));
+            self.is_unchanged &= self.keeps_data(&step);
             match self.step(&mut step).await {
                 Ok(Acted::Yes) => filled.push(step),
                 Ok(Acted::No) => {}
@@ -133,6 +154,8 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
         self.round.episode.lock().scenario = Some(scenario.with_steps(filled));
         self.round.explorer.set_activity("heal");
         self.heal_all().await?;
+        let results = self.tasks.iter().map(|task| task.result.lock().clone());
+        self.round.episode.lock().tasks.extend(results);
         Ok(!is_stopped && (!self.needs_verification || self.round.verify().await?))
     }
 
@@ -141,9 +164,9 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
         self.sleep(Duration::ZERO).await?;
         match step {
             Step::Name(naming) => self.name(naming).await?,
-            Step::Fault(fault) if fault.kind == Kind::Maintenance => {
-                return self.start_tasks(fault).await;
-            }
+            Step::Stop(stop) => return self.stop(stop).await,
+            Step::Task(task) => return self.task(task).await,
+            Step::Converge => return self.converge().await,
             Step::Fault(fault) => return self.fault(fault).await,
             Step::HoldRequests(hold) => self.hold_requests(hold).await?,
             Step::Heal(names) => return self.heal(names).await,
@@ -173,6 +196,23 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             }
         }
         Ok(Acted::Yes)
+    }
+
+    /// Returns whether a step must leave the data of an idle cluster as they are.
+    fn keeps_data(&self, step: &Step) -> bool {
+        let storage = self.round.run.ctx.system.storage();
+        match step {
+            Step::Name(_)
+            | Step::Heal(_)
+            | Step::Wait(Wait::Ms(_) | Wait::Response(_))
+            | Step::Converge => true,
+            // Another release may compute another digest.
+            Step::Stop(stop) => stop.release.is_none(),
+            Step::Fault(fault) if matches!(fault.kind, Kind::Kill | Kind::PowerLoss) => {
+                storage.is_none_or(|storage| storage.permitted_losses().is_empty())
+            }
+            _ => false,
+        }
     }
 
     async fn verify(&mut self) -> Played<Acted> {
@@ -246,10 +286,8 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
                 return Ok(leader.clone());
             }
             if Instant::now() >= deadline {
-                return Err(Halt::Abandoned(format!(
-                    "there is no leader: {}",
-                    self.view.summary()
-                )));
+                let why = format!("there is no leader: {}", self.view.summary());
+                return Err(self.give_up(why).await);
             }
             self.sleep(POLL_INTERVAL).await?;
             self.is_view_current = false;
@@ -295,9 +333,15 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
 /// Returns whether a step waits for something that only the load brings about, or tests a fault against it.
 fn needs_load(step: &Step) -> bool {
     match step {
-        Step::Inject(inject) => matches!(inject.phase, Phase::Steady | Phase::Maintenance),
+        Step::Inject(inject) => matches!(
+            inject.phase,
+            Phase::Steady | Phase::Maintenance | Phase::Shutdown
+        ),
         Step::Wait(wait) => matches!(wait, Wait::Compaction { .. } | Wait::Ms(_)),
-        _ => matches!(step, Step::RandomFault | Step::LoseUnsyncedFiles(_)),
+        _ => matches!(
+            step,
+            Step::RandomFault | Step::LoseUnsyncedFiles(_) | Step::Task(_) | Step::Stop(_)
+        ),
     }
 }
 
@@ -308,6 +352,9 @@ fn activity(step: &Step) -> String {
         Step::Fault(fault) => return format!("fault: {}", fault.kind),
         Step::LoseUnsyncedFiles(_) => "lose unsynced files",
         Step::RandomFault | Step::Scheduled(_) => "other fault",
+        Step::Stop(_) => "stop",
+        Step::Task(_) => "task",
+        Step::Converge => "converge",
         Step::Heal(_) => "heal",
         Step::Verify => "verify",
         Step::Write(_) | Step::Send(_) | Step::Fill(_) => "requests",

@@ -100,14 +100,15 @@ impl Window {
         }
     }
 
-    /// Makes a steady window last until a maintenance task is done.
-    pub fn during_maintenance(
+    /// Makes a steady window last until a task or a shutdown is done.
+    pub fn until_done(
         self,
+        phase: Phase,
         armed: oneshot::Sender<()>,
         is_done: watch::Receiver<bool>,
     ) -> Self {
         Self {
-            phase: Phase::Maintenance,
+            phase,
             end: End::Signal(is_done),
             armed: Some(armed),
             ..self

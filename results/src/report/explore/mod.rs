@@ -43,6 +43,7 @@ pub fn document(summary: &Summary, directory: &Path) -> Document {
         Section::new("untested", "Not tested").push(Block::List(untested(summary))),
         undecided(summary),
         scenarios::scenarios(summary),
+        scenarios::tasks(summary),
         Section::new("sequence", "Observed sequence").push_details(sequence::draw(summary)),
         time::steps(summary),
         rounds(summary, directory),
@@ -304,6 +305,7 @@ fn untested(summary: &Summary) -> Vec<Text> {
     lines.extend(summary.exploration.why_no_large_values.iter().map(|why| {
         format!("There was no prefill and no background load, so the store may never have flushed or compacted: {why}.")
     }));
+    lines.extend(summary.exploration.not_described.iter().cloned());
     lines.extend(scenarios::untested(summary));
     let only = &summary.exploration.only;
     if !only.is_empty() {
@@ -354,7 +356,9 @@ fn rounds(summary: &Summary, directory: &Path) -> Section {
         })
         .number("took", |(_, round)| duration(round.seconds * 1e3))
         .text("drawn settings", |(_, round)| {
-            assigned(&round.settings, " ")
+            let traffic = (!round.traffic.is_empty())
+                .then(|| format!(" traffic={}", round.traffic.join(",")));
+            assigned(&round.settings, " ") + &traffic.unwrap_or_default()
         })
         .text("reason", |(_, round)| &round.reason)
         .stacked();

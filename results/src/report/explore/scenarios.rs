@@ -4,6 +4,7 @@ use crate::amounts::duration;
 use crate::analysis::explore::{ScenarioCoverage, SituationCoverage, Summary};
 use crate::report::document::{Rows, Section, Text, bad};
 use itertools::Itertools;
+use std::collections::BTreeMap;
 
 pub(super) fn situations(summary: &Summary) -> Section {
     let section = Section::new("situations", "Situations");
@@ -51,6 +52,38 @@ pub(super) fn scenarios(summary: &Summary) -> Section {
     section.push_detail(rows)
 }
 
+/// Returns the results of each maintenance task, by its name.
+fn task_results(summary: &Summary) -> BTreeMap<&str, Vec<Option<&str>>> {
+    let episodes = summary.rounds.iter().flat_map(|round| &round.episodes);
+    let results = episodes
+        .flat_map(|episode| &episode.tasks)
+        .map(|task| (task.name.as_str(), task.error.as_deref()));
+    results.into_group_map().into_iter().collect()
+}
+
+pub(super) fn tasks(summary: &Summary) -> Section {
+    let (section, results) = (Section::new("tasks", "Tasks"), task_results(summary));
+    if results.is_empty() {
+        return section;
+    }
+    let rows = Rows::new(results)
+        .text("task", |(name, _)| *name)
+        .number("started", |(_, errors)| errors.len())
+        .number("done", |(_, errors)| {
+            errors.iter().filter(|error| error.is_none()).count()
+        })
+        .meaning("The others were skipped, refused or blocked. That is no violation")
+        .text("last error", |(_, errors)| {
+            errors
+                .iter()
+                .rev()
+                .find_map(|error| *error)
+                .unwrap_or_default()
+        })
+        .stacked();
+    section.push_detail(rows)
+}
+
 /// Returns a sentence for each reason for which scenarios were left out, or never ran to their end.
 pub(super) fn untested(summary: &Summary) -> Vec<String> {
     let scenarios = || summary.scenarios.iter();
@@ -69,7 +102,13 @@ pub(super) fn untested(summary: &Summary) -> Vec<String> {
             let (name, why) = (&each.scenario.name, each.last_abandoned.as_ref()?);
             Some(format!("The scenario {name} never ran to its end: {why}."))
         });
-    unavailable.chain(abandoned).collect()
+    let failing = task_results(summary)
+        .into_iter()
+        .filter_map(|(name, errors)| {
+            let why = Option::<Vec<_>>::from_iter(errors)?.pop()?;
+            Some(format!("The task {name} never succeeded: {why}."))
+        });
+    unavailable.chain(abandoned).chain(failing).collect()
 }
 
 fn failures(count: u32) -> Text {

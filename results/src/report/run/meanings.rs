@@ -27,6 +27,7 @@ pub(super) fn check(name: &str) -> Option<&'static str> {
         "durability" => {
             "Only the declared faults took writes, and no more than declared. What remained was a prefix, and no lost write returned."
         }
+        "digest" => "The servers' digests of their whole state agreed whenever nobody wrote.",
         "integrity" => "The store's own integrity check passed after each recovery.",
         "history" => "The history is complete.",
         _ => return checker::property_of(name),

@@ -1,14 +1,17 @@
 // A key-value server on HashiCorp's Raft library, with its stores for logs and snapshots.
 //
-// Arguments: NODE ADDRESS DATA n1=HOST:PORT,... ENTRIES-BETWEEN-SNAPSHOTS MAX-RPCS-IN-FLIGHT
+// Arguments: NODE ADDRESS DATA n1=HOST:PORT,... ENTRIES-BETWEEN-SNAPSHOTS MAX-RPCS-IN-FLIGHT new|existing
 package main
 
 import (
+	"errors"
 	"io"
 	"os"
+	"os/signal"
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"examples/keyvalue"
@@ -48,6 +51,16 @@ func (s snapshot) Persist(sink raft.SnapshotSink) error {
 
 func (snapshot) Release() {}
 
+// stopAtSigterm writes a last snapshot, which shortens the next start, and exits.
+func stopAtSigterm(node *raft.Raft) {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, syscall.SIGTERM)
+	<-signals
+	_ = node.Snapshot().Error()
+	_ = node.Shutdown().Error()
+	os.Exit(0)
+}
+
 func main() {
 	keyvalue.PrintVersionIfAsked("github.com/hashicorp/raft")
 	id, address, data := os.Args[1], os.Args[2], os.Args[3]
@@ -69,15 +82,18 @@ func main() {
 		addresses[name] = raft.ServerAddress(at)
 		members.Servers = append(members.Servers, raft.Server{ID: raft.ServerID(name), Address: addresses[name]})
 	}
-	if !keyvalue.Must(raft.HasExistingState(logs, logs, snapshots)) {
+	// A server that joins an existing cluster waits for the leader.
+	if os.Args[7] == "new" && !keyvalue.Must(raft.HasExistingState(logs, logs, snapshots)) {
 		keyvalue.Must(0, raft.BootstrapCluster(config, logs, logs, snapshots, transport, members))
 	}
 	fsm := &machine{state: keyvalue.New()}
 	node := keyvalue.Must(raft.NewRaft(config, fsm, logs, logs, snapshots, transport))
 	restoredAtStart := fsm.restored.Load()
+	go stopAtSigterm(node)
 
 	panic(fsm.state.Listen(address, func(request keyvalue.Request) (any, error) {
 		_, leader := node.LeaderWithID()
+		target := raft.ServerID(request.Key)
 		switch {
 		case request.Operation == "status":
 			first, err := logs.FirstIndex()
@@ -90,10 +106,29 @@ func main() {
 			}, err
 		case request.Operation == "ready" && leader != "":
 			return nil, nil
+		case request.Operation == "members":
+			voters := []raft.ServerID{}
+			for _, server := range node.GetConfiguration().Configuration().Servers {
+				if server.Suffrage == raft.Voter {
+					voters = append(voters, server.ID)
+				}
+			}
+			return voters, nil
+		case request.Operation == "snapshot":
+			if err := node.Snapshot().Error(); !errors.Is(err, raft.ErrNothingNewToSnapshot) {
+				return nil, err
+			}
+			return nil, nil
 		case node.State() != raft.Leader:
 			return keyvalue.Refused{}, nil
 		case request.Operation == "transfer":
-			return nil, node.LeadershipTransferToServer(raft.ServerID(request.Key), addresses[request.Key]).Error()
+			return nil, node.LeadershipTransferToServer(target, addresses[request.Key]).Error()
+		case request.Operation == "remove":
+			return nil, node.RemoveServer(target, 0, 2*time.Second).Error()
+		case request.Operation == "demote":
+			return nil, node.DemoteVoter(target, 0, 2*time.Second).Error()
+		case request.Operation == "add-voter":
+			return nil, node.AddVoter(target, addresses[request.Key], 0, 2*time.Second).Error()
 		}
 		// Reads go through the log, too.
 		future := node.Apply(request.Encode(), 2*time.Second)

@@ -5,6 +5,7 @@
 package keyvalue
 
 import (
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -60,6 +61,11 @@ func (s *State) Apply(r Request) any {
 		fallthrough
 	case "write":
 		s.values[r.Key] = []string{r.Value}
+	case "delete":
+		delete(s.values, r.Key)
+	case "digest":
+		data, _ := json.Marshal(s.values)
+		return fmt.Sprintf("%d keys, SHA-256 %x", len(s.values), sha256.Sum256(data))
 	default:
 		return Refused{}
 	}

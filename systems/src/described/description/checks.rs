@@ -13,6 +13,7 @@ use text::similar;
 type Checked = Result<(), (String, String)>;
 
 const NO_COMMAND: &str = "expected a list of the program and its arguments";
+const PLAIN_NAME: &str = "expected a name made of letters, digits, '-', '_' and '.'";
 /// Placeholders that are defined on a node.
 const NODE: [&str; 15] = [
     "node",
@@ -82,6 +83,10 @@ fn check_requests<'a>(
     )
 }
 
+fn is_plain(letter: char) -> bool {
+    letter.is_ascii_alphanumeric() || "-_.".contains(letter)
+}
+
 fn is_mount_point(path: &str) -> bool {
     path.starts_with('/') && Path::new(path).file_name().is_some()
 }
@@ -94,10 +99,8 @@ fn suggestion(name: &str, known: &[&str]) -> String {
 
 impl Description {
     pub(super) fn check(&self) -> Checked {
-        let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
         if self.system.is_empty() || !self.system.chars().all(is_plain) {
-            let problem = "expected a name made of letters, digits, '-', '_' and '.'";
-            return refuse("system", problem);
+            return refuse("system", PLAIN_NAME);
         }
         if let Some(maelstrom) = &self.maelstrom {
             if self.server.start != maelstrom.program || self.client.is_some() {
@@ -118,12 +121,6 @@ impl Description {
             return refuse("server.start", NO_COMMAND);
         }
         self.check_settings()?;
-        for (name, task) in &self.upkeep {
-            at_path(
-                &format!("maintenance.{name}"),
-                task.check(&self.node_names(&[])),
-            )?;
-        }
         self.check_server()?;
         self.check_local_reads()?;
         self.check_local_requests()?;
@@ -141,6 +138,7 @@ impl Description {
 
     pub(super) fn check_extensions(&self, extensions: &Extensions) -> Checked {
         self.check_nodes(&extensions.nodes)?;
+        self.check_operator(extensions)?;
         at_path(
             "durability.may-lose",
             extensions.durability.check(&self.settings),
@@ -201,14 +199,49 @@ impl Description {
         })
     }
 
+    fn check_operator(&self, extensions: &Extensions) -> Checked {
+        let tasks = extensions
+            .maintenance
+            .iter()
+            .map(|(name, task)| ("maintenance", name, task.clone()));
+        let traffic = extensions
+            .traffic
+            .iter()
+            .map(|(name, traffic)| ("traffic", name, traffic.clone().into()));
+        for (section, name, task) in tasks.chain(traffic) {
+            let path = &format!("{section}.{name}");
+            if section == "traffic" && (name.is_empty() || !name.chars().all(is_plain)) {
+                return refuse(path, PLAIN_NAME);
+            }
+            let known = self.node_names(&[task.target.map_or(&[], |_| &TARGET)]);
+            at_path(
+                path,
+                task.check(&self.settings, self.client.is_some(), &known),
+            )?;
+        }
+        for (name, steps) in &extensions.digest {
+            let path = &format!("digest.{name}");
+            at_path(path, steps::check(&steps.0, &self.node_names(&[])))?;
+            if steps.0.last().is_none_or(|step| step.value.is_none()) {
+                return refuse(
+                    path,
+                    "the last request needs a `value`, which selects what is compared",
+                );
+            }
+            if self.client.is_none() && steps.0.iter().any(|step| !step.client.is_empty()) {
+                return refuse(path, "`client` needs a client program");
+            }
+        }
+        check_templates(
+            "cluster.replicas",
+            &extensions.cluster.replicas,
+            &self.names(&[]),
+        )
+    }
+
     fn check_nodes(&self, nodes: &nodes::Section) -> Checked {
         let known = self.node_names(&[]);
-        let is_host_name = |name: &str| {
-            !name.is_empty()
-                && name
-                    .chars()
-                    .all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
-        };
+        let is_host_name = |name: &str| !name.is_empty() && name.chars().all(is_plain);
         for (index, entry) in nodes.0.iter().enumerate() {
             let path = &format!("nodes[{index}]");
             if self.image_name().is_none() {
@@ -257,6 +290,7 @@ impl Description {
             at_path(&path(".default"), setting.accept(&default))?;
             at_path(&path(".variable"), setting.accept(&setting.default_text))?;
             at_path(&path(".try"), setting.to_try.iter().try_for_each(accept))?;
+            at_path(&path(".draw"), setting.draw.iter().try_for_each(accept))?;
         }
         Ok(())
     }
@@ -356,17 +390,13 @@ impl Description {
             }
         }
         let server = &self.server;
-        let maintenance = self
-            .upkeep
-            .values()
-            .map(|task| ("maintenance", &task.requests.0[..]));
         let own = [
             ("server.bootstrap", server.form.as_slice()),
             ("server.ready", &server.ready.0),
             ("server.status", &server.status.0),
             ("server.transfer", server.transfer.as_slice()),
         ];
-        for (path, requests) in own.into_iter().chain(maintenance) {
+        for (path, requests) in own {
             if self.client.is_none() && requests.iter().any(|request| !request.client.is_empty()) {
                 return refuse(path, "`client` needs a client program");
             }

@@ -5,18 +5,21 @@
 
 use super::Description;
 use crate::described::request::{OneOrMany, Request};
-use crate::described::{backups, durability, library, members, nodes, snapshots, tuning};
+use crate::described::{
+    backups, durability, library, maintenance, members, nodes, operator, snapshots, tuning,
+};
 use crate::{Error, Result};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::de::value::StringDeserializer;
 use serde::de::{self, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, Visitor};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::OnceLock;
 use text::yaml::Document;
 
-/// Keys of the fields of [`Extensions`].
-const SECTIONS: [&str; 11] = [
+/// Keys of the fields of [`Extensions`] that [`Description`] does not read too.
+const SECTIONS: [&str; 14] = [
     "logs",
     "snapshots",
     "members",
@@ -28,6 +31,9 @@ const SECTIONS: [&str; 11] = [
     "durability",
     "integrity",
     "library",
+    "traffic",
+    "digest",
+    "limits",
 ];
 
 /// The sections of a description that were added after [`Description`] was released.
@@ -57,6 +63,15 @@ pub struct Extensions {
     pub(crate) integrity: OneOrMany<Request>,
     /// A program that is itself the store, and speaks the client protocol. It replaces `port`, `server.start` and `client`.
     pub(crate) library: Option<library::Section>,
+    /// An operator's tasks, such as a compaction or a change of the replica count, by name.
+    #[serde(alias = "upkeep")]
+    pub(crate) maintenance: BTreeMap<String, maintenance::Task>,
+    /// Further requests that an exploration sends, by name. Their results are not checked.
+    pub(crate) traffic: BTreeMap<String, maintenance::Traffic>,
+    /// Requests whose `value` must be the same on all replicas of an idle cluster, and after its restart, by name.
+    pub(crate) digest: BTreeMap<String, OneOrMany<Request>>,
+    /// The limits that the store states.
+    pub(crate) limits: operator::Limits,
 }
 
 /// A store's own rules for the check `log-patterns`. Patterns are plain, case-sensitive substrings of a line.

@@ -30,6 +30,9 @@ pub struct Setting {
     /// Alternative values that tuning compares with the current one, for a setting that may affect recovery time.
     #[serde(default, rename = "try")]
     pub to_try: Vec<Template>,
+    /// Values that an exploration draws in place of the default.
+    #[serde(default)]
+    pub(super) draw: Vec<Template>,
     /// The effective default, with `{here}` expanded and `variable` applied.
     #[serde(skip)]
     pub(in crate::described) default_text: String,
@@ -77,6 +80,7 @@ impl Setting {
             help: help.to_owned(),
             means: None,
             to_try: Vec::new(),
+            draw: Vec::new(),
             default_text: String::new(),
             allowed_text: String::new(),
             unit: None,
@@ -115,7 +119,15 @@ impl Setting {
     }
 
     pub(crate) fn values_to_try(&self) -> Vec<String> {
-        let values = self.to_try.iter().filter_map(Template::literal);
+        self.plain_values(&self.to_try)
+    }
+
+    pub(crate) fn values_to_draw(&self) -> Vec<String> {
+        self.plain_values(&self.draw)
+    }
+
+    fn plain_values(&self, values: &[Template]) -> Vec<String> {
+        let values = values.iter().filter_map(Template::literal);
         values.map(|value| self.without_unit(&value)).collect()
     }
 
@@ -183,7 +195,7 @@ impl Description {
         Ok(all.collect())
     }
 
-    /// Returns whether a setting reaches the server only through its command line, so that a restart can change it.
+    /// Returns whether a setting reaches the server only through its command line or its environment, so that a restart can change it.
     pub fn is_command_line_only(&self, setting: &str) -> bool {
         let is_setting = |name: &Placeholder| name.name.strip_prefix("set.") == Some(setting);
         let uses_setting = |text: &Template| text.names().any(is_setting);
@@ -191,7 +203,7 @@ impl Description {
         let expanded_once = server.prepare.iter().flatten().chain(server.files.values());
         // The program is located once, before the run.
         let expanded_once = expanded_once.chain(server.start.first());
-        server.start.iter().any(uses_setting)
+        (server.start.iter().chain(server.environment.values())).any(uses_setting)
             && !expanded_once.chain(self.client_command()).any(uses_setting)
     }
 

@@ -95,6 +95,7 @@ impl Search<'_> {
             .retain(|name, _| !self.header.settings.contains_key(name));
         let mut suspects = Vec::from_iter(suspects.iter().map(|at| log.episodes[*at].clone()));
         round.repeats = begun.repeats;
+        round.traffic.clone_from(&begun.spec.traffic);
         if let Some(reason) = outcome::overload(&checked, usage.exposure) {
             outcome::excuse(&mut round, reason);
             if suspects.is_empty() {

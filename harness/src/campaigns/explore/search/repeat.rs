@@ -17,8 +17,7 @@ const SCENARIO: &str = "repeat-scenario.yaml";
 
 /// Writes the files that repeat these episodes into the directory of their round.
 pub(super) fn save(directory: &Path, round: &TestSpec, episodes: &[Episode]) -> Result<()> {
-    let (replay, (time, repetitions)) =
-        (Replay::new(episodes, round.filesystem), CONFIRMATION_BUDGET);
+    let (replay, (time, repetitions)) = (Replay::new(episodes, round), CONFIRMATION_BUDGET);
     let spec = replay.spec(round, SCENARIO, time, repetitions);
     let mut files = vec![(SPEC, serde_yaml::to_string(&spec)?)];
     if !replay.scenario.is_empty() {

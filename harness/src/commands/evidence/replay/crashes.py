@@ -157,6 +157,15 @@ class TracedCluster(Cluster):
             return at(step["value"], response) if "value" in step else result
         return send(step, {**self.names[node], **names})
 
+    def target_names(self, target: str) -> dict[str, Any]:
+        """Returns the placeholders of a request about this node."""
+        names = {"target": target, **{f"target.{name}": self.names[target][name] for name in ("addr", "number")}}
+        for step in listed(SERVER.get("status", [])):
+            if "id" in step.get("tells", {}):
+                with contextlib.suppress(*NO_ANSWER):
+                    names["target.id"] = self.request({**step, "value": step["tells"]["id"]}, target)
+        return names
+
     def leader(self, among: list[str] = NODES) -> str | None:
         for node, step in itertools.product(among, listed(SERVER.get("status", []))):
             with contextlib.suppress(*NO_ANSWER):
@@ -254,11 +263,7 @@ class TracedCluster(Cluster):
         for leader in leaders:
             for target in [node for node in self.candidates(peers) if node != leader][:1]:
                 with contextlib.suppress(*NO_ANSWER):
-                    names = {"target": target, **{f"target.{name}": self.names[target][name] for name in ("addr", "number")}}
-                    for step in listed(SERVER.get("status", [])):
-                        if "id" in step.get("tells", {}):
-                            names["target.id"] = self.request({**step, "value": step["tells"]["id"]}, target)
-                    self.request(SERVER["transfer"], leader, **names)
+                    self.request(SERVER["transfer"], leader, **self.target_names(target))
                     self.record(f"{leader} hands the leadership to {target}")
         return []
 

@@ -11,6 +11,7 @@ import functools
 import itertools
 import queue
 import random
+import signal
 import threading
 import time
 from collections.abc import Callable
@@ -29,6 +30,7 @@ MAX_TIME_S = 90
 STEP_TIMEOUT_S = 20
 # Time after which a candidate has asked for votes, although its status may not show it.
 CAMPAIGN_S = 3
+SETTLING_S = 15
 CLIENTS_PER_SERVER = 4
 # The kind of fault and the target of each action at a crash point.
 ACTIONS = {
@@ -128,7 +130,7 @@ class ScenarioCluster(TracedCluster):
         return leader
 
     def resolve(self, names: str | list[str]) -> list[str]:
-        named = {"all": NODES, **self.named}
+        named = {"all": NODES, **{node: [node] for node in NODES}, **self.named}
         if {"leader", "followers"} & set(listed(names)):
             leader = self.await_leader(NODES)
             named.update(leader=[leader], followers=[node for node in NODES if node != leader])
@@ -146,10 +148,6 @@ class ScenarioCluster(TracedCluster):
         self.named[step["as"]] = chosen + free[: max(0, count - len(chosen))]
 
     def step_fault(self, fault: Fault) -> None:
-        if fault["kind"] == "maintenance":
-            for task in listed(fault.get("task", list(STORE.get("upkeep", {})))):
-                self.start_task(task)
-            return
         kind, nodes = fault["kind"], self.resolve(fault.get("target", "leader"))
         peers = self.resolve(fault.get("peers", "all"))
         if not nodes:
@@ -224,19 +222,51 @@ class ScenarioCluster(TracedCluster):
     def begin_phase(self, step: Fields) -> None:
         self.step_heal(step.get("healing", []))
         if "task" in step:
-            self.start_task(step["task"])
+            self.step_task({"name": step["task"], "arguments": step.get("arguments", {}), "background": True})
 
-    def start_task(self, name: str) -> None:
-        task = STORE["upkeep"][name]
+    def step_task(self, step: Fields) -> None:
+        """Starts a task. Its precondition is not checked, and the script gives it a fixed time to settle."""
+        name = step.get("name") or random.choice(list(STORE.get("upkeep", {"transfer": None})))
+        task = STORE.get("upkeep", {}).get(name, {"target": "follower"})
+        role = {"leader": "leader", "follower": "followers"}.get(task.get("target"), "all")
+        target = random.choice(self.resolve(step.get("target", role)))
+        if name not in STORE.get("upkeep", {}):
+            self.transfer(self.resolve("leader"), [target])
+            return
+        names = {**self.target_names(target), **step.get("arguments", {})}
         self.record(f"started the task {name}")
 
-        def run(node: str, client: Client) -> None:
+        def run(requests: list[Fields], node: str, client: Client) -> None:
             value = None
-            for request in listed(task["requests"]):
-                value = self.request(request, node, client, value=value)
+            for request in requests:
+                value = self.request(request, node, client, **names, value=value)
 
-        for node in NODES if task.get("servers") == "each" else self.resolve("leader"):
-            self.in_background(node, run)
+        def start(requests: list[Fields]) -> None:
+            for node in {"each": NODES, "target": [target]}.get(task.get("servers"), None) or self.resolve("leader"):
+                self.in_background(node, functools.partial(run, requests))
+
+        def finish() -> None:
+            time.sleep(SETTLING_S if "settled" in task else 0)
+            start(listed(task.get("undo", [])))
+
+        start(listed(task.get("requests", [])) + ([{"command": task["command"]}] if "command" in task else []))
+        self.active.append(Active({"kind": "task", "as": step.get("as", "all"), "release": finish}, []))
+        time.sleep(0 if step.get("background") else 0.1)
+
+    def step_stop(self, step: Fields) -> None:
+        nodes = self.responsive(self.resolve(step.get("target", "leader")))
+        for node in nodes:
+            self.signal(node, signal.SIGTERM)
+        deadline = time.monotonic() + STEP_TIMEOUT_S
+        while time.monotonic() < deadline and any(self.servers[node].poll() is None for node in nodes):
+            time.sleep(0.01)
+        self.step_fault({**step, "kind": "kill", "target": nodes})
+
+    def step_converge(self, _: None) -> None:
+        """Heals all faults while nobody writes. The next `verify` compares the replicas."""
+        self.step_load("pause")
+        self.heal_faults(self.active)
+        time.sleep(1)
 
     def step_lose_unsynced_files(self, step: Fields) -> None:
         nodes = self.responsive(self.named.get(step["as"]) or NODES)

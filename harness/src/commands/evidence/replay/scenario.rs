@@ -10,13 +10,7 @@ use nemesis::scenario::Scenario;
 use serde_json::{Value, json};
 
 const NETWORK_FAULTS: [Kind; 3] = [Kind::Partition, Kind::Hold, Kind::SlowLink];
-const PROCESS_FAULTS: [Kind; 5] = [
-    Kind::Kill,
-    Kind::PowerLoss,
-    Kind::Pause,
-    Kind::Transfer,
-    Kind::Maintenance,
-];
+const PROCESS_FAULTS: [Kind; 4] = [Kind::Kill, Kind::PowerLoss, Kind::Pause, Kind::Transfer];
 const READ_CHECK: &str = "linearizable";
 
 pub(super) fn plan(case: &Case, spec: &TestSpec, description: &Value) -> Result<Value, String> {
@@ -30,6 +24,9 @@ pub(super) fn plan(case: &Case, spec: &TestSpec, description: &Value) -> Result<
     let scenario = scenario.map_err(|error| error.to_string())?;
     let scenario = scenario.ok_or("the run has no scenario")?;
     let mut plan = super::schedule::load(case, spec, description, &[READ_CHECK, STATUS_CHECK])?;
+    if !spec.traffic.is_empty() {
+        return Err("the script sends no traffic".into());
+    }
     let (invalid, kinds) = (invalid_checks(&case.results), scenario.kinds());
     plan["scenario"] = steps(&scenario.to_yaml())?.into();
     plan["has_network_faults"] = NETWORK_FAULTS
@@ -65,6 +62,10 @@ fn expand(block: &Value) -> Result<Vec<Value>, String> {
         match name {
             "needs" | "situation" => {}
             "hold-requests" | "random-fault" | "scheduled" => return unsupported("step", name),
+            "stop" if fields.get("set").or(fields.get("release")).is_some() => {
+                return Err("the script changes neither settings nor releases".into());
+            }
+            "inject" if fields["phase"] == "shutdown" => return unsupported("phase", "shutdown"),
             "include" => {
                 let mut files = Scenario::built_in_files().iter();
                 let (_, yaml) = files

@@ -20,6 +20,17 @@ port: 8080
 settings:
   sync: {default: always, one-of: [always, never], help: when writes are synced}
 
+# Most real bugs need more than reads and writes. These sections let `shakedown explore` do what your users and operators
+# do (docs/operations.md). A setting with `draw: [VALUE, ...]` is varied too.
+# maintenance:
+#   compact: {target: any, servers: target, requests: {post: /admin/compact}}
+# traffic:
+#   lease: {draw: {id: {from: 1, to: 9}}, requests: {put: "/leases/{id}"}}
+# digest:
+#   state: {get: /admin/hash, value: json.hash}
+# limits: {value-size: 1MiB, shutdown: 10s, failover: 15s}
+# cluster: {quorum: majority}
+
 server:
   # The program and its arguments: one server on each node. Paths are relative to this file's directory.
   start:

@@ -2,11 +2,14 @@
 
 use super::{RETRY_PAUSE, Trial};
 use crate::exit::Result;
+use crate::run::recovery::events::EventKind;
+use crate::run::replicas::{IdleComparison, Written};
 use itertools::Itertools;
 use nemesis::stream::Stream;
 use nemesis::{Context, Kind, ScheduledFault, Target, View};
 use serde_json::json;
 use std::time::{Duration, Instant};
+use systems::internal::Call;
 use systems::{Backups, ServerStatus, Snapshots};
 use testbed::NodeId;
 
@@ -59,6 +62,24 @@ impl Trial {
             let perform = async |_| Ok(system.perform_upkeep(task).await?);
             self.try_procedure(&format!("maintenance task `{task}`"), perform)
                 .await;
+        }
+        if let Some(operator) = system.operator() {
+            for traffic in operator.traffic() {
+                let send = async |view: View| {
+                    let call = Call {
+                        name: traffic.name.to_owned(),
+                        target: view.leader().or(view.nodes().first()).cloned(),
+                        arguments: traffic.draw(|_| 0),
+                    };
+                    Ok(operator.send_traffic(&call).await?)
+                };
+                self.try_procedure(&format!("traffic `{}`", traffic.name), send)
+                    .await;
+            }
+            if operator.has_digest() {
+                self.try_procedure("digest", async |_| compare_digests(&context).await)
+                    .await;
+            }
         }
         // A compaction may have removed the events.
         self.ops
@@ -142,6 +163,23 @@ impl Trial {
         exchanges.retain(|exchange| !exchange.is_status);
         self.conclude(step, result.err().map(|error| error.to_string()));
         self.report.exchanges(step, &exchanges);
+    }
+}
+
+async fn compare_digests(context: &Context) -> anyhow::Result<()> {
+    let (events, _) = IdleComparison::new(context.clone(), Written::default(), false)
+        .compare(false)
+        .await;
+    match events.into_iter().next() {
+        Some(EventKind::DigestDiffered(finding)) => {
+            anyhow::bail!(
+                "{} {}. Select only what all servers share",
+                finding.node,
+                finding.description
+            )
+        }
+        Some(EventKind::DigestsUnknown { error }) => anyhow::bail!(error),
+        _ => Ok(()),
     }
 }
 

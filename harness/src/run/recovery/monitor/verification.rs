@@ -80,6 +80,34 @@ impl Monitor<'_> {
         Ok(())
     }
 
+    /// Compares the replicas if a scenario has requested that. After a violation, the scenario gets no result.
+    pub(super) async fn compare_idle_replicas(&mut self) -> Result<()> {
+        let Some((is_unchanged, mut result)) = self.control.idle_comparison.lock().take() else {
+            return Ok(());
+        };
+        let (control, mut is_conclusive) = (self.control, true);
+        if let Some(comparison) = self.idle.as_mut().and_then(|idle| idle.comparison.as_mut()) {
+            let compare = async {
+                let _no_writes = control.unrecorded_writes.write().await;
+                comparison.compare(is_unchanged).await
+            };
+            let events;
+            (events, is_conclusive) = tokio::select! {
+                compared = compare => compared,
+                () = result.closed() => (Vec::new(), false),
+            };
+            events
+                .into_iter()
+                .try_for_each(|event| self.reporter.record(event))?;
+            // The time without load does not count against a recovery.
+            control.faults.lock().free_since = self.ctx.clock.now();
+        }
+        if !self.reporter.has_announced() {
+            let _ = result.send(is_conclusive);
+        }
+        Ok(())
+    }
+
     /// Announces a violation that the reads have shown. Nothing remains unchecked.
     fn stop_reading(&mut self, violation: &str) -> Option<&'static str> {
         self.ledgers = None;

@@ -11,9 +11,11 @@ use crate::members::Change;
 use crate::runner::RETRY_TIMEOUT;
 use crate::runner::injection::Injection;
 use crate::scenario::load::Goal;
-use crate::scenario::step::{self, FOLLOWERS, LEADER, Names};
+use crate::scenario::step::{self, ALL, FOLLOWERS, LEADER, Names};
 use crate::scenario::{RequestKind, Scenario};
 use crate::{FaultTarget, Kind, Result, ScheduledFault, Target};
+use itertools::Itertools;
+use std::collections::BTreeMap;
 use std::time::Duration;
 use systems::RemovedMember;
 use testbed::NodeId;
@@ -30,6 +32,8 @@ pub(super) struct Active {
     pub target: Names,
     pub injection: Injection,
     pub since: Instant,
+    /// The settings with which its servers are started again.
+    pub settings: BTreeMap<String, String>,
 }
 
 /// A kill or a power loss whose servers have been started, and have not responded yet.
@@ -147,6 +151,7 @@ impl Play<'_, '_, '_> {
             target,
             injection,
             since,
+            settings: BTreeMap::new(),
         });
         Ok(())
     }
@@ -176,6 +181,7 @@ impl Play<'_, '_, '_> {
             }),
             target,
             variant: Some(hold_requests::VARIANT),
+            may_exit: false,
         };
         let provoke = async {
             let _ = is_armed.await;
@@ -267,6 +273,8 @@ impl Play<'_, '_, '_> {
         self.forget_restart_times();
         let is_named = |active: &mut Active| match &active.label {
             Some(label) => names.has(label),
+            // A task is not a fault of its target.
+            None if active.injection.fault.kind == Kind::Maintenance => names.has(ALL),
             None => active
                 .injection
                 .target
@@ -292,21 +300,29 @@ impl Play<'_, '_, '_> {
         (self.restarting.iter_mut()).for_each(|restart| restart.since = None);
     }
 
-    pub(super) async fn heal_one(&mut self, Active { injection, .. }: Active) -> Result<()> {
+    pub(super) async fn heal_one(&mut self, active: Active) -> Result<()> {
         let run = self.round.run;
         self.is_view_current = false;
+        self.prepare_end_of_task(&active).await?;
+        let Active {
+            injection,
+            settings,
+            ..
+        } = active;
         run.announce_healing(&injection).await?;
         if !kills(&injection) {
             // If a crashed server has not returned, there is no majority that could add a member.
             let limit = (!run.unhealed.lock().is_empty()).then_some(RETRY_TIMEOUT);
-            return self.finish_healing(injection, limit).await;
+            let exiting = injection
+                .may_exit
+                .then(|| injection.target.nodes.clone())
+                .unwrap_or_default();
+            self.finish_healing(injection, limit).await?;
+            run.unwatched.lock().retain(|node| !exiting.contains(node));
+            return Ok(());
         }
-        for node in &injection.target.nodes {
-            // The end of the healing starts it again, and reports the error.
-            if let Err(error) = run.ctx.running_or_started(node).await {
-                tracing::warn!(%node, %error, "cannot start the server");
-            }
-        }
+        self.has_restarted = true;
+        self.start_servers(&injection.target.nodes, &settings).await;
         let since = self.restarting.is_empty().then(Instant::now);
         self.restarting.push(Restarting { injection, since });
         Ok(())
@@ -336,8 +352,36 @@ impl Play<'_, '_, '_> {
         Ok(())
     }
 
-    /// Heals the links and resumes the load first, and starts all servers before it waits for any.
+    /// Waits for the servers that have been started.
+    pub(super) async fn finish_restarts(&mut self) -> Result<()> {
+        for restart in std::mem::take(&mut self.restarting).into_iter().rev() {
+            self.finish_healing(restart.injection, None).await?;
+        }
+        Ok(())
+    }
+
+    /// Heals all faults, and leaves the load to the spec. A task settles under the load that it was started with.
     pub(super) async fn heal_all(&mut self) -> Result<()> {
+        let waiting = self.begin_healing().await?;
+        let load = &self.round.load;
+        if self.tasks.is_empty() {
+            load.set_load(None)
+        } else {
+            load.end_pause()
+        }
+        self.complete_healing(waiting).await?;
+        load.set_load(None);
+        Ok(())
+    }
+
+    /// Heals all faults, and leaves the load as it is.
+    pub(super) async fn heal_faults(&mut self) -> Result<()> {
+        let waiting = self.begin_healing().await?;
+        self.complete_healing(waiting).await
+    }
+
+    /// Heals the links first, and starts all servers without waiting for any. Returns the faults that need the whole cluster.
+    async fn begin_healing(&mut self) -> Result<Vec<Active>> {
         self.round.load.cancel();
         let mut active = std::mem::take(&mut self.active);
         let waits_for_cluster = |active: &mut Active| {
@@ -351,17 +395,22 @@ impl Play<'_, '_, '_> {
         for active in active {
             self.heal_one(active).await?;
         }
-        self.round.load.set_load(None);
-        for restart in std::mem::take(&mut self.restarting).into_iter().rev() {
-            self.finish_healing(restart.injection, None).await?;
-        }
-        for active in last {
+        Ok(last)
+    }
+
+    async fn complete_healing(&mut self, waiting: Vec<Active>) -> Result<()> {
+        self.finish_restarts().await?;
+        // The tasks come last, since they may need every member.
+        for active in waiting
+            .into_iter()
+            .sorted_by_key(|active| active.injection.fault.kind == Kind::Maintenance)
+        {
             self.heal_one(active).await?;
         }
         Ok(())
     }
 
-    fn active_on(&self, node: &NodeId) -> impl Iterator<Item = &Injection> {
+    pub(super) fn active_on(&self, node: &NodeId) -> impl Iterator<Item = &Injection> {
         let injections = self.active.iter().map(|active| &active.injection);
         injections.filter(move |injection| injection.target.nodes.contains(node))
     }

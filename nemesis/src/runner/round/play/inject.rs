@@ -4,15 +4,14 @@ use super::super::chain::{Chain, Chained};
 use super::super::window::{Window, roles};
 use super::faults::Active;
 use super::{Acted, Halt, Play, Played};
+use crate::Kind;
 use crate::cluster::catch_up::highest_index;
 use crate::explore::pace::SNAPSHOT_TIME;
 use crate::explore::{Action, Phase};
 use crate::lag::Witness;
 use crate::scenario::step::{Inject, LoseUnsyncedFiles, Names, PlannedHit};
-use crate::{Kind, ScheduledFault, Target};
 use std::time::Duration;
 use testbed::NodeId;
-use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
 impl Play<'_, '_, '_> {
@@ -48,13 +47,16 @@ impl Play<'_, '_, '_> {
             self.hold(window, chain, healed).await?
         } else if step.phase == Phase::Maintenance {
             self.active.extend(healed);
-            self.during_maintenance(&mut step.task, window, chain)
-                .await?
+            self.during_maintenance(step, window, chain).await?
+        } else if step.phase == Phase::Shutdown {
+            self.active.extend(healed);
+            self.during_shutdown(step, window, chain).await?
         } else {
             let in_force = healed.map(|active| active.injection);
             round.chain(window, in_force, &self.view, chain).await?
         };
         let is_hit = !chained.hits.is_empty();
+        self.has_restarted |= is_hit;
         // A server that is held may not respond.
         if is_catch_up && !(holds && is_hit) {
             self.count_snapshots(&nodes[0], step.phase, is_hit).await;
@@ -110,7 +112,11 @@ impl Play<'_, '_, '_> {
             self.needs_scenario();
         }
         let is_known = round.explorer.state().sites.has_seen(Phase::Steady);
-        if step.phase == Phase::Steady && step.hits.is_none() && !is_known {
+        let meets_steady_points = matches!(
+            step.phase,
+            Phase::Steady | Phase::Maintenance | Phase::Shutdown
+        );
+        if meets_steady_points && step.hits.is_none() && !is_known {
             let nodes = roles(&self.view, nodes);
             round.discard_passes(&nodes).await;
             self.sleep(SNAPSHOT_TIME).await?;
@@ -200,51 +206,6 @@ impl Play<'_, '_, '_> {
             step.allows(*action) && !(is_degraded && hits_others)
         });
         actions
-    }
-
-    /// Runs a chain in a window that lasts as long as a maintenance task.
-    async fn during_maintenance(
-        &self,
-        task: &mut Option<String>,
-        window: Window,
-        mut chain: Chain,
-    ) -> Played<Chained> {
-        let round = self.round;
-        let known = round.explorer.state().tasks.clone();
-        if task.is_none() {
-            // Many tasks have no file operations of their own. They get their turn in the scenarios that hold an operation.
-            let mut tasks = round.run.ctx.system.maintenance();
-            round.stream.lock().shuffle(&mut tasks);
-            let chosen = tasks
-                .into_iter()
-                .min_by_key(|task| known.get(*task).map(|has_sites| !has_sites));
-            *task = chosen.map(str::to_owned);
-        }
-        // A task is only observed until it has shown sites of its own.
-        if task.as_ref().and_then(|task| known.get(task)) != Some(&true) {
-            chain.actions.clear();
-        }
-        let mut maintenance = ScheduledFault::new(Kind::Maintenance, Target::All, 0);
-        maintenance.details.task.clone_from(task);
-        let ((done, is_done), (armed, is_armed)) = (watch::channel(false), oneshot::channel());
-        let group = [round.schedule(maintenance, false)];
-        let perform = async {
-            let _ = is_armed.await;
-            let performed = round.run.run_group(&group, self.view.clone()).await;
-            done.send_replace(true);
-            performed
-        };
-        let window = window.during_maintenance(armed, is_done);
-        let passes_before = round.explorer.state().sites.passes(Phase::Maintenance);
-        let (chained, performed) =
-            tokio::join!(round.chain(window, None, &self.view, chain), perform);
-        let chained = performed.and(chained)?;
-        if let Some(task) = task {
-            let state = &mut *round.explorer.state();
-            let has_own_sites = state.sites.passes(Phase::Maintenance) > passes_before;
-            *state.tasks.entry(task.clone()).or_default() |= has_own_sites;
-        }
-        Ok(chained)
     }
 
     /// Counts the snapshots that a server has installed since the episode began, and adapts the next absence to that.

@@ -1,6 +1,6 @@
 //! The steps that steer the clients.
 
-use super::{Halt, Play, Played, listed};
+use super::{Play, Played, listed};
 use crate::explore::pace::{GRACE_TIME, POLL_INTERVAL, SETTLING_TIME};
 use crate::lag::filler;
 use crate::scenario::RequestKind;
@@ -37,7 +37,7 @@ impl Play<'_, '_, '_> {
             RequestKind::Write,
             Goal::Succeeded(step.count),
         );
-        let mut acknowledged = 0;
+        let (mut acknowledged, since) = (0, self.round.run.ctx.clock.now());
         // The timeout applies to each write, since `count` may be large.
         while acknowledged < step.count
             && self
@@ -48,13 +48,14 @@ impl Play<'_, '_, '_> {
         }
         control.cancel();
         if acknowledged < step.count {
-            return Err(Halt::Abandoned(format!(
+            let why = format!(
                 "{} acknowledged {acknowledged} of {} writes, and no more within {timeout:.0?}",
                 listed(&nodes),
                 step.count
-            )));
+            );
+            return Err(self.give_up(why).await);
         }
-        Ok(())
+        self.forbid_minority_write(&nodes, since)
     }
 
     pub(super) async fn send(&mut self, step: &Send) -> Played {
@@ -65,7 +66,7 @@ impl Play<'_, '_, '_> {
             reads => (RequestKind::Read, reads),
         };
         let (control, wait) = (&self.round.load, Duration::from_millis(step.wait_ms));
-        let deadline = Instant::now() + wait;
+        let (deadline, since) = (Instant::now() + wait, self.round.run.ctx.clock.now());
         control.order(nodes.clone(), kind, Goal::Sent(count));
         // The clients of these servers may all be waiting for earlier requests.
         self.until((2 * SETTLING_TIME).max(wait), || {
@@ -76,8 +77,11 @@ impl Play<'_, '_, '_> {
         let remaining = deadline.saturating_duration_since(Instant::now());
         self.until(remaining, || control.tally().completed >= sent)
             .await?;
-        self.evidence
-            .record_sent(&nodes, kind, control.cancel().sent);
+        let tally = control.cancel();
+        self.evidence.record_sent(&nodes, kind, tally.sent);
+        if kind == RequestKind::Write && tally.succeeded > 0 {
+            self.forbid_minority_write(&nodes, since)?;
+        }
         Ok(())
     }
 
@@ -98,7 +102,7 @@ impl Play<'_, '_, '_> {
     }
 
     /// Waits up to `timeout` for a condition, and returns whether it holds.
-    async fn until(&self, timeout: Duration, holds: impl Fn() -> bool) -> Played<bool> {
+    pub(super) async fn until(&self, timeout: Duration, holds: impl Fn() -> bool) -> Played<bool> {
         let deadline = Instant::now() + timeout;
         while !holds() && Instant::now() < deadline {
             self.sleep(POLL_INTERVAL / 2).await?;

@@ -1,6 +1,6 @@
 //! The step `wait`. Each condition uses what the status reports, and falls back on time where it reports too little.
 
-use super::{Halt, Play, Played, listed};
+use super::{Play, Played, listed};
 use crate::Kind;
 use crate::cluster::catch_up::highest_index;
 use crate::explore::heuristics::MAX_ATTEMPTS;
@@ -99,9 +99,8 @@ impl Play<'_, '_, '_> {
             if began.elapsed() >= timeout {
                 self.round.explorer.state().pace.record_election(timeout);
                 let among = listed(among);
-                return Err(Halt::Abandoned(format!(
-                    "{among} elected no leader within {timeout:.0?}"
-                )));
+                let why = format!("{among} elected no leader within {timeout:.0?}");
+                return Err(self.give_up(why).await);
             }
             let is_delayed =
                 (self.active.iter()).any(|active| active.injection.fault.kind == Kind::SlowLink);
@@ -197,7 +196,6 @@ impl Play<'_, '_, '_> {
             target: servers.clone(),
             peers: None,
             label: None,
-            task: None,
         };
         self.fault(&mut kill).await?;
         self.heal(servers).await?;

@@ -1,0 +1,95 @@
+//! What an exploration cannot test because the store's description does not allow it, each with the field that would.
+
+use crate::run::{prefill, workload};
+use crate::spec::TestSpec;
+use systems::System;
+use systems::internal;
+
+/// Returns one sentence for the actions, one for the data and one for the checks that are missing.
+pub(super) fn sentences(spec: &TestSpec, system: &dyn System) -> Vec<String> {
+    let (promises, is_cluster) = (internal::promises(system), spec.nodes > 1);
+    let names = system
+        .operator()
+        .map(|operator| operator.names())
+        .unwrap_or_default();
+    let tasks = internal::tasks(system);
+    let admin = |can: fn(&dyn systems::Admin) -> bool| system.admin().is_some_and(can);
+    let has_own_reads = system.supports_own(&checker::Op::Read { key: 0.into() })
+        || system.supports_own(&checker::Op::List { key: 0.into() });
+    let may_lose = system
+        .storage()
+        .is_some_and(|storage| !storage.permitted_losses().is_empty());
+    let actions = [
+        (
+            tasks.is_empty() && names.is_empty(),
+            "an operator's tasks (`maintenance`)",
+        ),
+        (
+            is_cluster && !admin(|admin| admin.transfers_leadership()),
+            "leadership transfers (`server.transfer`)",
+        ),
+        (
+            is_cluster && !admin(|admin| admin.changes_members()),
+            "a cluster that grows and shrinks (`members`)",
+        ),
+        (
+            system.small_sizes().is_empty(),
+            "other values of the store's options (`settings.NAME.draw`)",
+        ),
+        (
+            spec.upgrade_to.is_none(),
+            "upgrades and rollbacks (`--upgrade-to`)",
+        ),
+    ];
+    let data = [
+        (
+            !workload::can_delete(system),
+            "deletions (the operation `delete`)",
+        ),
+        (
+            workload::can_delete(system) && may_lose,
+            "deletions (they are not checked while `durability` permits losses)",
+        ),
+        (
+            promises.max_value_bytes.is_none() && prefill::takes_texts(system),
+            "large values and bulk writes (`limits.value-size`)",
+        ),
+        (
+            internal::traffic(system).is_empty(),
+            "features beyond keys and values (`traffic`)",
+        ),
+    ];
+    let checks = [
+        (
+            is_cluster && !has_own_reads,
+            "each replica's own copy (`local-reads`)",
+        ),
+        (!internal::has_digest(system), "the whole state (`digest`)"),
+        (
+            promises.shutdown.is_none(),
+            "the time of a graceful stop (`limits.shutdown`)",
+        ),
+        (
+            spec.nodes >= 3 && promises.failover.is_none(),
+            "the time until a majority serves (`limits.failover`)",
+        ),
+        (
+            spec.nodes >= 3 && !promises.needs_majority,
+            "writes without a majority (`cluster.quorum`)",
+        ),
+    ];
+    let groups = [
+        ("Actions that are not described", &actions[..]),
+        ("Data that are not described", &data),
+        ("Not checked", &checks),
+    ];
+    let sentence = |(title, gaps): (&str, &[(bool, &str)])| {
+        let missing = Vec::from_iter(
+            gaps.iter()
+                .filter(|(is_missing, _)| *is_missing)
+                .map(|(_, what)| *what),
+        );
+        (!missing.is_empty()).then(|| format!("{title}: {}.", missing.join("; ")))
+    };
+    groups.into_iter().filter_map(sentence).collect()
+}

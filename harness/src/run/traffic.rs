@@ -1,0 +1,64 @@
+//! Sends the description's `traffic` during the load. Its results are not checked; its effects show in the digests.
+
+use super::prepare::PreparedRun;
+use super::recovering::Recovering;
+use crate::exit::{Failure, Result};
+use crate::spec::TestSpec;
+use itertools::Itertools;
+use rand::RngExt;
+use std::time::Duration;
+use systems::System;
+use systems::internal::{self, Call};
+use tokio::task::JoinSet;
+
+/// Number of senders, so that one which waits for a dead server does not stop the traffic.
+const SENDERS: usize = 2;
+/// Pause of a sender between two kinds of traffic.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Rejects a spec that names traffic which the store does not have.
+pub(super) fn check(spec: &TestSpec, system: &dyn System) -> Result<()> {
+    let known = Vec::from_iter(internal::traffic(system).iter().map(|traffic| traffic.name));
+    match spec
+        .traffic
+        .iter()
+        .find(|name| !known.contains(&name.as_str()))
+    {
+        None => Ok(()),
+        Some(name) => Err(Failure::usage(format!(
+            "traffic: with these settings, {} has no traffic `{name}`{} (known: {})",
+            system.name(),
+            text::similar::hint(name, known.iter().copied()),
+            if known.is_empty() {
+                "none".into()
+            } else {
+                known.iter().join(", ")
+            },
+        ))),
+    }
+}
+
+/// Starts the senders in `tasks`, if the spec has traffic.
+pub(super) fn start(prepared: &PreparedRun, recovering: &Recovering, tasks: &mut JoinSet<()>) {
+    let mut kinds = internal::traffic(prepared.system.as_ref());
+    kinds.retain(|kind| prepared.spec.traffic.iter().any(|name| name == kind.name));
+    for number in (0..SENDERS).filter(|_| !kinds.is_empty()) {
+        let (system, kinds, nodes) = (prepared.system.clone(), kinds.clone(), prepared.nodes());
+        let gate = super::background::Gate::new(prepared, recovering);
+        let mut rng = workloads::seed::stream(prepared.seed, &format!("traffic {number}"));
+        tasks.spawn(async move {
+            while let Some(operator) = system.operator() {
+                tokio::time::sleep(PAUSE).await;
+                let Some(_writing) = gate.enter() else { continue };
+                let kind = &kinds[rng.random_range(0..kinds.len())];
+                let call = Call {
+                    name: kind.name.to_owned(),
+                    target: Some(nodes[rng.random_range(0..nodes.len())].clone()),
+                    arguments: kind.draw(|bound| rng.random_range(0..bound)),
+                };
+                let error = operator.send_traffic(&call).await.err().map(|error| error.to_string());
+                tracing::info!(traffic = call.name, node = ?call.target, arguments = ?call.arguments, error, "traffic");
+            }
+        });
+    }
+}

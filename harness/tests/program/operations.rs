@@ -1,0 +1,165 @@
+//! Tests what an exploration does besides crashing a store: tasks, graceful stops, traffic, and the limits that a store states.
+
+use crate::disk::{INVALID, VALID};
+use crate::faults::can_inject;
+use crate::runs::cluster_permit;
+use crate::sandbox::Sandbox;
+use crate::systems::store;
+use crate::tools::has;
+use serde_json::Value;
+
+const USAGE: i32 = 254;
+
+fn sandbox() -> Option<Sandbox> {
+    (has(&["python3"]) && can_inject("power-loss") && can_inject("hold")).then(Sandbox::new)
+}
+
+#[track_caller]
+fn run(sandbox: &Sandbox, mistake: &str, command: &str, verdict: i32) -> Value {
+    let (system, setting) = (store("operated.yaml"), format!("mistake={mistake}"));
+    let mut args = Vec::from_iter(command.split(' '));
+    args.extend(["--system", &system, "--set", &setting, "--json"]);
+    let _permit = cluster_permit();
+    let (code, stdout, stderr) = sandbox.run(&args);
+    assert_eq!(code, verdict, "{stdout}{stderr}");
+    serde_json::from_str(&stdout).unwrap()
+}
+
+/// Asserts that repeating a scenario fails this check, with these words in its reason.
+#[track_caller]
+fn assert_fails(mistake: &str, flags: &str, check: &str, words: &str) {
+    let Some(sandbox) = sandbox() else { return };
+    let command = format!("test --fail-fast --time 90s --set snapshot.entries=100 {flags}");
+    let results = run(&sandbox, mistake, &command, INVALID);
+    let verdict = &results["checks"][check];
+    assert_eq!(verdict["valid"], false, "{}", results["reason"]);
+    assert!(
+        verdict["reason"].as_str().unwrap().contains(words),
+        "{}",
+        verdict["reason"]
+    );
+}
+
+#[test]
+fn a_correct_store_survives_its_operator_and_the_report_says_what_was_done_and_what_was_not() {
+    let Some(sandbox) = sandbox() else { return };
+    let only = "task,task-unreachable,shutdown,reconfigure,idle-catch-up";
+    let summary = run(
+        &sandbox,
+        "none",
+        &format!("explore --only {only} --for 40s --jobs 2 --min-coverage 0 --seed 1"),
+        VALID,
+    );
+    let text = summary.to_string();
+    for expected in [
+        r#""tasks":[{"name":"rebalance"}"#,
+        r#""traffic":["count"]"#,
+        "(`members`)",
+        "(`--upgrade-to`)",
+    ] {
+        assert!(text.contains(expected), "{expected}: {text}");
+    }
+    assert!(
+        !text.contains("(`limits.") && !text.contains("(`digest`)"),
+        "{text}"
+    );
+}
+
+#[test]
+fn a_server_that_does_not_exit_in_time_fails() {
+    assert_fails(
+        "shutdown-hangs",
+        "--scenario shutdown",
+        "recovery",
+        "did not exit within 3s of SIGTERM",
+    );
+}
+
+#[test]
+fn a_task_that_does_not_settle_in_time_fails() {
+    assert_fails(
+        "task-never-settles",
+        "--scenario task-unreachable",
+        "recovery",
+        "has not finished the task `rebalance` in 5s",
+    );
+}
+
+#[test]
+fn a_healthy_majority_that_does_not_serve_fails() {
+    assert_fails(
+        "election-needs-all",
+        "--scenario election",
+        "recovery",
+        "acknowledged no write in 8s",
+    );
+}
+
+#[test]
+fn a_write_that_half_of_the_servers_acknowledge_fails() {
+    assert_fails(
+        "half-is-a-majority",
+        "--scenario half --nodes 4",
+        "server-status",
+        "only 2 of 4 members ran",
+    );
+}
+
+#[test]
+fn replicas_that_converge_only_under_load_fail() {
+    assert_fails(
+        "idle-leader-sends-nothing",
+        "--scenario idle-catch-up",
+        "replicas",
+        "without faults and writes",
+    );
+}
+
+#[test]
+fn a_restart_with_another_setting_is_tried() {
+    assert_fails(
+        "format-not-detected",
+        "--scenario reconfigure",
+        "recovery",
+        "not in the format",
+    );
+}
+
+#[test]
+fn state_that_only_traffic_writes_is_compared_and_the_finding_names_that_traffic() {
+    let Some(sandbox) = sandbox() else { return };
+    let command = "explore --only idle-catch-up --for 3m --jobs 1 --seed 1 --fail-fast --no-shrink";
+    let finding = run(&sandbox, "counters-not-saved", command, INVALID)["findings"][0].to_string();
+    assert!(
+        finding.contains("Digests differ") && finding.contains("send the traffic `count`"),
+        "{finding}"
+    );
+}
+
+#[test]
+fn an_exploration_deletes_keys() {
+    let Some(sandbox) = sandbox() else { return };
+    let command = "explore --only idle-catch-up --without traffic --for 3m --jobs 1 --seed 1 --fail-fast --no-shrink";
+    let summary = run(&sandbox, "deleted-key-survives", command, INVALID);
+    assert_eq!(summary["findings"][0]["symptom"], "wrong-data", "{summary}");
+}
+
+#[test]
+fn names_that_the_store_does_not_have_are_rejected() {
+    let (sandbox, system) = (Sandbox::new(), store("operated.yaml"));
+    sandbox.write(
+        "own.yaml",
+        "steps: [{task: {name: rebalance, arguments: {sm: 1}}}]",
+    );
+    sandbox.write("spec.yaml", "traffic: [cuont]");
+    for (args, reason) in [
+        ("explore --without rebalanse", "rebalance, count"),
+        ("test --scenario own.yaml", "draws no `sm`"),
+        ("test spec.yaml", "`count`"),
+    ] {
+        let (code, _, stderr) = sandbox.run(&Vec::from_iter(
+            args.split(' ').chain(["--system", &system]),
+        ));
+        assert!(code == USAGE && stderr.contains(reason), "{args}: {stderr}");
+    }
+}

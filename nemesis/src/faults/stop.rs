@@ -1,0 +1,102 @@
+//! A graceful stop, as a service manager does it: SIGTERM, and SIGKILL if that takes too long. Healing starts the servers again.
+//!
+//! Proof: as for `kill`, plus the time that each server took to exit.
+
+use crate::cluster::servers::Servers;
+use crate::internal::{Breach, BreachKind};
+use crate::kill::Kill;
+use crate::{Context, Effect, FaultTarget, Kind, Nemesis, Result, cluster::servers::STATE_TIMEOUT};
+use async_trait::async_trait;
+use futures::future::try_join_all;
+use std::time::Duration;
+use testbed::{Process, ProcessState, Signal};
+use tokio::time::Instant;
+
+/// How long a scenario waits for a server whose store states no limit. Some ignore the signal.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(crate) struct GracefulStop {
+    restart: Kill,
+    /// The limit that the store states, unless another fault excuses it.
+    limit: Option<Duration>,
+    breach: Option<Breach>,
+}
+
+impl GracefulStop {
+    pub fn new(limit: Option<Duration>) -> Self {
+        Self {
+            restart: Kill::default(),
+            limit,
+            breach: None,
+        }
+    }
+}
+
+/// Stops a server, and returns how long that took. Returns `None` if it was killed after `timeout`.
+pub(super) async fn terminate(
+    ctx: &Context,
+    server: &Process,
+    timeout: Duration,
+) -> Result<Option<Duration>> {
+    let (node, began) = (ctx.node(&server.node)?, Instant::now());
+    node.signal(server, Signal::Terminate).await?;
+    let has_exited = node
+        .await_state(server, ProcessState::Gone, timeout)
+        .await
+        .is_ok();
+    let took = began.elapsed();
+    if !has_exited && node.state(server).await? != ProcessState::Gone {
+        node.signal(server, Signal::Kill).await?;
+        node.await_state(server, ProcessState::Gone, STATE_TIMEOUT)
+            .await?;
+    }
+    // A crash at a point of the shutdown may have replaced the process.
+    if ctx.process(&server.node).as_ref() == Some(server) {
+        ctx.forget(&server.node);
+    }
+    Ok(has_exited.then_some(took))
+}
+
+#[async_trait]
+impl Nemesis for GracefulStop {
+    fn kind(&self) -> Kind {
+        Kind::Kill
+    }
+
+    fn limit(&self) -> Duration {
+        self.restart.limit() + self.limit.unwrap_or(DEFAULT_TIMEOUT)
+    }
+
+    async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
+        self.restart.killed = Servers::on_nodes(ctx, &target.nodes)?;
+        // The signal may affect clients immediately.
+        let (at, timeout) = (ctx.clock.now(), self.limit.unwrap_or(DEFAULT_TIMEOUT));
+        let servers = &self.restart.killed;
+        let times =
+            try_join_all(servers.iter().map(|server| terminate(ctx, server, timeout))).await?;
+        let mut effect = servers.effect(at, "is gone");
+        for (server, took) in servers.iter().zip(times) {
+            effect.update_text(server.node.as_str(), |text| match took {
+                Some(took) => format!("{text}, {} ms after SIGTERM", took.as_millis()),
+                None => format!("{text}; it was killed {timeout:?} after SIGTERM"),
+            });
+            if took.is_none() && self.limit.is_some() {
+                self.breach = Some(Breach {
+                    kind: BreachKind::SlowShutdown,
+                    node: server.node.clone(),
+                    description: format!("did not exit within {timeout:?} of SIGTERM"),
+                    since: at,
+                });
+            }
+        }
+        Ok(effect)
+    }
+
+    async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
+        self.restart.heal(ctx).await
+    }
+
+    fn take_breach(&mut self) -> Option<Breach> {
+        self.breach.take()
+    }
+}

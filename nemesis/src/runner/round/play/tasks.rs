@@ -1,0 +1,181 @@
+//! The step `task`, and an `inject` in the phase `maintenance`.
+
+use super::super::chain::{Chain, Chained};
+use super::super::window::Window;
+use super::faults::Active;
+use super::{Acted, Halt, Play, Played};
+use crate::explore::Phase;
+use crate::faults::task::{RunningTask, TRANSFER_TASK};
+use crate::runner::injection::Injection;
+use crate::scenario::step::{self, ALL, FOLLOWERS, Inject, LEADER, Names, Values};
+use crate::{FaultTarget, Kind, ScheduledFault, Target};
+use std::sync::atomic::Ordering;
+use systems::internal::{Call, Task, TaskEffect, TaskTarget};
+use tokio::sync::{oneshot, watch};
+
+impl Play<'_, '_, '_> {
+    pub(super) async fn task(&mut self, step: &mut step::Task) -> Played<Acted> {
+        let needs_target = step.target.is_some();
+        let task = self.choose_task(&mut step.name, |task| {
+            (needs_target && task.target.is_none(), 0)
+        })?;
+        let call = self
+            .call(&task, step.target.as_ref(), &mut step.arguments)
+            .await?;
+        let running = RunningTask::new(task.clone(), call.clone(), step.background);
+        self.start_task(&task, &call, running, step.label.clone())
+            .await?;
+        Ok(Acted::Yes)
+    }
+
+    /// Runs a chain in a window that lasts as long as a task.
+    pub(super) async fn during_maintenance(
+        &mut self,
+        step: &mut Inject,
+        window: Window,
+        mut chain: Chain,
+    ) -> Played<Chained> {
+        let round = self.round;
+        // Many tasks have no file operations of their own. They get their turn in the other scenarios.
+        let known = round.explorer.state().tasks.clone();
+        let rank = |task: &Task| {
+            known
+                .get(task.name)
+                .map_or(0, |has_sites| 1 + u32::from(!has_sites))
+        };
+        let task = self.choose_task(&mut step.task, |task| {
+            (task.name == TRANSFER_TASK, rank(task))
+        })?;
+        // A task is only observed until it has shown sites of its own.
+        if known.get(task.name) != Some(&true) {
+            chain.actions.clear();
+        }
+        let call = self.call(&task, None, &mut step.arguments).await?;
+        let ((done, is_done), (armed, is_armed)) = (watch::channel(false), oneshot::channel());
+        let running = RunningTask::new(task.clone(), call.clone(), true).in_window(is_armed, done);
+        self.start_task(&task, &call, running, None).await?;
+        let passes_before = round.explorer.state().sites.passes(Phase::Maintenance);
+        let window = window.until_done(Phase::Maintenance, armed, is_done);
+        let chained = round.chain(window, None, &self.view, chain).await?;
+        // A task may be unable to end while a server stays down.
+        if let Some(running) = self.active.pop_if(|_| chained.in_force.is_none()) {
+            self.heal_one(running).await?;
+        }
+        let state = &mut *round.explorer.state();
+        let has_own_sites = state.sites.passes(Phase::Maintenance) > passes_before;
+        *state.tasks.entry(task.name.to_owned()).or_default() |= has_own_sites;
+        Ok(chained)
+    }
+
+    /// Returns the task with this name, or else fills in the one of the lowest rank that this scenario has started least often.
+    fn choose_task(
+        &self,
+        name: &mut Option<String>,
+        rank: impl Fn(&Task) -> (bool, u32),
+    ) -> Played<Task> {
+        let (state, mut tasks) = (
+            &mut *self.round.explorer.state(),
+            self.round.conditions.tasks.clone(),
+        );
+        tasks.retain(|task| name.as_deref().is_none_or(|name| name == task.name));
+        self.round.stream.lock().shuffle(&mut tasks);
+        let key = |task: &Task| (self.scenario.clone(), task.name);
+        let tries = |task: &Task| state.task_tries.get(&key(task)).copied().unwrap_or(0);
+        let chosen = tasks
+            .into_iter()
+            .min_by_key(|task| (rank(task), tries(task)));
+        let task = chosen.ok_or_else(|| Halt::Abandoned("there is no such task".into()))?;
+        let tries = state.task_tries.entry(key(&task)).or_default();
+        *self.round.novelties.lock() += u32::from(*tries == 0);
+        *tries += 1;
+        *name = Some(task.name.to_owned());
+        Ok(task)
+    }
+
+    /// Resolves the target of a task, and fills in the arguments that are not given.
+    async fn call(
+        &mut self,
+        task: &Task,
+        target: Option<&Names>,
+        arguments: &mut Values,
+    ) -> Played<Call> {
+        let mut drawn = task.draw(|bound| self.round.stream.lock().below(bound));
+        drawn.append(&mut arguments.0);
+        arguments.0 = drawn;
+        let mut call = Call {
+            name: task.name.to_owned(),
+            target: None,
+            arguments: arguments.0.clone(),
+        };
+        if let Some(role) = task.target {
+            let role = Names::one(match role {
+                TaskTarget::Any => ALL,
+                TaskTarget::Leader => LEADER,
+                TaskTarget::Follower => FOLLOWERS,
+            });
+            let names = target.unwrap_or(&role);
+            let nodes = self.servers(names).await?;
+            let node = self.round.stream.lock().pick(&nodes).cloned();
+            call.target =
+                Some(node.ok_or_else(|| Halt::Abandoned(format!("{names} names no server")))?);
+        }
+        Ok(call)
+    }
+
+    async fn start_task(
+        &mut self,
+        task: &Task,
+        call: &Call,
+        running: RunningTask,
+        label: Option<String>,
+    ) -> Played {
+        let run = self.round.run;
+        if !task.is_plain() {
+            self.needs_scenario();
+        }
+        let may_exit = task.effects.contains(&TaskEffect::Exit);
+        let nodes = call
+            .target
+            .clone()
+            .map_or_else(|| run.ctx.node_ids(), |target| vec![target]);
+        run.unwatched
+            .lock()
+            .extend(nodes.iter().filter(|_| may_exit).cloned());
+        let target = FaultTarget {
+            hit_leader: task.effects.contains(&TaskEffect::Failover),
+            ..FaultTarget::for_serving_nodes(nodes, &self.view)
+        };
+        let mut planned = ScheduledFault::new(Kind::Maintenance, Target::All, 0);
+        planned.details.task = Some(task.name.to_owned());
+        let state = running.state();
+        let injection = Injection {
+            nemesis: Box::new(running),
+            variant: Some(task.name),
+            may_exit,
+            ..Injection::new(&self.begin(planned, &target), target)
+        };
+        let started = run.start_injection(injection, || ()).await?;
+        self.keep(started, label, Names::default())?;
+        self.tasks.push(state);
+        Ok(())
+    }
+
+    /// Decides whether a task that is about to be healed must settle, and waits for the servers that it may need.
+    pub(super) async fn prepare_end_of_task(&mut self, task: &Active) -> crate::Result<()> {
+        let (round, is_task) = (self.round, |active: &Active| {
+            active.injection.fault.kind == Kind::Maintenance
+        });
+        if !is_task(task) {
+            return Ok(());
+        }
+        round.need_load(true);
+        if self.active.iter().all(is_task) {
+            self.finish_restarts().await?;
+        }
+        let must_settle = self.active.iter().all(is_task) && round.is_undamaged();
+        for state in &self.tasks {
+            state.must_settle.store(must_settle, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,257 @@
+//! Performs the sections `maintenance`, `traffic` and `digest` of a description, and reads its `limits`.
+
+use super::description::{DurationField, Settings};
+use super::maintenance::{Scope, Task};
+use super::request::Request;
+use super::steps::{RETRY_PAUSE, StepError};
+use super::{Described, NodeContext};
+use crate::cluster::Quorum;
+use crate::internal::{self, Call, Digest, Operator, Performed, Promises, TaskTarget};
+use crate::{Error, Result, Servers};
+use async_trait::async_trait;
+use schemars::JsonSchema;
+use serde::Deserialize;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher, RandomState};
+use std::time::Duration;
+use testbed::NodeId;
+use tokio::time::{Instant, sleep};
+
+/// Minimum timeout of one step of a task.
+const TASK_TIMEOUT: Duration = Duration::from_secs(60);
+/// Timeout of a step that only reads, and of traffic.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The limits that the store states. A limit that is left out is not tested.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
+pub(crate) struct Limits {
+    /// The size of the largest value that a write may have, such as `1MiB`.
+    #[serde(deserialize_with = "text::units::field::optional_bytes")]
+    #[schemars(with = "Option<super::template::Template>")]
+    value_size: Option<u64>,
+    /// Maximum time from SIGTERM to the server's exit.
+    shutdown: Option<DurationField>,
+    /// Maximum time until a healthy, connected majority serves writes.
+    failover: Option<DurationField>,
+}
+
+type Tasks = BTreeMap<&'static str, Task>;
+
+/// The tasks and the traffic of a description, by name.
+pub(super) struct Repertoire {
+    pub tasks: Tasks,
+    traffic: Tasks,
+}
+
+impl Repertoire {
+    pub fn new(description: &'static super::Description, extensions: &super::Extensions) -> Self {
+        let tasks = description.upkeep.iter().map(|(name, basics)| {
+            (
+                name.as_str(),
+                Task::with_basics(extensions.maintenance.get(name), basics),
+            )
+        });
+        // The names must live as long as the description, whose text has them unless they are escaped there.
+        let traffic = extensions.traffic.iter().filter_map(|(name, traffic)| {
+            let start = description.text.find(name)?;
+            Some((
+                &description.text[start..start + name.len()],
+                traffic.clone().into(),
+            ))
+        });
+        Self {
+            tasks: tasks.collect(),
+            traffic: traffic.collect(),
+        }
+    }
+}
+
+impl Described {
+    fn available(&self, tasks: &Tasks) -> Vec<internal::Task> {
+        let settings = self.deployment.settings.lock();
+        let available = tasks.iter().filter(|(_, task)| task.applies(&settings));
+        available.map(|(name, task)| task.summary(name)).collect()
+    }
+
+    fn task(&self, name: &str) -> Result<&Task> {
+        let task = self.repertoire.tasks.get(name);
+        task.ok_or_else(|| self.unsupported_error(&format!("perform `{name}`")))
+    }
+
+    fn context_for(&self, node: &NodeId, call: &Call) -> Result<NodeContext> {
+        let mut context = self.deployment.on(node)?.with_target(call.target.clone());
+        let arguments = call.arguments.clone().into_iter();
+        context
+            .values
+            .extend(arguments.map(|(name, value)| (name.into(), value)));
+        Ok(context)
+    }
+
+    /// Performs one field of a task on the task's servers.
+    async fn perform_field(
+        &self,
+        call: &Call,
+        field: &str,
+        steps: &[Request],
+        timeout: Duration,
+    ) -> std::result::Result<(), StepError> {
+        let (scope, path) = (
+            self.task(&call.name)?.servers,
+            format!("maintenance.{}{field}", call.name),
+        );
+        let mut result = Ok(());
+        for node in self.deployment.env()?.nodes().iter().map(|node| node.id()) {
+            if scope == Scope::Target && call.target.as_ref() != Some(node) {
+                continue;
+            }
+            match self
+                .perform(self.context_for(node, call)?, &path, steps, timeout)
+                .await
+            {
+                Ok(()) if scope == Scope::One => return Ok(()),
+                outcome => result = result.and(outcome),
+            }
+        }
+        result
+    }
+
+    /// Performs a task from its precondition to its undoing, with a target and arguments that are drawn here.
+    pub(super) async fn perform_whole_task(&self, name: &str) -> Result<()> {
+        let (task, env) = (self.task(name)?, self.deployment.env()?);
+        let below = |bound: u64| RandomState::new().hash_one(()) % bound;
+        let mut call = Call {
+            name: name.to_owned(),
+            target: None,
+            arguments: task.summary("").draw(below),
+        };
+        if let Some(role) = task.target {
+            let (leader, mut nodes) = (
+                self.leader(env.as_ref()).await,
+                self.deployment.present(env.as_ref()),
+            );
+            nodes.retain(|node| match (role, &leader) {
+                (TaskTarget::Leader, Some(leader)) => node == leader,
+                (TaskTarget::Follower, Some(leader)) => node != leader,
+                _ => true,
+            });
+            let Some(target) = nodes.get(below(nodes.len().max(1) as u64) as usize) else {
+                return Err(Error::Failed(format!(
+                    "maintenance.{name} has no server to aim at"
+                )));
+            };
+            call.target = Some(target.clone());
+        }
+        let settled = async {
+            if let Performed::Skipped(why) = Operator::perform(self, &call).await? {
+                return Err(Error::Failed(why));
+            }
+            let deadline = Instant::now() + task.within.map_or(TASK_TIMEOUT, |within| within.0);
+            while let Some(why) = self.why_unsettled(&call).await {
+                if Instant::now() >= deadline {
+                    return Err(Error::Failed(why));
+                }
+                sleep(RETRY_PAUSE).await;
+            }
+            Ok(())
+        };
+        settled.await.and(self.undo(&call).await)
+    }
+}
+
+#[async_trait]
+impl Operator for Described {
+    fn promises(&self) -> Promises {
+        let (limits, cluster) = (&self.extensions.limits, &self.extensions.cluster);
+        let replicas = cluster.replicas.as_ref();
+        let replicas =
+            replicas.and_then(|count| count.fill(&Settings(&self.deployment.settings.lock())).ok());
+        Promises {
+            max_value_bytes: limits.value_size,
+            shutdown: limits.shutdown.map(|limit| limit.0),
+            failover: limits.failover.map(|limit| limit.0),
+            needs_majority: cluster.quorum == Some(Quorum::Majority),
+            is_partial: replicas.is_some_and(|count| count.parse::<u64>().is_ok()),
+        }
+    }
+
+    fn tasks(&self) -> Vec<internal::Task> {
+        self.available(&self.repertoire.tasks)
+    }
+
+    fn names(&self) -> Vec<&'static str> {
+        let Repertoire { tasks, traffic } = &self.repertoire;
+        tasks.keys().chain(traffic.keys()).copied().collect()
+    }
+
+    async fn perform(&self, call: &Call) -> Result<Performed> {
+        let task = self.task(&call.name)?;
+        if let Err(unmet) = self
+            .perform_field(call, ".if", &task.precondition.0, QUERY_TIMEOUT)
+            .await
+        {
+            return Ok(Performed::Skipped(Error::from(unmet).to_string()));
+        }
+        let timeout = TASK_TIMEOUT.max(self.answers_within());
+        self.perform_field(call, "", &task.steps(), timeout).await?;
+        Ok(Performed::Done)
+    }
+
+    async fn why_unsettled(&self, call: &Call) -> Option<String> {
+        let steps = &self.task(&call.name).ok()?.settled.0;
+        let unmet = self
+            .perform_field(call, ".settled", steps, QUERY_TIMEOUT)
+            .await
+            .err()?;
+        Some(Error::from(unmet).to_string())
+    }
+
+    async fn undo(&self, call: &Call) -> Result<()> {
+        let steps = &self.task(&call.name)?.undo.0;
+        Ok(self
+            .perform_field(call, ".undo", steps, self.answers_within())
+            .await?)
+    }
+
+    fn traffic(&self) -> Vec<internal::Task> {
+        self.available(&self.repertoire.traffic)
+    }
+
+    async fn send_traffic(&self, call: &Call) -> Result<()> {
+        let traffic = self.repertoire.traffic.get(call.name.as_str());
+        let Some((traffic, node)) = traffic.zip(call.target.as_ref()) else {
+            return Err(self.unsupported_error(&format!("send `{}`", call.name)));
+        };
+        let (context, path) = (
+            self.context_for(node, call)?,
+            format!("traffic.{}", call.name),
+        );
+        Ok(Described::perform(self, context, &path, &traffic.steps(), QUERY_TIMEOUT).await?)
+    }
+
+    fn has_digest(&self) -> bool {
+        !self.extensions.digest.is_empty()
+    }
+
+    async fn digest(&self, node: &NodeId) -> Result<Digest> {
+        let mut digest = Digest::new();
+        for (name, steps) in &self.extensions.digest {
+            let (context, path) = (self.deployment.on(node)?, format!("digest.{name}"));
+            let read = self
+                .read_by_steps(context, &path, &steps.0, QUERY_TIMEOUT)
+                .await;
+            let mut value = read.map_err(|error| error.within(&path))?;
+            // Stores list their members, leases and users in any order.
+            if let Value::Array(items) = &mut value {
+                items.sort_by_cached_key(Value::to_string);
+            }
+            digest.insert(name.clone(), value);
+        }
+        Ok(digest)
+    }
+
+    fn setting(&self, name: &str) -> Option<String> {
+        self.deployment.settings.lock().get(name).cloned()
+    }
+}

@@ -1,0 +1,196 @@
+//! What this crate shares with the other crates of shakedown only. Nothing here is stable (`docs/stability.md`).
+//!
+//! An [`Operator`] does what a store's users and operators do besides reading and writing keys, and knows the limits that the
+//! store states. An adapter without one has only the plain tasks of [`System::maintenance`].
+
+use crate::{Result, System};
+use async_trait::async_trait;
+use schemars::JsonSchema;
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use testbed::NodeId;
+
+/// The code with which a local read fails on a server that is not among the replicas.
+pub const NOT_A_REPLICA: &str = "not-a-replica";
+
+/// A maintenance task or a kind of traffic, as far as the search needs to know it.
+#[derive(Clone, Debug, Default)]
+pub struct Task {
+    pub name: &'static str,
+    pub target: Option<TaskTarget>,
+    pub arguments: BTreeMap<String, Argument>,
+    /// Whether it goes on after its response.
+    pub settles: bool,
+    /// The time within which the store promises that it settles.
+    pub settle_limit: Option<Duration>,
+    pub has_undo: bool,
+    pub has_precondition: bool,
+    pub effects: Vec<TaskEffect>,
+}
+
+/// The servers that a task can be aimed at.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum TaskTarget {
+    /// Any server.
+    Any,
+    /// The leader.
+    Leader,
+    /// Any server but the leader.
+    Follower,
+}
+
+/// An effect that a task is allowed to have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum TaskEffect {
+    /// Its target may exit, and is then restarted.
+    Exit,
+    /// It may lose the writes that `durability` permits at a failover.
+    Failover,
+}
+
+/// The values from which an argument is drawn.
+#[derive(Clone, Debug)]
+pub enum Argument {
+    OneOf(Vec<String>),
+    Between(u64, u64),
+}
+
+/// One execution of a task or of a kind of traffic.
+#[derive(Clone, Debug, Default)]
+pub struct Call {
+    pub name: String,
+    pub target: Option<NodeId>,
+    pub arguments: BTreeMap<String, String>,
+}
+
+/// The result of a task that has not failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Performed {
+    Done,
+    /// Its precondition did not hold, for this reason.
+    Skipped(String),
+}
+
+/// What a store states about itself. Only a limit that is stated can be violated.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Promises {
+    pub max_value_bytes: Option<u64>,
+    /// Maximum time from SIGTERM to the server's exit.
+    pub shutdown: Option<Duration>,
+    /// Maximum time until a healthy, connected majority serves writes.
+    pub failover: Option<Duration>,
+    /// Whether a write is acknowledged only while a majority of the members runs.
+    pub needs_majority: bool,
+    /// Whether only some of the servers hold the data.
+    pub is_partial: bool,
+}
+
+/// The named parts of one server's state, which must be the same on all replicas.
+pub type Digest = BTreeMap<String, serde_json::Value>;
+
+#[async_trait]
+pub trait Operator: Send + Sync {
+    fn promises(&self) -> Promises;
+    /// Returns the tasks that the current settings allow.
+    fn tasks(&self) -> Vec<Task>;
+    /// Returns the names of the tasks and of the kinds of traffic, under any settings.
+    fn names(&self) -> Vec<&'static str> {
+        self.tasks().iter().map(|task| task.name).collect()
+    }
+    /// Sends the requests of a task. After an error, it may or may not take effect.
+    async fn perform(&self, call: &Call) -> Result<Performed>;
+    /// Returns why a task that was performed has not settled, if it has not.
+    async fn why_unsettled(&self, _call: &Call) -> Option<String> {
+        None
+    }
+    /// Reverts a task, whether or not it took effect.
+    async fn undo(&self, _call: &Call) -> Result<()> {
+        Ok(())
+    }
+    /// Returns the kinds of traffic that the current settings allow.
+    fn traffic(&self) -> Vec<Task> {
+        Vec::new()
+    }
+    /// Sends traffic to the call's target.
+    async fn send_traffic(&self, _call: &Call) -> Result<()> {
+        Ok(())
+    }
+    fn has_digest(&self) -> bool;
+    async fn digest(&self, node: &NodeId) -> Result<Digest>;
+    /// Returns the value that the next server would be started with.
+    fn setting(&self, name: &str) -> Option<String>;
+}
+
+impl Task {
+    pub fn named(name: &'static str) -> Self {
+        Self {
+            name,
+            ..Self::default()
+        }
+    }
+
+    /// Returns whether its name is all that there is to know about a call.
+    pub fn is_plain(&self) -> bool {
+        self.target.is_none()
+            && self.arguments.is_empty()
+            && self.effects.is_empty()
+            && !(self.settles || self.has_undo || self.has_precondition)
+    }
+
+    /// Draws its arguments. `below(n)` returns a random number from 0 to `n - 1`.
+    pub fn draw(&self, mut below: impl FnMut(u64) -> u64) -> BTreeMap<String, String> {
+        let draw = |(name, argument): (&String, &Argument)| {
+            let value = match argument {
+                Argument::OneOf(values) => values[below(values.len() as u64) as usize].clone(),
+                Argument::Between(min, max) => {
+                    (min + below((max - min).saturating_add(1))).to_string()
+                }
+            };
+            (name.clone(), value)
+        };
+        self.arguments.iter().map(draw).collect()
+    }
+}
+
+pub fn promises(system: &dyn System) -> Promises {
+    system
+        .operator()
+        .map(Operator::promises)
+        .unwrap_or_default()
+}
+
+/// Returns the maintenance tasks of any system.
+pub fn tasks(system: &dyn System) -> Vec<Task> {
+    match system.operator() {
+        Some(operator) => operator.tasks(),
+        None => system.maintenance().into_iter().map(Task::named).collect(),
+    }
+}
+
+pub fn traffic(system: &dyn System) -> Vec<Task> {
+    system.operator().map(Operator::traffic).unwrap_or_default()
+}
+
+pub fn has_digest(system: &dyn System) -> bool {
+    system.operator().is_some_and(Operator::has_digest)
+}
+
+/// Performs a maintenance task of any system.
+pub async fn perform(system: &dyn System, call: &Call) -> Result<Performed> {
+    match system.operator() {
+        Some(operator) => operator.perform(call).await,
+        None => system
+            .perform_upkeep(&call.name)
+            .await
+            .map(|()| Performed::Done),
+    }
+}
+
+/// Returns whether a local read has failed only because its server is not among the replicas.
+pub fn is_not_a_replica(system: &dyn System, outcome: &checker::Outcome) -> bool {
+    matches!(outcome, checker::Outcome::Fail(reason) if reason.code() == NOT_A_REPLICA)
+        && promises(system).is_partial
+}
