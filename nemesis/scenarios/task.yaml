@@ -1,9 +1,10 @@
-about: tasks run on a healthy cluster, one after the other or at the same time
+about: tasks run on a healthy cluster, one after the other and then at the same time
 weight: 4
 steps:
   - load: resume
-  - task: {as: first}
+  - task: {as: previous}
+  - repeat: {times: 3, steps: [{heal: previous}, {task: {as: previous}}]}
   - choose:
-      - [{heal: first}, {task: {}}]
+      - [{heal: previous}]
       - [{task: {background: true}}, {task: {}}]
   - include: audit

@@ -8,7 +8,7 @@ settings:
   reads: {default: leader, one-of: [leader, any], help: "which servers serve reads from their own state; any server may be stale, and a leader may be for the 10 s until it notices a partition"}
   lists: {default: value, one-of: [value, messages], help: "a list is one value that is replaced, or a message for each element, which the leader reads"}
   sync: {default: late, one-of: [late, always], help: "always: before a write is acknowledged (NATS 2.10 and newer); late: every 2 minutes"}
-  replicas: {default: all, one-of: [all, 1, 2, 3], draw: [all, 1, 2], help: "servers that hold the stream; all: each server, up to five"}
+  replicas: {default: all, one-of: [all, 1, 2, 3], draw: [1, 2], help: "servers that hold the stream; all: each server, up to five"}
   retention: {default: limits, one-of: [limits, interest], draw: [interest], help: "interest: a message is kept until every consumer has acknowledged it, which one consumer never does"}
   compression: {default: none, one-of: [none, s2], draw: [none, s2], help: how full blocks of messages are compressed (NATS 2.10 and newer)}
 
@@ -65,7 +65,8 @@ backup:
 
 maintenance:
   # Writes dirty data back now, which the kernel does by itself only after half a minute.
-  writeback: {servers: each, command: [find, "{data}", -type, f, -exec, sync, "{{}}", +]}
+  # The server may delete a file that has just been listed, so a failure is tried again.
+  writeback: {servers: each, command: [sh, -c, 'flush() {{ find "$0" -type f -exec sync {{}} +; }}; flush || flush || flush', "{data}"]}
   step-down:
     draw: {group: [stream, metadata]}
     requests: {client: [step-down, "{group}"]}

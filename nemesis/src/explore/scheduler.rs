@@ -1,6 +1,6 @@
 //! Chooses the scenario of each episode, in the same way for one round as for many side by side.
 //!
-//! Scenarios with an *open goal* come first: one that has never run to its end, that has a situation which was never reached, or that can
+//! A round begins with the tasks that have not run under each of its options. Then scenarios with an *open goal* come first: one that has never run to its end, that has a situation which was never reached, or that can
 //! fail an operation on a kind of file which has had no error. Within that class and within the rest, the time is shared by
 //! weight (stride scheduling; Waldspurger and Weihl, 1995). An episode is charged less, the faster it has produced new
 //! things: points, injections, situations and kinds of log line. So a scenario gets more turns for as long as it does that.
@@ -12,7 +12,7 @@ use crate::scenario::Scenario;
 use crate::scenario::draw::{Choices, Conditions, SnapshotRate};
 use crate::scenario::step::Inject;
 use crate::{Kind, Stream};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::time::Duration;
 
@@ -29,6 +29,8 @@ pub(crate) struct Scheduler {
     pub actions: Vec<Action>,
     /// The situations that have been reached.
     pub situations: BTreeSet<String>,
+    /// For each task that has been started, the options of those rounds.
+    task_options: BTreeMap<&'static str, BTreeSet<String>>,
     /// The hashes of the kinds of log line. They are short, so that lines which never repeat cannot fill the memory.
     log_lines: BTreeSet<u16>,
 }
@@ -60,6 +62,7 @@ pub struct RoundNeeds {
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Class {
+    NewTask,
     OpenGoal,
     Ordinary,
     /// It needs points, and the store has shown none, as one that only changes mapped memory.
@@ -85,6 +88,7 @@ impl Scheduler {
             conditions: Conditions::permissive(),
             actions: Vec::new(),
             situations: BTreeSet::new(),
+            task_options: BTreeMap::new(),
             log_lines: BTreeSet::new(),
         }
     }
@@ -114,7 +118,7 @@ impl Scheduler {
         let first = (self.entries.iter().filter(cares))
             .min_by_key(|entry| self.key(entry, &self.conditions, sites));
         let open = (self.entries.iter())
-            .filter(|entry| self.class(entry, &self.conditions, sites) == Class::OpenGoal);
+            .filter(|entry| self.class(entry, &self.conditions, sites) <= Class::OpenGoal);
         RoundNeeds {
             has_rare_snapshots: first.is_some_and(|entry| allows(SnapshotRate::Rare, entry)),
             kinds: open.flat_map(|entry| entry.scenario.kinds()).collect(),
@@ -154,6 +158,17 @@ impl Scheduler {
             entry.spent += episode.took;
             entry.running = entry.running.saturating_sub(1);
         }
+    }
+
+    /// Returns whether a task has never been started, or never with one of the round's options.
+    pub fn is_new_task(&self, name: &str, round: &Conditions) -> bool {
+        let tried = self.task_options.get(name);
+        !tried.is_some_and(|tried| round.options.iter().all(|option| tried.contains(option)))
+    }
+
+    pub fn record_task(&mut self, name: &'static str, round: &Conditions) {
+        let tried = self.task_options.entry(name).or_default();
+        tried.extend(round.options.iter().cloned());
     }
 
     /// Records a kind of log line. A new one is credited to the scenario during which it was written, once for each charge.
@@ -199,7 +214,12 @@ impl Scheduler {
                 && scenario.situations().iter().any(is_unreached)
             || (inject.filter(can_fail))
                 .is_some_and(|inject| sites.lacks_errors(inject.phase, entry.episodes));
-        if has_open_goal && Heuristic::Breadth.is_on() {
+        let has_new_task = scenario.begins_with_any_task()
+            && entry.abandoned < MAX_ATTEMPTS
+            && (round.tasks.iter()).any(|task| self.is_new_task(task.name, round));
+        if has_new_task && Heuristic::Breadth.is_on() {
+            Class::NewTask
+        } else if has_open_goal && Heuristic::Breadth.is_on() {
             Class::OpenGoal
         } else if inject.is_some() && entry.episodes > 0 && sites.coverage().1 == 0 {
             Class::Futile

@@ -35,11 +35,14 @@ pub(crate) struct Conditions {
     pub no_disks: Option<String>,
     pub has_other_faults: bool,
     pub has_bounded_loss: bool,
+    pub may_lose_writes: bool,
     pub promises: Promises,
     /// The tasks that a step may start.
     pub tasks: Vec<Task>,
     /// The settings that a restart may change, with their values.
     pub changeable: Vec<(&'static str, Vec<String>)>,
+    /// The values of the settings that rounds draw, each as `name=value`.
+    pub options: Vec<String>,
     pub may_roll_back: bool,
 }
 
@@ -51,6 +54,13 @@ impl Conditions {
             Some((kind, error.to_string()))
         });
         let mut changeable = system.small_sizes();
+        let option = |(name, _): &(&str, _)| {
+            let value = system
+                .operator()
+                .and_then(|operator| operator.setting(name));
+            format!("{name}={}", value.unwrap_or_default())
+        };
+        let options = changeable.iter().map(option).collect();
         // A setting without a value could not be restored.
         let has_value = |name| {
             system
@@ -77,9 +87,12 @@ impl Conditions {
                     .iter()
                     .any(|loss| loss.is_bounded())
             }),
+            may_lose_writes: (system.storage())
+                .is_some_and(|storage| !storage.permitted_losses().is_empty()),
             promises: systems::internal::promises(system),
             tasks: crate::faults::task::available(system, capabilities.nodes),
             changeable,
+            options,
             may_roll_back: true,
         }
     }
@@ -95,12 +108,14 @@ impl Conditions {
             no_disks: None,
             has_other_faults: true,
             has_bounded_loss: true,
+            may_lose_writes: false,
             promises: Promises {
                 needs_majority: true,
                 ..Promises::default()
             },
             tasks: vec![Task::default()],
             changeable: vec![Default::default()],
+            options: Vec::new(),
             may_roll_back: true,
         }
     }
@@ -196,6 +211,12 @@ impl Conditions {
             .all_steps()
             .filter(|step| matches!(step, Step::Needs(_)));
         needs.all(|step| self.why_not(std::slice::from_ref(step)).is_none())
+    }
+
+    /// Returns whether a majority may be unable to serve until all servers are back. A server that has lost writes, as its store
+    /// permits, is right to refuse its vote until then.
+    pub fn may_need_all(&self, has_restarted: bool, has_lost_power: bool) -> bool {
+        has_restarted && self.restart != Restart::Majority || has_lost_power && self.may_lose_writes
     }
 
     /// Returns whether a minority can be kept stale, and then be started with one more server.

@@ -204,3 +204,13 @@ fn each_milder_variant_changes_one_thing_and_is_a_valid_scenario() {
         check::scenario(&variant).unwrap();
     }
 }
+
+#[test]
+fn a_majority_is_excused_only_after_a_restart_or_a_loss_that_the_store_declares() {
+    let mut conditions = draw::Conditions::permissive();
+    assert!(!conditions.may_need_all(true, true));
+    conditions.may_lose_writes = true;
+    assert!(conditions.may_need_all(true, true) && !conditions.may_need_all(true, false));
+    conditions.restart = systems::Restart::AllNodes;
+    assert!(conditions.may_need_all(true, false) && !conditions.may_need_all(false, false));
+}

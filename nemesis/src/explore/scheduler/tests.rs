@@ -46,6 +46,27 @@ fn a_light_scenario_runs_before_a_heavy_one_runs_twice() {
 }
 
 #[test]
+fn a_task_comes_first_until_it_has_run_under_each_option() {
+    let mut scheduler = scheduler(&["steady", "task", "task-interrupted"]);
+    let mut first = |options: [&str; 2]| {
+        let mut round = Conditions::permissive();
+        round.options = options.map(str::to_owned).into();
+        let scenario = scheduler
+            .next(&round, &sites(), &mut Stream::derive(1, "test"))
+            .unwrap();
+        scheduler.record_task(round.tasks[0].name, &round);
+        scenario.name().to_owned()
+    };
+    let rounds = [
+        ["a=1", "b=1"],
+        ["a=1", "b=1"],
+        ["a=2", "b=2"],
+        ["a=1", "b=2"],
+    ];
+    assert_eq!(rounds.map(&mut first), ["task", "steady", "task", "steady"]);
+}
+
+#[test]
 fn a_situation_is_attempted_until_it_is_reached_but_not_for_ever() {
     for (is_reached, expected) in [(true, 1), (false, MAX_ATTEMPTS as usize)] {
         let mut scheduler = scheduler(&["contested-election", "steady"]);

@@ -60,6 +60,7 @@ pub(super) struct Play<'p, 'r, 'a> {
     tasks: Vec<Arc<TaskState>>,
     /// Whether a server was started again.
     has_restarted: bool,
+    has_lost_power: bool,
     /// Whether no step since the last `converge` may have changed the data.
     is_unchanged: bool,
     /// Whether there has been a fault since the servers were last verified.
@@ -114,6 +115,7 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             scenario: String::new(),
             tasks: Vec::new(),
             has_restarted: false,
+            has_lost_power: false,
             is_unchanged: false,
             needs_verification: false,
             has_compacted_by_restart: false,

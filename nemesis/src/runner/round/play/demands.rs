@@ -8,7 +8,6 @@ use crate::scenario::RequestKind;
 use crate::scenario::load::Goal;
 use crate::scenario::step::Load;
 use crate::{Kind, runner::injection::Injection};
-use systems::Restart;
 use testbed::NodeId;
 use tokio::sync::oneshot::error::TryRecvError;
 
@@ -100,7 +99,7 @@ impl Play<'_, '_, '_> {
                 || fault.fault.kind == Kind::Transfer
                 || !fault.target.cuts.is_empty()
         };
-        let needs_all = conditions.restart != Restart::Majority && self.has_restarted;
+        let needs_all = conditions.may_need_all(self.has_restarted, self.has_lost_power);
         if conditions.promises.is_partial
             || needs_all
             || !self.round.is_undamaged()

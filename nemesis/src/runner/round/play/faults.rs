@@ -144,6 +144,7 @@ impl Play<'_, '_, '_> {
                 error.unwrap_or_default()
             )));
         };
+        self.has_lost_power |= injection.fault.kind == Kind::PowerLoss;
         self.evidence
             .record_fault(&injection, self.round.run.ctx.clock.now());
         self.active.push(Active {

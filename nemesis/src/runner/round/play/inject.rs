@@ -57,6 +57,8 @@ impl Play<'_, '_, '_> {
         };
         let is_hit = !chained.hits.is_empty();
         self.has_restarted |= is_hit;
+        self.has_lost_power |=
+            (chained.hits.iter()).any(|hit| hit.action.kind() == Kind::PowerLoss);
         // A server that is held may not respond.
         if is_catch_up && !(holds && is_hit) {
             self.count_snapshots(&nodes[0], step.phase, is_hit).await;

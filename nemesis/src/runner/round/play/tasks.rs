@@ -81,10 +81,18 @@ impl Play<'_, '_, '_> {
         self.round.stream.lock().shuffle(&mut tasks);
         let key = |task: &Task| (self.scenario.clone(), task.name);
         let tries = |task: &Task| state.task_tries.get(&key(task)).copied().unwrap_or(0);
+        let is_old = |task: &Task| {
+            !state
+                .scheduler
+                .is_new_task(task.name, &self.round.conditions)
+        };
         let chosen = tasks
             .into_iter()
-            .min_by_key(|task| (rank(task), tries(task)));
+            .min_by_key(|task| (rank(task), is_old(task), tries(task)));
         let task = chosen.ok_or_else(|| Halt::Abandoned("there is no such task".into()))?;
+        state
+            .scheduler
+            .record_task(task.name, &self.round.conditions);
         let tries = state.task_tries.entry(key(&task)).or_default();
         *self.round.novelties.lock() += u32::from(*tries == 0);
         *tries += 1;
