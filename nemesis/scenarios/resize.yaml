@@ -1,4 +1,4 @@
-about: the cluster shrinks or grows while a follower is down, which learns of that from a snapshot
+about: the cluster shrinks while a follower is down, which learns of that from a snapshot, and then grows again
 weight: 3
 steps:
   - needs: [even-nodes, frequent-snapshots]
@@ -11,5 +11,6 @@ steps:
   - heal: absent
   - wait: {response: absent}
   - wait: {ms: 1000} # It reports its members.
+  - converge
   - heal: removed
   - include: audit

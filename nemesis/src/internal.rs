@@ -9,7 +9,6 @@ use crate::Kind;
 use crate::explore::{Episode, Explorer, Hit};
 use crate::scenario::Scenario;
 use crate::scenario::draw::SnapshotRate;
-use crate::scenario::step::{Need, Step};
 
 /// A limit that the store states, and has not kept.
 #[derive(Clone, Debug)]
@@ -38,9 +37,16 @@ pub const ROLLBACK: &str = "rollback";
 
 /// Returns whether a scenario of the search needs an even number of nodes.
 pub fn wants_even_nodes(explorer: &Explorer) -> bool {
-    let needs_them =
-        |step: &Step| matches!(step, Step::Needs(needs) if needs.contains(&Need::EvenNodes));
-    (explorer.state().scheduler.scenarios()).any(|scenario| scenario.all_steps().any(needs_them))
+    (explorer.state().scheduler.scenarios()).any(Scenario::needs_even_nodes)
+}
+
+/// Which idle replicas are compared, and with what.
+#[derive(Clone, Debug, Default)]
+pub struct IdleRequest {
+    /// Whether nothing was written since the last comparison, so that the digests must be the same as then.
+    pub is_unchanged: bool,
+    /// The servers that are out of the cluster.
+    pub removed: Vec<testbed::NodeId>,
 }
 
 /// Returns whether a round has shown that idle servers can be upgraded. Only then can a failed upgrade be a violation.

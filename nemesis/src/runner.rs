@@ -80,10 +80,12 @@ pub trait Observer: Send {
     fn unexpected_exit(&mut self, _exit: &UnexpectedExit) {}
     #[doc(hidden)]
     fn breach(&mut self, _breach: Breach) {}
-    /// Begins to compare the replicas of a cluster whose load is paused. If `is_unchanged`, nothing was written since the
-    /// last such comparison.
+    /// Begins to compare the replicas of a cluster whose load is paused.
     #[doc(hidden)]
-    fn compare_idle_replicas(&mut self, _is_unchanged: bool) -> Option<Convergence> {
+    fn compare_idle_replicas(
+        &mut self,
+        _request: crate::internal::IdleRequest,
+    ) -> Option<Convergence> {
         None
     }
 }

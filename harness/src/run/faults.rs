@@ -221,12 +221,11 @@ impl nemesis::Observer for StepForwarder {
             .note_breach(breach, self.clock.now());
     }
 
-    fn compare_idle_replicas(&mut self, is_unchanged: bool) -> Option<Convergence> {
-        Some(
-            self.listeners
-                .recovery
-                .request_idle_comparison(is_unchanged),
-        )
+    fn compare_idle_replicas(
+        &mut self,
+        request: nemesis::internal::IdleRequest,
+    ) -> Option<Convergence> {
+        Some(self.listeners.recovery.request_idle_comparison(request))
     }
 
     fn unexpected_exit(&mut self, exit: &nemesis::UnexpectedExit) {

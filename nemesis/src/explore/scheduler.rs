@@ -1,6 +1,6 @@
 //! Chooses the scenario of each episode, in the same way for one round as for many side by side.
 //!
-//! A round begins with the tasks that have not run under each of its options. Then scenarios with an *open goal* come first: one that has never run to its end, that has a situation which was never reached, or that can
+//! A round begins with the tasks that have not run under each of its options, and with what needs its even size. Then scenarios with an *open goal* come first: one that has never run to its end, that has a situation which was never reached, or that can
 //! fail an operation on a kind of file which has had no error. Within that class and within the rest, the time is shared by
 //! weight (stride scheduling; Waldspurger and Weihl, 1995). An episode is charged less, the faster it has produced new
 //! things: points, injections, situations and kinds of log line. So a scenario gets more turns for as long as it does that.
@@ -62,7 +62,8 @@ pub struct RoundNeeds {
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Class {
-    NewTask,
+    /// It has a goal that few rounds allow.
+    Urgent,
     OpenGoal,
     Ordinary,
     /// It needs points, and the store has shown none, as one that only changes mapped memory.
@@ -217,8 +218,9 @@ impl Scheduler {
         let has_new_task = scenario.begins_with_any_task()
             && entry.abandoned < MAX_ATTEMPTS
             && (round.tasks.iter()).any(|task| self.is_new_task(task.name, round));
-        if has_new_task && Heuristic::Breadth.is_on() {
-            Class::NewTask
+        let is_urgent = has_new_task || has_open_goal && scenario.needs_even_nodes();
+        if is_urgent && Heuristic::Breadth.is_on() {
+            Class::Urgent
         } else if has_open_goal && Heuristic::Breadth.is_on() {
             Class::OpenGoal
         } else if inject.is_some() && entry.episodes > 0 && sites.coverage().1 == 0 {

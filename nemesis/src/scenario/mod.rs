@@ -80,6 +80,11 @@ impl Scenario {
         })
     }
 
+    pub(crate) fn needs_even_nodes(&self) -> bool {
+        let needs_them = |step: &Step| matches!(step, Step::Needs(needs) if needs.contains(&step::Need::EvenNodes));
+        self.all_steps().any(needs_them)
+    }
+
     /// Returns whether it first lets the search choose a task, and waits for that on the healthy cluster.
     pub(crate) fn begins_with_any_task(&self) -> bool {
         let is_action =

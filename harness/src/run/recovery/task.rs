@@ -15,6 +15,7 @@ use crate::run::prepare::PreparedRun;
 use crate::run::replicas::{IdleComparison, LiveComparison, Written};
 use crate::watch::recent::Recent;
 use checker::history::faults::FaultRecord;
+use nemesis::internal::IdleRequest;
 use nemesis::internal::{Breach, BreachKind, Convergence};
 use nemesis::{Context, FaultJournal, Supervisor};
 use parking_lot::Mutex;
@@ -47,7 +48,7 @@ pub struct Control {
     /// The violations that the nemesis has seen, until the monitor records them.
     pub(super) breaches: Mutex<Vec<EventKind>>,
     /// A request to compare the idle replicas: whether they must be as last time, and where the result goes.
-    pub(super) idle_comparison: Mutex<Option<(bool, oneshot::Sender<bool>)>>,
+    pub(super) idle_comparison: Mutex<Option<(IdleRequest, oneshot::Sender<bool>)>>,
     /// Writers outside the history hold this for reading, so that a comparison can wait for them.
     pub unrecorded_writes: RwLock<()>,
     nemesis_has_finished: AtomicBool,
@@ -89,9 +90,9 @@ impl Control {
         });
     }
 
-    pub fn request_idle_comparison(&self, is_unchanged: bool) -> Convergence {
+    pub fn request_idle_comparison(&self, request: IdleRequest) -> Convergence {
         let (result, convergence) = oneshot::channel();
-        *self.idle_comparison.lock() = Some((is_unchanged, result));
+        *self.idle_comparison.lock() = Some((request, result));
         convergence
     }
 

@@ -15,10 +15,12 @@ use checker::Verdict;
 use futures::future::try_join_all;
 use itertools::Itertools;
 use nemesis::Context;
+use nemesis::internal::IdleRequest;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use systems::internal::{self, Digest};
+use testbed::NodeId;
 use tokio::time::{Instant, sleep};
 
 /// The name of the check.
@@ -32,6 +34,8 @@ type Digests = BTreeMap<String, Digest>;
 pub struct IdleComparison {
     ctx: Context,
     reader: LiveComparison,
+    /// The servers that are being compared.
+    nodes: Vec<NodeId>,
     /// Whether nothing at all writes while the load is paused.
     is_really_idle: bool,
     /// The digests when they last agreed, and the time of that.
@@ -55,33 +59,29 @@ impl IdleComparison {
             ctx,
             is_really_idle,
             agreed: None,
+            nodes: Vec::new(),
         }
     }
 
-    /// Waits until the replicas agree, and returns the events to record and whether the comparison was conclusive. If
-    /// `is_unchanged`, the digests must also be those of the last comparison.
-    pub async fn compare(&mut self, is_unchanged: bool) -> (Vec<EventKind>, bool) {
+    /// Waits until the replicas agree, and returns the events to record and whether the comparison was conclusive.
+    pub async fn compare(&mut self, request: IdleRequest) -> (Vec<EventKind>, bool) {
+        self.nodes = self.reader.node_ids();
+        self.nodes.retain(|node| !request.removed.contains(node));
         let (system, began) = (self.ctx.system.clone(), self.ctx.clock.now());
         let (timeout, has_digest) = (
             startup_timeout(system.as_ref()),
             internal::has_digest(system.as_ref()),
         );
         let (former, agreed_at) = self.agreed.take().unzip();
-        let former = former.filter(|_| is_unchanged && self.is_really_idle);
+        let former = former.filter(|_| request.is_unchanged && self.is_really_idle);
         let mut pending = self.reader.choose();
-        pending.retain(|_| self.ctx.env.nodes().len() > 1);
+        pending.retain(|_| self.nodes.len() > 1);
         let (keys, started) = (pending.len(), Instant::now());
         let (mut last, mut same_since) = (Pass::Same, started);
         loop {
             let pass = self.pass(&mut pending, former.as_ref()).await;
             if pass == Pass::Same {
-                let nodes = self
-                    .ctx
-                    .env
-                    .nodes()
-                    .iter()
-                    .map(|node| node.id().to_string())
-                    .collect();
+                let nodes = self.nodes.iter().map(NodeId::to_string).collect();
                 let agreed = [
                     (keys > 0, EventKind::ReplicasAgreed { nodes, keys }),
                     (has_digest, EventKind::DigestsAgreed),
@@ -149,7 +149,7 @@ impl IdleComparison {
     /// Reads the objects up to the first that differs, removing the others, and then the digests.
     async fn pass(&mut self, pending: &mut Vec<Object>, former: Option<&Digests>) -> Pass {
         let unreadable = || Pass::Unreadable("a local read has failed".into());
-        let Some(mut clients) = self.reader.connect().await else {
+        let Some(mut clients) = self.reader.connect(&self.nodes).await else {
             return unreadable();
         };
         while let Some(object) = pending.first() {
@@ -190,9 +190,9 @@ impl IdleComparison {
             .system
             .operator()
             .filter(|operator| operator.has_digest());
-        let nodes = operator.into_iter().cartesian_product(self.ctx.env.nodes());
+        let nodes = operator.into_iter().cartesian_product(&self.nodes);
         let reads = nodes.map(|(operator, node)| async move {
-            Ok((node.id().to_string(), operator.digest(node.id()).await?))
+            Ok((node.to_string(), operator.digest(node).await?))
         });
         try_join_all(Vec::from_iter(reads))
             .await
@@ -292,7 +292,7 @@ pub async fn compare_final_digests(ctx: &Context, directory: &results::RunDir) -
         return Ok(());
     }
     let (kinds, _) = IdleComparison::new(ctx.clone(), Written::default(), false)
-        .compare(false)
+        .compare(IdleRequest::default())
         .await;
     let (file, time) = (events::create(directory)?, ctx.clock.now());
     Ok(kinds

@@ -86,7 +86,7 @@ impl LiveComparison {
         if objects.is_empty() {
             return Some(Comparison::NothingToRead);
         }
-        let mut clients = self.connect().await?;
+        let mut clients = self.connect(&self.node_ids()).await?;
         let (started_at, mut keys, mut suspects) = (Instant::now(), 0, Vec::new());
         for object in objects {
             let read_at = self.ctx.clock.now();
@@ -182,15 +182,24 @@ impl LiveComparison {
     }
 
     /// Returns a new client of each server.
-    pub(super) async fn connect(&self) -> Option<BTreeMap<String, Box<dyn Client>>> {
+    pub(super) async fn connect(
+        &self,
+        nodes: &[testbed::NodeId],
+    ) -> Option<BTreeMap<String, Box<dyn Client>>> {
         let mut clients = BTreeMap::new();
-        for node in self.ctx.env.nodes() {
-            clients.insert(
-                node.id().to_string(),
-                self.ctx.system.connect(node.id()).await.ok()?,
-            );
+        for node in nodes {
+            clients.insert(node.to_string(), self.ctx.system.connect(node).await.ok()?);
         }
         Some(clients)
+    }
+
+    pub(super) fn node_ids(&self) -> Vec<testbed::NodeId> {
+        self.ctx
+            .env
+            .nodes()
+            .iter()
+            .map(|node| node.id().clone())
+            .collect()
     }
 
     pub(super) fn agreed_at(&self, object: &Object) -> u64 {

@@ -168,7 +168,7 @@ impl Trial {
 
 async fn compare_digests(context: &Context) -> anyhow::Result<()> {
     let (events, _) = IdleComparison::new(context.clone(), Written::default(), false)
-        .compare(false)
+        .compare(Default::default())
         .await;
     match events.into_iter().next() {
         Some(EventKind::DigestDiffered(finding)) => {

@@ -82,14 +82,14 @@ impl Monitor<'_> {
 
     /// Compares the replicas if a scenario has requested that. After a violation, the scenario gets no result.
     pub(super) async fn compare_idle_replicas(&mut self) -> Result<()> {
-        let Some((is_unchanged, mut result)) = self.control.idle_comparison.lock().take() else {
+        let Some((request, mut result)) = self.control.idle_comparison.lock().take() else {
             return Ok(());
         };
         let (control, mut is_conclusive) = (self.control, true);
         if let Some(comparison) = self.idle.as_mut().and_then(|idle| idle.comparison.as_mut()) {
             let compare = async {
                 let _no_writes = control.unrecorded_writes.write().await;
-                comparison.compare(is_unchanged).await
+                comparison.compare(request).await
             };
             let events;
             (events, is_conclusive) = tokio::select! {

@@ -2,7 +2,7 @@
 
 use super::{Acted, Halt, Play, Played, listed};
 use crate::explore::pace::SLOW_POLL_INTERVAL;
-use crate::internal::{Breach, BreachKind};
+use crate::internal::{Breach, BreachKind, IdleRequest};
 use crate::links::Link;
 use crate::scenario::RequestKind;
 use crate::scenario::load::Goal;
@@ -15,7 +15,19 @@ impl Play<'_, '_, '_> {
     pub(super) async fn converge(&mut self) -> Played<Acted> {
         let is_unchanged = self.is_unchanged && self.round.load.is_silent();
         self.set_load(Load::Pause).await?;
-        self.heal_faults().await?;
+        // A server that has missed a removal would learn of the members when the removed one is added again.
+        let removals = Vec::from_iter(
+            self.active
+                .extract_if(.., |active| active.injection.fault.kind == Kind::Members),
+        );
+        let removed = Vec::from_iter(
+            removals
+                .iter()
+                .flat_map(|active| active.injection.target.nodes.clone()),
+        );
+        let healed = self.heal_faults().await;
+        self.active.extend(removals);
+        healed?;
         if !self.round.run.unhealed.lock().is_empty() {
             return Err(Halt::Abandoned("a fault could not be healed".into()));
         }
@@ -24,7 +36,10 @@ impl Play<'_, '_, '_> {
             .run
             .observer
             .lock()
-            .compare_idle_replicas(is_unchanged);
+            .compare_idle_replicas(IdleRequest {
+                is_unchanged,
+                removed,
+            });
         let Some(mut comparison) = comparison else {
             return Ok(Acted::Yes);
         };
