@@ -17,7 +17,7 @@ tests:
     release: 3.4.16
     nodes: 1
     explore: 10m
-    without: [disk-error, disk-full]
+    without: [disk-error, disk-full, transaction]
     finds: ledger
     control: {release: 3.4.23}
   - name: etcd-18810
@@ -27,6 +27,7 @@ tests:
     release: 3.4.23
     nodes: 1
     explore: 10m
+    without: [transaction]
     finds: log-patterns
     signature: [nil pointer, maintenance]
     control: {release: 3.5.30}
@@ -38,7 +39,7 @@ tests:
     nodes: 1
     workloads: [watch]
     explore: 10m
-    without: [disk-error, disk-full]
+    without: [disk-error, disk-full, transaction]
     finds: watch
     signature: [repeated or out-of-order, maintenance]
     control: {release: 3.5.6}
@@ -50,7 +51,7 @@ tests:
     nodes: 1
     workloads: ["watch:removes=100:resumes=20"]
     explore: 10m
-    without: [disk-error, disk-full]
+    without: [disk-error, disk-full, transaction]
     finds: watch
     signature: [without the removal]
     control: {release: 3.5.30}
@@ -60,7 +61,7 @@ tests:
     system: etcd
     release: 3.4.7
     explore: 10m
-    without: [disk-error, disk-full]
+    without: [disk-error, disk-full, transaction]
     finds: recovery
     signature: [is out of range]
     control: {release: 3.4.9}
@@ -73,7 +74,7 @@ tests:
     settings: {election.ms: 1000}
     nemesis: []
     explore: 10m
-    without: [power-loss, disk-error, disk-full]
+    without: [power-loss, disk-error, disk-full, transaction]
     finds: linearizable
     control: {release: 3.5.30}
   - name: zookeeper-2332

@@ -32,7 +32,7 @@ fn assert_fails(mistake: &str, flags: &str, check: &str, words: &str) {
     let command = format!("test --fail-fast --time 90s --set snapshot.entries=100 {flags}");
     let results = run(&sandbox, mistake, &command, INVALID);
     let verdict = &results["checks"][check];
-    assert_eq!(verdict["valid"], false, "{}", results["reason"]);
+    assert_eq!(verdict["valid"], "invalid", "{}", results["reason"]);
     assert!(
         verdict["reason"].as_str().unwrap().contains(words),
         "{}",

@@ -124,7 +124,7 @@ steps:
     sandbox.write("own.yaml", steps);
     let system = store("racer.yaml");
     for (mistake, time, verdict, result) in [
-        ("none", "8s", VALID, "still running"),
+        ("none", "8s", VALID, "it has not responded"),
         ("cleanup-during-install", "60s", INVALID, "done"),
     ] {
         let flags = format!(

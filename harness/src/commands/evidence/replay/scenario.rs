@@ -119,7 +119,11 @@ mod tests {
                 "late-snapshot",
                 "membership",
                 "other-fault",
-                "rejoin"
+                "reconfigure",
+                "rejoin",
+                "resize",
+                "rolling-upgrade",
+                "shutdown"
             ]
         );
     }
