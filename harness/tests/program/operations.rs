@@ -50,10 +50,18 @@ fn a_correct_store_survives_its_operator_and_the_report_says_what_was_done_and_w
         &format!("explore --only {only} --for 40s --jobs 2 --min-coverage 0 --seed 1"),
         VALID,
     );
-    let text = summary.to_string();
+    let mut explorations =
+        std::fs::read_dir(sandbox.dir.path().join("runs/explore/explore")).unwrap();
+    let rounds = explorations
+        .next()
+        .unwrap()
+        .unwrap()
+        .path()
+        .join("rounds.jsonl");
+    let rounds = std::fs::read_to_string(rounds).unwrap();
+    let text = format!("{summary}{rounds}");
     for expected in [
         r#""tasks":[{"name":"rebalance"}"#,
-        r#""traffic":["count"]"#,
         "(`members`)",
         "(`--upgrade-to`)",
     ] {

@@ -131,11 +131,12 @@ impl Sites {
 
     /// Counts a try, and returns whether it is the first of this action there.
     pub fn record_try(&mut self, site: &Site, action: Action) -> bool {
+        let is_first_error = action.is_error() && self.lacks_error(site);
         let Some(known) = self.known.get_mut(site) else {
             return false;
         };
         self.failed_files
-            .extend(action.is_error().then(|| subject(&site.point)));
+            .extend(is_first_error.then(|| subject(&site.point)));
         let tries = known.tries.entry(action).or_default();
         *tries += 1;
         *tries == 1
@@ -152,13 +153,18 @@ impl Sites {
     /// are spent on that than the phase has sites.
     pub fn lacks_errors(&self, phase: Phase, episodes: u32) -> bool {
         let lacks_error = |(site, known): (&Site, &SiteStats)| {
-            known.misses == 0 && (self.is_own)(site) && !self.has_failed(&site.point)
+            known.misses == 0 && (self.is_own)(site) && self.lacks_error(site)
         };
         (episodes as usize) < self.in_phase(phase).count() && self.in_phase(phase).any(lacks_error)
     }
 
-    fn has_failed(&self, point: &Point) -> bool {
-        self.failed_files.contains(&subject(point))
+    /// Returns whether a kind of file has had no error, and should get it at this site. A file that is synced gets it there:
+    /// by then, the server has done the most work that it must undo.
+    fn lacks_error(&self, site: &Site) -> bool {
+        let file = subject(&site.point);
+        let is_better = |sync: Point| sync != site.point && self.is_known_in(site.phase, &sync);
+        !self.failed_files.contains(&file)
+            && !format!("before sync {file}").parse().is_ok_and(is_better)
     }
 
     /// Returns whether any of these unsynced files has triggered few power losses, and increments their counts. Many such

@@ -18,6 +18,7 @@ use crate::scenario::{LoadControl, Scenario};
 use crate::{Capabilities, Kind, Result, ScheduledFault, Stream, Target, View, faults::disks};
 use parking_lot::Mutex;
 use play::Play;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use systems::Restart;
@@ -56,6 +57,8 @@ pub(super) struct Round<'r, 'a> {
     lost_after: Mutex<Option<CaughtUp>>,
     /// The nodes that run the new release.
     upgraded: Mutex<Vec<NodeId>>,
+    /// The round's own values of the settings that a restart has changed.
+    replaced_settings: Mutex<BTreeMap<String, String>>,
 }
 
 impl<'r, 'a> Round<'r, 'a> {
@@ -102,6 +105,7 @@ impl<'r, 'a> Round<'r, 'a> {
             caught_up: Mutex::default(),
             lost_after: Mutex::default(),
             upgraded: Mutex::default(),
+            replaced_settings: Mutex::default(),
         }
     }
 

@@ -60,10 +60,7 @@ fn a_mistake_is_rejected_with_its_line_and_cause() {
             "inject: {phase: steady, actions: [hold, kill]}",
             "the only action",
         ),
-        (
-            "fault: {kind: kill, task: compact}",
-            "for the kind `maintenance`",
-        ),
+        ("task: {nam: compact}", "unknown field `nam`"),
         ("choose: []", "at least one alternative"),
         ("kill: victim", "`kill`"),
     ] {

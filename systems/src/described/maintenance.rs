@@ -75,7 +75,7 @@ pub(crate) struct Task {
 /// The servers on which a task runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-#[schemars(rename = "Servers")]
+#[schemars(rename = "TaskServers")]
 pub(crate) enum Scope {
     /// Runs on the first server where it succeeds.
     #[default]

@@ -60,20 +60,36 @@ fn a_description_error_has_its_location_and_the_allowed_values() {
 
 #[test]
 fn a_mistake_in_a_task_or_in_traffic_is_named() {
-    let head = format!("{HEAD}operations: {{read: {{get: /}}}}\nsettings: {{mode: {{default: a, one-of: [a, b], help: h}}}}\n");
+    let head = format!(
+        "{HEAD}operations: {{read: {{get: /}}}}\nsettings: {{mode: {{default: a, one-of: [a, b], help: h}}}}\n"
+    );
     let task = |fields| format!("maintenance: {{t: {{requests: {{post: /t}}, {fields}}}}}");
-    let valid = task("target: any, servers: target, when: {mode: b}, draw: {n: [1, 2]}, settled: {get: '/{n}/{target}'}, within: 5s");
+    let valid = task(
+        "target: any, servers: target, when: {mode: b}, draw: {n: [1, 2]}, settled: {get: '/{n}/{target}'}, within: 5s",
+    );
     Description::parse(&format!("{head}{valid}"), "my.yaml").unwrap();
     let cases = [
-        (task("servers: target"), "`servers: target` needs a `target`"),
+        (
+            task("servers: target"),
+            "`servers: target` needs a `target`",
+        ),
         (task("within: 5s"), "`within` needs `settled`"),
         (task("when: {mod: a}"), "no setting `mod`"),
         (task("when: {mode: c}"), "`when`: `mode`"),
-        (task("draw: {n: {from: 2, to: 1}}"), "`from` must not be above `to`"),
+        (
+            task("draw: {n: {from: 2, to: 1}}"),
+            "`from` must not be above `to`",
+        ),
         (task("draw: {n: []}"), "the list is empty"),
         (task("draw: {node: [1]}"), "the name `node` is taken"),
-        (task("undo: {post: '/{target}'}"), "`{target}` needs the field `target`"),
-        ("traffic: {t: {requests: {post: '/{id}'}}}".into(), "`{id}` is not defined here"),
+        (
+            task("undo: {post: '/{target}'}"),
+            "`{target}` needs the field `target`",
+        ),
+        (
+            "traffic: {t: {requests: {post: '/{id}'}}}".into(),
+            "`{id}` is not defined here",
+        ),
     ];
     for (rest, expected) in cases {
         let error = refusal(&format!("{head}{rest}"));

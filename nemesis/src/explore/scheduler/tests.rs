@@ -63,7 +63,10 @@ fn a_task_comes_first_until_it_has_run_under_each_option() {
         ["a=2", "b=2"],
         ["a=1", "b=2"],
     ];
-    assert_eq!(rounds.map(&mut first), ["task", "steady", "task", "steady"]);
+    assert_eq!(
+        rounds.map(&mut first),
+        ["task", "steady", "task", "task-interrupted"]
+    );
 }
 
 #[test]

@@ -9,10 +9,9 @@ use crate::Stream;
 use crate::explore::heuristics::{Heuristic, MAX_ATTEMPTS};
 use crate::explore::pace::{POINT_TIMEOUT, SNAPSHOT_TIME};
 use crate::explore::{Action, Phase, Role, Site};
-use crate::points::{Selection, subject};
+use crate::points::Selection;
 use itertools::Itertools;
 use std::time::Duration;
-use testbed::disk::Point;
 
 /// Maximum number of passes of a point before the one that is hit.
 const MAX_SKIPS: u64 = 8;
@@ -127,7 +126,7 @@ impl Sites {
             || is_steady_too && action.base() != Action::Kill;
         let tried_actions = known.iter().flat_map(|known| known.tries.keys());
         let other_actions = tried_actions.filter(|other| **other != action).count() as u32;
-        let rank = if action.base() == Action::IoError && self.is_first_to_fail(site) {
+        let rank = if action.base() == Action::IoError && self.lacks_error(site) {
             // The first error on a kind of file comes after the promising kills, and before any repeat.
             Heuristic::Ranks.weigh(1)
         } else {
@@ -137,16 +136,6 @@ impl Sites {
         let postponed =
             u32::from(known.is_some_and(|known| known.is_old)) + u32::from(!(self.is_own)(site));
         Some((tries + rank + MAX_ATTEMPTS * postponed, tries > 0))
-    }
-
-    /// Returns whether a kind of file has had no error, and should get it here. A sync is preferred: by then, the server has
-    /// done the most work that it must undo.
-    fn is_first_to_fail(&self, site: &Site) -> bool {
-        let is_better = |sync: Point| sync != site.point && self.is_known_in(site.phase, &sync);
-        !self.has_failed(&site.point)
-            && !format!("before sync {}", subject(&site.point))
-                .parse()
-                .is_ok_and(is_better)
     }
 
     /// Returns the cheapest action for a site that was hit. Another round may have been there since it was armed. Among equals,

@@ -148,21 +148,18 @@ impl Play<'_, '_, '_> {
             .collect()
     }
 
-    /// Starts servers with other settings. Later starts have the former ones again.
+    /// Starts servers with these settings in place of the round's. They stay until the next call, so that a server which
+    /// exits gets them again.
     pub(super) async fn start_servers(
         &self,
         nodes: &[NodeId],
         settings: &BTreeMap<String, String>,
     ) {
-        let ctx = self.round.run.ctx;
+        let (round, ctx) = (self.round, self.round.run.ctx);
         let set = |settings: &BTreeMap<String, String>| {
-            if let Some(Err(error)) = ctx
-                .system
-                .servers()
-                .filter(|_| !settings.is_empty())
-                .map(|servers| servers.set(settings))
-            {
-                self.round
+            let servers = ctx.system.servers().filter(|_| !settings.is_empty());
+            if let Some(Err(error)) = servers.map(|servers| servers.set(settings)) {
+                round
                     .episode
                     .lock()
                     .abandoned
@@ -170,7 +167,8 @@ impl Play<'_, '_, '_> {
             }
         };
         let current = |name: &String| Some((name.clone(), ctx.system.operator()?.setting(name)?));
-        let former = settings.keys().filter_map(current).collect();
+        set(&round.replaced_settings.lock());
+        *round.replaced_settings.lock() = settings.keys().filter_map(current).collect();
         set(settings);
         for node in nodes {
             // The end of the healing starts it again, and reports the error.
@@ -178,6 +176,5 @@ impl Play<'_, '_, '_> {
                 tracing::warn!(%node, %error, "cannot start the server");
             }
         }
-        set(&former);
     }
 }
