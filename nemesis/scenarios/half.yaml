@@ -1,5 +1,5 @@
 about: half of an even number of servers are killed, and the others must not acknowledge a write
-weight: 1
+weight: 4
 steps:
   - needs: [leader, even-nodes, majority-quorum]
   - load: pause

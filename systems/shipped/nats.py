@@ -187,7 +187,9 @@ class Connection:
             consumer = json.loads(self.ask(f"$JS.API.CONSUMER.CREATE.{stream}", request)[1])
             if "error" in consumer:
                 raise RuntimeError(consumer["error"]["description"])
-            if node_of(consumer["cluster"]["leader"]) == node:
+            if retention == "interest":
+                consumer = hand_over(self, consumer, node)
+            if node_of(consumer["cluster"].get("leader", "")) == node:
                 self.copy = list(self.pull(f"{stream}.{consumer['name']}")) if consumer["num_pending"] else []
             if retention == "interest":
                 self.ask(f"$JS.API.CONSUMER.DELETE.{stream}.{consumer['name']}")
@@ -328,6 +330,18 @@ def holders(info: dict) -> list[str]:
     if not cluster.get("leader"):
         raise RuntimeError("the stream has no leader")
     return [node_of(name) for name in (cluster["leader"], *(replica["name"] for replica in cluster.get("replicas", [])))]
+
+
+def hand_over(connection: Connection, consumer: dict, node: str) -> dict:
+    """Asks that a node leads a replicated consumer, which NATS 2.11 and newer allow. Returns the consumer's state afterwards."""
+    name = f"{consumer['stream_name']}.{consumer['name']}"
+    for replica in consumer["cluster"].get("replicas", []):
+        if node_of(replica["name"]) == node:
+            request = json.dumps({"placement": {"preferred": replica["name"]}}).encode()
+            if b'"success":true' in connection.ask(f"$JS.API.CONSUMER.LEADER.STEPDOWN.{name}", request)[1]:
+                time.sleep(POLL_SECONDS)
+                return call(connection, f"CONSUMER.INFO.{name}")
+    return consumer
 
 
 def step_down(connection: Connection, group: str) -> None:

@@ -171,3 +171,17 @@ fn names_that_the_store_does_not_have_are_rejected() {
         assert!(code == USAGE && stderr.contains(reason), "{args}: {stderr}");
     }
 }
+
+#[test]
+fn the_digest_of_strata_survives_a_restart_of_all_servers() {
+    let Some(sandbox) = sandbox() else { return };
+    let _permit = cluster_permit();
+    let command = "test --scenario task --nodes 3 --time 6s --min-ops 10 --json";
+    let (code, stdout, stderr) = sandbox.run(&Vec::from_iter(command.split(' ')));
+    assert_eq!(code, VALID, "{stdout}{stderr}");
+    let results: Value = serde_json::from_str(&stdout).unwrap();
+    assert!(
+        results["checks"]["digest"]["agreed"].as_u64() >= Some(3),
+        "{stdout}"
+    );
+}

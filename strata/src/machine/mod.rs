@@ -142,6 +142,23 @@ impl Machine {
         self.pages.changed_since(base, base == 0)
     }
 
+    /// Returns a hash of the keys, the values and the membership. It leaves out the sessions and origins, which change when
+    /// servers restart. It reads the whole state.
+    pub(crate) fn digest(&mut self) -> u128 {
+        self.settle();
+        let mut hasher = xxhash_rust::xxh3::Xxh3::new();
+        self.pages.scan(&[], |key, value| {
+            if key.first() == Some(&stored::USER) || key == stored::MEMBERS {
+                for part in [key, value] {
+                    hasher.update(&(part.len() as u64).to_le_bytes());
+                    hasher.update(part);
+                }
+            }
+            ControlFlow::<()>::Continue(())
+        });
+        hasher.digest128()
+    }
+
     /// Resets the count of changed pages, because a checkpoint of the current state is about to be written.
     pub fn mark_captured(&mut self) {
         self.pages.mark_captured(self.applied);

@@ -304,8 +304,8 @@ impl Replica {
         &self.machine
     }
 
-    /// Returns the checksum of the applied state, which depends only on its contents.
+    /// Returns the checksum of the applied keys and values and of the membership.
     pub(crate) fn checksum(&mut self) -> crate::types::StateChecksum {
-        crate::types::StateChecksum(self.machine.capture().pages.sum())
+        crate::types::StateChecksum(self.machine.digest())
     }
 }

@@ -48,7 +48,7 @@ const DRAWN: [(&str, &[&str]); 4] = [
     ("checkpoint.mode", &["levels", "full", "incremental"]),
     ("checkpoint.capture", &["cow", "dirty-flush"]),
     ("transfer.mode", &["delta", "full"]),
-    ("log.retention", &["trailing=100", "none"]),
+    ("log.retention", &["trailing=100", "discard"]),
 ];
 
 /// Interval between readiness checks.

@@ -382,3 +382,14 @@ async fn only_the_power_loss_disk_makes_a_kill_lose_data() {
     let strata = cluster.strata(&[("disk", "power-loss")]).await;
     assert!(strata.guarantees().kill_loses_unsynced);
 }
+
+#[tokio::test]
+async fn every_value_that_an_exploration_draws_is_accepted() {
+    let cluster = FakeCluster::new(1).await;
+    for (key, values) in cluster.strata(&[]).await.small_sizes() {
+        for value in values {
+            let strata = cluster.strata(&[(key, &value)]).await;
+            assert_eq!(Operator::setting(&strata, key), Some(value));
+        }
+    }
+}
