@@ -271,7 +271,7 @@ pub(super) fn draw(
             .map(|traffic| traffic.name);
         spec.traffic.extend(
             names
-                .filter(|name| stream.coin() && !is_excluded(name))
+                .filter(|name| (stream.coin() || index == 0) && !is_excluded(name))
                 .map(str::to_owned),
         );
     }

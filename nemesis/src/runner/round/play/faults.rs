@@ -314,10 +314,11 @@ impl Play<'_, '_, '_> {
         if !kills(&injection) {
             // If a crashed server has not returned, there is no majority that could add a member.
             let limit = (!run.unhealed.lock().is_empty()).then_some(RETRY_TIMEOUT);
-            let exiting = injection
-                .may_exit
-                .then(|| injection.target.nodes.clone())
-                .unwrap_or_default();
+            let exiting = if injection.may_exit {
+                injection.target.nodes.clone()
+            } else {
+                Vec::new()
+            };
             self.finish_healing(injection, limit).await?;
             run.unwatched.lock().retain(|node| !exiting.contains(node));
             return Ok(());
