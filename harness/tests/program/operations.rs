@@ -52,19 +52,15 @@ fn a_correct_store_survives_its_operator_and_the_report_says_what_was_done_and_w
     );
     let mut explorations =
         std::fs::read_dir(sandbox.dir.path().join("runs/explore/explore")).unwrap();
-    let rounds = explorations
+    let page = explorations
         .next()
         .unwrap()
         .unwrap()
         .path()
-        .join("rounds.jsonl");
-    let rounds = std::fs::read_to_string(rounds).unwrap();
-    let text = format!("{summary}{rounds}");
-    for expected in [
-        r#""tasks":[{"name":"rebalance"}"#,
-        "(`members`)",
-        "(`--upgrade-to`)",
-    ] {
+        .join("report.html");
+    let page = std::fs::read_to_string(page).unwrap();
+    let text = format!("{summary}{page}");
+    for expected in [">Tasks<", "rebalance", "(`members`)", "(`--upgrade-to`)"] {
         assert!(text.contains(expected), "{expected}: {text}");
     }
     assert!(

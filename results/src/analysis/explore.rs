@@ -48,6 +48,9 @@ pub struct Summary {
     pub findings: Vec<MergedFinding>,
     /// The rounds, without their injections, episodes and steps.
     pub rounds: Vec<Round>,
+    /// The tasks of all episodes, which `rounds` does not keep.
+    #[serde(skip)]
+    pub(crate) tasks: Vec<crate::records::explore::TaskRecord>,
 }
 
 /// A finding, and the later ones with the same point and symptom.
@@ -130,6 +133,10 @@ impl Summary {
             steps: BTreeMap::new(),
             findings: merge(findings),
             rounds: Vec::new(),
+            tasks: episodes
+                .iter()
+                .flat_map(|episode| episode.tasks.clone())
+                .collect(),
         };
         rounds.into_iter().for_each(|round| summary.add(round));
         (summary.valid, summary.reason) = summary.verdict();

@@ -54,10 +54,7 @@ pub(super) fn scenarios(summary: &Summary) -> Section {
 
 /// Returns the results of each maintenance task, by its name.
 fn task_results(summary: &Summary) -> BTreeMap<&str, Vec<Option<&str>>> {
-    let episodes = summary.rounds.iter().flat_map(|round| &round.episodes);
-    let results = episodes
-        .flat_map(|episode| &episode.tasks)
-        .map(|task| (task.name.as_str(), task.error.as_deref()));
+    let results = (summary.tasks.iter()).map(|task| (task.name.as_str(), task.error.as_deref()));
     results.into_group_map().into_iter().collect()
 }
 
