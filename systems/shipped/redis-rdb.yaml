@@ -34,7 +34,9 @@ backup:
   restore: {command: [cp, "{backup}/dump.rdb", "{data}"]}
 
 maintenance:
-  save: {requests: {redis: [BGSAVE, SCHEDULE], ok: {error: [null, ERR]}}}
+  save:
+    requests: {redis: [BGSAVE, SCHEDULE], ok: {error: [null, ERR]}}
+    settled: {redis: [INFO, persistence], ok: {field.rdb_bgsave_in_progress: 0}}
 
 limits: {shutdown: 30s}
 
