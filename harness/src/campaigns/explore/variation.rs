@@ -39,7 +39,7 @@ const RARE_INTERVAL_TENTHS: u64 = 6_000;
 /// Rounds cycle through these too: whether there are large values, and whether the load goes on during recoveries.
 const LOADS: [(bool, bool); 3] = [(true, false), (true, true), (false, false)];
 const BACKGROUND_KEYS: u64 = 200;
-/// Of so many rounds, one has a node more, and one writes in bulk. The load of the latter goes on during recoveries.
+/// The length of the cycle in which one round has an extra node and another writes in bulk, also during recoveries.
 const SPECIAL_ROUND_PERIOD: usize = 6;
 const ENLARGED_ROUND: usize = 2;
 const BULK_ROUND: usize = 4;
