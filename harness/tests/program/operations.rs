@@ -150,6 +150,9 @@ fn an_exploration_deletes_keys() {
 
 #[test]
 fn names_that_the_store_does_not_have_are_rejected() {
+    if !has(&["python3"]) {
+        return;
+    }
     let (sandbox, system) = (Sandbox::new(), store("operated.yaml"));
     sandbox.write(
         "own.yaml",

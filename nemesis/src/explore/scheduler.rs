@@ -1,7 +1,8 @@
 //! Chooses the scenario of each episode, in the same way for one round as for many side by side.
 //!
-//! A round begins with the tasks that have not run under each of its options, and with what needs its even size. Then scenarios with an *open goal* come first: one that has never run to its end, that has a situation which was never reached, or that can
-//! fail an operation on a kind of file which has had no error. Within that class and within the rest, the time is shared by
+//! A round begins with what needs its even size, and with the tasks that have not run under each of its options, unless those
+//! have had half of the time. Then scenarios with an *open goal* come first: one that has never run to its end, that has a
+//! situation which was never reached, or that can fail an operation on a kind of file which has had no error. Within that class and within the rest, the time is shared by
 //! weight (stride scheduling; Waldspurger and Weihl, 1995). An episode is charged less, the faster it has produced new
 //! things: points, injections, situations and kinds of log line. So a scenario gets more turns for as long as it does that.
 
@@ -50,6 +51,13 @@ struct Entry {
     attempts: u32,
     /// The new things that were noticed after its last episode was charged.
     credit: u32,
+}
+
+impl Entry {
+    /// Returns the time of its episodes, with an estimate for those that are running.
+    fn time(&self) -> Duration {
+        self.spent + EXPECTED_TIME * self.running
+    }
 }
 
 /// What the scenarios that are due need of the next round.
@@ -195,7 +203,7 @@ impl Scheduler {
         let (class, episodes) = (self.class(entry, round, sites), entry.running + 1);
         let time = match class {
             // At first everything is new, and the cheapest scenarios would keep the others waiting.
-            Class::OpenGoal => entry.spent + EXPECTED_TIME * episodes,
+            Class::OpenGoal => entry.time() + EXPECTED_TIME,
             _ => entry.charged + entry.last_charge * episodes,
         };
         (class, time / weight)
@@ -217,6 +225,7 @@ impl Scheduler {
                 .is_some_and(|inject| sites.lacks_errors(inject.phase, entry.episodes));
         let has_new_task = scenario.begins_with_any_task()
             && entry.abandoned < MAX_ATTEMPTS
+            && entry.time() <= self.entries.iter().map(Entry::time).sum::<Duration>() / 2
             && (round.tasks.iter()).any(|task| self.is_new_task(task.name, round));
         let is_urgent = has_new_task || has_open_goal && scenario.needs_even_nodes();
         if is_urgent && Heuristic::Breadth.is_on() {

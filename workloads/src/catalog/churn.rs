@@ -1,7 +1,8 @@
 //! The `churn` workload: keys are created, overwritten, deleted and created again, and a few values are large.
 //!
 //! Each key is used rarely, so a server that misses a deletion keeps the key for long enough that it is noticed. Only the
-//! first key of each group gets large values, which bounds the size of the state.
+//! first key of each group gets large values, which bounds the size of the state. It gets one at once, and is then used the more
+//! rarely, the larger the values are.
 
 use crate::final_reads::until_ok;
 use crate::generator::Boxed;
@@ -22,6 +23,8 @@ const OPS_PER_GROUP: u64 = 2_000;
 const THREADS_PER_GROUP: u64 = 1_024;
 /// A large value is at least this long, so that it holds its unique prefix.
 const MIN_LARGE_BYTES: u64 = 32;
+/// With larger values than this, their key is used less often than the others, so that the bytes a second stay the same.
+const FREQUENT_BYTES: u64 = 32 << 10;
 
 pub(super) struct Churn {
     /// The size of the largest value. With 0, all values are numbers.
@@ -76,12 +79,19 @@ impl Workload for Churn {
                     seed::stream(seed, &format!("churn/{group}")),
                     group * VALUES_PER_OBJECT,
                 );
+                let (keys, mut is_first) = (keys_of(group), true);
                 Box::new(move |_| {
-                    let key = rng.random_range(keys_of(group));
-                    let is_large = key == keys_of(group).start && max_bytes >= MIN_LARGE_BYTES;
+                    let is_first = std::mem::take(&mut is_first);
+                    let skipped = i64::from(rng.random_range(0..=max_bytes) > FREQUENT_BYTES);
+                    let key = if is_first {
+                        keys.start
+                    } else {
+                        rng.random_range(keys.start + skipped..keys.end)
+                    };
+                    let is_large = key == keys.start && max_bytes >= MIN_LARGE_BYTES;
                     let key = Key::Int(key);
                     number += 1;
-                    match rng.random_range(0..10) {
+                    match rng.random_range(if is_first { 7 } else { 0 }..10) {
                         0..4 => Op::Read { key },
                         4..7 if !is_large => Op::Delete { key },
                         4 => Op::Delete { key },

@@ -39,10 +39,10 @@ const RARE_INTERVAL_TENTHS: u64 = 6_000;
 /// Rounds cycle through these too: whether there are large values, and whether the load goes on during recoveries.
 const LOADS: [(bool, bool); 3] = [(true, false), (true, true), (false, false)];
 const BACKGROUND_KEYS: u64 = 200;
-/// The length of the cycle in which one round has an extra node and another writes in bulk, also during recoveries.
-const SPECIAL_ROUND_PERIOD: usize = 6;
-const ENLARGED_ROUND: usize = 2;
-const BULK_ROUND: usize = 4;
+/// The first round that has an extra node, and the number of rounds after which that repeats.
+const ENLARGED_ROUNDS: (usize, usize) = (2, 6);
+/// The same for the rounds that write in bulk, also during recoveries. Their episodes take several times as long.
+const BULK_ROUNDS: (usize, usize) = (10, 18);
 /// A round at this rate fills a log segment of 64 MiB, and its few keys make a snapshot of several chunks.
 const BULK_BYTES_PER_SECOND: u64 = 4 << 20;
 const BULK_VALUE_BYTES: u64 = 256 << 10;
@@ -154,8 +154,9 @@ pub(super) fn draw(
         ..
     } = plan_round(explorer, can_vary, is_quiet, &kinds);
 
+    let is_among = |(first, period)| index % period == first;
     // Few scenarios need rare snapshots or another node, and they would get far more than their share.
-    let is_enlarged = index % SPECIAL_ROUND_PERIOD == ENLARGED_ROUND
+    let is_enlarged = is_among(ENLARGED_ROUNDS)
         && !has_rare_snapshots
         && can_enlarge(&spec, system, environment)
         && wants_even_nodes(explorer);
@@ -185,7 +186,7 @@ pub(super) fn draw(
         .map(|limit| limit.min(MAX_VALUE_BYTES));
     let max_value_bytes = max_value_bytes.filter(|_| prefill::takes_texts(system));
     if let Some(limit) = max_value_bytes
-        .filter(|_| spec.background.is_none() && index % SPECIAL_ROUND_PERIOD == BULK_ROUND)
+        .filter(|_| spec.background.is_none() && is_among(BULK_ROUNDS))
     {
         let value = limit.clamp(1, BULK_VALUE_BYTES);
         spec.background = Some(Background {
