@@ -12,7 +12,7 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
       - name: Cargo.toml has this version and this repository
         run: |
           grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
@@ -30,7 +30,7 @@ jobs:
           echo "SHAKEDOWN_REPOSITORY=file://$PWD/staged" >> "$GITHUB_ENV"
       - uses: ./
         with: {suite: suites/smoke.yaml, artifact: "report-${{ matrix.runner }}"}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: release-${{ matrix.runner }}
           path: |
@@ -41,8 +41,8 @@ jobs:
     runs-on: ubuntu-24.04
     permissions: {contents: write}
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@v5
+      - uses: actions/download-artifact@v7
         with: {pattern: release-*, merge-multiple: true, path: files}
       - env: {GH_TOKEN: "${{ github.token }}"}
         run: |

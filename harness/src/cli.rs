@@ -7,9 +7,9 @@ mod help;
 mod parser;
 
 use crate::commands::{
-    analyze, bench, bisect, check, cluster, compare, completions, convert, doctor, evidence,
-    explore, gc, gen_history, heal, list, man, merge, report, serve, shrink, sim, suite, sweep,
-    system, test, tune,
+    accept, analyze, bench, bisect, check, cluster, compare, completions, convert, doctor,
+    evidence, explore, gc, gen_history, heal, list, man, merge, report, serve, shrink, sim, suite,
+    sweep, system, test, tune,
 };
 use crate::exit::{self, Result};
 use clap::{Args, CommandFactory, Subcommand};
@@ -64,6 +64,9 @@ pub enum Command {
     Shrink(shrink::Shrink),
     /// Pack an invalid run or an exploration's findings into a bug report
     Evidence(evidence::Evidence),
+    /// Mark findings as known, so that they no longer fail explorations
+    #[command(after_help = help::ACCEPT)]
+    Accept(accept::Accept),
     /// Find the first program, release or commit that fails a test, even a flaky one
     #[command(after_help = help::BISECT, after_long_help = help::after(bisect::HELP, help::BISECT))]
     Bisect(bisect::Bisect),
@@ -128,6 +131,7 @@ pub fn run(cli: Cli) -> Result<u8> {
         Command::Serve(args) => serve::run(&args),
         Command::Shrink(args) => shrink::run(&args),
         Command::Evidence(args) => evidence::run(&args),
+        Command::Accept(args) => accept::run(&args),
         Command::Bisect(args) => bisect::run(&args),
         Command::Suite(args) => suite::run(&args),
         Command::Sim(args) => sim::run(&args),

@@ -133,6 +133,9 @@ pub(crate) struct TestSpec {
     /// Whether to stop the load as soon as a violation is detected.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub fail_fast: bool,
+    /// How often the faults have reproduced the finding that the spec repeats.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failure_rate: Option<results::explore::FailureRate>,
     /// Minimum number of successful operations. With fewer, the verdict is unknown.
     pub min_ops: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -213,6 +216,7 @@ impl Default for TestSpec {
             check_time: Span(Duration::from_secs(120)),
             check_memory: Size(2 << 30),
             fail_fast: false,
+            failure_rate: None,
             min_ops: 1_000,
             seed: None,
         }
@@ -228,6 +232,7 @@ impl TestSpec {
         }
         let mut spec = Self::parse(&text, &path.display().to_string())?;
         spec.resolve_paths(path);
+        spec.fall_back_to_copy(path);
         Ok(spec)
     }
 

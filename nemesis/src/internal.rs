@@ -6,9 +6,10 @@ pub use crate::explore::scheduler::RoundNeeds;
 pub use crate::faults::task::{TRANSFER_TASK, TaskResult};
 
 use crate::Kind;
-use crate::explore::{Episode, Explorer, Hit};
+use crate::explore::{Action, Episode, Explorer, Hit, Site};
 use crate::scenario::Scenario;
 use crate::scenario::draw::SnapshotRate;
+use testbed::disk::Point;
 
 /// A limit that the store states, and has not kept.
 #[derive(Clone, Debug)]
@@ -27,6 +28,64 @@ pub enum BreachKind {
     StuckTask,
     NoFailover,
     MinorityWrite,
+}
+
+/// What a round leaves out, because it would only meet a known bug.
+#[derive(Clone, Debug, Default)]
+pub struct Avoided {
+    /// The points after which the disks sync for the store.
+    pub syncs: Vec<Point>,
+    pub injections: Vec<(Kind, Point)>,
+    pub kinds: Vec<Kind>,
+    pub tasks: Vec<String>,
+    pub scenarios: Vec<String>,
+    /// The scenarios that lead to these are left out too.
+    pub situations: Vec<String>,
+}
+
+impl Avoided {
+    pub(crate) fn has(&self, scenario: &Scenario) -> bool {
+        let leads_there = |name: &String| scenario.situations().contains(&name.as_str());
+        self.scenarios.iter().any(|name| name == scenario.name())
+            || self.situations.iter().any(leads_there)
+    }
+}
+
+/// Sets what the round of an explorer leaves out. The injections are left out of the other rounds of its search too.
+pub fn avoid(explorer: &Explorer, avoided: Avoided) {
+    explorer
+        .state()
+        .sites
+        .avoided
+        .clone_from(&avoided.injections);
+    explorer.round().avoided = avoided;
+}
+
+/// Returns all points after which the disks of an explorer's round sync for the store.
+pub fn added_syncs(explorer: &Explorer) -> Vec<Point> {
+    let mut points = explorer.round().avoided.syncs.clone();
+    points.extend(explorer.added_sync().cloned());
+    points
+}
+
+/// Ends the round of an explorer once this many episodes have run to their end.
+pub fn limit_repetitions(explorer: &Explorer, repetitions: u32) {
+    explorer.round().max_repetitions = Some(repetitions as usize);
+}
+
+/// Returns the names of the tasks that a scenario starts, in order.
+pub fn tasks(scenario: &Scenario) -> Vec<String> {
+    scenario.tasks()
+}
+
+/// Returns a scenario without these injections.
+pub fn without_hits(scenario: &Scenario, is_removed: impl Fn(&Site, Action) -> bool) -> Scenario {
+    scenario.retaining_hits(|hit| !is_removed(&hit.site(), hit.action))
+}
+
+/// Returns a scenario that never starts this task.
+pub fn without_task(scenario: &Scenario, name: &str) -> Scenario {
+    scenario.without_task(name)
 }
 
 /// Receives the result of a comparison of idle replicas: whether the round may go on.
@@ -83,7 +142,8 @@ pub fn plan_round(
     other_faults: &[Kind],
 ) -> RoundNeeds {
     let state = explorer.state();
-    let mut needs = state.scheduler.round_needs(&state.sites, other_faults);
+    let mut needs =
+        (state.scheduler).round_needs(&state.sites, other_faults, &explorer.round().avoided);
     needs.has_rare_snapshots &= can_vary_snapshots;
     explorer.round().is_quiet = is_quiet;
     explorer.round().snapshots = match (can_vary_snapshots, needs.has_rare_snapshots) {

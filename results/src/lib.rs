@@ -34,13 +34,14 @@ pub use crate::compat::root::*;
 /// Comparisons of two sets of runs.
 pub mod compare {
     pub use crate::analysis::compare::*;
-    pub use crate::report::compare::{document, page, text};
+    pub use crate::report::compare::{document, document_with, page, text};
 }
 
 /// Explorations: which crash points a store has, and what happened at each.
 pub mod explore {
     pub use crate::analysis::explore::*;
     pub use crate::records::explore::*;
+    pub use crate::records::known::*;
     pub use crate::records::story::*;
     pub use crate::report::explore::*;
 }
@@ -50,7 +51,7 @@ pub mod suite {
     pub use crate::analysis::suite::*;
     pub use crate::records::suite::*;
     pub use crate::report::suite::{
-        Links, annotations, document, junit, markdown, overview, page, table,
+        Links, annotations, document, document_with, junit, markdown, overview, page, table,
     };
 
     #[doc(hidden)]

@@ -108,6 +108,14 @@ digest:
 limits: {value-size: 512KiB, shutdown: 30s, failover: 45s}
 cluster: {replicas: "{set.replicas}"}
 
+trade-offs:
+  stale-leader:
+    about: A leader serves reads from its own store, and steps down only 10 s after it has lost its quorum
+    source: https://docs.nats.io/nats-concepts/jetstream
+    anomaly: stale-read
+    during: [partition, pause, hold, slow-link]
+    afterwards: 2s
+
 durability:
   may-lose:
     # A server that has lost messages may form a new majority with one that never had them.

@@ -198,6 +198,14 @@ digest:
 limits: {value-size: 64KiB, shutdown: 30s, failover: 45s}
 cluster: {quorum: majority}
 
+trade-offs:
+  stale-leader:
+    about: "`sync` asks the leader and no quorum, so a read may be stale if that leader has just been replaced"
+    source: https://zookeeper.apache.org/doc/current/zookeeperInternals.html#sc_consistency
+    anomaly: stale-read
+    during: [partition, pause, hold, slow-link]
+    afterwards: 2s
+
 tuning:
   store-defaults: {snap.count: 100000}
   log-entries: [python3, -S, "{dir}/log-entries.py", "{addr}", "{data}/version-2"]

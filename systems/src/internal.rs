@@ -88,6 +88,17 @@ pub struct Promises {
     pub is_partial: bool,
 }
 
+/// Stale reads that a store documents.
+#[derive(Clone, Debug, Default)]
+pub struct TradeOff {
+    pub name: String,
+    pub about: String,
+    pub source: String,
+    /// The kinds of fault during which they may happen, and for how long afterwards.
+    pub during: Vec<String>,
+    pub afterwards: Duration,
+}
+
 /// The named parts of one server's state, which must be the same on all replicas.
 pub type Digest = BTreeMap<String, serde_json::Value>;
 
@@ -117,6 +128,13 @@ pub trait Operator: Send + Sync {
     /// Sends traffic to the call's target.
     async fn send_traffic(&self, _call: &Call) -> Result<()> {
         Ok(())
+    }
+    fn trade_offs(&self) -> Vec<TradeOff> {
+        Vec::new()
+    }
+    /// Returns the version that another release of the server program reports.
+    fn version_of(&self, _program: &std::path::Path) -> Option<String> {
+        None
     }
     fn has_digest(&self) -> bool;
     async fn digest(&self, node: &NodeId) -> Result<Digest>;
@@ -172,6 +190,13 @@ pub fn tasks(system: &dyn System) -> Vec<Task> {
 
 pub fn traffic(system: &dyn System) -> Vec<Task> {
     system.operator().map(Operator::traffic).unwrap_or_default()
+}
+
+pub fn trade_offs(system: &dyn System) -> Vec<TradeOff> {
+    system
+        .operator()
+        .map(Operator::trade_offs)
+        .unwrap_or_default()
 }
 
 pub fn has_digest(system: &dyn System) -> bool {

@@ -7,7 +7,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Test a store", &["test", "explore", "suite", "system"]),
     (
         "Investigate a failure",
-        &["analyze", "shrink", "bisect", "evidence"],
+        &["analyze", "shrink", "bisect", "evidence", "accept"],
     ),
     ("Measure and tune", &["compare", "sweep", "tune", "bench"]),
     ("Work with histories", &["check", "convert", "gen-history"]),
@@ -31,6 +31,10 @@ pub(super) const TEST: &str = "Examples:
 pub(super) const EXPLORE: &str = "Examples:
   shakedown explore --system etcd --for 10m
   shakedown explore --system mystore.yaml --fail-fast     # stop at the first finding";
+
+pub(super) const ACCEPT: &str = "Examples:
+  shakedown accept runs/suites/nightly/20260102T030405Z --issue https://example.org/issues/17
+  shakedown explore --system mystore.yaml --known known-findings.yaml";
 
 pub(super) const SUITE: &str = "Examples:
   shakedown suite suites/smoke.yaml --junit junit.xml

@@ -11,7 +11,8 @@ use crate::flags::{Output, ReportFiles, RunsDir};
 use crate::run::{prepare, session};
 use crate::spec::Span;
 use clap::{Args, FromArgMatches as _};
-use results::compare::{self, Comparison};
+use results::compare::{self, Comparison, Context};
+use serde::Serialize;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use text::shell;
@@ -43,6 +44,9 @@ pub struct Compare {
     /// Seed of the first round
     #[arg(long, requires = "ab", help_heading = "A/B runs")]
     pub seed: Option<u64>,
+    /// Names of the two sides in the report
+    #[arg(long, num_args = 2, value_names = ["BASE", "NEW"], action = clap::ArgAction::Set)]
+    names: Option<Vec<String>>,
     /// Compare runs even if their loads or faults differ
     #[arg(long = "allow-different", alias = "anyway", conflicts_with = "ab")]
     pub anyway: bool,
@@ -55,6 +59,21 @@ pub struct Compare {
     pub store: RunsDir,
     #[command(flatten)]
     pub output: Output,
+}
+
+impl Compare {
+    fn names(&self) -> Option<[String; 2]> {
+        self.names.clone()?.try_into().ok()
+    }
+}
+
+/// The JSON form of a comparison.
+#[derive(Serialize)]
+struct Report<'a> {
+    #[serde(flatten)]
+    comparison: &'a Comparison,
+    #[serde(flatten)]
+    context: &'a Context,
 }
 
 pub fn run(args: &Compare) -> Result<u8> {
@@ -73,11 +92,12 @@ pub fn run(args: &Compare) -> Result<u8> {
             let recoveries = args.pages.html.is_some() || args.output.json;
             let read = |paths| subject::side(&label(paths), paths, recoveries);
             let (base, new) = sides(args)?;
-            finish(
-                args,
-                &subject::compared(read(base)?, read(new)?, args.anyway),
-                None,
-            )
+            let (base, new) = (read(base)?, read(new)?);
+            let mut context = Context::new(&base.side, &new.side);
+            context.names = args.names();
+            let mut comparison = subject::compared(base, new, args.anyway);
+            comparison.restate(&context);
+            finish(args, &(comparison, context), None)
         }
     }
 }
@@ -146,6 +166,7 @@ fn begin(args: &Compare, a: &str, b: &str) -> Result<u8> {
             pair,
             seed: args.seed.unwrap_or_else(prepare::fresh_seed),
             repeats: args.repeats,
+            names: args.names(),
             budget_s: args.time.map(|time| time.0.as_secs_f64()),
         };
         let time = campaigns::stamp(jiff::Timestamp::now());
@@ -162,6 +183,7 @@ fn begin(args: &Compare, a: &str, b: &str) -> Result<u8> {
 fn resume(args: &Compare, directory: &Path) -> Result<u8> {
     let store = ComparisonStore::at(directory);
     let mut rounds = store.header().map_err(Failure::usage)?;
+    rounds.names = args.names().or(rounds.names);
     if let Some(more) = args.time {
         let spent: f64 = store.lines()?.iter().map(|round| round.seconds).sum();
         (rounds.repeats, rounds.budget_s) = (None, Some(spent + more.0.as_secs_f64()));
@@ -192,7 +214,11 @@ async fn run_alternately(
     let code = if store.lines()?.is_empty() {
         exit::UNKNOWN
     } else {
-        finish(args, &rounds.comparison(store, true)?, Some(store.path()))?
+        finish(
+            args,
+            &rounds.comparison_with_context(store, true)?,
+            Some(store.path()),
+        )?
     };
     if session.interrupt().happened() {
         eprintln!("interrupted; resume with: {}", text::shown::inline(&resume));
@@ -202,7 +228,15 @@ async fn run_alternately(
 
 /// Prints the comparison and writes its reports. `directory` is the directory of an A/B comparison, where the reports go
 /// by default.
-fn finish(args: &Compare, comparison: &Comparison, directory: Option<&Path>) -> Result<u8> {
+fn finish(
+    args: &Compare,
+    (comparison, context): &(Comparison, Context),
+    directory: Option<&Path>,
+) -> Result<u8> {
+    let json = Report {
+        comparison,
+        context,
+    };
     let in_directory = |name: &str| directory.map(|directory| directory.join(name));
     let ReportFiles { html, markdown } = args.pages.clone();
     let pages = ReportFiles {
@@ -214,15 +248,10 @@ fn finish(args: &Compare, comparison: &Comparison, directory: Option<&Path>) -> 
         .into_iter()
         .filter_map(in_directory)
     {
-        std::fs::write(&path, serde_json::to_string_pretty(comparison)?).usage_at(&path)?;
+        std::fs::write(&path, serde_json::to_string_pretty(&json)?).usage_at(&path)?;
     }
-    let report = compare::document(comparison);
-    super::print_result(
-        &report,
-        comparison,
-        (args.output, &pages),
-        pages.html.as_deref(),
-    )?;
+    let report = compare::document_with(comparison, context);
+    super::print_result(&report, &json, (args.output, &pages), pages.html.as_deref())?;
     if args.fail_on_regression && comparison.tally().regressed > 0 {
         Ok(exit::THRESHOLD)
     } else {

@@ -1,5 +1,6 @@
 //! `shakedown explore`.
 
+use crate::campaigns::explore::known::file::KnownFindings;
 use crate::campaigns::explore::{self, library};
 use crate::campaigns::part::Part;
 use crate::campaigns::{lock, new_dir, same_program};
@@ -87,13 +88,19 @@ pub struct Explore {
     /// The verdict is unknown unless this percentage of the crash points was tried; 0 accepts a single injection [default: 25]
     #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u32).range(0..=100))]
     pub min_coverage: Option<u32>,
+    /// The findings in this file do not fail the exploration; `shakedown accept` adds to it
+    #[arg(long, value_name = "FILE")]
+    pub known: Option<PathBuf>,
+    /// Also fail at the trade-offs that the store documents, such as a stale read
+    #[arg(long)]
+    pub strict: bool,
     /// Stop at the first finding
     #[arg(long)]
     pub fail_fast: bool,
     /// Report findings as they are, without the runs that confirm them and find their mildest conditions
     #[arg(long = "no-shrink", alias = "no-reduce")]
     pub no_reduce: bool,
-    /// Start from the coverage of this earlier exploration, so that untried crash points come first
+    /// Start from the coverage and the findings of this earlier exploration, so that untried crash points come first
     #[arg(long = "coverage-from", alias = "continue", value_name = "DIR")]
     pub earlier: Option<PathBuf>,
     /// Try one part of the crash points first, such as 2/8; `shakedown merge` combines the parts
@@ -149,13 +156,20 @@ pub fn run(args: &Explore) -> Result<u8> {
     };
     let without = explore::excluded_faults(&args.without, &spec)?;
     let own = library::read_own(&args.scenarios)?;
+    let known = args.known.as_deref().map(KnownFindings::read).transpose()?;
     library::check_names("--only", &args.only, &own)?;
     let checked = prepare::check_explorable(spec.clone(), args.binary.clone())?;
     session::with_session(&checked, args.output.quiet, async |session| {
         let session = &session.with_jobs(args.jobs.map(usize::from))?;
         let store = match resumed {
             Some(directory) => Store::at(&directory.canonicalize().usage_at(directory)?),
-            None => args.create(&spec, without, &own, &checked, session)?,
+            None => args.create(
+                &spec,
+                without,
+                (&own, &known.unwrap_or_default()),
+                &checked,
+                session,
+            )?,
         };
         let _lock = lock(store.path())?;
         let mut header = store.header()?;
@@ -256,7 +270,14 @@ impl Explore {
                 self.min_coverage.is_some(),
             ]
             .contains(&true)
-            || [self.earlier.is_some(), self.part.is_some(), self.no_reduce].contains(&true);
+            || [
+                self.earlier.is_some(),
+                self.part.is_some(),
+                self.no_reduce,
+                self.known.is_some(),
+                self.strict,
+            ]
+            .contains(&true);
         if changes_spec {
             let advice = "a resumed exploration takes only --for, --until-covered, --jobs and --fail-fast. To change more, start a new one with --coverage-from";
             return Err(advice).usage_at(directory);
@@ -268,7 +289,7 @@ impl Explore {
         &self,
         spec: &TestSpec,
         without: Vec<String>,
-        own: &[(Scenario, String)],
+        (own, known): (&[(Scenario, String)], &KnownFindings),
         checked: &ValidatedTest,
         session: &Session,
     ) -> Result<Store> {
@@ -293,14 +314,14 @@ impl Explore {
                 );
                 return Err(why).usage_at(directory);
             }
-            header.earlier = earlier.coverage_to_continue();
+            (header.earlier, header.history) = (earlier.coverage_to_continue(), earlier.history);
         }
         header.environment = session.environment().to_owned();
         header.time_s = self.time_limit().unwrap_or(DEFAULT_TIME).as_secs_f64();
         header.until_covered = self.until_covered;
         (header.fail_fast, header.reduces) = (self.fail_fast, !self.no_reduce);
-        (header.part, header.program) =
-            (self.part.map(|part| part.to_string()), checked.program()?);
+        header.part = self.part.map(|part| part.to_string());
+        explore::add_known(&mut header, checked, known, self.strict)?;
         let (directory, resume) = new_dir(
             &self.store.runs,
             "explore",
@@ -313,6 +334,7 @@ impl Explore {
         for (scenario, text) in own {
             library::store(store.path(), scenario.name(), text)?;
         }
+        known.store(store.path())?;
         Ok(store)
     }
 }

@@ -1,10 +1,10 @@
 //! `shakedown merge`: combines the parts of a suite run, sweep or exploration into one result.
 
-use crate::campaigns::explore;
 use crate::campaigns::merge::{self, PartKind};
 use crate::campaigns::sweep::SweepEnd;
-use crate::exit::{Result, code_of};
-use crate::flags::{Output, ReportFiles, RunsDir};
+use crate::campaigns::{explore, suite};
+use crate::exit::{Failure, Result, code_of};
+use crate::flags::{Output, ReportFiles, RunsDir, heading};
 use clap::Args;
 use results::sweep::Target;
 use std::path::PathBuf;
@@ -14,6 +14,12 @@ pub struct Merge {
     /// Directories of the parts, or parent directories such as CI artifacts; the newest part in each is used
     #[arg(value_name = "DIR", required = true)]
     pub parts: Vec<PathBuf>,
+    /// Also write the JUnit report of a merged suite run to this file
+    #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
+    junit: Option<PathBuf>,
+    /// Copy the reports, and what it takes to repeat each failure, to this directory, for a CI job to upload
+    #[arg(long, value_name = "DIR", help_heading = heading::OUTPUT)]
+    export: Option<PathBuf>,
     #[command(flatten)]
     pub store: RunsDir,
     #[command(flatten)]
@@ -24,9 +30,24 @@ pub struct Merge {
 
 pub fn run(args: &Merge) -> Result<u8> {
     let (contents, directories) = merge::newest_parts(&args.parts)?;
+    if contents != PartKind::SuiteRun && (args.junit.is_some() || args.export.is_some()) {
+        return Err(Failure::usage(
+            "--junit and --export are for the parts of a suite run",
+        ));
+    }
+    args.export
+        .as_deref()
+        .map(suite::export::clear)
+        .transpose()?;
     match contents {
         PartKind::SuiteRun => {
             let (suite_run, summary, document) = merge::suite(&directories, &args.store.runs)?;
+            suite::deliver(
+                &suite_run,
+                &summary,
+                args.junit.as_deref(),
+                args.export.as_deref(),
+            )?;
             super::print_result(
                 &document,
                 &summary,

@@ -1,5 +1,6 @@
 //! The commands, one module each. Every `run` function returns the command's exit code.
 
+pub(crate) mod accept;
 pub(crate) mod analyze;
 pub(crate) mod bench;
 pub(crate) mod bisect;

@@ -4,15 +4,15 @@ use crate::campaigns::part::Part;
 use crate::campaigns::suite::runner::FinishedSuiteRun;
 use crate::campaigns::suite::runner::{self, SuiteRunner, approximate_duration};
 use crate::campaigns::suite::spec::Overrides;
-use crate::campaigns::suite::{self, Copies, TestSuite, github};
+use crate::campaigns::suite::{self, Copies, TestSuite};
 use crate::campaigns::{same_program, stamp};
-use crate::exit::{self, At as _, Failure, Result};
+use crate::exit::{self, Failure, Result};
 use crate::flags::{Output, ReportFiles, RunsDir, heading};
 use crate::run::{machine, prepare, session};
 use crate::spec::Span;
 use clap::Args;
 use results::suite::store::{Corpus, History, SuiteDir, SuiteRunDir, peek};
-use results::suite::{FailingSeed, Links, Outcome, Plan, junit, overview, table};
+use results::suite::{FailingSeed, Links, Outcome, Plan, overview, table};
 use results::{Program, run_dir};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -63,6 +63,9 @@ pub struct SuiteArgs {
     /// 10m
     #[arg(long, value_name = "TIME", help_heading = "After a violation")]
     pub shrink: Option<Span>,
+    /// Neither shrink violations nor reduce the findings of explorations; the same as --shrink 0s
+    #[arg(long, conflicts_with = "shrink", help_heading = "After a violation")]
+    no_shrink: bool,
     /// Keep the servers' data of runs that did not pass; logs are always kept
     #[arg(long, help_heading = heading::OUTPUT)]
     pub keep_data: bool,
@@ -87,6 +90,9 @@ pub struct SuiteArgs {
     /// Also write the JUnit report to this file, starting when the suite run begins
     #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
     pub junit: Option<PathBuf>,
+    /// Copy the reports, and what it takes to repeat each failure, to this directory, for a CI job to upload
+    #[arg(long, value_name = "DIR", help_heading = heading::OUTPUT)]
+    export: Option<PathBuf>,
     #[command(flatten)]
     pub pages: ReportFiles,
     #[command(flatten)]
@@ -114,9 +120,15 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
     };
     if !args.plan {
         copies.withdraw()?;
+        args.export
+            .as_deref()
+            .map(suite::export::clear)
+            .transpose()?;
     }
     let mut suite = TestSuite::read(&args.spec, &overrides)?;
-    suite.shrink = args.shrink.or(suite.shrink);
+    suite.shrink = (args.no_shrink.then_some(Span(Duration::ZERO)))
+        .or(args.shrink)
+        .or(suite.shrink);
     if args.board {
         let board =
             suite::board::Board::load(&suite, &SuiteDir::path_of(&args.store.runs, &suite.name))?;
@@ -129,8 +141,12 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
         return Ok(exit::VALID);
     }
     if args.nights {
-        let all = suite::latest_suite_runs(&SuiteDir::path_of(&args.store.runs, &suite.name))?;
-        let report_document = overview::document(&suite.name, &all, Links::Nowhere);
+        let directory = SuiteDir::path_of(&args.store.runs, &suite.name);
+        let (all, findings) = (
+            suite::latest_suite_runs(&directory)?,
+            suite::latest_findings(&directory)?,
+        );
+        let report_document = overview::document_with(&suite.name, &all, &findings, Links::Nowhere);
         super::print_result(&report_document, &all, (args.output, &args.pages), None)?;
         return Ok(exit::VALID);
     }
@@ -182,10 +198,12 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
             .await?;
         session.progress().finish();
         let report_document = suite::conclude(&suite_run, &mut summary, &history)?;
-        if let Some(path) = &args.junit {
-            std::fs::write(path, junit::render(&summary)).usage_at(path)?;
-        }
-        github::report(&summary, &report_document)?;
+        suite::deliver(
+            &suite_run,
+            &summary,
+            args.junit.as_deref(),
+            args.export.as_deref(),
+        )?;
         super::print_result(
             &report_document,
             &summary,

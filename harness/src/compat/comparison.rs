@@ -43,7 +43,20 @@ pub struct Rounds {
 
 convert_fields!(Variant, ComparedVariant: flags spec binary);
 convert_fields!(Pair, VariantPair: a b);
-convert_fields!(Rounds => ComparisonPlan: pair seed repeats budget_s programs left_out);
+
+impl From<Rounds> for ComparisonPlan {
+    fn from(rounds: Rounds) -> Self {
+        Self {
+            pair: rounds.pair.into(),
+            seed: rounds.seed,
+            repeats: rounds.repeats,
+            budget_s: rounds.budget_s,
+            programs: rounds.programs,
+            left_out: rounds.left_out,
+            names: None,
+        }
+    }
+}
 
 pub type Store = Campaign<Rounds>;
 

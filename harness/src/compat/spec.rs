@@ -83,6 +83,7 @@ macro_rules! convert_spec {
                     filesystem,
                     maintenance: spec.upkeep,
                     traffic: Vec::new(),
+                    failure_rate: None,
                     fault_time_scale: spec.stretch,
                     quiet_period: spec.quiet,
                     schedule: convert_all(&spec.schedule),

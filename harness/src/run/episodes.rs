@@ -100,11 +100,26 @@ pub(super) fn store(
 
 /// Returns the verdict on a run that has repeated a scenario.
 pub(super) fn check(directory: &RunDir) -> Verdict {
-    let text = std::fs::read(directory.path().join(FILE)).map_err(|error| error.to_string());
-    match text.and_then(|text| serde_json::from_slice(&text).map_err(|error| error.to_string())) {
+    match read(directory) {
         Ok(episodes) => verdict(&episodes),
         Err(error) => Verdict::unknown(format!("{FILE} cannot be read: {error}")),
     }
+}
+
+/// Returns how often a run's scenario has run to its end, or `None` if it has no scenario.
+pub(super) fn completed(directory: &RunDir) -> Option<u32> {
+    let episodes = read(directory).ok()?.episodes.into_iter();
+    Some(
+        episodes
+            .filter(|episode| episode.abandoned.is_none())
+            .count() as u32,
+    )
+}
+
+fn read(directory: &RunDir) -> anyhow::Result<Episodes> {
+    Ok(serde_json::from_slice(&std::fs::read(
+        directory.path().join(FILE),
+    )?)?)
 }
 
 fn verdict(file: &Episodes) -> Verdict {

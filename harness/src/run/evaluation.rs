@@ -2,7 +2,7 @@
 //!
 //! This module reads only the run directory, so `analyze` and `report` use the same code as the end of a run.
 
-use super::{durability, server_checks};
+use super::{durability, reproducer, server_checks};
 use crate::exit::{Failure, Result};
 use crate::progress::Progress;
 use crate::spec::TestSpec;
@@ -73,7 +73,7 @@ pub(crate) fn evaluate(
         verdicts.insert("history".into(), cut);
     }
     let probes = directory.read_probes()?.items;
-    let verdicts = server_checks::check(
+    let mut verdicts = server_checks::check(
         verdicts,
         &directory,
         &stored.run,
@@ -81,6 +81,10 @@ pub(crate) fn evaluate(
         &faults,
         &probes,
     );
+    if let Some(rate) = stored.spec.failure_rate.filter(|_| !any_invalid(&verdicts)) {
+        let passes = super::episodes::completed(&directory).unwrap_or(1);
+        verdicts.insert(reproducer::CHECK.into(), reproducer::verdict(rate, passes));
+    }
     let ledgers = super::workload::ledgers(&stored.spec.workloads, &history);
     let mut recorded = Recorded {
         run: stored.run,
@@ -100,6 +104,8 @@ pub(crate) fn evaluate(
             recorded.marks.end as f64 / 1e9
         ));
     }
+    let upgrades = super::upgrade::remark(&recorded.run, &recorded.faults);
+    recorded.run.remarks.extend(upgrades);
     let has_backups = recorded.verdicts.contains_key(super::backups::CHECK);
     for Range { start, end } in spans.into_iter().filter(|_| !has_backups) {
         recorded.run.remarks.push(format!(

@@ -24,7 +24,7 @@ pub fn unused(spec: &TestSpec, kinds: &[Kind]) -> Option<&'static str> {
         .then_some("filesystem: this has no effect without the fault power-loss")
 }
 
-/// Lets power losses undo directory operations from now on, and adds the sync that a reduction wants to confirm. Operations
+/// Lets power losses undo directory operations from now on, and adds the syncs that a search supplies for the store. Operations
 /// during the setup remain durable.
 pub async fn apply(prepared: &PreparedRun) -> Result<()> {
     if let (Some(filesystem), Some(environment)) = (prepared.spec.filesystem, &prepared.environment)
@@ -32,9 +32,15 @@ pub async fn apply(prepared: &PreparedRun) -> Result<()> {
         let seed = workloads::seed::derive(prepared.seed, "filesystem");
         testbed::disk::set_filesystem(environment.as_ref(), filesystem, seed).await?;
     }
-    let added_sync = (prepared.explorer.as_ref()).and_then(|explorer| explorer.added_sync());
-    if let (Some(point), Some(environment)) = (added_sync, &prepared.environment) {
-        testbed::disk::add_syncs(environment.as_ref(), vec![point.clone()]).await?;
+    let added = prepared
+        .explorer
+        .as_deref()
+        .map(nemesis::internal::added_syncs);
+    if let (Some(points), Some(environment)) = (
+        added.filter(|points| !points.is_empty()),
+        &prepared.environment,
+    ) {
+        testbed::disk::add_syncs(environment.as_ref(), points).await?;
     }
     Ok(())
 }

@@ -34,6 +34,8 @@ use workloads::generator::{EveryServer, Stagger, TimeLimit};
 const FINAL_READS_TIMEOUT: Duration = Duration::from_secs(60);
 /// The shorter timeout that applies if a server is certain not to recover and no write has succeeded for this long.
 const SHORT_FINAL_READS_TIMEOUT: Duration = Duration::from_secs(3);
+/// The time that they have left after an interrupt.
+const INTERRUPTED_FINAL_READS_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for forming the cluster again after the faults.
 const FORM_TIMEOUT: Duration = Duration::from_secs(15);
 /// Interval between updates of the progress line.
@@ -420,8 +422,13 @@ impl<'a> RunState<'a> {
         } else {
             FINAL_READS_TIMEOUT
         };
+        let interrupt = self.interrupt.clone();
         let timeout_task = tokio::spawn(async move {
-            tokio::time::sleep(limit).await;
+            let interrupted = async {
+                interrupt.wait().await;
+                tokio::time::sleep(INTERRUPTED_FINAL_READS_TIMEOUT).await;
+            };
+            let _ = tokio::time::timeout(limit, interrupted).await;
             stop.send_replace(true);
         });
         let (prepared, spec) = (self.prepared, &self.prepared.spec);

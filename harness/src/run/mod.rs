@@ -33,6 +33,7 @@ mod record;
 mod recovering;
 pub(crate) mod recovery;
 pub(crate) mod replicas;
+pub(crate) mod reproducer;
 mod server_checks;
 mod server_load;
 pub(crate) mod server_logs;

@@ -211,6 +211,9 @@ impl Session {
             prepare::validate(spec, binary)?
         };
         checked.explorer = explorer.or(checked.explorer);
+        if let Some((explorer, rate)) = checked.explorer.as_ref().zip(checked.spec.failure_rate) {
+            nemesis::internal::limit_repetitions(explorer, super::reproducer::repetitions(rate));
+        }
         let directory = RunDir::create(runs, &checked.spec.name, seed)?;
         // Keep `gc` from removing the directory until the run has been checked.
         let _lock = DirLock::take(directory.path())?;

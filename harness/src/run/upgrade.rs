@@ -9,9 +9,11 @@ use crate::exit::{Failure, Result};
 use crate::interrupt::Interrupt;
 use crate::progress::Progress;
 use crate::spec::TestSpec;
+use checker::history::faults::{FaultRecord, Step};
 use nemesis::kill::Kill;
 use nemesis::upgrade::{Direction, Upgrade};
 use nemesis::{Clock, Context, FaultTarget, Kind, Nemesis, ProcessJournal, Target};
+use results::amounts::pluralize;
 use std::sync::Arc;
 use std::time::Duration;
 use systems::System;
@@ -63,9 +65,51 @@ pub fn offer(spec: &TestSpec, system: &dyn System) -> Result<()> {
 pub fn described(system: &dyn System) -> Option<(String, String)> {
     let path = system.servers()?.releases()?.new_program()?;
     let program = super::program::identify(&path).ok()?;
+    let version = system
+        .operator()
+        .and_then(|operator| operator.version_of(&path));
+    let version = version.map(|version| version + ", ").unwrap_or_default();
     Some((
         "new release".into(),
-        format!("{}, SHA-256 {}", path.display(), program.sha256),
+        format!("{version}{}, SHA-256 {}", path.display(), program.sha256),
+    ))
+}
+
+/// Returns a sentence that names both releases, and says whether the servers went back to the old one.
+pub(super) fn remark(run: &results::Run, faults: &[FaultRecord]) -> Option<String> {
+    let fact = |prefix: &str| {
+        run.machine
+            .iter()
+            .find(|(name, _)| name.starts_with(prefix))
+    };
+    let new = fact("new release")?.1.split(", ").next()?;
+    let program = run.program.as_ref().map(|program| &program.path);
+    let old = fact("version of ")
+        .map(|(_, version)| version)
+        .or(program)?;
+    let count = |direction: Direction| {
+        let variant = nemesis::Variant::from(direction).to_string();
+        let is_done = |record: &&FaultRecord| {
+            record.step == Step::Healed
+                && record.kind == Kind::Upgrade.name()
+                && record.variant == variant
+        };
+        pluralize(
+            faults
+                .iter()
+                .filter(is_done)
+                .map(|record| record.targets.len())
+                .sum(),
+            "time",
+        )
+    };
+    let rollbacks = match count(Direction::ToOld) {
+        none if none == pluralize(0, "time") => "No rollback was tested".into(),
+        times => format!("A server was rolled back {times}"),
+    };
+    Some(format!(
+        "A server was upgraded from `{old}` to `{new}` {}. {rollbacks}.",
+        count(Direction::ToNew)
     ))
 }
 

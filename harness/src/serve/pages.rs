@@ -2,7 +2,7 @@
 
 use super::rows::{self, Rows};
 use super::store::{Id, Listing, Name, Store};
-use super::suite_runs::SuiteRuns;
+use super::suite_runs::{SuiteRuns, findings};
 use super::tail::Tails;
 use super::{files, guard, writer};
 use crate::campaigns::compare::subject;
@@ -312,7 +312,15 @@ fn suite_runs_page(site: &Shared, Query(fields): Fields) -> PageResult {
     };
     let all = directories.get(suite).into_iter().flatten().copied();
     let all: Vec<_> = all.filter_map(read).take(RECENT_SUITE_RUNS).collect();
-    html_response(web::suite_runs::render(&suites, suite, &all))
+    let newest = all
+        .first()
+        .and_then(|newest| Id::parse(&format!("{suite}/{}", newest.night)));
+    let findings = newest
+        .map(|id| findings(&site.store, &id))
+        .unwrap_or_default();
+    html_response(web::suite_runs::render_with(
+        &suites, suite, &all, &findings,
+    ))
 }
 
 fn all_collections(site: &Shared, (): ()) -> PageResult {
@@ -332,7 +340,12 @@ fn one_collection(site: &Shared, Path(id): Path<String>) -> PageResult {
     let one = collection(site, &id, &found);
     html_response(match (&one.night, id.split().0) {
         (None, _) | (_, "") => entry(site, &id, one).page(),
-        (Some(suite_run), suite) => web::suite_runs::one(suite, suite_run, one.report.is_some()),
+        (Some(suite_run), suite) => web::suite_runs::one_with(
+            suite,
+            suite_run,
+            &findings(&site.store, &id),
+            one.report.is_some(),
+        ),
     })
 }
 

@@ -4,6 +4,7 @@ use super::rows;
 use super::store::{Id, Store, changed};
 use checker::Validity;
 use parking_lot::Mutex;
+use results::explore::FindingStatus;
 use results::suite::{Blame, RunReason, Summary};
 use results::web::row::{Row, State};
 use std::collections::HashMap;
@@ -15,6 +16,12 @@ type Stamp = (SystemTime, u64);
 
 #[derive(Default)]
 pub struct SuiteRuns(Mutex<HashMap<Id, (Stamp, Arc<Summary>)>>);
+
+/// Returns the findings of a suite run's explorations.
+pub fn findings(store: &Store, id: &Id) -> Vec<FindingStatus> {
+    let text = rows::text(store, id, results::suite::store::FINDINGS).unwrap_or_default();
+    serde_json::from_str(&text).unwrap_or_default()
+}
 
 impl SuiteRuns {
     fn read(&self, store: &Store, id: &Id) -> Option<Arc<Summary>> {

@@ -3,6 +3,7 @@
 //! A relative path is resolved against the directory of the file that contains it. Earlier releases used the current
 //! directory, so that is the fallback. Stored runs follow different rules: see [`super::repeat`].
 
+use super::stored::SavedSpec;
 use super::{TestSpec, scenario};
 use serde_yaml::{Mapping, Value};
 use std::path::{Path, PathBuf};
@@ -17,6 +18,19 @@ impl TestSpec {
         }
         for entry in &mut self.nemesis {
             *entry = resolve_scenario(entry, file);
+        }
+    }
+
+    /// Uses a run's copy of the description, if `file` is in the directory of that run and the original is not on this machine.
+    pub(super) fn fall_back_to_copy(&mut self, file: &Path) {
+        let is_missing = registry::file(&self.system).is_some_and(|path| !path.exists());
+        let directory = file.parent().filter(|_| is_missing);
+        let copy = directory.and_then(|directory| {
+            let stored = SavedSpec::read(&results::RunDir::open(directory).ok()?).ok()?;
+            Some(directory.join(stored.files.first()?.copy.as_ref()?))
+        });
+        if let Some(copy) = copy.filter(|copy| copy.exists()) {
+            self.system = copy.display().to_string();
         }
     }
 

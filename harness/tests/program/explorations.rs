@@ -251,7 +251,7 @@ fn a_finding_is_packed_as_evidence_and_fails_its_suite_run() {
     assert_has(
         &read(&suite_run.join("junit.xml")),
         &[
-            "failures=\"1\" errors=\"0\"",
+            "failures=\"2\" errors=\"0\"",
             "/toy/1/runs/round/",
             "finding.yaml",
         ],

@@ -18,6 +18,7 @@ mod faults;
 mod filesystem;
 mod fixtures;
 mod gc;
+mod known;
 mod membership;
 mod operations;
 mod output;

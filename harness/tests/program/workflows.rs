@@ -1,16 +1,22 @@
-//! Tests the CI workflows in docs/nightly.md as written. Their commands run in a shell, and the next job gets only what
-//! they cache.
+//! Tests the CI workflows in docs/nightly.md as written. Their commands run in a shell, each job in a directory of its own, which
+//! gets only what the others have cached or uploaded.
 
+use crate::faults::can_inject;
+use crate::runs::cluster_permit;
 use crate::sandbox::Sandbox;
 use serde_yaml::Value;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// A suite that always misses its threshold.
-const SUITE: &str = "{name: mine, tests: [{name: a, expect: {throughput.ok: '> 9000/s, no regression'}}],
+/// A suite whose first test always misses its threshold.
+const SUITE: &str = "{name: mine, tests: [{name: a, expect: {throughput.ok: '> 9000/s, no regression'}}, {name: b}],
     defaults: {system: 'null', nemesis: [], time: 1s, quiet: 0s, rate: 200, min_ops: 10, prefill: 0B}}";
+/// A suite with one exploration, which finds a bug.
+const EXPLORATION: &str =
+    "{name: mine, shrink: 0s, tests: [{name: toy, explore: 20s, spread: true, only: [steady],
+    system: ../checkpointer.yaml, settings: {mistake: ack-before-sync}}]}";
 
 /// A stub for `sudo` and `gh`. It records its calls, and serves the directory `artifact` as the artifact of run 1.
 const STUB: &str = r#"#!/bin/sh
@@ -37,110 +43,224 @@ fn texts(list: &Value) -> Vec<&str> {
         .collect()
 }
 
-/// Runs the steps of one job in `sandbox`. `always` are the steps that also run after a failure.
-fn job_run(sandbox: &Path, script: &[&str], always: &[&str]) {
-    let programs = Path::new(env!("CARGO_BIN_EXE_shakedown")).parent().unwrap();
-    fs::create_dir(sandbox.join("suites")).unwrap();
-    fs::write(sandbox.join("suites/nightly.yaml"), SUITE).unwrap();
-    let stubs = sandbox.join("stubs");
-    fs::create_dir(&stubs).unwrap();
-    for name in ["sudo", "gh"] {
-        fs::write(stubs.join(name), STUB).unwrap();
-        fs::set_permissions(stubs.join(name), fs::Permissions::from_mode(0o755)).unwrap();
-    }
-    let path = format!("{}:{}:/usr/bin:/bin", stubs.display(), programs.display());
-    for (lines, code) in [(script, 3), (always, 0)] {
-        let output = Command::new("bash")
-            .args(["-eo", "pipefail", "-c", &lines.join("\n")])
-            .current_dir(sandbox)
-            .env_clear()
-            .envs([
-                ("PATH", &*path),
-                ("SUITE", "suites/nightly.yaml"),
-                ("NIGHT", "10s"),
-                ("PREVIOUS", "nightly-1"),
-            ])
-            .output()
-            .unwrap();
-        assert_eq!(output.status.code(), Some(code), "{output:?}");
-    }
+/// A workflow's shell steps, and the directories that it passes on.
+struct Workflow<'a> {
+    part: Vec<&'a str>,
+    merge: Vec<&'a str>,
+    /// The steps of the last job that also run after a failure.
+    always: Vec<&'a str>,
+    /// The directory that a part uploads, and whether that is unpacked into a directory for each part.
+    uploaded: (&'a str, bool),
+    cache: &'a str,
+    report: &'a str,
 }
 
-/// Runs two consecutive jobs and returns the directory of the second.
-fn two_jobs(script: &[&str], always: &[&str], cache: &str, published: &[&str]) -> Sandbox {
-    let sandboxes = [Sandbox::new(), Sandbox::new()];
-    let [first, second] = [0, 1].map(|job_run| sandboxes[job_run].dir.path());
-    job_run(first, script, always);
-    fs::rename(first.join(cache), second.join(cache)).unwrap();
-    job_run(second, script, always);
-    assert!(published.contains(&"junit.xml") && published.contains(&"public"));
-    for sandbox in [first, second] {
-        let junit = fs::read_to_string(sandbox.join("junit.xml")).unwrap();
-        assert!(
-            junit.contains(" name=\"a\" ") && junit.contains(">[store] throughput.ok is"),
-            "{junit}"
-        );
-    }
-    let page = fs::read_to_string(second.join("public/mine/index.html")).unwrap();
-    assert!(page.contains(", 2 suite runs."), "{page}");
-    let links = page
-        .split("href=\"")
-        .skip(1)
-        .filter_map(|rest| rest.split(['"', '#']).next());
-    for link in links {
-        assert!(second.join("public/mine").join(link).exists(), "{link}");
-    }
-    let [_, second] = sandboxes;
-    second
-}
-
-#[test]
-fn the_github_workflow_allows_namespaces_publishes_failures_and_survives_an_eviction() {
-    let workflow = workflow("## On GitHub");
-    let steps = workflow["jobs"]["nightly"]["steps"].as_sequence().unwrap();
-    let steps_with_always = |always: bool| {
-        steps
-            .iter()
-            .filter(move |step| (step["if"] == "always()") == always)
+fn github(workflow: &Value) -> Workflow<'_> {
+    let steps = |job: &str| workflow["jobs"][job]["steps"].as_sequence().unwrap().iter();
+    let commands = |job, always: bool| {
+        let steps = steps(job).filter(|step| (step["if"] == "always()") == always);
+        Vec::from_iter(steps.filter_map(|step| step["run"].as_str()))
     };
-    let commands =
-        |always| Vec::from_iter(steps_with_always(always).filter_map(|step| step["run"].as_str()));
-    let path = |always, action: &str| {
-        let step = steps_with_always(always).rfind(|step| {
+    let path = |job, action: &str| {
+        let step = steps(job).find(|step| {
             step["uses"]
                 .as_str()
                 .is_some_and(|uses| uses.contains(action))
         });
         step.unwrap()["with"]["path"].as_str().unwrap()
     };
-    let cache = path(true, "cache/save");
-    assert_eq!(cache, path(false, "cache/restore"));
-    let second = two_jobs(
-        &commands(false),
-        &commands(true),
-        cache,
-        &Vec::from_iter(path(true, "upload-artifact").lines()),
-    );
-    let calls = fs::read_to_string(second.dir.path().join("calls")).unwrap();
-    let allow = "sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0\n";
-    assert!(calls.starts_with(allow), "{calls}");
-    assert!(calls.ends_with("gh cache delete nightly-1\n"), "{calls}");
+    assert_eq!(path("merge", "download-artifact"), "parts");
+    assert_eq!(path("merge", "cache/save"), path("part", "cache/restore"));
+    Workflow {
+        part: commands("part", false),
+        merge: commands("merge", false),
+        always: commands("merge", true),
+        uploaded: (path("part", "upload-artifact"), true),
+        cache: path("merge", "cache/save"),
+        report: path("merge", "upload-artifact"),
+    }
+}
 
-    // The cache is evicted before the third job.
-    let state = steps_with_always(true).find(|step| step["with"]["name"] == "nightly-state");
-    let state = state.unwrap()["with"]["path"].as_str().unwrap();
-    let third = Sandbox::new();
-    let artifact = third.dir.path().join("artifact");
-    let upload = Command::new("sh")
-        .args([
-            "-c",
-            &format!("mkdir -p \"$0/mine\" && cp {state} \"$0/mine\""),
+fn files(directory: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(directory).into_iter().flatten();
+    let paths = entries.map(|entry| entry.unwrap().path());
+    paths
+        .flat_map(|path| {
+            if path.is_dir() {
+                files(&path)
+            } else {
+                vec![path]
+            }
+        })
+        .collect()
+}
+
+/// Copies a directory as an artifact does, without hidden files and permissions.
+fn transfer(from: &Path, to: &Path) {
+    for file in files(from) {
+        let copy = to.join(file.strip_prefix(from).unwrap());
+        if !copy.file_name().unwrap().to_string_lossy().starts_with('.') {
+            fs::create_dir_all(copy.parent().unwrap()).unwrap();
+            fs::write(copy, fs::read(file).unwrap()).unwrap();
+        }
+    }
+}
+
+fn shell(job: &Path, lines: &[&str], (part, night): (usize, &str), expected: i32) -> String {
+    let programs = Path::new(env!("CARGO_BIN_EXE_shakedown")).parent().unwrap();
+    let output = Command::new("bash")
+        .args(["-eo", "pipefail", "-c", &lines.join("\n")])
+        .current_dir(job)
+        .env_clear()
+        .env(
+            "PATH",
+            format!(
+                "{}/stubs:{}:/usr/bin:/bin",
+                job.display(),
+                programs.display()
+            ),
+        )
+        .envs([
+            ("PART", format!("{part}/2")),
+            ("CI_NODE_INDEX", part.to_string()),
         ])
-        .arg(artifact)
-        .current_dir(second.dir.path())
-        .status();
-    assert!(upload.unwrap().success());
-    job_run(third.dir.path(), &commands(false), &commands(true));
+        .envs([
+            ("CI_NODE_TOTAL", "2"),
+            ("SUITE", "suites/nightly.yaml"),
+            ("NIGHT", night),
+        ])
+        .envs([
+            ("PREVIOUS", "nightly-1"),
+            ("GITHUB_REF", "refs/heads/b"),
+            ("GITHUB_REF_NAME", "b"),
+        ])
+        .envs([
+            ("GITHUB_ACTIONS", "true"),
+            ("GITHUB_STEP_SUMMARY", "summary"),
+            ("GITHUB_RUN_ID", "3"),
+        ])
+        .envs([
+            ("GITHUB_SERVER_URL", "https://example.org"),
+            ("GITHUB_REPOSITORY", "o/r"),
+        ])
+        .output()
+        .unwrap();
+    assert_eq!(output.status.code(), Some(expected), "{output:?}");
+    String::from_utf8_lossy(&output.stderr).into_owned()
+}
+
+impl Workflow<'_> {
+    /// Runs two parts and their merge, and returns the directory of that and its annotations. `prepare` fills a job's directory.
+    fn night(
+        &self,
+        (suite, time): (&str, &str),
+        expected: i32,
+        prepare: impl Fn(&Path),
+    ) -> (Sandbox, String) {
+        let check_out = || {
+            let sandbox = Sandbox::new();
+            let root = sandbox.dir.path();
+            for name in ["suites", "stubs"] {
+                fs::create_dir(root.join(name)).unwrap();
+            }
+            sandbox.write("suites/nightly.yaml", suite);
+            for name in ["stubs/sudo", "stubs/gh"] {
+                fs::set_permissions(sandbox.write(name, STUB), fs::Permissions::from_mode(0o755))
+                    .unwrap();
+            }
+            prepare(root);
+            sandbox
+        };
+        let last = check_out();
+        for part in [1, 2] {
+            let (job, (uploaded, is_own)) = (check_out(), self.uploaded);
+            shell(job.dir.path(), &self.part, (part, time), 0);
+            let name = if is_own {
+                format!("parts/part-{part}")
+            } else {
+                "parts".into()
+            };
+            transfer(&job.dir.path().join(uploaded), &last.dir.path().join(name));
+        }
+        let annotations = shell(last.dir.path(), &self.merge, (0, time), expected);
+        shell(last.dir.path(), &self.always, (0, time), 0);
+        (last, annotations)
+    }
+
+    /// Runs two nights, and returns the last job of the second.
+    fn two_nights(&self) -> Sandbox {
+        let (first, _) = self.night((SUITE, "7s"), 3, |_| {});
+        let cache = first.dir.path().join(self.cache);
+        let (second, _) = self.night((SUITE, "7s"), 3, |job| {
+            transfer(&cache, &job.join(self.cache))
+        });
+        let read = |file: &str| fs::read_to_string(second.dir.path().join(file)).unwrap();
+        let junit = read("junit.xml");
+        assert!(
+            junit.contains(" name=\"b\" ") && junit.contains(">[store] throughput.ok is"),
+            "{junit}"
+        );
+        assert!(read("runs/suites/mine/index.html").contains(", 2 suite runs."));
+        assert_self_contained(&second.dir.path().join(self.report));
+        second
+    }
+}
+
+/// Asserts that a report has no path of a job's directory, and that its pages link only to what it has.
+fn assert_self_contained(report: &Path) {
+    let temporary = format!("{}/.tmp", std::env::temp_dir().display());
+    for file in files(report) {
+        let text = fs::read_to_string(&file).unwrap_or_default();
+        assert!(!text.contains(&temporary), "{file:?}");
+        let links = text
+            .split("href=\"")
+            .skip(1)
+            .filter(|_| file.ends_with("report.html"));
+        for link in links
+            .filter_map(|rest| rest.split(['"', '#']).next())
+            .filter(|link| link.ends_with(".html"))
+        {
+            assert!(file.with_file_name(link).exists(), "{file:?}: {link}");
+        }
+    }
+}
+
+#[test]
+fn the_github_workflow_merges_its_parts_keeps_to_its_branch_and_survives_an_eviction() {
+    let workflow = workflow("## On GitHub");
+    let steps = github(&workflow);
+    assert!(steps.part[0].ends_with("kernel.apparmor_restrict_unprivileged_userns=0"));
+    let second = steps.two_nights();
+    let calls = fs::read_to_string(second.dir.path().join("calls")).unwrap();
+    assert!(
+        calls.contains(" --branch b ")
+            && calls.ends_with("gh cache delete nightly-1 --ref refs/heads/b\n"),
+        "{calls}"
+    );
+
+    // The cache is evicted before the third night.
+    let mut uploads = workflow["jobs"]["merge"]["steps"]
+        .as_sequence()
+        .unwrap()
+        .iter();
+    let state = uploads
+        .find(|step| step["with"]["name"] == "nightly-state")
+        .unwrap();
+    let (third, _) = steps.night((SUITE, "7s"), 3, |job| {
+        let upload = format!(
+            "mkdir -p \"$0/mine\" && cp {} \"$0/mine\"",
+            state["with"]["path"].as_str().unwrap()
+        );
+        let mut command = Command::new("sh");
+        command.args(["-c", &upload]).arg(job.join("artifact"));
+        assert!(
+            command
+                .current_dir(second.dir.path())
+                .status()
+                .unwrap()
+                .success()
+        );
+    });
     let history = |sandbox: &Sandbox| {
         fs::read_to_string(sandbox.dir.path().join("runs/suites/mine/history.jsonl")).unwrap()
     };
@@ -152,18 +272,58 @@ fn the_github_workflow_allows_namespaces_publishes_failures_and_survives_an_evic
 }
 
 #[test]
-fn the_gitlab_workflow_caches_and_publishes_failures() {
-    let job = &workflow("## On GitLab")["nightly"];
-    let (cache, artifacts) = (&job["cache"], &job["artifacts"]);
-    assert!(cache["when"] == "always" && artifacts["when"] == "always");
-    let mut published = texts(&artifacts["paths"]);
-    published.extend(artifacts["reports"]["junit"].as_str());
-    two_jobs(
-        &texts(&job["script"]),
-        &texts(&job["after_script"]),
-        texts(&cache["paths"])[0],
-        &published,
+fn a_finding_of_a_spread_exploration_is_repeated_from_the_artifact_alone() {
+    if !crate::tools::has(&["python3"]) || !can_inject("power-loss") {
+        return;
+    }
+    let (_permit, workflow) = (cluster_permit(), workflow("## On GitHub"));
+    let steps = github(&workflow);
+    let (last, annotations) = steps.night((EXPLORATION, "35s"), 1, crate::known::check_out);
+    assert!(
+        annotations.starts_with("::error title=mine%3A new finding in toy::"),
+        "{annotations}"
     );
+    let laptop = Sandbox::new();
+    let report = laptop.dir.path().join("report");
+    transfer(&last.dir.path().join(steps.report), &report);
+    let summary = fs::read_to_string(last.dir.path().join("summary")).unwrap();
+    drop(last);
+    assert_self_contained(&report);
+    let headers = files(&report)
+        .into_iter()
+        .filter(|file| file.ends_with("explore.json"));
+    let headers = Vec::from_iter(headers.map(|file| fs::read_to_string(file).unwrap()));
+    assert!(
+        headers.len() == 1 && headers[0].contains("\"time_s\": 40.0"),
+        "{headers:?}"
+    );
+    let links = Vec::from_iter(summary.split("](").skip(1));
+    assert!(
+        links.len() == 1
+            && links[0].starts_with("https://example.org/o/r/actions/runs/3#artifacts)"),
+        "{summary}"
+    );
+
+    let command = summary.split("shakedown test ").nth(1).unwrap();
+    let spec = command.split([' ', '`', '\n']).next().unwrap();
+    let (code, stdout, stderr) = laptop.run(&["test", spec]);
+    assert_eq!(code, 1, "{stdout}{stderr}");
+}
+
+#[test]
+fn the_gitlab_workflow_merges_its_parts_and_caches_after_a_failure() {
+    let workflow = workflow("## On GitLab");
+    let (part, merge) = (&workflow["part"], &workflow["merge"]);
+    assert!(merge["cache"]["when"] == "always" && merge["artifacts"]["when"] == "always");
+    let steps = Workflow {
+        part: texts(&part["script"]),
+        merge: texts(&merge["script"]),
+        always: texts(&merge["after_script"]),
+        uploaded: (texts(&part["artifacts"]["paths"])[0], false),
+        cache: texts(&merge["cache"]["paths"])[0],
+        report: texts(&merge["artifacts"]["paths"])[0],
+    };
+    steps.two_nights();
 }
 
 #[test]
@@ -205,11 +365,11 @@ fn the_action_installs_a_release_runs_the_suite_and_refuses_a_damaged_archive() 
     let steps = Vec::from_iter(
         steps
             .filter_map(|step| step["run"].as_str())
-            .filter(|run| !run.contains("sudo")),
+            .filter(|run| !run.contains("sudo") && !run.contains("merge")),
     );
     let output = shell(&steps.join("\n"));
     assert_eq!(output.status.code(), Some(3), "{output:?}");
-    assert!(root.join("junit.xml").exists());
+    assert!(root.join("junit.xml").exists() && root.join("shakedown-report/report.html").exists());
 
     let damaged = shell(&format!(
         "rm -r shakedown; echo >> releases/*/*/*.gz; {}",

@@ -196,6 +196,8 @@ pub(crate) struct RoundState {
     pub is_proving_failure: bool,
     /// Whether the current episode is its last.
     pub is_ending: bool,
+    pub max_repetitions: Option<usize>,
+    pub avoided: crate::internal::Avoided,
 }
 
 impl Explorer {

@@ -9,6 +9,7 @@
 use super::heuristics::{Heuristic, MAX_ATTEMPTS};
 use super::sites::Sites;
 use super::{Action, Episode, Situation};
+use crate::internal::Avoided;
 use crate::scenario::Scenario;
 use crate::scenario::draw::{Choices, Conditions, SnapshotRate};
 use crate::scenario::step::Inject;
@@ -116,7 +117,17 @@ impl Scheduler {
 
     /// Returns what the next round should allow, if it can draw these other faults. Its snapshots are rare if the first scenario
     /// that cares needs that.
-    pub fn round_needs(&self, sites: &Sites, other_faults: &[Kind]) -> RoundNeeds {
+    pub fn round_needs(
+        &self,
+        sites: &Sites,
+        other_faults: &[Kind],
+        avoided: &Avoided,
+    ) -> RoundNeeds {
+        let entries = || {
+            self.entries
+                .iter()
+                .filter(|entry| !avoided.has(&entry.scenario))
+        };
         let allows = |snapshots, entry: &Entry| {
             let conditions = self.conditions.in_round(snapshots, other_faults);
             conditions.why_not(&entry.scenario.steps).is_none()
@@ -124,26 +135,28 @@ impl Scheduler {
         let cares = |entry: &&Entry| {
             allows(SnapshotRate::Rare, entry) != allows(SnapshotRate::Frequent, entry)
         };
-        let first = (self.entries.iter().filter(cares))
-            .min_by_key(|entry| self.key(entry, &self.conditions, sites));
-        let open = (self.entries.iter())
-            .filter(|entry| self.class(entry, &self.conditions, sites) <= Class::OpenGoal);
+        let first =
+            (entries().filter(cares)).min_by_key(|entry| self.key(entry, &self.conditions, sites));
+        let open =
+            entries().filter(|entry| self.class(entry, &self.conditions, sites) <= Class::OpenGoal);
         RoundNeeds {
             has_rare_snapshots: first.is_some_and(|entry| allows(SnapshotRate::Rare, entry)),
             kinds: open.flat_map(|entry| entry.scenario.kinds()).collect(),
         }
     }
 
-    /// Returns the first scenario that a round allows, with its alternatives chosen.
+    /// Returns the first scenario that a round allows, with its alternatives chosen. One that it avoids comes last.
     pub fn next(
         &mut self,
-        round: &Conditions,
+        (round, avoided): (&Conditions, &Avoided),
         sites: &Sites,
         stream: &mut Stream,
     ) -> Option<Scenario> {
         let entries = self.entries.iter().enumerate();
         let possible = entries.filter(|(_, entry)| round.why_not(&entry.scenario.steps).is_none());
-        let (index, _) = possible.min_by_key(|(_, entry)| self.key(entry, round, sites))?;
+        let (index, _) = possible.min_by_key(|(_, entry)| {
+            (avoided.has(&entry.scenario), self.key(entry, round, sites))
+        })?;
         let entry = &mut self.entries[index];
         entry.episodes += 1;
         entry.running += 1;

@@ -6,6 +6,7 @@ pub(crate) use choice::{Choice, Scope};
 
 use super::heuristics::MAX_ATTEMPTS;
 use super::{Action, Phase, Role, Site};
+use crate::Kind;
 use crate::points::subject;
 use std::collections::{BTreeMap, BTreeSet};
 use testbed::disk::Point;
@@ -17,8 +18,11 @@ pub(crate) struct Sites {
     known: BTreeMap<Site, SiteStats>,
     /// In the order of the store's operations.
     order: Vec<Site>,
-    /// The kinds of file on which an operation has failed.
-    failed_files: BTreeSet<String>,
+    /// The kinds of file on which an operation has failed in a phase. A server's own snapshot and one that it receives have the
+    /// same name, but other code writes them.
+    failed_files: BTreeSet<(Phase, String)>,
+    /// The injections that would only meet a known bug.
+    pub avoided: Vec<(Kind, Point)>,
     /// How often the files of each masked name were seen closed and unsynced.
     losses: BTreeMap<Point, u32>,
     is_own: Box<dyn Fn(&Site) -> bool + Send>,
@@ -42,6 +46,7 @@ impl Sites {
             known: BTreeMap::new(),
             order: Vec::new(),
             failed_files: BTreeSet::new(),
+            avoided: Vec::new(),
             losses: BTreeMap::new(),
             is_own,
         }
@@ -60,7 +65,7 @@ impl Sites {
         let known = self.known.entry(site.clone()).or_default();
         known.tries.extend(tries);
         if known.tries.keys().any(|action| action.is_error()) {
-            self.failed_files.insert(subject(&site.point));
+            self.failed_files.insert((site.phase, subject(&site.point)));
         }
     }
 
@@ -136,7 +141,7 @@ impl Sites {
             return false;
         };
         self.failed_files
-            .extend(is_first_error.then(|| subject(&site.point)));
+            .extend(is_first_error.then(|| (site.phase, subject(&site.point))));
         let tries = known.tries.entry(action).or_default();
         *tries += 1;
         *tries == 1
@@ -163,7 +168,8 @@ impl Sites {
     fn lacks_error(&self, site: &Site) -> bool {
         let file = subject(&site.point);
         let is_better = |sync: Point| sync != site.point && self.is_known_in(site.phase, &sync);
-        !self.failed_files.contains(&file)
+        !self.failed_files.contains(&(site.phase, file.clone()))
+            && !self.is_avoided(Kind::DiskError, &site.point)
             && !format!("before sync {file}").parse().is_ok_and(is_better)
     }
 
@@ -200,6 +206,10 @@ impl Sites {
 
     fn in_phase(&self, phase: Phase) -> impl Iterator<Item = (&Site, &SiteStats)> {
         (self.known.iter()).filter(move |(site, _)| site.phase == phase)
+    }
+
+    fn is_avoided(&self, kind: Kind, point: &Point) -> bool {
+        (self.avoided.iter()).any(|(other, at)| (*other, at) == (kind, point))
     }
 
     fn is_full(&self, phase: Phase, role: Role) -> bool {

@@ -67,7 +67,9 @@ impl<'r, 'a> Round<'r, 'a> {
         let mut conditions = Conditions::new(&capabilities, run.ctx.system.as_ref());
         let state = &mut *explorer.state();
         let may_use = |name: &str| !state.untouchable.contains(name);
-        conditions.tasks.retain(|task| may_use(task.name));
+        let avoided = explorer.round().avoided.clone();
+        let is_avoided = |name: &str| avoided.tasks.iter().any(|task| task == name);
+        (conditions.tasks).retain(|task| may_use(task.name) && !is_avoided(task.name));
         conditions.may_roll_back = may_use(crate::internal::ROLLBACK);
         conditions.changeable.retain(|(name, _)| may_use(name));
         let hands_over = conditions.allows_hand_over();
@@ -82,7 +84,9 @@ impl<'r, 'a> Round<'r, 'a> {
         if actions.len() > state.scheduler.actions.len() {
             state.scheduler.actions.clone_from(&actions);
         }
-        let omitted = state.masking.begin_round();
+        let mut omitted = state.masking.begin_round();
+        omitted.at_points.extend(&avoided.kinds);
+        omitted.in_steps.extend(&avoided.kinds);
         actions.retain(|action| !omitted.at_points.contains(&action.kind()));
         explorer.round().is_ending = false;
         let load = explorer.load();
@@ -139,7 +143,7 @@ impl<'r, 'a> Round<'r, 'a> {
             self.finish_episode(scenario.name(), began.elapsed(), is_verified);
             // An episode begins with the old release.
             let is_ending = self.explorer.round().is_ending || !self.upgraded.lock().is_empty();
-            if !is_verified || Instant::now() >= end || is_ending {
+            if !is_verified || Instant::now() >= end || is_ending || self.has_repeated_enough() {
                 break;
             }
             // A scenario without faults must not spin.
@@ -147,6 +151,18 @@ impl<'r, 'a> Round<'r, 'a> {
         }
         self.explorer.set_activity("final checks");
         run.wait_after_last_fault(Instant::now()).await
+    }
+
+    fn has_repeated_enough(&self) -> bool {
+        let round = self.explorer.round();
+        let completed = round
+            .log
+            .episodes
+            .iter()
+            .filter(|episode| episode.abandoned.is_none());
+        round
+            .max_repetitions
+            .is_some_and(|max| completed.count() >= max)
     }
 
     /// Records the points of the servers' first start. Returns false if their writes bypass the simulated disks.
@@ -197,7 +213,12 @@ impl<'r, 'a> Round<'r, 'a> {
             let other_faults = Vec::from_iter(plan.faults.iter().map(|fault| fault.kind));
             conditions = conditions.in_round(self.explorer.round().snapshots, &other_faults);
         }
-        (state.scheduler).next(&conditions, &state.sites, &mut self.stream.lock())
+        let avoided = &self.explorer.round().avoided;
+        (state.scheduler).next(
+            (&conditions, avoided),
+            &state.sites,
+            &mut self.stream.lock(),
+        )
     }
 
     /// Suspends or resumes the load of a quiet round. The load is most of the CPU time that a cluster uses.

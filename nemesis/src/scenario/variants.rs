@@ -2,7 +2,7 @@
 //! needs.
 
 use super::Scenario;
-use super::step::{Count, FOLLOWERS, Fault, Inject, LEADER, Names, Naming, Step, Wait};
+use super::step::{Count, FOLLOWERS, Fault, Inject, LEADER, Names, Naming, PlannedHit, Step, Wait};
 use crate::explore::{Action, Phase, Role};
 use crate::{Kind, Variant as FaultVariant};
 use std::ops::Range;
@@ -106,23 +106,48 @@ impl Scenario {
         variants.collect()
     }
 
+    pub(crate) fn retaining_hits(&self, mut is_kept: impl FnMut(&PlannedHit) -> bool) -> Self {
+        let mut steps = self.steps.clone();
+        for step in &mut steps {
+            match step {
+                Step::Inject(inject) => {
+                    (inject.hits.iter_mut()).for_each(|hits| hits.retain(&mut is_kept))
+                }
+                Step::LoseUnsyncedFiles(loss) => loss.hit = loss.hit.take().filter(&mut is_kept),
+                _ => {}
+            }
+        }
+        self.with_steps(steps)
+    }
+
+    pub(crate) fn tasks(&self) -> Vec<String> {
+        self.steps.iter().filter_map(task_of).cloned().collect()
+    }
+
+    pub(crate) fn without_task(&self, name: &str) -> Self {
+        let (mut steps, mut label) = (Vec::new(), None);
+        for step in &self.steps {
+            match step {
+                Step::Task(task) if task.name.as_deref() == Some(name) => {
+                    label = task.label.as_deref()
+                }
+                Step::Heal(names) if label.is_some_and(|label| *names == Names::one(label)) => {
+                    label = None
+                }
+                _ if task_of(step).is_some_and(|task| task == name) => {}
+                _ => steps.push(step.clone()),
+            }
+        }
+        self.with_steps(steps)
+    }
+
     /// Returns the variants that keep all steps but only some injections, fewest first. A prefix would lack the hand-over.
     fn with_fewer_hits(&self) -> Vec<Variant> {
         let keeping = |change: String, kept: Range<usize>| {
-            let (mut steps, mut positions) = (self.steps.clone(), 0..);
-            for step in &mut steps {
-                let mut is_kept = || positions.next().is_some_and(|at| kept.contains(&at));
-                match step {
-                    Step::Inject(inject) => {
-                        (inject.hits.iter_mut()).for_each(|hits| hits.retain(|_| is_kept()));
-                    }
-                    Step::LoseUnsyncedFiles(loss) => {
-                        loss.hit = loss.hit.take().filter(|_| is_kept())
-                    }
-                    _ => {}
-                }
-            }
-            self.variant(change, steps)
+            let mut positions = 0..;
+            let scenario =
+                self.retaining_hits(|_| positions.next().is_some_and(|at| kept.contains(&at)));
+            Variant { change, scenario }
         };
         let count = self.hits().len();
         let prefixes = (0..count).map(|kept| match kept {
@@ -221,6 +246,14 @@ impl Scenario {
             }
         }
         Some(self.variant("at any moment instead of the crash point", steps))
+    }
+}
+
+fn task_of(step: &Step) -> Option<&String> {
+    match step {
+        Step::Task(task) => task.name.as_ref(),
+        Step::Inject(inject) => inject.task.as_ref(),
+        _ => None,
     }
 }
 

@@ -1,16 +1,20 @@
 //! Derives the verdict, the coverage and the merged findings of an exploration from its records.
 
 mod scenarios;
+mod status;
 
 pub use scenarios::{ScenarioCoverage, SituationCoverage};
+pub use status::{FIXED_CHANCE, FindingState, FindingStatus};
 
 use crate::amounts::pluralize;
 use crate::records::explore::{
     Entry, Exploration, Finding, Outcome, Round, ScenarioRecord, Site, SiteCoverage, StepTime,
     Store, Tally,
 };
+use crate::records::known::{FindingHistory, KnownFinding};
 use crate::records::run_dir::Result;
 use checker::Validity;
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -45,7 +49,14 @@ pub struct Summary {
     /// The time that the steps of all rounds took, by their names.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub steps: BTreeMap<String, StepTime>,
+    /// The findings that fail it: those that are new, or have returned.
     pub findings: Vec<MergedFinding>,
+    /// A row for each new and each known finding, the worst first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub statuses: Vec<FindingStatus>,
+    /// What the next exploration should know of each finding.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub history: Vec<FindingHistory>,
     /// The rounds, without their injections, episodes and steps.
     pub rounds: Vec<Round>,
     /// The tasks of all episodes, which `rounds` does not keep.
@@ -111,6 +122,7 @@ impl Summary {
             reason: String::new(),
             exploration: Exploration {
                 earlier: Vec::new(),
+                history: Vec::new(),
                 ..exploration.clone()
             },
             seconds: findings
@@ -131,16 +143,23 @@ impl Summary {
             snapshots_installed: None,
             other_faults: BTreeMap::new(),
             steps: BTreeMap::new(),
-            findings: merge(findings),
+            findings: Vec::new(),
+            statuses: Vec::new(),
+            history: Vec::new(),
             rounds: Vec::new(),
             tasks: episodes
                 .iter()
                 .flat_map(|episode| episode.tasks.clone())
                 .collect(),
         };
+        summary.add_findings(exploration, &rounds, &findings);
         rounds.into_iter().for_each(|round| summary.add(round));
         (summary.valid, summary.reason) = summary.verdict();
         summary
+    }
+
+    pub fn history_of(&self, known: &KnownFinding) -> Option<&FindingHistory> {
+        (self.history.iter()).find(|history| history.name.as_ref() == Some(&known.name))
     }
 
     /// Returns whether a fault was injected at a crash point, or by a scenario.
@@ -204,6 +223,37 @@ impl Summary {
         sites
     }
 
+    /// Sorts the findings into the known ones and those that fail the exploration.
+    fn add_findings(&mut self, exploration: &Exploration, rounds: &[Round], findings: &[Finding]) {
+        let mut returned = Vec::new();
+        for known in &exploration.known {
+            let tracked = status::Tracked::new(exploration, known, rounds, findings);
+            if tracked.state() == FindingState::Returned {
+                let own = findings
+                    .iter()
+                    .filter(|each| each.known.as_ref() == Some(&known.name));
+                returned.extend(merge(own.cloned().collect()).into_iter().take(1));
+            }
+            let status = tracked.status();
+            self.history
+                .extend(status.as_ref().map(|_| tracked.history));
+            self.statuses.extend(status);
+        }
+        let is_new = |finding: &&Finding| {
+            let mut known = exploration.known.iter();
+            known.all(|known| finding.known.as_ref() != Some(&known.name))
+        };
+        self.findings = merge(findings.iter().filter(is_new).cloned().collect());
+        for merged in &self.findings {
+            let (status, history) = status::new_finding(exploration, merged);
+            self.statuses.push(status);
+            self.history.push(history);
+        }
+        self.findings.append(&mut returned);
+        self.statuses.sort_by_key(FindingStatus::rank);
+        status::add_unseen(&mut self.history, exploration);
+    }
+
     fn add(&mut self, mut round: Round) {
         for injection in std::mem::take(&mut round.injections) {
             self.injections += 1;
@@ -247,7 +297,7 @@ impl Summary {
         let mut undecided = self
             .rounds
             .iter()
-            .filter(|round| round.valid != Some(Validity::Valid));
+            .filter(|round| !matches!(round.valid, Some(Validity::Valid | Validity::Invalid)));
         if let Some(round) = undecided.clone().find(|round| round.bypassed) {
             return (Validity::Unknown, round.reason.clone());
         }
@@ -266,7 +316,11 @@ impl Summary {
         let sum = |field: fn(&ScenarioCoverage) -> u32| {
             self.scenarios.iter().map(field).sum::<u32>() as usize
         };
-        let (episodes, survived) = (sum(|each| each.episodes), sum(|each| each.survived));
+        // An episode that has failed was matched with a known finding.
+        let (episodes, decided) = (
+            sum(|each| each.episodes),
+            sum(|each| each.survived + each.failed),
+        );
         let reached = self
             .situations
             .iter()
@@ -287,24 +341,33 @@ impl Summary {
                 format!("{} of {injections} are undecided{why}", self.undecided),
             );
         }
-        if (episodes - survived) as f64 > MAX_UNDECIDED_SHARE * episodes as f64 {
+        if (episodes - decided) as f64 > MAX_UNDECIDED_SHARE * episodes as f64 {
             let reason = format!(
                 "{} of {} are undecided{why}",
-                episodes - survived,
+                episodes - decided,
                 pluralize(episodes, "episode")
             );
             return (Validity::Unknown, reason);
         }
         let (tried, all) = (self.sites_tried(|_| true), self.injectable().count());
+        let new = if self.statuses.iter().any(|status| status.rounds > 0) {
+            "new "
+        } else {
+            ""
+        };
         let mut reason = match self.injections {
-            0 => format!("no violation in {}", pluralize(episodes, "episode")),
+            0 => format!("no {new}violation in {}", pluralize(episodes, "episode")),
             _ => format!(
-                "no violation in {injections} at {tried} of {}",
+                "no {new}violation in {injections} at {tried} of {}",
                 pluralize(all, "crash point")
             ),
         };
         if self.undecided > 0 {
             reason += &format!(", of which {} could not be decided", self.undecided);
+        }
+        let states = self.statuses.iter().map(|status| status.state);
+        for (count, state) in states.dedup_with_count() {
+            reason += &format!("; {}", pluralize(count, &state.noun()));
         }
         let possible = self
             .situations
@@ -364,6 +427,9 @@ impl Summary {
             unavailable,
             ..
         } = &coverage.scenario;
+        if coverage.failed > 0 {
+            return None;
+        }
         if coverage.completed == 0 {
             let why = unavailable.as_ref().or(coverage.last_abandoned.as_ref());
             let why = why.map(|why| format!("; {why}")).unwrap_or_default();

@@ -4,6 +4,7 @@
 //! Phases, roles, points and actions are stored by their names, so a directory of a later release still opens.
 
 use super::campaign::{Campaign, Header};
+use super::known::{Cause, FailureRate, FindingHistory, KnownFinding, Occasion};
 use super::recorded::Program;
 use super::story::Story;
 use checker::Validity;
@@ -66,11 +67,25 @@ pub struct Exploration {
     pub resume: String,
     /// The coverage of the exploration that it continues.
     pub earlier: Vec<SiteCoverage>,
+    /// The version of the store, as far as it reports one, and the hash of its program.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub build: String,
+    /// The findings that do not fail it. Their reproducers are in the directory `known`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub known: Vec<KnownFinding>,
+    /// What the explorations before it have seen of each finding.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub history: Vec<FindingHistory>,
     /// False while it runs, and after it was interrupted or killed.
     pub finished: bool,
 }
 
 impl Exploration {
+    /// Returns its start time and its build.
+    pub fn occasion(&self) -> Occasion {
+        Occasion::new(&self.started, &self.build)
+    }
+
     /// Returns whether both test the same store under the same conditions, so that their coverage adds up.
     pub fn has_subject_of(&self, other: &Self) -> bool {
         self.without == other.without
@@ -213,6 +228,18 @@ pub struct Round {
     /// The directory of the round whose last episodes it repeats.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repeats: Option<String>,
+    /// Present if it runs the reproducer of a known finding.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reproduces: Option<Reproduction>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Reproduction {
+    /// The name of the known finding.
+    pub name: String,
+    /// The number of repetitions that ran to their end, and that the store has survived.
+    pub passes: u32,
 }
 
 /// The time that was spent on one kind of step.
@@ -342,7 +369,7 @@ pub struct Finding {
     /// `None` if that was not tested.
     pub needs_point: Option<bool>,
     /// The mildest conditions under which it was seen: `no-fault`, `kill`, `lost-data`, `torn-write`, `ordered`, `posix`,
-    /// `io-error`, or the kind of another fault. It is `unknown` if the finding was not reproduced.
+    /// `io-error`, or the kinds of its other faults. It is `unknown` if the finding was not reproduced.
     pub conditions: String,
     /// The runs of the reduction, and their total duration.
     pub attempts: Vec<Attempt>,
@@ -362,6 +389,15 @@ pub struct Finding {
     /// What each server did during the faults in `run`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub story: Option<Story>,
+    /// What identifies it across explorations. Unless `is_reproduced` is set, it is a guess.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<Cause>,
+    /// How often the steps of `spec` have failed on a fresh cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failure_rate: Option<FailureRate>,
+    /// The name of the known finding that it matches.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub known: Option<String>,
     /// The simplest run that failed, and a spec that repeats it.
     pub run: String,
     pub spec: String,

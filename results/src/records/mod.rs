@@ -5,6 +5,7 @@ pub mod campaign;
 pub mod diagnosis;
 pub mod dir_lock;
 pub mod explore;
+pub(crate) mod known;
 pub mod lines;
 pub(crate) mod losses;
 pub mod reading;

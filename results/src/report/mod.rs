@@ -10,6 +10,7 @@ pub mod document;
 mod effects;
 pub mod explanation;
 pub mod explore;
+mod findings;
 pub mod junit;
 pub mod plots;
 mod recommendation;

@@ -50,6 +50,7 @@ mod status;
 mod steps;
 mod subscription;
 pub mod template;
+mod trade_offs;
 mod tuning;
 
 pub use description::Description;

@@ -180,6 +180,25 @@ impl Operator for Described {
         self.available(&self.repertoire.tasks)
     }
 
+    fn trade_offs(&self) -> Vec<internal::TradeOff> {
+        let all = self.extensions.trade_offs.iter();
+        all.map(|(name, each)| each.summary(name)).collect()
+    }
+
+    fn version_of(&self, program: &std::path::Path) -> Option<String> {
+        let settings = self.deployment.settings.lock().clone();
+        // Any other command would report the installed release.
+        let command = self
+            .description
+            .server
+            .version
+            .first()?
+            .fill(&Settings(&settings))
+            .ok();
+        (command == self.description.server_program(&settings))
+            .then(|| super::programs::version(self.description, &settings, program))?
+    }
+
     fn names(&self) -> Vec<&'static str> {
         let Repertoire { tasks, traffic } = &self.repertoire;
         tasks.keys().chain(traffic.keys()).copied().collect()

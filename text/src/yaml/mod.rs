@@ -204,6 +204,13 @@ impl Error {
             ..self
         }
     }
+
+    /// Appends text to the problem.
+    #[doc(hidden)]
+    pub fn followed_by(mut self, text: &str) -> Self {
+        self.problem += text;
+        self
+    }
 }
 
 fn joined(path: &str, field: &str) -> String {

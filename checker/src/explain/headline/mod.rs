@@ -5,7 +5,8 @@
 //! ```
 //!
 //! Most checkers record the anomaly in their verdict, so their headlines only add the node and the fault. A search for
-//! a linearization names no anomaly; `reads` recognizes the common ones. The node is the one that the client contacted.
+//! a linearization names no anomaly; `reads` recognizes the common ones. The node is the one that the client contacted:
+//! for a lost write, the writer.
 //! The fault is context: it is not known to be the cause.
 
 mod reads;
@@ -124,9 +125,17 @@ fn compose<'n>(
         _ => (verdict.violation(), witnesses(verdict, &named)),
     };
 
+    // Any server would show the loss of a write. The one that has acknowledged it broke its word.
+    let lost = verdict
+        .details
+        .get("first_lost")
+        .and_then(|lost| lost[0]["index"].as_u64());
     let nodes = witnesses.iter();
     let nodes =
         BTreeSet::from_iter(nodes.filter_map(|operation| node_of(operation.invocation.index)));
+    let nodes = lost
+        .and_then(node_of)
+        .map_or(nodes, |writer| [writer].into());
     let location = join(nodes).map_or(String::new(), |nodes| format!(" on {nodes}"));
     let (title, description) = match violation {
         Some(violation) => (violation.title(), violation.description),

@@ -13,7 +13,7 @@ use crate::run_store::remove_data;
 use crate::spec::TestSpec;
 use checker::Validity;
 use results::Program;
-use results::compare::{self, Comparison, headline};
+use results::compare::{self, Comparison, Context, headline};
 use results::records::campaign::{Campaign, Header};
 use results::trials::{self, Finding, SUFFICIENT_PAIRS};
 use serde::{Deserialize, Serialize};
@@ -28,6 +28,8 @@ const DEFAULT_BUDGET: Duration = Duration::from_secs(600);
 /// Significance level once there are enough pairs. It is stricter than usual because the result is tested after every
 /// round.
 const ALPHA: f64 = 0.02;
+/// With fewer pairs, no paired test is significant. Both runs of a pair have the same faults, so they are no independent samples.
+const MIN_PAIRS: usize = 6;
 
 /// One side of the comparison: flags of `shakedown test` and the spec that they resolve to.
 #[derive(Serialize, Deserialize)]
@@ -56,6 +58,9 @@ pub(crate) struct ComparisonPlan {
     pub programs: [Option<Program>; 2],
     /// What is omitted on both sides, one sentence each.
     pub left_out: Vec<String>,
+    /// The user's names for the sides.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub names: Option<[String; 2]>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -190,6 +195,10 @@ impl ComparisonPlan {
         }
     }
 
+    fn min_rounds(&self) -> usize {
+        (self.repeats).map_or(SUFFICIENT_PAIRS, |repeats| repeats as usize)
+    }
+
     fn budget(&self) -> Duration {
         self.budget_s
             .map_or(DEFAULT_BUDGET, Duration::from_secs_f64)
@@ -218,11 +227,7 @@ impl ComparisonPlan {
         let seconds = || completed_rounds.iter().map(|round| round.seconds);
         let has_time =
             seconds().sum::<f64>() + seconds().fold(0.0, f64::max) <= self.budget().as_secs_f64();
-        if completed_rounds.len()
-            < self
-                .repeats
-                .map_or(SUFFICIENT_PAIRS, |repeats| repeats as usize)
-        {
+        if completed_rounds.len() < self.min_rounds() {
             return Ok(has_time || self.budget_s.is_none());
         }
         if self.repeats.is_some() || !has_time {
@@ -237,6 +242,14 @@ impl ComparisonPlan {
 
     /// Compares the completed rounds. With `recoveries`, also reads the histories to plot the recoveries.
     pub fn comparison(&self, store: &ComparisonStore, recoveries: bool) -> Result<Comparison> {
+        Ok(self.comparison_with_context(store, recoveries)?.0)
+    }
+
+    pub fn comparison_with_context(
+        &self,
+        store: &ComparisonStore,
+        recoveries: bool,
+    ) -> Result<(Comparison, Context)> {
         let completed_rounds = store.lines()?;
         let side = |at: usize, variant: &ComparedVariant| {
             let paths = Vec::from_iter(
@@ -252,12 +265,23 @@ impl ComparisonPlan {
         } else {
             ALPHA
         };
-        let mut comparison = compare::compare_at(
-            &side(0, &self.pair.a)?,
-            &side(1, &self.pair.b)?,
-            true,
-            alpha,
+        let (base, new) = (side(0, &self.pair.a)?, side(1, &self.pair.b)?);
+        let (mut comparison, mut context) = (
+            compare::compare_at(&base, &new, true, alpha),
+            Context::new(&base, &new),
         );
+        let (completed, planned) = (completed_rounds.len(), self.min_rounds());
+        if completed < planned {
+            let caveat = format!(
+                "The comparison stopped after {completed} of {planned} rounds. Add more with `--resume --for TIME`."
+            );
+            context.caveats.insert(0, caveat);
+        }
+        if completed < MIN_PAIRS {
+            comparison.withhold_verdicts(&format!("fewer than {MIN_PAIRS} pairs"));
+        }
+        context.names.clone_from(&self.names);
+        comparison.restate(&context);
         comparison.left_out.extend_from_slice(&self.left_out);
         for (side, variant) in [("base", &self.pair.a), ("new", &self.pair.b)] {
             let assignments = results::amounts::assigned(&variant.checked()?.settings(), ", ");
@@ -265,6 +289,6 @@ impl ComparisonPlan {
                 .conditions
                 .insert(format!("settings of {side}"), assignments);
         }
-        Ok(comparison)
+        Ok((comparison, context))
     }
 }

@@ -20,6 +20,8 @@ struct Job {
     /// `None` for a reduction.
     round: Option<(Arc<Explorer>, Progress)>,
     usage: Usage,
+    /// The step that a round is taking, and the time that it has taken so far.
+    step: (String, Duration),
 }
 
 /// What a job has used, and under which conditions.
@@ -42,7 +44,14 @@ impl Activity {
 
     pub fn begin(&mut self, number: usize, round: Option<(Arc<Explorer>, Progress)>) {
         let usage = Usage::default();
-        self.jobs.insert(number, Job { round, usage });
+        self.jobs.insert(
+            number,
+            Job {
+                round,
+                usage,
+                step: Default::default(),
+            },
+        );
     }
 
     pub fn end(&mut self, number: usize) -> Usage {
@@ -64,6 +73,16 @@ impl Activity {
             .count()
     }
 
+    /// Returns the number of each round's job, its current step and the time that this has taken. A deployment has timeouts of its
+    /// own.
+    pub fn waits(&self) -> impl Iterator<Item = (usize, &str, Duration)> {
+        let waits = self
+            .jobs
+            .iter()
+            .map(|(number, job)| (*number, &*job.step.0, job.step.1));
+        waits.filter(|(_, step, _)| !["", "deploy", "prefill", "report"].contains(step))
+    }
+
     /// Forgets the pressure of the jobs that have ended, which must not excuse one that runs alone.
     pub fn reset_gauge(&mut self) {
         self.gauge = Gauge::new();
@@ -78,14 +97,21 @@ impl Activity {
         let sample = self.sampler.sample();
         self.gauge.observe(&sample);
         let count = self.jobs.len() as u32;
-        for Job { round, usage } in self.jobs.values_mut() {
+        for Job {
+            round,
+            usage,
+            step: current,
+        } in self.jobs.values_mut()
+        {
             usage.share += sample.elapsed / count;
             usage.exposure.observe(&self.gauge, count == 1);
             if let Some((explorer, progress)) = round {
-                let step = usage
-                    .steps
-                    .entry(step_name(explorer, progress))
-                    .or_default();
+                let name = step_name(explorer, progress);
+                if current.0 != name {
+                    *current = (name.clone(), Duration::ZERO);
+                }
+                current.1 += sample.elapsed;
+                let step = usage.steps.entry(name).or_default();
                 step.wall_s += sample.elapsed.as_secs_f64();
                 step.cpu_s += (sample.own_cpu / count).as_secs_f64();
             }

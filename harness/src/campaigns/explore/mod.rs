@@ -12,7 +12,9 @@
 //! | `variation` | the settings, load and other faults that are drawn for a round |
 //! | `gaps` | what the description does not let it test |
 //! | `outcome` | the record of a checked round, and the episode that a violation is attributed to |
-//! | `triage` | which violations are known, and when the others are reduced |
+//! | `triage` | which violations are known or repeats, and when the others are reduced |
+//! | `cause` | what identifies a finding from one exploration to the next |
+//! | `known` | the findings that a team has accepted, and how the search avoids and recognizes them |
 //! | `replay` | the steps of a finding, the specs that repeat them, and their milder variants |
 //! | `reduce` | the runs that find the mildest variant that still fails |
 //! | `missing_sync` | the syncs whose absence may have caused a finding |
@@ -20,8 +22,10 @@
 //! | `retention` | which runs stay on the disk |
 
 mod activity;
+pub(crate) mod cause;
 mod finding;
 mod gaps;
+pub(crate) mod known;
 pub(crate) mod library;
 mod missing_sync;
 mod outcome;
@@ -36,9 +40,11 @@ pub(crate) use reduce::{FINDING_SCENARIO, FINDING_SPEC, TIMED_SPEC};
 pub(crate) use variation::{base_spec, default_spec, make_faults_explicit};
 
 use crate::exit::{Failure, Result};
+use crate::run::prepare::ValidatedTest;
 use crate::run::session::Session;
 use crate::spec::TestSpec;
 use itertools::Itertools;
+use known::file::KnownFindings;
 use nemesis::explore::Explorer;
 use nemesis::scenario::Scenario;
 use results::explore::{Exploration, Store, Summary};
@@ -89,6 +95,35 @@ pub(crate) fn header(spec: &TestSpec, system: &dyn System, seed: u64) -> Explora
         .map(Phase::to_string)
         .collect();
     header
+}
+
+/// Adds to the header of a new exploration which build it tests, and which findings do not fail it.
+pub(crate) fn add_known(
+    header: &mut Exploration,
+    checked: &ValidatedTest,
+    known: &KnownFindings,
+    is_strict: bool,
+) -> Result<()> {
+    let system = checked.system.as_ref();
+    header.program = checked.program()?;
+    let version = system
+        .versions()
+        .into_iter()
+        .next()
+        .map(|(_, version)| version);
+    // The program of a store in Python or Java is only its interpreter.
+    let hash = header
+        .program
+        .as_ref()
+        .map(|program| program.short().to_owned());
+    header.build = version.or(hash).unwrap_or_default();
+    header.known = known.entries(&header.system);
+    header.known.extend(
+        known::trade_offs::entries(system)
+            .into_iter()
+            .filter(|_| !is_strict),
+    );
+    Ok(())
 }
 
 /// The names under `without` that stand for all tasks, and for all traffic.

@@ -44,6 +44,12 @@ pub(super) fn symptoms(results: &Results) -> Vec<(&'static str, &str)> {
     found.collect()
 }
 
+/// Returns the symptom that a check detects.
+pub(super) fn symptom_of(check: &str) -> &'static str {
+    let own = SYMPTOMS.iter().find(|(_, own)| *own == Some(check));
+    own.unwrap_or(&SYMPTOMS[0]).0
+}
+
 fn is_about_data(name: &str) -> bool {
     SYMPTOMS.iter().all(|(_, check)| *check != Some(name))
 }

@@ -7,22 +7,27 @@
 use super::replay::{Replay, Variant};
 use super::search::Launcher;
 use super::triage::Violation;
-use super::{finding, missing_sync, outcome};
+use super::{cause, finding, missing_sync, outcome};
 use crate::campaigns::reducer::{Effort, Outcome, Reducer, Reduction};
 use crate::exit::{At as _, Result};
 use crate::run::evaluation::CheckedRun;
+use crate::run::reproducer;
 use crate::run_store::remove_data;
 use crate::spec::TestSpec;
+use crate::spec::stored::SavedSpec;
+use itertools::Itertools;
 use nemesis::explore::{Episode, Explorer};
-use results::explore::{Attempt, Finding};
+use nemesis::internal::Avoided;
+use results::explore::{Attempt, FailureRate, Finding};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// The duration and the number of repetitions for confirming a scenario, for trying a variant, and for the spec of a
-/// finding. A run stops at its first violation, so the budget of a finding can be generous.
+/// The duration and the number of repetitions for confirming a scenario, and for trying a variant.
 pub(super) const CONFIRMATION_BUDGET: (Duration, u32) = (Duration::from_secs(15), 5);
 const VARIANT_BUDGET: (Duration, u32) = (Duration::from_secs(8), 3);
-const FINDING_BUDGET: (Duration, u32) = (Duration::from_secs(60), 20);
+/// Limits of the time that the spec of a finding allows for its repetitions. It ends at its first violation, or after enough passes.
+const FINDING_TIME: (Duration, Duration) = (Duration::from_secs(60), Duration::from_secs(1_800));
+const TIMED_REPETITIONS: u32 = 20;
 /// Maximum number of runs of the same steps while they prove nothing.
 pub(super) const MAX_RUNS: usize = 2;
 
@@ -31,6 +36,8 @@ pub(super) const MAX_RUNS: usize = 2;
 pub(crate) const FINDING_SPEC: &str = "finding.yaml";
 pub(crate) const FINDING_SCENARIO: &str = "finding-scenario.yaml";
 pub(crate) const TIMED_SPEC: &str = "finding-timed.yaml";
+/// The spec that repeats a whole round, for a finding whose last episodes did not fail alone.
+const ROUND_SPEC: &str = "finding-round.yaml";
 /// The scenario of the current attempt, in the directory of the exploration. Each run keeps a copy.
 const ATTEMPT_SCENARIO: &str = "attempt.yaml";
 
@@ -55,6 +62,7 @@ struct Failing {
     replay: Replay,
     run: CheckedRun,
     episode: Option<Episode>,
+    repetitions: u32,
 }
 
 /// What the runs of a variant have shown.
@@ -95,6 +103,22 @@ struct Investigation<'a> {
     attempts: Vec<Attempt>,
     /// Number of repetitions after which the scenario failed. A variant gets several times as many.
     repetitions_needed: u32,
+    /// The kinds of message with which the runs have failed.
+    messages: Vec<String>,
+}
+
+/// Runs the control of a match with a known finding. Returns its record if it has passed.
+pub(super) async fn run_control(
+    launcher: &Launcher<'_>,
+    violation: &Violation,
+    control: Variant,
+) -> Result<Option<Attempt>> {
+    let mut investigation = Investigation::new(launcher, violation);
+    let has_passed = matches!(
+        investigation.trial(control, VARIANT_BUDGET).await?,
+        Trial::Passed
+    );
+    Ok(investigation.attempts.pop().filter(|_| has_passed))
 }
 
 /// Reduces a violation with further runs, and returns the resulting finding.
@@ -118,12 +142,7 @@ pub(super) async fn reduce(launcher: &Launcher<'_>, violation: Violation) -> Res
             suspects,
         ));
     }
-    let mut investigation = Investigation {
-        launcher,
-        violation: &violation,
-        attempts: Vec::new(),
-        repetitions_needed: 0,
-    };
+    let mut investigation = Investigation::new(launcher, &violation);
     let mut finding = violation.finding.clone();
     if let Some(confirmed) = investigation
         .first_failing(candidates, CONFIRMATION_BUDGET)
@@ -131,7 +150,12 @@ pub(super) async fn reduce(launcher: &Launcher<'_>, violation: Violation) -> Res
     {
         finding = investigation.simplify(confirmed).await?;
     } else if !launcher.session.interrupt().happened() {
-        finding.spec = format!("{}/spec.yaml", finding.round);
+        let passes = investigation
+            .attempts
+            .first()
+            .map(|attempt| attempt.repetitions);
+        finding.failure_rate = Some(FailureRate::new(0, passes.unwrap_or_default()));
+        finding.spec = launcher.write_round_spec(&finding.round)?;
     }
     (finding.attempts, finding.reduction_s) =
         (investigation.attempts, began.elapsed().as_secs_f64());
@@ -146,8 +170,8 @@ impl Launcher<'_> {
         round: &TestSpec,
         failed: &CheckedRun,
         episode: Option<&Episode>,
+        failure_rate: FailureRate,
     ) -> Result<String> {
-        let (time, repetitions) = FINDING_BUDGET;
         let write = |name: &str, text: String| {
             let path = failed.folder.path().join(name);
             std::fs::write(&path, text).harness_at(&path)
@@ -156,17 +180,46 @@ impl Launcher<'_> {
             write(FINDING_SCENARIO, replay.scenario.to_yaml())?;
         }
         if let Some(timed) =
-            episode.and_then(|episode| replay.timed_spec(round, episode, repetitions))
+            episode.and_then(|episode| replay.timed_spec(round, episode, TIMED_REPETITIONS))
         {
             write(TIMED_SPEC, serde_yaml::to_string(&timed)?)?;
         }
-        let spec = replay.spec(round, FINDING_SCENARIO, time, repetitions);
+        // A repetition may take longer than it did.
+        let repetitions = 2 * reproducer::repetitions(failure_rate);
+        let mut spec = replay.spec(round, FINDING_SCENARIO, FINDING_TIME.0, repetitions);
+        spec.time.0 = spec.time.0.min(FINDING_TIME.1);
+        // Without steps, there is nothing to count.
+        spec.failure_rate =
+            Some(failure_rate).filter(|rate| rate.failed == 0 || !replay.scenario.is_empty());
         write(FINDING_SPEC, serde_yaml::to_string(&spec)?)?;
         Ok(self.relative(&failed.folder.path().join(FINDING_SPEC)))
     }
+
+    /// Writes a spec that repeats all faults of a round, and returns its path.
+    fn write_round_spec(&self, round: &str) -> Result<String> {
+        let directory = results::RunDir::open(&self.store.path().join(round))?;
+        let (mut spec, path) = (
+            SavedSpec::read(&directory)?.spec,
+            directory.path().join(ROUND_SPEC),
+        );
+        spec.failure_rate = Some(FailureRate::default());
+        std::fs::write(&path, serde_yaml::to_string(&spec)?).harness_at(&path)?;
+        Ok(self.relative(&path))
+    }
 }
 
-impl Investigation<'_> {
+impl<'a> Investigation<'a> {
+    fn new(launcher: &'a Launcher<'a>, violation: &'a Violation) -> Self {
+        let cause = violation.finding.cause.iter();
+        Self {
+            launcher,
+            violation,
+            attempts: Vec::new(),
+            repetitions_needed: 0,
+            messages: cause.flat_map(|cause| cause.messages.clone()).collect(),
+        }
+    }
+
     async fn simplify(&mut self, mut failing: Failing) -> Result<Finding> {
         let (launcher, violation) = (self.launcher, self.violation);
         let confirmed = Variant {
@@ -185,6 +238,7 @@ impl Investigation<'_> {
             replay,
             run,
             episode,
+            repetitions,
         } = failing;
         let is_complete = !launcher.session.interrupt().happened() && !reducer.has_undecided();
         let mut finding = finding::describe(&replay, &run, episode.as_ref(), is_complete);
@@ -193,9 +247,15 @@ impl Investigation<'_> {
             violation.finding.found_after_s,
         );
         finding.run = launcher.relative(run.folder.path());
-        finding.spec =
-            launcher.write_finding_specs(&replay, &violation.round, &run, episode.as_ref())?;
-        finding.is_reproduced = true;
+        let failure_rate = FailureRate::new(1, repetitions);
+        finding.spec = launcher.write_finding_specs(
+            &replay,
+            &violation.round,
+            &run,
+            episode.as_ref(),
+            failure_rate,
+        )?;
+        (finding.is_reproduced, finding.failure_rate) = (true, Some(failure_rate));
 
         // The control runs only affect the report. The spec keeps its crash point, where the violation is most likely.
         if let Some(untargeted) = replay.without_points() {
@@ -214,15 +274,22 @@ impl Investigation<'_> {
         {
             finding.conditions = control.replay.conditions();
         }
+        let mut cause = cause::from_record(&finding, &run.results);
         for candidate in missing_sync::candidates(&finding) {
+            let point = candidate.point.to_string();
             if let Trial::Passed = self
                 .trial(replay.with_sync(candidate.point), VARIANT_BUDGET)
                 .await?
             {
-                finding.missing_sync = Some(candidate.description);
+                (finding.missing_sync, cause.missing_sync) =
+                    (Some(candidate.description), Some(point));
                 break;
             }
         }
+        cause.messages = self.messages.iter().cloned().sorted().dedup().collect();
+        cause.traffic.clone_from(&replay.traffic);
+        cause.task = nemesis::internal::tasks(&replay.scenario).pop();
+        finding.cause = Some(cause);
         Ok(finding)
     }
 
@@ -277,12 +344,15 @@ impl Investigation<'_> {
             if shown == Outcome::Failed {
                 self.repetitions_needed = attempt.repetitions.min(CONFIRMATION_BUDGET.1);
                 attempt.failed = true;
+                let repetitions = attempt.repetitions;
                 self.attempts.push(attempt);
+                self.messages.extend(cause::messages(&run.results));
                 let episode = episodes.pop();
                 return Ok(Trial::Failed(Box::new(Failing {
                     replay,
                     run,
                     episode,
+                    repetitions,
                 })));
             }
             remove_data(run.folder.path())?;
@@ -323,6 +393,14 @@ impl Investigation<'_> {
         std::fs::write(&file, replay.scenario.to_yaml()).harness_at(&file)?;
         let explorer = Explorer::repeating(replay.scenario.clone());
         let explorer = Arc::new(explorer.with_added_sync(replay.added_sync.clone()));
+        let syncs = violation.syncs.clone();
+        nemesis::internal::avoid(
+            &explorer,
+            Avoided {
+                syncs,
+                ..Avoided::default()
+            },
+        );
         let run = launcher.run_once(spec, seed, Some(explorer.clone())).await;
         std::fs::remove_file(&file).harness_at(&file)?;
         Ok((run?, explorer.episodes()))

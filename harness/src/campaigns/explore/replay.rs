@@ -22,7 +22,7 @@ pub(super) struct Replay {
     /// The point after which the disks sync, although the store does not.
     pub added_sync: Option<Point>,
     /// The kinds of traffic that are sent.
-    traffic: Vec<String>,
+    pub traffic: Vec<String>,
     /// The estimated duration of one repetition.
     duration: Duration,
 }
@@ -59,26 +59,25 @@ impl Replay {
         self.scenario.hits()
     }
 
-    fn loses_power(&self) -> bool {
+    pub fn loses_power(&self) -> bool {
         self.scenario.kinds().contains(&Kind::PowerLoss)
     }
 
-    /// Returns the name of the harshest conditions among its faults.
+    /// Returns the name of the harshest conditions among its faults, or else their kinds.
     pub fn conditions(&self) -> String {
         let kinds = self.scenario.kinds();
         // The faults that prepare an injection or follow it do not count.
         let injected = self.hits().last().map(|(_, action)| action.kind());
-        let harshest = kinds.iter().copied().max_by_key(|kind| match kind {
-            Kind::Transfer => 0,
-            Kind::Kill => 1,
-            _ => 2,
-        });
+        let mut others = kinds
+            .iter()
+            .filter(|kind| **kind != Kind::Transfer || kinds.len() == 1);
+        let others = results::amounts::or_else(others.join(", "), "no-fault");
         match self.filesystem {
             _ if kinds.contains(&Kind::DiskError) || kinds.contains(&Kind::DiskFull) => "io-error",
             Some(level) if self.loses_power() => level.name(),
             _ if self.scenario.tears_writes() => "torn-write",
             _ if self.loses_power() => "lost-data",
-            _ => injected.or(harshest).map_or("no-fault", Kind::name),
+            _ => injected.map_or(&*others, |kind| kind.name()),
         }
         .to_owned()
     }
@@ -195,8 +194,7 @@ impl Replay {
         if !self.loses_power() {
             return Vec::new();
         }
-        let with_faults =
-            |change, kind| self.variant(change, self.scenario.with_power_losses_as(kind), None);
+        let with_faults = |change, kind| self.with_power_losses_as(change, kind);
         let with_filesystem = |change, level| self.variant(change, self.scenario.clone(), level);
         let variants = [
             Some(with_faults("kills instead of power losses", Kind::Kill)),
@@ -207,6 +205,39 @@ impl Replay {
                 .then(|| with_filesystem("the file system `ordered`", Some(Filesystem::Ordered))),
         ];
         variants.into_iter().flatten().collect()
+    }
+
+    pub fn with_power_losses_as(&self, change: &str, kind: Kind) -> Variant {
+        self.variant(change, self.scenario.with_power_losses_as(kind), None)
+    }
+
+    pub fn without_hits(
+        &self,
+        change: &str,
+        is_removed: impl Fn(&Site, Action) -> bool,
+    ) -> Variant {
+        let mut replay = self.clone();
+        replay.scenario = nemesis::internal::without_hits(&self.scenario, is_removed);
+        let change = change.to_owned();
+        Variant { change, replay }
+    }
+
+    /// Returns the variant without a task, if it has that.
+    pub fn without_task(&self, name: &str) -> Option<Variant> {
+        let scenario = nemesis::internal::without_task(&self.scenario, name);
+        let change = format!("no task `{name}`");
+        (scenario != self.scenario).then(|| self.variant(&change, scenario, self.filesystem))
+    }
+
+    /// Returns the variant without these kinds of traffic, if it has them.
+    pub fn without_traffic(&self, names: &[String]) -> Option<Variant> {
+        let change = format!("no traffic `{}`", names.join("`, `"));
+        let mut variant = self.variant(&change, self.scenario.clone(), self.filesystem);
+        variant.replay.traffic.retain(|name| !names.contains(name));
+        names
+            .iter()
+            .all(|name| self.traffic.contains(name))
+            .then_some(variant)
     }
 
     pub fn with_sync(&self, point: Point) -> Variant {

@@ -1,10 +1,13 @@
 //! The loop of an exploration. It starts as many jobs as the machine can carry, and records each when it has ended. A job is a
-//! round, or the reduction of a finding.
+//! round, the reduction of a finding, or the control of a match with a known one.
 
 mod record;
 mod repeat;
+mod reproduce;
 
 use super::activity::Activity;
+use super::known::matching::Match;
+use super::known::{self, avoidance};
 use super::triage::Violation;
 use super::{library, reduce, variation};
 use crate::campaigns::ConsecutiveErrors;
@@ -14,17 +17,19 @@ use crate::progress::Progress;
 use crate::run::evaluation::CheckedRun;
 use crate::run::jobs::Jobs;
 use crate::run::session::Session;
+use crate::run::{prepare, servers};
 use crate::spec::{Span, TestSpec};
 use futures::StreamExt;
 use futures::future::LocalBoxFuture;
 use futures::stream::FuturesUnordered;
 use nemesis::explore::{Action, Explorer, Site};
 use results::amounts::pluralize;
-use results::explore::{Entry, Exploration, Finding, Store, Summary, Tally};
-use std::collections::BTreeMap;
+use results::explore::{Attempt, Entry, Exploration, Finding, Store, Summary, Tally};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use systems::internal::TradeOff;
 
 /// Duration of a round's load, before it is scaled by the spec's `fault_time_scale`. The load also lasts at least
 /// `LOAD_PER_OVERHEAD` times as long as deploying and checking a round.
@@ -32,6 +37,11 @@ const ROUND_TIME: Duration = Duration::from_secs(20);
 const LOAD_PER_OVERHEAD: u32 = 12;
 /// No round begins with less time than this left.
 const MIN_ROUND_TIME: Duration = Duration::from_secs(3);
+/// Once the time is over, a round is stopped if one step has taken this long, or three times a server's startup timeout. That
+/// is enough to prove that a server never recovers. Before then, a step may take twice as long.
+const MAX_WAIT: Duration = Duration::from_secs(45);
+/// The progress line names a step that has taken this long.
+const SHOWN_WAIT: Duration = Duration::from_secs(15);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 /// A search until all actions are tried gives up after this many rounds in a row without a new one. The others are at points
 /// that the store hardly ever passes.
@@ -76,7 +86,11 @@ pub(super) struct Search<'a> {
     entries: Vec<Entry>,
     /// The summary of `entries`.
     pub summary: Summary,
+    /// The violations that have not been compared with the known findings, and the new ones that wait for their reduction.
+    pub unidentified: Vec<Violation>,
     pub unreduced: Vec<Violation>,
+    pub trade_offs: Vec<TradeOff>,
+    max_wait: Duration,
     /// When the exploration would have begun if it had never been interrupted.
     pub began: Instant,
     /// The shortest time that a round has taken besides its load.
@@ -98,11 +112,14 @@ struct Begun {
     at: Instant,
     /// The round that it repeats alone.
     repeats: Option<String>,
+    /// The known finding whose reproducer it runs.
+    reproduces: Option<String>,
 }
 
 enum Ended {
     Round(Box<(Begun, Result<CheckedRun>)>),
     Reduction(Box<Result<Finding>>),
+    Control(Box<(Violation, Match, Result<Option<Attempt>>)>),
 }
 
 /// Runs or resumes the exploration in a directory that the caller has locked, until its time is up or `is_done` holds.
@@ -123,19 +140,33 @@ pub(super) async fn run(
     let (mut jobs, mut activity) = (Jobs::new(session.jobs()), Activity::new());
     let mut running = FuturesUnordered::<LocalBoxFuture<'_, (usize, Ended)>>::new();
     let (mut result, mut has_answer) = (Ok(()), search.has_answer() || is_done(&search.summary));
-    let mut triggers = BTreeMap::new();
+    let (mut triggers, mut reproducers) = (BTreeMap::new(), search.unreproduced());
+    // The jobs on whose results it depends whether a violation is known.
+    let mut deciding = BTreeSet::new();
     for number in 0.. {
         if has_answer || result.is_err() {
             stop_rounds.send_replace(true);
         }
-        let is_over = has_answer || search.is_out_of_time() || session.interrupt().happened();
+        let is_interrupted = session.interrupt().happened();
+        reproducers.retain(|_| !has_answer && !is_interrupted && result.is_ok());
+        let mut control = None;
+        if deciding.is_empty() && reproducers.is_empty() && !activity.is_reducing() {
+            match search.identify() {
+                Ok(doubtful) => control = doubtful,
+                Err(failure) => result = result.and(Err(failure)),
+            }
+        }
+        let is_identified =
+            control.is_none() && deciding.is_empty() && search.unidentified.is_empty();
+        has_answer = has_answer || is_identified && search.has_answer();
+        let is_over = has_answer || search.is_out_of_time() || is_interrupted;
         let proving = if session.can_isolate() {
             activity.proving().min(jobs.limit())
         } else {
             0
         };
         // Once there is a finding, no repeat can change the verdict of a search that is over.
-        let is_settled = is_over && !search.summary.findings.is_empty();
+        let is_settled = is_over && is_identified && !search.summary.findings.is_empty();
         let repeat = if is_settled || session.interrupt().happened() {
             None
         } else {
@@ -148,10 +179,23 @@ pub(super) async fn run(
         };
         // The last reductions have the machine to themselves.
         let may_reduce = !activity.is_reducing() && (!is_over || running.is_empty());
-        if result.is_ok()
+        if let Some((violation, mut found)) = control {
+            activity.begin(number, None);
+            deciding.insert(number);
+            let launcher = &launcher;
+            running.push(Box::pin(async move {
+                let control = found
+                    .control
+                    .take()
+                    .expect("a doubtful match has a control");
+                let passed = reduce::run_control(launcher, &violation, control).await;
+                (number, Ended::Control(Box::new((violation, found, passed))))
+            }));
+        } else if result.is_ok()
             && has_room
             && may_reduce
             && repeat.is_none()
+            && search.unidentified.is_empty()
             && let Some(violation) = search.next_to_reduce(jobs.limit(), is_over)
         {
             activity.begin(number, None);
@@ -159,13 +203,22 @@ pub(super) async fn run(
             running.push(Box::pin(async move {
                 (number, Ended::Reduction(Box::new(reduction.await)))
             }));
-        } else if result.is_ok() && has_room && (!is_over || repeat.is_some()) {
+        } else if result.is_ok()
+            && has_room
+            && (!is_over || repeat.is_some() || !reproducers.is_empty())
+        {
             let (begun, session) = match repeat {
                 Some(run) => {
                     activity.reset_gauge();
                     (search.begin_repeat(run), session)
                 }
-                None => (search.begin_round(), &launcher.rounds),
+                None => match reproducers.pop() {
+                    Some(known) => {
+                        deciding.insert(number);
+                        (search.begin_reproducer(&known), &launcher.rounds)
+                    }
+                    None => (search.begin_round(), &launcher.rounds),
+                },
             };
             match begun {
                 Ok(round) => {
@@ -200,15 +253,28 @@ pub(super) async fn run(
         {
             newest.send_replace(true);
         }
-        search.show_progress(activity.running());
+        for (number, step, time) in activity.waits() {
+            let limit = search.max_wait * if is_over { 1 } else { 2 };
+            if let Some(trigger) = triggers.get(&number).filter(|_| time > limit)
+                && !trigger.send_replace(true)
+            {
+                let note = format!(
+                    "a round is stopped after {} s in the step `{step}`",
+                    time.as_secs()
+                );
+                session.progress().note(&note);
+            }
+        }
+        search.show_progress(&activity);
         match ended {
-            Ok(None) => break,
+            Ok(None) if search.unidentified.is_empty() || result.is_err() => break,
             Ok(Some((number, ended))) => {
                 triggers.remove(&number);
+                deciding.remove(&number);
                 result = result.and(search.finish_job(ended, activity.end(number)));
-                has_answer = has_answer || search.has_answer() || is_done(&search.summary);
+                has_answer = has_answer || is_done(&search.summary);
             }
-            Err(_timeout) => {}
+            Ok(None) | Err(_) => {}
         }
     }
     result
@@ -229,7 +295,14 @@ impl<'a> Search<'a> {
             .map(str::to_owned);
         let fixed = header.without.iter().chain(header.settings.keys()).cloned();
         nemesis::internal::leave_alone(&explorer, fixed.chain(tasks));
+        let system = prepare::check_explorable(spec.clone(), launcher.binary.clone())?.system;
+        let mut trade_offs = systems::internal::trade_offs(system.as_ref());
+        trade_offs.retain(|each| header.known.iter().any(|known| known.name == each.name));
+        let max_wait = MAX_WAIT.max(3 * servers::startup_timeout(system.as_ref()));
         Ok(Self {
+            max_wait: max_wait * spec.fault_time_scale.unwrap_or(1),
+            trade_offs,
+            unidentified: Vec::new(),
             spec,
             began: now
                 .checked_sub(Duration::from_secs_f64(summary.seconds))
@@ -288,8 +361,11 @@ impl<'a> Search<'a> {
         let time = (ROUND_TIME * self.spec.fault_time_scale.unwrap_or(1))
             .max(self.overhead.unwrap_or_default() * LOAD_PER_OVERHEAD);
         let environment = session.environment();
+        let (avoided, mut without) = avoidance::for_round(&known::present(&self.summary), index);
+        nemesis::internal::avoid(&explorer, avoided);
+        without.extend_from_slice(&self.header.without);
         let mut spec = variation::draw(
-            (&self.spec, &self.header.without),
+            (&self.spec, &without),
             binary,
             environment,
             seed,
@@ -311,10 +387,11 @@ impl<'a> Search<'a> {
             explorer: Arc::new(explorer),
             at: Instant::now(),
             repeats: None,
+            reproduces: None,
         })
     }
 
-    fn show_progress(&self, jobs: usize) {
+    fn show_progress(&self, activity: &Activity) {
         let (summary, (tried, known)) = (&self.summary, self.explorer.coverage());
         let elapsed_s = self.began.elapsed().as_secs();
         let time = match (self.header.until_covered, summary.minutes_to_cover()) {
@@ -322,16 +399,21 @@ impl<'a> Search<'a> {
             (true, None) => format!("{elapsed_s} s"),
             (false, _) => format!("{elapsed_s}/{:.0} s", self.header.time_s),
         };
+        let longest = activity.waits().max_by_key(|(.., time)| *time);
+        let wait = longest.filter(|(.., time)| *time >= SHOWN_WAIT);
+        let wait = wait
+            .map(|(_, step, time)| format!("; a round has spent {} s on `{step}`", time.as_secs()));
         self.launcher.session.progress().show(format!(
-            "{time}, round {}, {}, {}, {tried} of {} tried, {}",
+            "{time}, round {}, {}, {}, {tried} of {} tried, {}{}",
             self.rounds_begun,
-            pluralize(jobs, "job"),
+            pluralize(activity.running(), "job"),
             pluralize(
                 self.injections_before + self.explorer.injections() as usize,
                 "injection"
             ),
             pluralize(known, "crash point"),
             pluralize(summary.findings.len(), "finding"),
+            wait.unwrap_or_default(),
         ));
     }
 }

@@ -1,20 +1,23 @@
-//! Records violations, recognizes known ones, and schedules the reduction of the others.
+//! Records violations, recognizes known findings and repeats among them, and schedules the reduction of the others.
 //!
 //! A reduction takes several runs, and one bug can appear at many points. During the search, reductions therefore get
 //! only a share of the time. The first finding of a symptom in a phase has priority, and is reduced after the search if
 //! necessary.
 
-use super::finding;
+use super::known::matching::{self, Match};
+use super::known::{self, trade_offs};
 use super::reduce::CONFIRMATION_BUDGET;
 use super::replay::Replay;
 use super::search::Search;
+use super::{cause, finding};
 use crate::exit::Result;
 use crate::run::evaluation::CheckedRun;
 use crate::run_store::remove_data;
 use crate::spec::TestSpec;
 use nemesis::explore::Episode;
-use results::explore::{Entry, Finding, Round};
+use results::explore::{Cause, Entry, FailureRate, Finding, FindingState, Round};
 use std::time::Duration;
+use testbed::disk::Point;
 
 /// Maximum share of the elapsed time that reductions may take. A finding that resembles a reduced one gets half of it.
 const MAX_SHARE: f64 = 0.35;
@@ -29,10 +32,26 @@ pub(super) struct Violation {
     pub seed: u64,
     /// The episodes that may have caused it, the most likely last.
     pub suspects: Vec<Episode>,
+    /// The known finding whose reproducer it is from.
+    pub reproduces: Option<String>,
+    /// The points after which the disks of its round have synced for the store. So do those of its reduction.
+    pub syncs: Vec<Point>,
     expected_reduction: Duration,
 }
 
 impl Violation {
+    pub fn new(finding: Finding, round: TestSpec, suspects: Vec<Episode>) -> Self {
+        Self {
+            finding,
+            round,
+            seed: 0,
+            suspects,
+            reproduces: None,
+            syncs: Vec::new(),
+            expected_reduction: Duration::ZERO,
+        }
+    }
+
     /// Returns whether this violation duplicates a known finding. If any injection of its last episode matches, it
     /// adopts that finding's site.
     fn duplicates(&mut self, known: &Finding) -> bool {
@@ -99,7 +118,7 @@ impl Search<'_> {
         &mut self,
         round: Round,
         checked: &CheckedRun,
-        spec: TestSpec,
+        (spec, syncs): (TestSpec, Vec<Point>),
         suspects: Vec<Episode>,
     ) -> Result<()> {
         let last = &suspects[suspects.len().saturating_sub(1)..];
@@ -108,41 +127,138 @@ impl Search<'_> {
         (finding.round, finding.run) = (round.run.clone(), round.run.clone());
         // Only a reduction shows which of the round's faults matter.
         finding.conditions = "unknown".into();
-        finding.spec = self
-            .launcher
-            .write_finding_specs(&replay, &spec, checked, last.first())?;
+        finding.spec = self.launcher.write_finding_specs(
+            &replay,
+            &spec,
+            checked,
+            last.first(),
+            FailureRate::default(),
+        )?;
+        finding.cause = Some(cause::from_record(&finding, &checked.results));
         finding.found_after_s = self.began.elapsed().as_secs_f64();
         let first_fault = last.first().and_then(|episode| episode.schedule.first());
         let culprit_start_ms = first_fault.map_or(0, |fault| fault.start_ms);
         let time_to_fail = Duration::from_secs_f64(round.seconds)
             .saturating_sub(Duration::from_millis(culprit_start_ms));
-        let mut violation = Violation {
-            finding,
-            round: spec,
+        let violation = Violation {
             seed: round.seed,
-            suspects,
+            reproduces: round.reproduces.as_ref().map(|run| run.name.clone()),
+            syncs,
             // The confirmation fails, and typically one variant does too. The others pass quickly.
             expected_reduction: 2 * time_to_fail + CONFIRMATION_BUDGET.0,
+            ..Violation::new(finding, spec, suspects)
         };
-        let is_known =
-            (self.summary.findings.iter()).any(|known| violation.duplicates(&known.finding));
+        // It counts as new until it is identified, in case this process is killed.
+        self.append(Entry::Finding(Box::new(violation.finding.clone())))?;
+        self.append(Entry::Round(round))?;
+        match trade_offs::explaining(&self.trade_offs, &checked.recorded, &checked.results) {
+            Some(name) => {
+                let mut cause = Cause::default();
+                cause.scenario.clone_from(&violation.finding.scenario);
+                self.record_known(violation.finding, name, cause)
+            }
+            None => {
+                self.unidentified.push(violation);
+                Ok(())
+            }
+        }
+    }
+
+    /// Sorts the waiting violations into known and new ones, up to the first whose match needs a control.
+    pub(super) fn identify(&mut self) -> Result<Option<(Violation, Match)>> {
+        while !self.unidentified.is_empty() {
+            let violation = self.unidentified.remove(0);
+            let mut present = known::present(&self.summary);
+            // A reproducer that fails shows its bug, whatever was believed.
+            let own = (self.summary.exploration.known.iter())
+                .find(|known| violation.reproduces.as_ref() == Some(&known.name));
+            present.extend(own.map(|known| known::Present {
+                known,
+                causes: vec![&known.matches],
+            }));
+            match matching::find(&violation, &present, &self.summary.sites) {
+                Some(found) if found.control.is_some() => return Ok(Some((violation, found))),
+                Some(found) => self.record_known(violation.finding, found.name, found.cause)?,
+                None => self.record_new(violation)?,
+            }
+        }
+        Ok(None)
+    }
+
+    pub(super) fn record_known(
+        &mut self,
+        mut finding: Finding,
+        name: String,
+        cause: Cause,
+    ) -> Result<()> {
+        let note = format!(
+            "known after {:.0} s, as {name}: {}",
+            finding.found_after_s, finding.reason
+        );
+        self.launcher.session.progress().note(&note);
+        remove_data(&self.launcher.store.path().join(&finding.round))?;
+        (finding.known, finding.cause) = (Some(name), Some(cause));
+        self.append(Entry::Finding(Box::new(finding)))
+    }
+
+    /// Announces a violation that matches no known finding, and queues its reduction.
+    pub(super) fn record_new(&mut self, mut violation: Violation) -> Result<()> {
+        let round = violation.finding.round.clone();
+        let mut others = self
+            .summary
+            .findings
+            .iter()
+            .filter(|other| other.finding.round != round);
+        let is_repeat = others.any(|other| violation.duplicates(&other.finding));
         let finding = &violation.finding;
         self.launcher.session.progress().note(&format!(
             "violation{} after {:.0} s{}: {}",
-            if is_known { " again" } else { "" },
+            if is_repeat { " again" } else { "" },
             finding.found_after_s,
             (finding.scenario.as_ref())
                 .map_or(String::new(), |name| format!(", in the scenario {name}")),
             finding.reason
         ));
-        self.append(Entry::Finding(Box::new(finding.clone())))?;
-        self.append(Entry::Round(round))?;
+        if is_repeat {
+            self.append(Entry::Finding(Box::new(finding.clone())))?;
+            remove_data(&self.launcher.store.path().join(round))?;
+        }
         self.unreduced
             .extend(self.header.reduces.then_some(violation));
-        if is_known {
-            remove_data(checked.folder.path())?;
-        }
         Ok(())
+    }
+
+    /// Records a reduced finding. It is known if it has the cause of a known finding, and so are the repeats that wait.
+    pub(super) fn record_reduced(&mut self, finding: Finding) -> Result<()> {
+        let cause = finding.cause.clone().filter(|_| finding.is_reproduced);
+        let same = cause.and_then(|cause| {
+            let mut known = self.header.known.iter();
+            let same = known.find(|known| {
+                !self.has_just_passed(&known.name) && known.matches.is_same(&cause)
+            })?;
+            Some((same.name.clone(), cause))
+        });
+        let Some((name, cause)) = same else {
+            return self.append(Entry::Finding(Box::new(finding)));
+        };
+        for mut violation in std::mem::take(&mut self.unreduced) {
+            let is_alike = (violation.finding.cause.iter())
+                .any(|own| own.shared_messages(&cause).next().is_some());
+            if is_alike && finding.needs_point == Some(true) && violation.duplicates(&finding) {
+                self.record_known(violation.finding, name.clone(), cause.clone())?;
+            } else {
+                self.unreduced.push(violation);
+            }
+        }
+        self.record_known(finding, name, cause)
+    }
+
+    /// Returns whether this exploration has found a known finding to be fixed. What resembles it is then another bug.
+    fn has_just_passed(&self, name: &str) -> bool {
+        self.summary.statuses.iter().any(|status| {
+            (&*status.name, status.state) == (name, FindingState::Fixed)
+                && status.since.time == self.header.started
+        })
     }
 
     /// Returns the next finding to reduce, if the time allows one.
@@ -204,11 +320,8 @@ mod tests {
         (finding.symptom, finding.site) =
             (symptom.into(), Some(Site::new("steady", "leader", point)));
         Violation {
-            finding,
-            round: TestSpec::default(),
-            seed: 1,
-            suspects: Vec::new(),
             expected_reduction: Duration::from_secs(60),
+            ..Violation::new(finding, TestSpec::default(), Vec::new())
         }
     }
 

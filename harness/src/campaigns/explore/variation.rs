@@ -185,8 +185,8 @@ pub(super) fn draw(
         .max_value_bytes
         .map(|limit| limit.min(MAX_VALUE_BYTES));
     let max_value_bytes = max_value_bytes.filter(|_| prefill::takes_texts(system));
-    if let Some(limit) = max_value_bytes
-        .filter(|_| spec.background.is_none() && is_among(BULK_ROUNDS))
+    if let Some(limit) =
+        max_value_bytes.filter(|_| spec.background.is_none() && is_among(BULK_ROUNDS))
     {
         let value = limit.clamp(1, BULK_VALUE_BYTES);
         spec.background = Some(Background {

@@ -1,7 +1,7 @@
 //! Merges the explorations of one store that ran on several machines.
 
 use super::{BUILD_ONCE, copy_run};
-use crate::campaigns::explore::library;
+use crate::campaigns::explore::{known, library};
 use crate::campaigns::{new_dir, same_program};
 use crate::exit::{At as _, Failure, Result};
 use crate::spec;
@@ -12,21 +12,40 @@ use std::path::{Path, PathBuf};
 
 /// Creates one exploration below `runs` with the rounds and findings of all parts.
 pub(crate) fn exploration(directories: &[PathBuf], runs: &Path) -> Result<Store> {
-    let parts = Vec::from_iter(directories.iter().map(|path| Store::at(path)));
-    let headers = parts.iter().map(Store::header).try_collect();
-    let headers: Vec<Exploration> = headers.map_err(Failure::usage)?;
-    let lines = parts.iter().map(Store::lines).try_collect();
-    let lines: Vec<Vec<Entry>> = lines.map_err(Failure::usage)?;
-    let mut merged = merge_headers(&headers, directories)?;
-    spec::check_name(&merged.name).usage_at(&directories[0])?;
+    let mut merged = merge_headers(directories)?;
     let path;
     (path, merged.resume) = new_dir(runs, "explore", &merged.name, merged.seed, None);
+    combine(merged, directories, path)
+}
+
+/// Creates one exploration at `path` from those of a test in the parts of a suite run. A part may have several, each of which
+/// continues the one before it.
+pub(super) fn of_suite(parts: &[Vec<PathBuf>], path: PathBuf) -> Result<Store> {
+    let mut merged = merge_headers(&Vec::from_iter(parts.iter().map(|part| part[0].clone())))?;
+    for later in parts.iter().flat_map(|part| &part[1..]) {
+        let header = Store::at(later).header().map_err(Failure::usage)?;
+        merged.time_s += header.time_s;
+        merged.finished &= header.finished;
+    }
+    combine(merged, &parts.concat(), path)
+}
+
+fn combine(mut merged: Exploration, directories: &[PathBuf], path: PathBuf) -> Result<Store> {
+    let lines = directories
+        .iter()
+        .map(|path| Store::at(path).lines())
+        .try_collect();
+    let lines: Vec<Vec<Entry>> = lines.map_err(Failure::usage)?;
     let spec = spec::settings(&Store::spec(&directories[0]))?;
     // Mark the merged exploration as finished only after all runs have been copied.
     let finished = std::mem::take(&mut merged.finished);
     let store = Store::create(&path, &spec, &merged)?;
     for (scenario, text) in library::stored(&directories[0], &merged)? {
         library::store(&path, scenario.name(), &text)?;
+    }
+    let reproducers = directories[0].join(known::file::STORED);
+    if reproducers.is_dir() {
+        super::copy(&reproducers, &path.join(known::file::STORED))?;
     }
     for (directory, entries) in directories.iter().zip(lines) {
         let mut copied = BTreeMap::new();
@@ -49,7 +68,10 @@ pub(crate) fn exploration(directories: &[PathBuf], runs: &Path) -> Result<Store>
 /// Replaces the directory of every run that an entry refers to.
 fn relocate(entry: &mut Entry, mut new_path: impl FnMut(&str) -> Result<String>) -> Result<()> {
     match entry {
-        Entry::Round(round) => round.run = new_path(&round.run)?,
+        Entry::Round(round) => {
+            round.run = new_path(&round.run)?;
+            round.repeats = round.repeats.as_deref().map(&mut new_path).transpose()?;
+        }
         Entry::Finding(finding) => {
             (finding.round, finding.run) = (new_path(&finding.round)?, new_path(&finding.run)?);
             if let Some((run, file)) = finding.spec.rsplit_once('/') {
@@ -65,8 +87,14 @@ fn relocate(entry: &mut Entry, mut new_path: impl FnMut(&str) -> Result<String>)
 }
 
 /// Returns the merged header, or an error if the parts do not belong together.
-fn merge_headers(headers: &[Exploration], directories: &[PathBuf]) -> Result<Exploration> {
+fn merge_headers(directories: &[PathBuf]) -> Result<Exploration> {
+    let headers = directories
+        .iter()
+        .map(|path| Store::at(path).header())
+        .try_collect();
+    let headers: Vec<Exploration> = headers.map_err(Failure::usage)?;
     let mut merged = headers[0].clone();
+    spec::check_name(&merged.name).usage_at(&directories[0])?;
     for (position, (header, directory)) in headers.iter().zip(directories).enumerate().skip(1) {
         same_program(directory, &merged.program, &header.program, BUILD_ONCE)?;
         if !header.has_subject_of(&merged) {
@@ -75,6 +103,13 @@ fn merge_headers(headers: &[Exploration], directories: &[PathBuf]) -> Result<Exp
                 directories[0].display()
             );
             return Err(why).usage_at(directory);
+        }
+        if header.known != merged.known {
+            return Err(format!(
+                "its known findings differ from those of {}",
+                directories[0].display()
+            ))
+            .usage_at(directory);
         }
         let is_same = |other: &Exploration| {
             other.part == header.part && (other.part.is_some() || other.started == header.started)

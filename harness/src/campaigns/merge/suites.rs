@@ -1,13 +1,17 @@
 //! Merges the parts of a suite run whose tests were distributed over several machines.
 
-use super::{BUILD_ONCE, copy_run, describe_machine};
-use crate::campaigns::{self, same_program};
+use super::{BUILD_ONCE, copy_run, describe_machine, explorations};
+use crate::campaigns::suite::exploring;
+use crate::campaigns::suite::spec::SPREAD;
+use crate::campaigns::{self, explore, same_program};
 use crate::exit::{At as _, Failure, Result};
 use itertools::Itertools;
 use results::report::Document;
 use results::suite::store::SuiteRunDir;
-use results::suite::{Plan, Run, Summary};
+use results::suite::{Plan, Run, RunOutcome, Summary, Test};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use text::shell;
 
 /// Merges the parts into a new suite run below `runs`, and writes its reports.
 pub fn suite(dirs: &[PathBuf], runs: &Path) -> Result<(SuiteRunDir, Summary, Document)> {
@@ -21,6 +25,8 @@ pub fn suite(dirs: &[PathBuf], runs: &Path) -> Result<(SuiteRunDir, Summary, Doc
     plan.night = suite_run.name();
     let mut merged_runs: Vec<Run> = Vec::new();
     let mut remarks = Vec::new();
+    let spread = plan.tests.iter().filter(|test| is_spread(test));
+    let mut spread = BTreeMap::from_iter(spread.map(|test| (test.name.clone(), Vec::new())));
     for (part, part_plan) in suite_runs.iter().zip(&plans) {
         let runs = part.lines().map_err(Failure::usage)?;
         let tests: Vec<&str> = part_plan
@@ -34,17 +40,40 @@ pub fn suite(dirs: &[PathBuf], runs: &Path) -> Result<(SuiteRunDir, Summary, Doc
             describe_machine(&part_plan.machine),
             Summary::new(part_plan, runs.clone(), false, Vec::new()).size()
         ));
-        for run in runs {
-            let run = Run {
-                run: copy_run(part.path(), suite_run.path(), &run.run)?,
-                night: suite_run.name(),
-                number: merged_runs.len() as u32 + 1,
-                ..run
-            };
-            suite_run.append(&run)?;
-            history.append(&run)?;
+        let mut findings = part.findings().map_err(Failure::usage)?;
+        findings.retain(|status| !spread.contains_key(&status.test));
+        let (explorations, runs): (Vec<_>, Vec<_>) = runs
+            .into_iter()
+            .partition(|run| spread.contains_key(&run.test) && !run.run.is_empty());
+        for (test, runs) in explorations
+            .into_iter()
+            .into_group_map_by(|run| run.test.clone())
+        {
+            spread.entry(test).or_default().push((part.path(), runs));
+        }
+        for mut run in runs {
+            let copy = copy_run(part.path(), suite_run.path(), &run.run)?;
+            let directory = std::path::absolute(suite_run.path().join(&copy))?;
+            for status in findings
+                .iter_mut()
+                .filter(|status| status.run.starts_with(&format!("{}/", run.run)))
+            {
+                status.repeat = relocated(&status.repeat, &run.run, &directory);
+                status.run = status.run.replacen(&run.run, &copy, 1);
+                status.spec = status.spec.replacen(&run.run, &copy, 1);
+            }
+            (run.repeat, run.run) = (relocated(&run.repeat, &run.run, &directory), copy);
             merged_runs.push(run);
         }
+        exploring::add_findings(&suite_run, findings)?;
+    }
+    for parts in spread.values().filter(|parts| !parts.is_empty()) {
+        merged_runs.push(merge_exploration(&suite_run, parts, &mut plan)?);
+    }
+    for (number, run) in (1..).zip(&mut merged_runs) {
+        (run.night, run.number) = (suite_run.name(), number);
+        suite_run.append(run)?;
+        history.append(run)?;
     }
     // Write the plan last, because it marks the directory as a suite run.
     suite_run.write_header(&plan)?;
@@ -53,6 +82,56 @@ pub fn suite(dirs: &[PathBuf], runs: &Path) -> Result<(SuiteRunDir, Summary, Doc
     let mut summary = Summary::new(&plan, merged_runs, false, remarks);
     let document = campaigns::suite::conclude(&suite_run, &mut summary, &history.runs)?;
     Ok((suite_run, summary, document))
+}
+
+/// Returns whether a test is an exploration that runs in every part.
+fn is_spread(test: &Test) -> bool {
+    test.spec.get(SPREAD).is_some()
+}
+
+/// Merges the explorations of one test, given the directory and the runs of each part, and returns them as one run.
+fn merge_exploration(
+    suite_run: &SuiteRunDir,
+    parts: &[(&Path, Vec<Run>)],
+    plan: &mut Plan,
+) -> Result<Run> {
+    let directories = parts
+        .iter()
+        .map(|(part, runs)| Vec::from_iter(runs.iter().map(|run| part.join(&run.run))));
+    let mut run = parts[0].1[0].clone();
+    let store = explorations::of_suite(
+        &Vec::from_iter(directories),
+        suite_run.path().join(&run.run),
+    )?;
+    let summary = store.summary()?;
+    explore::publish(&store, &summary)?;
+    run.checks.clear();
+    let findings = exploring::record(suite_run, &store, &summary, &mut run)?;
+    exploring::add_findings(suite_run, findings)?;
+    let runs = || parts.iter().flat_map(|(_, runs)| runs);
+    run.took_s = runs().map(|run| run.took_s).sum();
+    run.blame = run.blame_given(
+        runs()
+            .find_map(|run| run.blame)
+            .filter(|_| run.ended == RunOutcome::Unknown),
+    );
+    for test in plan.tests.iter_mut().filter(|test| test.name == run.test) {
+        test.seeds = vec![run.seed];
+    }
+    Ok(run)
+}
+
+/// Returns a command whose file is in the directory `run`, for a copy of that in `directory`.
+fn relocated(command: &str, run: &str, directory: &Path) -> String {
+    let mut args = shell::split(command).unwrap_or_default();
+    let Some((_, file)) = args
+        .get(2)
+        .and_then(|path| path.split_once(&format!("{run}/")))
+    else {
+        return command.to_owned();
+    };
+    args[2] = directory.join(file).display().to_string();
+    shell::command(args.iter().map(String::as_str))
 }
 
 /// Returns a plan with the tests of all parts.
@@ -73,7 +152,10 @@ fn merge_plans(plans: &[Plan], dirs: &[PathBuf]) -> Result<Plan> {
             return Err(why).usage_at(dir);
         }
         for test in &plan.tests {
-            if merged.tests.iter().any(|known| known.name == test.name) {
+            if let Some(known) = merged.tests.iter().find(|known| known.name == test.name) {
+                if is_spread(known) && is_spread(test) {
+                    continue;
+                }
                 let why = format!(
                     "test {} was run in another part as well; give each machine its own --part",
                     test.name

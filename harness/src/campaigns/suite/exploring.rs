@@ -7,8 +7,7 @@
 //! as soon as that check finds a violation, so that its duration is the time to the finding. A control with a
 //! signature runs in the same way.
 
-use super::runner::expect_violation;
-use super::signature::{self, Signature};
+use super::signature::{self, Expectation, Signature};
 use super::spec::TestCase;
 use crate::campaigns::shrink::search::invalid_checks;
 use crate::campaigns::{explore, lock, resume_command, stamp};
@@ -18,8 +17,8 @@ use crate::run::session::Session;
 use crate::run_store::{self, Contents, remove_data};
 use checker::Validity;
 use results::RunDir;
-use results::explore::{Round, Store, Summary};
-use results::suite::{Blame, Run, RunOutcome, SuiteRunDir, store};
+use results::explore::{FindingStatus, Round, Store, Summary};
+use results::suite::{Blame, Run, SuiteRunDir, store};
 use std::path::{Path, PathBuf};
 
 /// Explores with the seed of `run`, or resumes an interrupted exploration, and records the result in `run`. Returns
@@ -27,7 +26,7 @@ use std::path::{Path, PathBuf};
 pub async fn explore(
     session: &Session,
     suite_run: &SuiteRunDir,
-    test: &TestCase,
+    (test, reduces): (&TestCase, bool),
     binary: Option<PathBuf>,
     run: &mut Run,
 ) -> Result<Option<Blame>> {
@@ -37,6 +36,7 @@ pub async fn explore(
     let options = test.exploration.clone().unwrap_or_default();
     header.own_scenarios = options.scenario_names();
     (header.without, header.only) = (options.without, options.only);
+    header.part = options.part.map(|part| part.to_string());
     let known_bug = options
         .signature
         .or(test.finds.clone().map(Signature::from_check));
@@ -50,12 +50,15 @@ pub async fn explore(
         }
         last => {
             let starts_fresh = known_bug.is_some();
+            header
+                .history
+                .extend(last.iter().flat_map(|(_, last)| last.history.clone()));
             let last =
                 last.filter(|(_, last)| !starts_fresh && last.exploration.has_subject_of(&header));
             header.earlier = last.map_or(Vec::new(), |(_, last)| last.coverage_to_continue());
             header.environment = session.environment().to_owned();
-            (header.time_s, header.reduces) = (spec.time.0.as_secs_f64(), !starts_fresh);
-            header.program = checked.program()?;
+            (header.time_s, header.reduces) = (spec.time.0.as_secs_f64(), reduces && !starts_fresh);
+            explore::add_known(&mut header, &checked, &options.known, options.is_strict)?;
             let name = format!("{}-{}", stamp(jiff::Timestamp::now()), run.seed);
             let directory = suite_run.path().join(test.name()).join(name);
             header.resume = resume_command("explore", &directory, binary.as_deref());
@@ -63,6 +66,7 @@ pub async fn explore(
             for (scenario, text) in &options.scenarios {
                 explore::library::store(store.path(), scenario.name(), text)?;
             }
+            options.known.store(store.path())?;
             store
         }
     };
@@ -71,41 +75,86 @@ pub async fn explore(
     let expected_violation = |rounds: &[Round]| known_bug.as_ref()?.find(rounds, directory);
     let is_done = |summary: &Summary| {
         known_bug.is_some()
-            && summary.valid == Validity::Invalid
+            && (summary.rounds.iter()).any(|round| round.valid == Some(Validity::Invalid))
             && signature::read_rounds(&store)
                 .is_ok_and(|rounds| expected_violation(&rounds).is_some())
     };
     let (summary, _) = explore::search_until(&store, binary, session, &is_done).await?;
+    let mut statuses = record(suite_run, &store, &summary, run)?;
+    let rounds = signature::read_rounds(&store)?;
+    let undecided = rounds
+        .iter()
+        .find(|round| round.valid != Some(Validity::Valid));
+    let is_unknown = summary.valid == Validity::Unknown;
+    let mut blame = undecided
+        .filter(|_| is_unknown)
+        .and_then(|round| round.blame);
+    if let Some(bug) = &known_bug {
+        let expectation = Expectation {
+            bug,
+            is_control: test.finds.is_none(),
+            tolerates_others: options.tolerates_others,
+        };
+        blame = expectation
+            .apply(run, &mut statuses, &summary, (&rounds, directory))
+            .or(blame);
+    }
+    add_findings(suite_run, statuses)?;
+    Ok(blame)
+}
+
+/// Records the result of an exploration in `run`, and returns its findings as rows of the suite run.
+pub(crate) fn record(
+    suite_run: &SuiteRunDir,
+    store: &Store,
+    summary: &Summary,
+    run: &mut Run,
+) -> Result<Vec<FindingStatus>> {
+    let directory = store.path();
     let relative = directory
         .strip_prefix(suite_run.path())
         .unwrap_or(directory);
     (run.ended, run.run) = (summary.valid.into(), relative.display().to_string());
     let absolute = std::path::absolute(directory).harness_at(directory)?;
-    run.repeat = results::explore::repeat_command(&summary, &absolute).unwrap_or_default();
+    run.repeat = results::explore::repeat_command(summary, &absolute).unwrap_or_default();
+    run.reason.clone_from(&summary.reason);
     if let Some(first) = summary.findings.first() {
         let results = RunDir::open(&directory.join(&first.finding.run))?.read_results()?;
         run.checks = invalid_checks(&results).into_iter().collect();
     }
-    let rounds = signature::read_rounds(&store)?;
-    let found = expected_violation(&rounds);
-    let undecided = rounds
-        .iter()
-        .find(|round| round.valid != Some(Validity::Valid));
-    let is_unknown = summary.valid == Validity::Unknown;
-    let cause = undecided
-        .filter(|_| is_unknown)
-        .and_then(|round| round.blame);
-    run.reason = summary.reason;
-    if let Some(bug) = known_bug.as_ref().filter(|bug| !bug.texts.is_empty()) {
-        signature::set_outcome(run, bug, found.as_ref(), &rounds);
+    let mut statuses = results::explore::statuses(summary, &absolute);
+    for status in &mut statuses {
+        status.test.clone_from(&run.test);
+        for path in [&mut status.run, &mut status.spec]
+            .into_iter()
+            .filter(|path| !path.is_empty())
+        {
+            *path = format!("{}/{path}", run.run);
+        }
     }
-    // A search that was cut short has not missed its bug.
-    if known_bug.is_some() && run.ended == RunOutcome::Valid && !summary.exploration.finished {
-        run.ended = RunOutcome::Unknown;
-    }
-    let finds = test.finds.as_ref();
-    let missed = finds.and_then(|check| expect_violation(run, check, found.as_ref()));
-    Ok(missed.or(cause))
+    Ok(statuses)
+}
+
+/// Adds rows to the findings of a suite run. They replace those of the test's earlier explorations, unless those are worse.
+pub(crate) fn add_findings(
+    suite_run: &SuiteRunDir,
+    mut statuses: Vec<FindingStatus>,
+) -> Result<()> {
+    let mut all = suite_run.findings()?;
+    let is_same = |one: &FindingStatus, other: &FindingStatus| {
+        (&one.test, &one.name) == (&other.test, &other.name)
+    };
+    let stays =
+        |old: &FindingStatus, new: &FindingStatus| old.state.is_failure() && old.state < new.state;
+    all.retain(|old| {
+        statuses
+            .iter()
+            .all(|new| !is_same(old, new) || stays(old, new))
+    });
+    statuses.retain(|new| all.iter().all(|old| !is_same(old, new)));
+    all.append(&mut statuses);
+    all.sort_by_key(FindingStatus::rank);
+    Ok(suite_run.write_findings(&all)?)
 }
 
 /// Removes the servers' data that an exploration has kept with its findings.

@@ -3,6 +3,7 @@
 use super::board::{KnownViolation, control_of};
 use super::signature::Signature;
 use super::spec::{ExplorationOptions, Overrides, Seeds, TestCase, TestSuite};
+use crate::campaigns::explore::known::file::KnownFindings;
 use crate::campaigns::explore::{self, library};
 use crate::campaigns::vary::{self, Axes};
 use crate::exit::Failure;
@@ -15,7 +16,7 @@ use results::suite::Expectations;
 use serde::Deserialize;
 use serde_yaml::{Mapping, Value};
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use systems::described::shipped;
 use text::yaml::{self, Error};
 
@@ -30,6 +31,7 @@ struct Document {
     corpus: usize,
     shrink: Option<Span>,
     only_installed: bool,
+    known: Option<PathBuf>,
     defaults: Mapping,
     expect: Mapping,
     tests: Vec<Mapping>,
@@ -48,6 +50,7 @@ impl Default for Document {
             corpus: 10,
             shrink: None,
             only_installed: false,
+            known: None,
             defaults: Mapping::new(),
             expect: Mapping::new(),
             tests: Vec::new(),
@@ -68,6 +71,9 @@ struct Extras {
     without: Vec<String>,
     scenarios: Vec<String>,
     only: Vec<String>,
+    known: Option<PathBuf>,
+    strict: bool,
+    spread: bool,
     finds: Option<String>,
     signature: Vec<String>,
     #[serde(skip)]
@@ -107,7 +113,7 @@ impl Extras {
 }
 
 /// The field names of [`Extras`].
-const EXTRAS: [&str; 19] = [
+const EXTRAS: [&str; 22] = [
     "name",
     "repeats",
     "seeds",
@@ -116,6 +122,9 @@ const EXTRAS: [&str; 19] = [
     "without",
     "scenarios",
     "only",
+    "known",
+    "strict",
+    "spread",
     "finds",
     "signature",
     "from",
@@ -230,20 +239,24 @@ impl File<'_> {
                 return Err(self.refuse(&entry, problem));
             }
             let only_for_explorations = [
-                ("without", &extras.without),
-                ("scenarios", &extras.scenarios),
-                ("only", &extras.only),
+                ("without", !extras.without.is_empty()),
+                ("scenarios", !extras.scenarios.is_empty()),
+                ("only", !extras.only.is_empty()),
+                ("known", extras.known.is_some()),
+                ("strict", extras.strict),
+                ("spread", extras.spread),
             ];
             if extras.explore.is_none()
-                && let Some((field, _)) = only_for_explorations
-                    .iter()
-                    .find(|(_, names)| !names.is_empty())
+                && let Some((field, _)) = only_for_explorations.iter().find(|(_, is_set)| *is_set)
             {
                 return Err(self.refuse(&entry, format!("{field}: requires `explore`")));
             }
             if !extras.signature.is_empty() && (extras.explore.is_none() || extras.finds.is_none())
             {
                 return Err(self.refuse(&entry, "signature: requires `explore` and `finds`"));
+            }
+            if extras.spread && extras.finds.is_some() {
+                return Err(self.refuse(&entry, "spread: cannot be combined with `finds`"));
             }
             let fields = resolve_fields(fields, self.origin);
             let fields = self.merge_over_file(&entry, extras.from.as_deref(), fields)?;
@@ -341,6 +354,13 @@ impl File<'_> {
             // A control runs in the same part as its test.
             let (mut all, mut control) = (0, None);
             tests.retain(|test| {
+                if test
+                    .exploration
+                    .as_ref()
+                    .is_some_and(|options| options.is_spread)
+                {
+                    return true;
+                }
                 all += usize::from(control.as_deref() != Some(test.name()));
                 control = test.known.as_ref().map(|_| control_of(test.name()));
                 part.has(all - 1)
@@ -481,7 +501,22 @@ impl File<'_> {
         let scenarios =
             library::read_own(&files).map_err(|error| error.context(format_args!("scenarios")))?;
         library::check_names("only", &extras.only, &scenarios)?;
+        // Avoiding what the suite knows could hide the bug that a test has to find.
+        let of_suite = self
+            .document
+            .known
+            .as_ref()
+            .filter(|_| extras.finds.is_none());
+        let known = extras.known.as_ref().or(of_suite);
+        let known = known.map(|file| KnownFindings::read(&resolve(file, self.origin)));
         Ok(ExplorationOptions {
+            known: (known.transpose().map_err(|error| error.context("known"))?).unwrap_or_default(),
+            is_strict: extras.strict || extras.finds.is_some(),
+            tolerates_others: extras.release.is_some()
+                || extras.control.is_some()
+                || extras.is_control,
+            is_spread: extras.spread,
+            part: self.overrides.part.filter(|_| extras.spread),
             without: explore::excluded_faults(&extras.without, spec)?,
             scenarios,
             only: extras.only.clone(),
@@ -510,8 +545,8 @@ impl File<'_> {
             "defaults".to_owned(),
         ];
         let mut spec: TestSpec = (self.yaml)
-            .read_merged(&Value::Mapping(fields), &parts)
-            .map_err(|error| error.in_section(&entry.label))?;
+            .read_merged(&Value::Mapping(fields.clone()), &parts)
+            .map_err(|error| with_own_fields(error, &fields).in_section(&entry.label))?;
         if let Some(env) = &self.overrides.env {
             spec.env.clone_from(env);
         }
@@ -521,6 +556,17 @@ impl File<'_> {
         checked.map_err(|error| self.refuse(entry, error))?;
         Ok(spec)
     }
+}
+
+/// Adds the fields that only the tests of a suite have to an error about a field that a spec lacks.
+fn with_own_fields(error: Error, fields: &Mapping) -> Error {
+    let mut names = fields.keys().filter_map(Value::as_str);
+    if let Some(unknown) = names.find(|name| !TestSpec::has_field(name)) {
+        let hint = text::similar::hint(unknown, EXTRAS);
+        let own = EXTRAS.iter().map(|name| format!("`{name}`")).join(", ");
+        return error.followed_by(&format!(". A test of a suite also has {own}{hint}"));
+    }
+    error
 }
 
 /// Returns whether a name under `vary` is a spec field rather than a setting of the test's system.

@@ -1,8 +1,10 @@
 //! Reports the results of a suite to GitHub Actions, as annotations and as a step summary.
 
 use crate::exit::{At as _, Result};
+use results::explore::FindingStatus;
 use results::report::Document;
-use results::suite::{Summary, annotations};
+use results::report::document::cited;
+use results::suite::{Links, Summary, annotations};
 use std::io::Write;
 use std::path::Path;
 
@@ -12,11 +14,28 @@ pub use crate::compat::campaigns_suite_github::*;
 /// Reports the results if the environment indicates a GitHub Actions build. Workflow commands go to standard error,
 /// which GitHub also reads, because standard output is reserved for results.
 pub fn report(summary: &Summary, document: &Document) -> Result<()> {
+    emit(&annotations::render(summary), &document.markdown())
+}
+
+/// Returns the summary of a job. A relative link leads nowhere on GitHub, so it links to the job's artifacts instead.
+pub(super) fn summary(summary: &Summary, findings: &[FindingStatus]) -> String {
+    let mut document = results::suite::document_with(summary, None, findings, Links::Nowhere);
+    let variables = ["GITHUB_SERVER_URL", "GITHUB_REPOSITORY", "GITHUB_RUN_ID"];
+    if let [Ok(server), Ok(repository), Ok(run)] = variables.map(std::env::var) {
+        let address = format!("{server}/{repository}/actions/runs/{run}#artifacts");
+        document.facts = document
+            .facts
+            .with("reports and specs", cited("artifacts", &address));
+    }
+    document.markdown()
+}
+
+pub(super) fn emit(annotations: &str, markdown: &str) -> Result<()> {
     if std::env::var("GITHUB_ACTIONS").is_ok_and(|value| value == "true") {
-        eprint!("{}", annotations::render(summary));
+        eprint!("{annotations}");
     }
     match std::env::var_os("GITHUB_STEP_SUMMARY") {
-        Some(path) if !path.is_empty() => append(Path::new(&path), &document.markdown()),
+        Some(path) if !path.is_empty() => append(Path::new(&path), markdown),
         _ => Ok(()),
     }
 }

@@ -4,14 +4,15 @@
 //! - [`spec`] defines a suite, and [`choice`] decides what runs next.
 //! - [`runner`] executes the runs, records each one as it finishes, and resumes an interrupted suite run.
 //! - [`health`] monitors the machine, [`shrinking`] shrinks violations, and `exploring` runs explorations.
-//! - [`publish`] writes the reports, and [`github`] reports to GitHub Actions.
+//! - [`publish`] writes the reports, [`github`] reports to GitHub Actions, and `export` makes an artifact.
 //! - `signature` recognizes a known bug among other findings, and [`board`] counts how often known bugs were found.
 
 mod attempts;
 mod batch;
 pub mod board;
 pub mod choice;
-mod exploring;
+pub(crate) mod exploring;
+pub(crate) mod export;
 pub(crate) mod file;
 pub mod github;
 mod health;
@@ -25,6 +26,7 @@ pub mod spec;
 pub use publish::{
     Copies, conclude, latest_suite_runs, refresh_after_removal, write_index, write_reports,
 };
+pub(crate) use publish::{deliver, latest_findings};
 pub(crate) use spec::{TestCase, TestSuite};
 
 use crate::exit::{At as _, Result};

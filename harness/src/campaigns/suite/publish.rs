@@ -3,14 +3,16 @@
 //! They are written at the start and after each run, so that a crash never leaves the previous suite run's reports in
 //! place.
 
+use super::export::Export;
 use crate::campaigns::shrink::storage;
 use crate::exit::{At as _, Failure, Result};
+use results::explore::FindingStatus;
 use results::report::Document;
 use results::report::document::code;
 use results::run_dir::replace;
 use results::suite::store::{self, INDEX, SuiteRunDir};
 use results::suite::trend::{self, Trend};
-use results::suite::{self, Links, Run, Summary, junit, overview};
+use results::suite::{self, Links, Run, Summary, annotations, junit, overview};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -65,7 +67,8 @@ impl Copies {
 
 /// Writes the HTML and Markdown reports of a suite run.
 fn write_pages(suite_run: &SuiteRunDir, summary: &Summary, trends: &[Trend]) -> Result<Document> {
-    let mut rendered = suite::document(summary, Some(trends));
+    let mut rendered =
+        suite::document_with(summary, Some(trends), &suite_run.findings()?, Links::Night);
     rendered.facts = rendered
         .facts
         .with("directory", code(suite_run.path().display()));
@@ -80,7 +83,10 @@ pub fn write_reports(
     summary: &Summary,
     trends: &[Trend],
 ) -> Result<Document> {
-    suite_run.write("junit.xml", &junit::render(summary))?;
+    suite_run.write(
+        "junit.xml",
+        &junit::render_with(summary, &suite_run.findings()?),
+    )?;
     let rendered = write_pages(suite_run, summary, trends)?;
     // Write this last, so that a reader who sees it marked as finished also finds the other reports.
     suite_run.write_results(summary)?;
@@ -132,10 +138,41 @@ pub fn latest_suite_runs(suite_dir: &Path) -> Result<Vec<Summary>> {
     Ok(latest.collect())
 }
 
+/// Returns the findings of the newest suite run in this directory.
+pub(crate) fn latest_findings(suite_dir: &Path) -> Result<Vec<FindingStatus>> {
+    let newest = store::suite_runs(suite_dir)?.pop();
+    let findings = newest.and_then(|directory| SuiteRunDir::at(&directory).findings().ok());
+    Ok(findings.unwrap_or_default())
+}
+
+/// Hands a finished suite run to a CI server. With an export, the commands in all reports are those that work beside it.
+pub(crate) fn deliver(
+    suite_run: &SuiteRunDir,
+    summary: &Summary,
+    junit_file: Option<&Path>,
+    export: Option<&Path>,
+) -> Result<()> {
+    let export = export.map(|directory| Export::write(suite_run, summary, directory));
+    let (export, findings) = (export.transpose()?, suite_run.findings()?);
+    let portable = |text: String| {
+        export
+            .as_ref()
+            .map_or(text.clone(), |export| export.portable(&text))
+    };
+    if let Some(path) = junit_file {
+        fs::write(path, portable(junit::render_with(summary, &findings))).usage_at(path)?;
+    }
+    super::github::emit(
+        &portable(annotations::render_with(summary, &findings)),
+        &portable(super::github::summary(summary, &findings)),
+    )
+}
+
 /// Writes the index page of all suite runs.
 pub fn write_index(suite_dir: &Path) -> Result<()> {
     let name = suite_dir.file_name().unwrap_or_default().to_string_lossy();
-    let page = overview::document(&name, &latest_suite_runs(suite_dir)?, Links::Suite).html();
+    let (suite_runs, findings) = (latest_suite_runs(suite_dir)?, latest_findings(suite_dir)?);
+    let page = overview::document_with(&name, &suite_runs, &findings, Links::Suite).html();
     Ok(replace(&suite_dir.join(INDEX), page.as_bytes())?)
 }
 

@@ -316,7 +316,8 @@ impl SuiteRunner<'_> {
         };
         let binary = self.binary_for(test.name());
         let completed = if test.is_exploration() {
-            exploring::explore(session, self.directory, test, binary, &mut run).await
+            let reduces = self.suite.shrink.is_none_or(|time| !time.0.is_zero());
+            exploring::explore(session, self.directory, (test, reduces), binary, &mut run).await
         } else if is_in_batch {
             let (runs, silent) = (self.directory.path().to_owned(), Progress::new(true));
             let checked = session
@@ -454,7 +455,14 @@ pub(super) fn expect_violation(
         // The run's overall reason may come from another check.
         let violation = found.first_line();
         run.reason = format!("found the expected violation: {check}: {violation}");
-        run.checks.clear();
+        let others = run
+            .checks
+            .drain(..)
+            .filter(|other| other != check)
+            .join(", ");
+        if !others.is_empty() {
+            run.reason += &format!(" (also invalid: {others})");
+        }
     } else if run.ended == RunOutcome::Valid {
         run.ended = RunOutcome::Invalid;
         run.reason = format!("`{check}` {NOT_FOUND}");

@@ -7,8 +7,11 @@ use crate::exit::Result;
 use checker::{Validity, Verdict};
 use results::RunDir;
 use results::amounts::pluralize;
-use results::explore::{Entry, Outcome, Round, Store};
-use results::suite::{Run, RunOutcome};
+use results::explore::{
+    Entry, FindingState, FindingStatus, MergedFinding, Outcome, Round, Store, Summary,
+};
+use results::suite::failures::NOT_FOUND;
+use results::suite::{Blame, Run, RunOutcome};
 use std::path::Path;
 
 /// A search with other findings says nothing about the known bug unless the store has survived this many injections.
@@ -68,32 +71,130 @@ pub(super) fn read_rounds(store: &Store) -> Result<Vec<Round>> {
     Ok(rounds.collect())
 }
 
-/// Makes the outcome of a run depend on the known bug alone. Other findings are only mentioned.
-pub(super) fn set_outcome(
-    run: &mut Run,
-    bug: &Signature,
-    found: Option<&Verdict>,
-    rounds: &[Round],
-) {
-    if let Some(found) = found {
-        run.reason = found.first_line().to_owned();
-        run.checks = vec![bug.check.clone()];
-    } else if run.ended == RunOutcome::Invalid {
+/// What a test expects of a known bug.
+pub(super) struct Expectation<'a> {
+    pub bug: &'a Signature,
+    /// Whether the bug must be absent.
+    pub is_control: bool,
+    /// Whether other findings are only shown.
+    pub tolerates_others: bool,
+}
+
+impl Expectation<'_> {
+    /// Sets the outcome of an exploration's run and the states of its findings. Returns the blame if it has missed its bug.
+    pub fn apply(
+        &self,
+        run: &mut Run,
+        statuses: &mut [FindingStatus],
+        summary: &Summary,
+        (rounds, directory): (&[Round], &Path),
+    ) -> Option<Blame> {
+        let mut others = Vec::new();
+        for MergedFinding {
+            finding, also_in, ..
+        } in &summary.findings
+        {
+            let own = rounds
+                .iter()
+                .filter(|round| round.run == finding.round || also_in.contains(&round.run));
+            let is_expected = self
+                .bug
+                .find(&Vec::from_iter(own.cloned()), directory)
+                .is_some();
+            others.extend((!is_expected).then_some(finding.reason.as_str()));
+            for status in statuses
+                .iter_mut()
+                .filter(|status| status.run.ends_with(&finding.run))
+            {
+                match is_expected {
+                    true if !self.is_control => status.state = FindingState::Expected,
+                    false if self.tolerates_others => status.state = FindingState::Tolerated,
+                    _ => {}
+                }
+            }
+        }
         let injections = rounds.iter().flat_map(|round| &round.injections);
-        let survived = injections
-            .filter(|injection| injection.outcome == Outcome::Survived)
-            .count();
-        run.ended = if survived < MIN_SURVIVED_INJECTIONS {
-            RunOutcome::Unknown
-        } else {
-            RunOutcome::Valid
+        let survived = injections.filter(|injection| injection.outcome == Outcome::Survived);
+        let found = self.bug.find(rounds, directory);
+        self.set_outcome(
+            run,
+            found.as_ref(),
+            &others,
+            survived.count(),
+            summary.exploration.finished,
+        )
+    }
+
+    /// `others` are the reasons of the other findings.
+    fn set_outcome(
+        &self,
+        run: &mut Run,
+        found: Option<&Verdict>,
+        others: &[&str],
+        survived: usize,
+        is_finished: bool,
+    ) -> Option<Blame> {
+        let check = &self.bug.check;
+        let listed = others
+            .first()
+            .map(|first| format!("{}: {first}", pluralize(others.len(), "other finding")));
+        let fails_by_others = !others.is_empty() && !self.tolerates_others;
+        let beside = |word: &str| {
+            (listed.iter())
+                .map(|listed| format!("; {word}{listed}"))
+                .collect::<String>()
         };
-        run.reason = format!(
-            "the known bug did not appear, and the store survived {}, but there is another violation: {}",
-            pluralize(survived, "injection"),
-            run.reason
-        );
-        run.checks.clear();
+        if let Some(found) = found {
+            let passes = !self.is_control && !fails_by_others;
+            run.ended = if passes {
+                RunOutcome::Valid
+            } else {
+                RunOutcome::Invalid
+            };
+            run.checks = Vec::from_iter((!passes).then(|| check.clone()));
+            let expected =
+                (!self.is_control).then(|| format!("found the expected violation: {check}: "));
+            run.reason = format!(
+                "{}{}{}",
+                expected.unwrap_or_default(),
+                found.first_line(),
+                beside("and ")
+            );
+            return None;
+        }
+        let subject = if self.bug.texts.is_empty() {
+            format!("`{check}` found no violation")
+        } else {
+            format!("no violation of `{check}` matches the signature")
+        };
+        if !others.is_empty() {
+            run.reason = format!(
+                "{subject} in {}{}",
+                pluralize(survived, "survived injection"),
+                beside("but ")
+            );
+            if fails_by_others {
+                return None;
+            }
+            run.checks.clear();
+            run.ended = if survived < MIN_SURVIVED_INJECTIONS {
+                RunOutcome::Unknown
+            } else {
+                RunOutcome::Valid
+            };
+        }
+        // A search that was cut short has not missed its bug.
+        if run.ended == RunOutcome::Valid && !is_finished {
+            run.ended = RunOutcome::Unknown;
+        }
+        if run.ended != RunOutcome::Valid || self.is_control {
+            return None;
+        }
+        if others.is_empty() {
+            run.reason = format!("`{check}` {NOT_FOUND}");
+        }
+        (run.ended, run.checks) = (RunOutcome::Invalid, vec![check.clone()]);
+        Some(Blame::Test)
     }
 }
 
@@ -139,24 +240,38 @@ mod tests {
     }
 
     #[test]
-    fn other_findings_are_ignored_only_if_the_search_got_past_them() {
+    fn other_findings_fail_a_test_unless_it_is_of_an_old_release_and_never_read_as_none() {
         use RunOutcome::{Invalid, Unknown, Valid};
         let (bug, verdict) = (
             Signature::from_check("recovery".into()),
             Verdict::invalid("bad epoch"),
         );
-        for (ended, survived, found, expected) in [
-            (Invalid, 10, None, Valid),
-            (Invalid, 9, None, Unknown),
-            (Unknown, 10, None, Unknown),
-            (Invalid, 10, Some(&verdict), Invalid),
+        for (is_control, tolerates_others, found, survived, expected) in [
+            (false, false, Some(&verdict), 10, (Invalid, None)),
+            (false, false, None, 10, (Invalid, None)),
+            (false, true, Some(&verdict), 0, (Valid, None)),
+            (false, true, None, 10, (Invalid, Some(Blame::Test))),
+            (true, true, None, 10, (Valid, None)),
+            (true, true, None, 9, (Unknown, None)),
+            (true, true, Some(&verdict), 10, (Invalid, None)),
         ] {
             let mut run = Run {
-                ended,
+                ended: Invalid,
                 ..Run::default()
             };
-            set_outcome(&mut run, &bug, found, &[round(survived)]);
-            assert_eq!(run.ended, expected, "{ended:?} {survived}");
+            let expectation = Expectation {
+                bug: &bug,
+                is_control,
+                tolerates_others,
+            };
+            let blame =
+                expectation.set_outcome(&mut run, found, &["n2 never starts"], survived, true);
+            assert_eq!((run.ended, blame), expected, "{}", run.reason);
+            assert!(
+                run.reason.ends_with("1 other finding: n2 never starts"),
+                "{}",
+                run.reason
+            );
         }
     }
 }

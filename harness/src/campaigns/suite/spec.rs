@@ -2,7 +2,7 @@
 
 use super::file;
 use super::signature::Signature;
-use crate::campaigns::explore;
+use crate::campaigns::explore::{self, known::file::KnownFindings};
 use crate::campaigns::part::Part;
 use crate::exit::{Failure, Result};
 use crate::run::prepare::{self, ValidatedTest};
@@ -16,6 +16,9 @@ use std::path::{Path, PathBuf};
 
 #[doc(hidden)]
 pub use crate::compat::suite::{Suite, Test};
+
+/// The field of a test that runs in every part.
+pub(crate) const SPREAD: &str = "spread";
 
 /// A named list of tests with their seeds and thresholds.
 #[derive(Clone, Debug)]
@@ -63,6 +66,14 @@ pub(crate) struct ExplorationOptions {
     pub only: Vec<String>,
     /// The known bug that the test must find or, if it is a control, must not find.
     pub signature: Option<Signature>,
+    /// Whether a test that expects a bug passes beside other findings, as old releases have them.
+    pub tolerates_others: bool,
+    pub known: KnownFindings,
+    /// Whether the store's documented trade-offs fail it too.
+    pub is_strict: bool,
+    /// Whether it runs in every part of the suite, and in which one it does now.
+    pub is_spread: bool,
+    pub part: Option<Part>,
 }
 
 impl ExplorationOptions {
@@ -172,6 +183,9 @@ impl TestCase {
             if !names.is_empty() {
                 fields[field] = names.clone().into();
             }
+        }
+        if options.is_spread {
+            fields[SPREAD] = true.into();
         }
         if let Some(signature) = &options.signature {
             fields["signature"] = signature.texts.clone().into();

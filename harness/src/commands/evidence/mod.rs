@@ -6,6 +6,8 @@ mod readme;
 mod replay;
 mod summary;
 
+pub(crate) use paths::replace_directory;
+
 use crate::campaigns::shrink::search::invalid_checks;
 use crate::exit::{At as _, Failure, Result, VALID};
 use crate::flags::Output;
@@ -165,15 +167,18 @@ fn add_case(archive: &mut Archive, name: &Path, case: &Case) -> Result<Option<St
     Ok(no_replay)
 }
 
-/// The top directory of an archive, and why a run in it has no replay script.
-type Packed = (String, Option<String>);
+/// The top directory of an archive, and the runs in it that have no replay script, each with the reason.
+type Packed = (String, Vec<(String, String)>);
 
 fn pack_run(archive: &mut Archive, run: &Path) -> Result<Packed> {
     let case = Case::read(run)?;
     crate::spec::check_name(&case.stored.run.name).usage_at(run)?;
     let name = format!("evidence-{}-{}", case.stored.run.name, case.stored.run.seed);
     let no_replay = add_case(archive, Path::new(&name), &case)?;
-    Ok((name, no_replay))
+    Ok((
+        name,
+        Vec::from_iter(no_replay.map(|why| ("It".to_owned(), why))),
+    ))
 }
 
 /// Adds the run of each finding as `finding-N`, and a README that lists them.
@@ -191,11 +196,11 @@ fn pack_exploration(archive: &mut Archive, directory: &Path) -> Result<Packed> {
     let name = format!("evidence-{}-{}", exploration.name, exploration.seed);
     let top = Path::new(&name);
     let mut titles = Vec::new();
-    let mut no_replay = None;
+    let mut without_script = Vec::new();
     for (number, merged) in (1..).zip(&summary.findings) {
         let case = Case::read(&directory.join(&merged.finding.run))?;
         let why = add_case(archive, &top.join(format!("finding-{number}")), &case)?;
-        no_replay = no_replay.or(why);
+        without_script.extend(why.map(|why| (format!("finding-{number}/"), why)));
         titles.push(summary::title(&case));
     }
     let index = readme::index(&exploration.system, &titles);
@@ -206,7 +211,7 @@ fn pack_exploration(archive: &mut Archive, directory: &Path) -> Result<Packed> {
         &Store::spec(directory),
     )
     .usage_at(directory)?;
-    Ok((name, no_replay))
+    Ok((name, without_script))
 }
 
 pub fn run(args: &Evidence) -> Result<u8> {
@@ -222,14 +227,14 @@ pub fn run(args: &Evidence) -> Result<u8> {
         .clone()
         .unwrap_or_else(|| format!("{name}.tar.gz").into());
     std::fs::write(&out, &archive).usage_at(&out)?;
-    let result = serde_json::json!({"archive": out.display().to_string(), "bytes": archive.len(), "replay": no_replay.is_none()});
+    let result = serde_json::json!({"archive": out.display().to_string(), "bytes": archive.len(), "replay": no_replay.is_empty()});
     args.output.print(&result, || {
         super::print_escaped(format_args!(
             "{}: start with {name}/README.md",
             out.display()
         ));
-        if let Some(why) = &no_replay {
-            super::print_escaped(format_args!("It has no replay.py: {why}."));
+        for (run, why) in &no_replay {
+            super::print_escaped(format_args!("{run} has no replay.py: {why}."));
         }
         println!(
             "It contains the servers' logs, their configuration and the files that the description names: check them for secrets before you send it."

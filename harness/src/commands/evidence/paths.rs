@@ -137,7 +137,7 @@ fn collect(path: &Path, copy: &Path, files: &mut Vec<(PathBuf, PathBuf)>) {
 }
 
 /// Replaces a directory wherever a path begins with it, also where Markdown has escaped it.
-fn replace_directory(text: &str, directory: &Path, name: &str) -> String {
+pub(crate) fn replace_directory(text: &str, directory: &Path, name: &str) -> String {
     let plain = directory.to_string_lossy().into_owned();
     if plain.len() <= 1 {
         return text.to_owned();

@@ -140,7 +140,7 @@ pub async fn compare(
     } else {
         super::servers::startup_timeout(prepared.system.as_ref())
     };
-    let started_at = Instant::now();
+    let (started_at, mut is_cut_short) = (Instant::now(), false);
     while !unresolved.is_empty() && started_at.elapsed() < limit && !interrupt.happened() {
         replicas.sample_applied_indexes(0).await;
         sleep(PAUSE).await;
@@ -151,6 +151,11 @@ pub async fn compare(
             .values_mut()
             .for_each(|client| client.disconnect());
         for (object, before) in std::mem::take(&mut unresolved) {
+            // With slow reads, one pass could take many minutes.
+            if started_at.elapsed() > limit + FIRST_PASS_TIMEOUT || interrupt.happened() {
+                is_cut_short = true;
+                break;
+            }
             unresolved.extend(
                 replicas
                     .difference(object, Some(&before))
@@ -162,6 +167,9 @@ pub async fn compare(
     let (clients, mut copies) = (replicas.clients, replicas.copies);
     if interrupt.happened() {
         return Ok(Some("the run was interrupted".into()));
+    }
+    if is_cut_short && unresolved.is_empty() {
+        return Ok(Some("the servers' local reads were too slow".into()));
     }
     if clients.len() < 2 {
         return Ok(Some(format!(

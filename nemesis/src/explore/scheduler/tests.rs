@@ -22,7 +22,9 @@ fn run(
 ) -> Vec<String> {
     let (conditions, stream) = (Conditions::permissive(), &mut Stream::derive(1, "test"));
     let episode = |_| {
-        let scenario = scheduler.next(&conditions, sites, stream).unwrap();
+        let scenario = scheduler
+            .next((&conditions, &Avoided::default()), sites, stream)
+            .unwrap();
         let mut episode = Episode {
             took: Duration::from_secs(1),
             ..Episode::default()
@@ -52,7 +54,11 @@ fn a_task_comes_first_until_it_has_run_under_each_option() {
         let mut round = Conditions::permissive();
         round.options = options.map(str::to_owned).into();
         let scenario = scheduler
-            .next(&round, &sites(), &mut Stream::derive(1, "test"))
+            .next(
+                (&round, &Avoided::default()),
+                &sites(),
+                &mut Stream::derive(1, "test"),
+            )
             .unwrap();
         scheduler.record_task(round.tasks[0].name, &round);
         scenario.name().to_owned()
@@ -127,12 +133,12 @@ fn a_store_without_points_gets_the_other_faults() {
 fn the_next_round_allows_the_scenarios_that_have_not_run() {
     let (mut scheduler, sites) = (scheduler(&["rejoin", "short-lived-leaders"]), sites());
     scheduler.remember("short-lived-leaders", MAX_ATTEMPTS);
-    let needs = scheduler.round_needs(&sites, &Kind::ALL);
+    let needs = scheduler.round_needs(&sites, &Kind::ALL, &Avoided::default());
     assert!(!needs.has_rare_snapshots && needs.kinds.contains(&Kind::Wipe));
 
     scheduler.remember("rejoin", MAX_ATTEMPTS);
     scheduler.entry("short-lived-leaders").unwrap().episodes = 0;
-    let needs = scheduler.round_needs(&sites, &Kind::ALL);
+    let needs = scheduler.round_needs(&sites, &Kind::ALL, &Avoided::default());
     assert!(needs.has_rare_snapshots && !needs.kinds.contains(&Kind::Wipe));
 }
 
@@ -140,6 +146,10 @@ fn the_next_round_allows_the_scenarios_that_have_not_run() {
 fn a_scenario_whose_fault_no_round_draws_does_not_prevent_rare_snapshots() {
     let mut scheduler = scheduler(&["rejoin", "short-lived-leaders"]);
     scheduler.remember("short-lived-leaders", MAX_ATTEMPTS);
-    let is_rare = |kind| scheduler.round_needs(&sites(), &[kind]).has_rare_snapshots;
+    let is_rare = |kind| {
+        scheduler
+            .round_needs(&sites(), &[kind], &Avoided::default())
+            .has_rare_snapshots
+    };
     assert_eq!([Kind::Wipe, Kind::Kill].map(is_rare), [false, true]);
 }

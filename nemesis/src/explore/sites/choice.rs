@@ -104,7 +104,7 @@ impl Sites {
 
     /// Returns the cost of an action at a site and whether it is a repeat, or `None` if it does not apply there.
     fn cost(&self, site: &Site, action: Action) -> Option<(u32, bool)> {
-        if !action.applies_at(site) {
+        if !action.applies_at(site) || self.is_avoided(action.kind(), &site.point) {
             return None;
         }
         let known = self.known.get(site);
@@ -161,7 +161,8 @@ impl Sites {
         if self.is_full(choice.phase, role) {
             return Selection::Only(armed);
         }
-        let known = self.known.keys().map(|site| &site.point).unique();
+        let avoided = self.avoided.iter().map(|(_, point)| point);
+        let known = (self.known.keys().map(|site| &site.point).chain(avoided)).unique();
         Selection::AllExcept(
             known
                 .filter(|point| !armed.contains(point))

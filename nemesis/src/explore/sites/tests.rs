@@ -79,7 +79,9 @@ fn each_kind_of_file_has_an_error_before_any_injection_is_repeated() {
     }
     assert_eq!(
         sites.failed_files,
-        ["log", "new", "old"].map(String::from).into()
+        ["log", "new", "old"]
+            .map(|file| (Phase::Steady, file.to_owned()))
+            .into()
     );
 }
 

@@ -1,10 +1,11 @@
 //! The five headline metrics of a comparison, and which side is better in each.
 
-use super::{Comparison, Entry, Group, Row, Side, Verdict};
+use super::{Comparison, Context, Entry, Group, Row, Side, Verdict};
 use crate::amounts::listed;
-use crate::analysis::metrics::{Metric, value};
+use crate::analysis::metrics::{Metric, reading, value};
 use crate::analysis::statistics::family::Design;
 use crate::analysis::trials::{Effect, Finding};
+use itertools::Itertools;
 
 #[doc(hidden)]
 pub use crate::compat::analysis_compare_headline::*;
@@ -17,7 +18,7 @@ pub struct Headline {
     /// Name of the corresponding [`Effect`].
     on: &'static str,
     pub title: &'static str,
-    /// A verb phrase that describes the better side, such as "has less downtime".
+    /// A verb phrase that the value of a side completes, such as "has a median latency of".
     advantage: &'static str,
 }
 
@@ -27,37 +28,37 @@ const ALL: [Headline; 6] = [
         metric: "rto.leader_kill_p50",
         on: RECOVERY,
         title: "Recovery from a killed leader",
-        advantage: "recovers sooner from a killed leader",
+        advantage: "recovers from a killed leader in",
     },
     Headline {
         metric: "rto.first_success_p50",
         on: RECOVERY,
         title: "Recovery from a fault",
-        advantage: "recovers sooner from faults",
+        advantage: "recovers from a fault in",
     },
     Headline {
         metric: "outage.total",
         on: "outage_ms",
         title: "Downtime per run",
-        advantage: "has less downtime",
+        advantage: "is down in each run for",
     },
     Headline {
         metric: "latency.p50",
         on: "latency_p50_ms",
         title: "Median latency",
-        advantage: "has a lower median latency",
+        advantage: "has a median latency of",
     },
     Headline {
         metric: "latency.p99",
         on: "latency_p99_ms",
         title: "99th percentile latency",
-        advantage: "has a lower tail latency",
+        advantage: "has a 99th percentile latency of",
     },
     Headline {
         metric: "throughput.ok",
         on: "throughput_per_s",
         title: "Successful requests",
-        advantage: "completes more requests",
+        advantage: "completes requests at",
     },
 ];
 
@@ -80,6 +81,17 @@ impl Headline {
             .effects
             .iter()
             .find(|effect| effect.on == self.on)
+    }
+
+    /// Formats the values of both sides, which differ by its effect.
+    pub(crate) fn values(&self, comparison: &Comparison, row: &Row) -> [String; 2] {
+        match self.effect(comparison) {
+            Some(effect) => {
+                [0.0, effect.difference].map(|offset| value(effect.before + offset, row.unit()))
+            }
+            None => (row.typical_values())
+                .map(|side| side.map_or("-".into(), |side| reading(side, row.unit()))),
+        }
     }
 }
 
@@ -106,6 +118,44 @@ pub fn names(group: &Group) -> [String; 2] {
         Some([name, base, new]) => [base, new].map(|value| format!("{name}={value}")),
         None => ["the base", "the new side"].map(str::to_owned),
     }
+}
+
+/// Returns the user's names for the sides, or else what tells them apart.
+pub(crate) fn names_in(group: &Group, context: &Context) -> [String; 2] {
+    let [base, new] = &context.stores;
+    match (&context.names, settings(group)) {
+        (Some(names), _) => names.clone(),
+        _ if base != new => context.stores.clone(),
+        (_, Some(settings)) => settings,
+        _ => names(group),
+    }
+}
+
+/// Returns the settings of each side in which they differ, if these are few.
+fn settings(group: &Group) -> Option<[String; 2]> {
+    const MAX_NAMED: usize = 3;
+    let is_setting =
+        |name: &str| !["system", "program"].contains(&name) && !name.starts_with("version of ");
+    let differing = group
+        .subject
+        .iter()
+        .filter(|each| is_setting(&each.name) && each.base != each.new);
+    let differing = Vec::from_iter(
+        differing.map(|each| [&each.base, &each.new].map(|value| format!("{}={value}", each.name))),
+    );
+    let joined = [0, 1].map(|side| differing.iter().map(|both| &both[side]).join(" "));
+    (1..=MAX_NAMED).contains(&differing.len()).then_some(joined)
+}
+
+/// Returns each side as the subject of a sentence, and as the words after the value of the other side.
+fn phrases(group: &Group, context: &Context) -> [(String, String); 2] {
+    let names = names_in(group, context);
+    let has_settings = context.names.is_none() && settings(group).as_ref() == Some(&names);
+    [0, 1].map(|side| match (&names[side], &context.stores[side]) {
+        (name, store) if name == store || store.is_empty() => (name.clone(), format!("for {name}")),
+        (name, store) if has_settings => (format!("{store} with {name}"), format!("with {name}")),
+        (name, store) => (format!("{name} ({store})"), format!("for {name}")),
+    })
 }
 
 /// Returns the index of the better side in [`names`].
@@ -152,72 +202,79 @@ pub(super) fn effects(comparison: &Comparison, base: &Side, new: &Side) -> Vec<E
     effects.collect()
 }
 
-pub(super) fn sentence(comparison: &Comparison) -> String {
+pub(super) fn sentence(comparison: &Comparison, context: &Context) -> String {
     let group = match &comparison.groups[..] {
         [group] if group.not_comparable.is_none() => group,
         _ => return comparison.sentence(),
     };
-    let (headlines, names) = (shared_by(group), names(group));
-    let mut clauses = Vec::new();
-    for (runs, name) in [&group.base, &group.new]
-        .into_iter()
-        .zip(&names)
-        .filter(|(runs, _)| runs.invalid > 0)
-    {
-        clauses.push(format!(
-            "{name} failed a correctness check in {} of {} runs",
-            runs.invalid,
-            runs.paths.len()
-        ));
+    let (headlines, phrases) = (shared_by(group), phrases(group, context));
+    let mut sentences = Vec::new();
+    for (runs, (name, _)) in [&group.base, &group.new].into_iter().zip(&phrases) {
+        let (invalid, all) = (runs.invalid, runs.paths.len());
+        sentences.extend(
+            (invalid > 0)
+                .then(|| format!("{name} failed a correctness check in {invalid} of {all} runs")),
+        );
     }
     // Start with the side that wins the first metric.
-    let first = headlines
-        .iter()
-        .find_map(|(_, row)| better(row))
-        .unwrap_or_default();
-    for side in [first, 1 - first] {
+    let first = headlines.iter().find_map(|(_, row)| better(row));
+    let first = first.unwrap_or_default();
+    for (side, other) in [(first, 1 - first), (1 - first, first)] {
+        let (subject, against) = (&phrases[side].0, &phrases[other].1);
         let won = headlines
             .iter()
             .filter(|(_, row)| better(row) == Some(side));
-        let mut advantages = Vec::from_iter(won.map(|(headline, row)| {
-            let amount = |amount| value(amount, row.unit());
-            match headline
-                .effect(comparison)
-                .filter(|effect| effect.on == RECOVERY && effect.differs())
-            {
-                Some(effect) => format!(
-                    "{} (by {}; {} in {} pairs of runs)",
-                    headline.advantage,
-                    amount(effect.difference.abs()),
-                    effect.range(amount),
-                    effect.pairs
-                ),
-                None => headline.advantage.to_owned(),
-            }
-        }));
+        let mut won =
+            won.map(|(headline, row)| (headline.advantage, headline.values(comparison, row)));
         let better_count = group
             .rows
             .iter()
             .filter(|row| better(row) == Some(side))
             .count();
-        if advantages.is_empty() && better_count > 0 {
-            advantages.push(format!(
-                "is better in {better_count} of the {} detailed metrics",
-                group.rows.len()
-            ));
+        match won.next() {
+            Some((advantage, values)) => {
+                sentences.push(format!(
+                    "{subject} {advantage} {}, against {} {against}",
+                    values[side], values[other]
+                ));
+            }
+            None if better_count > 0 => {
+                sentences.push(format!(
+                    "{subject} is better in {better_count} of the {} detailed metrics",
+                    group.rows.len()
+                ));
+            }
+            None => {}
         }
-        clauses
-            .extend(listed(&advantages).map(|advantages| format!("{} {advantages}", names[side])));
+        let more = won.map(|(advantage, values)| {
+            format!("{advantage} {} (against {})", values[side], values[other])
+        });
+        sentences.extend(listed(&Vec::from_iter(more)).map(|more| format!("It also {more}")));
     }
-    match clauses.join("; ") {
-        joined if joined.is_empty() => format!(
-            "No difference was shown between {} and {} in {} and {} runs.",
-            names[0],
-            names[1],
+    if sentences.is_empty() {
+        let has_verdicts = group
+            .rows
+            .iter()
+            .any(|row| row.verdict < Verdict::NotJudged);
+        sentences.push(format!(
+            "{} between {} and {} in {} and {} runs",
+            if has_verdicts {
+                "No difference was shown"
+            } else {
+                "Nothing can be concluded about the difference"
+            },
+            phrases[0].0,
+            phrases[1].0,
             group.base.paths.len(),
             group.new.paths.len()
-        ),
-        joined if joined.starts_with("the ") => format!("{}.", text::shown::capitalize(&joined)),
-        joined => joined + ".",
+        ));
     }
+    let finished = sentences.into_iter().map(|sentence| {
+        if sentence.starts_with("the ") {
+            text::shown::capitalize(&sentence) + "."
+        } else {
+            sentence + "."
+        }
+    });
+    Vec::from_iter(finished).join(" ")
 }

@@ -6,11 +6,13 @@
 
 pub mod aligned;
 pub mod circumstances;
+mod context;
 pub mod environments;
 mod grouping;
 pub mod headline;
 mod row;
 
+pub use context::Context;
 pub use row::{Change, Row, Summary, Verdict};
 
 use crate::analysis::measure::Results;
@@ -186,7 +188,7 @@ pub fn compare_at(base: &Side, new: &Side, intended: bool, total_alpha: f64) -> 
         conditions: circumstances::common(base.runs.iter().chain(&new.runs)),
     };
     comparison.effects = headline::effects(&comparison, base, new);
-    comparison.sentence = headline::sentence(&comparison);
+    comparison.restate(&Context::new(base, new));
     comparison
 }
 

@@ -107,6 +107,23 @@ impl Row {
         self.metric().map_or(Unit::Count, |metric| metric.unit)
     }
 
+    /// Returns a typical value of each side, between which its change holds: the means from which that was computed, or else the
+    /// medians.
+    pub(crate) fn typical_values(&self) -> [Option<Reading>; 2] {
+        let values = self.base.as_ref().map_or(&[][..], |side| &side.values);
+        let means = self.change.and_then(|change| match change {
+            Change::Relative { value, .. } => {
+                let base = mean(&Vec::from_iter(values.iter().map(|value| value.ln())))?.exp();
+                Some([base, base * (1.0 + value)])
+            }
+            Change::Absolute { value, .. } => mean(values).map(|base| [base, base + value]),
+        });
+        match means {
+            Some(means) => means.map(|mean| Some(Reading::new(mean, false))),
+            None => [&self.base, &self.new].map(|side| side.as_ref().map(Summary::median)),
+        }
+    }
+
     /// Marks the row as inconclusive instead of not comparable if only the number of runs prevents a verdict. Its
     /// values are still informative.
     pub(super) fn mark_inconclusive(&mut self) {

@@ -2,6 +2,7 @@
 //! HTML reports, JUnit files and annotations all take their text from here.
 
 use super::summary::{Outcome, Summary, Violation, outcome_of};
+use crate::analysis::explore::FindingStatus;
 use crate::records::suite::{Blame, Run, RunOutcome};
 use itertools::Itertools;
 use std::cmp::Reverse;
@@ -85,6 +86,12 @@ impl Summary {
 }
 
 impl TestFailure<'_> {
+    /// Returns whether rows of the table of findings say what has failed.
+    pub(crate) fn is_among(&self, findings: &[FindingStatus]) -> bool {
+        let is_own = |status: &FindingStatus| status.test == self.test && status.state.is_failure();
+        self.outcome == Outcome::Invalid && findings.iter().any(is_own)
+    }
+
     /// Returns sentences about the reproduction rate and the result of shrinking.
     pub fn details(&self) -> Vec<String> {
         let reproduction_note = self.violation.and_then(Violation::reproduction);

@@ -4,11 +4,13 @@ use super::readings::keep;
 use super::regression::{self, RegressionStatus};
 use super::trend::Shift;
 use crate::amounts::pluralize;
+use crate::analysis::explore::FindingStatus;
 use crate::analysis::metrics;
 use crate::analysis::statistics::censored::{self, Reading};
 use crate::analysis::statistics::{median, proportion};
 use crate::records::recorded::Program;
 use crate::records::run_dir::{Result, read_document, write_document};
+use crate::records::suite::store::FINDINGS;
 use crate::records::suite::{
     Plan, Resolution, Run, RunOutcome, RunReason, ShrinkResult, SuiteRunDir, Test,
 };
@@ -422,6 +424,20 @@ impl SuiteRunDir {
             .filter(|run| !self.path().join(run).exists())
             .cloned()
             .collect();
+    }
+
+    /// Returns the findings of its explorations, the worst first.
+    pub fn findings(&self) -> Result<Vec<FindingStatus>> {
+        let path = self.path().join(FINDINGS);
+        if path.exists() {
+            read_document(&path)
+        } else {
+            Ok(Vec::new())
+        }
+    }
+
+    pub fn write_findings(&self, findings: &[FindingStatus]) -> Result<()> {
+        write_document(&self.path().join(FINDINGS), &findings)
     }
 
     /// Reads `results.json`, or returns `None` if it does not exist yet.

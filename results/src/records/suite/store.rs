@@ -21,6 +21,8 @@ pub const HISTORY: &str = "history.jsonl";
 /// Name of the index page of all suite runs.
 pub const INDEX: &str = "index.html";
 pub const CORPUS: &str = "corpus.jsonl";
+/// Name of the file in a suite run's directory that lists the findings of its explorations.
+pub const FINDINGS: &str = "findings.json";
 
 /// The directory of a suite, with all its suite runs. It is locked against other processes while this value exists.
 pub struct SuiteDir {

@@ -6,7 +6,7 @@ use crate::analysis::metrics::{Unit, probe_latency_note, reading, value};
 use crate::analysis::statistics::Interval;
 use crate::analysis::statistics::family::Design;
 use crate::compare::environments::Environments;
-use crate::compare::{Change, Comparison, Group, Row, Summary, Verdict};
+use crate::compare::{Change, Comparison, Context, Group, Row, Summary, Verdict};
 use crate::report::document::{
     Block, Document, Facts, Rows, Section, Text, bad, code, explained, footer, good, heading, texts,
 };
@@ -17,10 +17,15 @@ const HOW_TO_READ: &str = "Each side shows a typical value of its runs. The rang
     interval of the difference.";
 
 pub fn document(comparison: &Comparison) -> Document {
+    document_with(comparison, &Context::default())
+}
+
+/// Like [`document`], with the names, the date and the caveats of a context.
+pub fn document_with(comparison: &Comparison, context: &Context) -> Document {
     let groups = comparison
         .groups
         .iter()
-        .map(|group| section(comparison, group));
+        .map(|group| section(comparison, group, context));
     let conditions = Section::new("conditions", "Conditions")
         .push(headline::conditions(comparison))
         .push(Block::List(texts(
@@ -34,13 +39,25 @@ pub fn document(comparison: &Comparison) -> Document {
     let sections = groups.chain([conditions]);
     // Comparisons by older versions have no sentence, only the counts.
     let sentence = or_else(&comparison.sentence, &comparison.sentence());
+    let describe = |side: usize, label: &String| {
+        let name = context.names.iter().map(|names| &names[side]);
+        let words = name
+            .chain([&context.stores[side]])
+            .filter(|words| !words.is_empty());
+        Text::from(String::from_iter(words.map(|words| format!("{words}, ")))) + code(label)
+    };
     let facts = Facts::default()
-        .with("base", code(&comparison.base))
-        .with("new", code(&comparison.new));
+        .with("base", describe(0, &comparison.base))
+        .with("new", describe(1, &comparison.new))
+        .with_any("date", Some(&context.date).filter(|date| !date.is_empty()));
+    let [base, new] = (context.names.as_ref())
+        .map_or([&comparison.base, &comparison.new], |names| {
+            names.each_ref()
+        });
     Document {
-        title: format!("{} against {}", comparison.new, comparison.base),
+        title: format!("{new} against {base}"),
         heading: "Comparison".into(),
-        said: vec![sentence.into()],
+        said: texts(std::iter::once(&sentence).chain(&context.caveats)),
         facts,
         sections: sections.collect(),
         footer: footer(env!("CARGO_PKG_VERSION"), &[]),
@@ -48,15 +65,12 @@ pub fn document(comparison: &Comparison) -> Document {
     }
 }
 
-fn section(comparison: &Comparison, group: &Group) -> Section {
+fn section(comparison: &Comparison, group: &Group, context: &Context) -> Section {
     let mut rows: Vec<&Row> = group.rows.iter().collect();
     // The sort is stable, so rows with the same verdict stay in the order of `metrics::ALL`.
     rows.sort_by_key(|row| row.verdict);
-    let side = |row: &Row, summary: &Option<Summary>| {
-        summary
-            .as_ref()
-            .map(|summary| reading(summary.median(), row.unit()))
-    };
+    let side =
+        |row: &Row, side: usize| row.typical_values()[side].map(|value| reading(value, row.unit()));
     let values = |row: &Row, summary: &Option<Summary>| {
         let values = summary.iter().flat_map(Summary::readings);
         values.map(|each| reading(each, row.unit())).join(", ")
@@ -64,8 +78,8 @@ fn section(comparison: &Comparison, group: &Group) -> Section {
     let name = |row: &&Row| code(&row.metric).hint(row.metric().map(|metric| metric.help));
     let table = Rows::new(rows)
         .text("metric", name)
-        .number("base", |row| side(row, &row.base))
-        .number("new", |row| side(row, &row.new))
+        .number("base", |row| side(row, 0))
+        .number("new", |row| side(row, 1))
         .number("change", |row| change(row))
         .text("verdict", |row| verdict(row, group))
         .faint(|row| row.verdict == Verdict::NotComparable)
@@ -91,7 +105,7 @@ fn section(comparison: &Comparison, group: &Group) -> Section {
     let details = Vec::from_iter(details.chain(plot));
     let is_comparable = group.not_comparable.is_none();
     Section::new("", title)
-        .push_all(is_comparable.then(|| headline::table(comparison, group)))
+        .push_all(is_comparable.then(|| headline::table(comparison, group, context)))
         .push_details(is_comparable.then(|| explained(HOW_TO_READ)))
         .push(Block::List(texts(group_summary(group))))
         .push_all(if is_comparable {
@@ -227,7 +241,7 @@ fn method(comparison: &Comparison) -> Block {
     let text = format!(
         "A side counts as better only if the difference is at least 2 % and statistically significant in a permutation test: \
         two equal sides would show such a difference, in any metric, in at most {:.0} of 100 comparisons. The table of all \
-        metrics shows medians. Its ranges are uncorrected 95 % confidence intervals, so one in twenty excludes zero by \
+        metrics shows means, which are geometric where all values are positive, and medians where some are only bounds. Its ranges are uncorrected 95 % confidence intervals, so one in twenty excludes zero by \
         chance. Within noise means that no difference was shown, not that the sides are equal. ≥ marks a lower bound, for a \
         recovery that had not ended when the next fault started.",
         comparison.alpha * 100.0

@@ -1,21 +1,14 @@
 //! The top of a comparison report, for readers who do not know this tool: five metrics in plain words, and the test
 //! conditions.
 
-use crate::analysis::metrics::{reading, value};
+use crate::analysis::metrics::value;
 use crate::compare::headline::{self, Headline, better};
-use crate::compare::{Comparison, Group, Row, Verdict};
+use crate::compare::{Comparison, Context, Group, Row, Verdict};
 use crate::report::document::{Block, Facts, Rows, Text, strong};
 
-pub(super) fn table(comparison: &Comparison, group: &Group) -> Block {
-    let names = headline::names(group);
-    let sides = |headline: &Headline, row: &Row| match headline.effect(comparison) {
-        Some(effect) => {
-            [0.0, effect.difference].map(|offset| Some(value(effect.before + offset, row.unit())))
-        }
-        None => {
-            [&row.base, &row.new].map(|side| Some(reading(side.as_ref()?.median(), row.unit())))
-        }
-    };
+pub(super) fn table(comparison: &Comparison, group: &Group, context: &Context) -> Block {
+    let names = headline::names_in(group, context);
+    let sides = |headline: &Headline, row: &Row| headline.values(comparison, row);
     Rows::new(headline::shared_by(group))
         .stacked()
         .text("metric", |(headline, _)| headline.title)

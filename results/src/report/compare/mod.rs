@@ -4,7 +4,7 @@ mod document;
 mod headline;
 
 use crate::compare::Comparison;
-pub use document::document;
+pub use document::{document, document_with};
 
 /// Renders a comparison as an HTML page.
 pub mod page {

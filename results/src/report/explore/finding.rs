@@ -5,7 +5,8 @@ use super::story;
 use crate::amounts::pluralize;
 use crate::analysis::explore::MergedFinding;
 use crate::records::explore::{Attempt, Finding};
-use crate::report::document::{Block, Facts, Section, Text, code, heading, link, strong};
+use crate::report::document::{Block, Facts, Section, code, heading, link, strong};
+use crate::report::findings::with_code;
 
 /// Maximum number of lines of one list in a terminal. The page has all.
 const MAX_TERMINAL_LINES: usize = 8;
@@ -98,22 +99,14 @@ fn describe(section: Section, merged: &MergedFinding) -> Section {
     section.in_terminal([compact.into()])
 }
 
-/// Formats text between backticks as code.
-fn with_code(line: &str) -> Text {
-    let parts = line.split('`').zip([false, true].into_iter().cycle());
-    parts.fold(Text::default(), |text, (part, is_code)| {
-        text + if is_code { code(part) } else { part.into() }
-    })
-}
-
 fn facts(merged: &MergedFinding) -> Vec<(&'static str, String)> {
     let finding = &merged.finding;
     // The last faults before a violation need not have caused it.
     let confirmed = |fact: Option<String>| fact.filter(|_| finding.is_reproduced);
     let reproduced = match (finding.is_reproduced, finding.attempts.is_empty()) {
         (true, _) => "yes, on a fresh cluster",
-        (false, true) => "not tried",
-        (false, false) => "no; the spec repeats the whole round",
+        (false, true) => "not tried, so a pass of the spec proves nothing",
+        (false, false) => "no; the spec repeats the whole round, and its pass proves nothing",
     };
     let needs_point = finding.site.as_ref().and(finding.needs_point);
     let needs_point = needs_point.map(|is_needed| {

@@ -1,4 +1,4 @@
-//! `junit.xml` of an exploration: a failed case for each finding, or else a case for each phase.
+//! `junit.xml` of an exploration: a failed case for each finding, or else a case for each phase, and one for each known finding.
 //!
 //! A phase in which nothing was injected is skipped. An unknown verdict and an unfinished exploration are errors.
 
@@ -56,6 +56,9 @@ pub fn junit(summary: &Summary, directory: &Path) -> String {
             unseen_phases.map(|name| case(name, Some(Severity::Skipped), "it never happened")),
         );
     }
+    let statuses = super::statuses(summary, directory);
+    let others = statuses.iter().filter(|status| !status.state.is_failure());
+    cases.extend(others.map(|status| crate::report::findings::case(&class, status)));
     if summary.valid == Validity::Unknown {
         cases.push(case("verdict", Some(Severity::Error), &summary.reason));
     }

@@ -14,7 +14,7 @@ pub use finding::finding_section;
 pub use junit::junit;
 
 use crate::amounts::{assigned, count, duration, pluralize};
-use crate::analysis::explore::Summary;
+use crate::analysis::explore::{FindingState, FindingStatus, Summary};
 use crate::records::explore::{Finding, Round, SiteCoverage, Tally};
 use crate::report::document::{
     Block, Document, Facts, Rows, Section, Text, Tone, bad, footer, good, report_of,
@@ -36,6 +36,17 @@ pub fn document(summary: &Summary, directory: &Path) -> Document {
     let commands = Commands::new(summary, directory);
     let findings = (1..).zip(&summary.findings).map(|(number, merged)| {
         finding::section(number, merged, commands.for_finding(&merged.finding))
+    });
+    // Without known findings, the reports of the new ones say it all.
+    let has_known = (summary.statuses.iter()).any(|status| status.state != FindingState::New);
+    let statuses = has_known.then(|| {
+        super::findings::section(&summary.statuses, |status| {
+            report_of(if directory.join(&status.run).exists() {
+                &status.run
+            } else {
+                ""
+            })
+        })
     });
     let others = [
         coverage(summary),
@@ -62,7 +73,7 @@ pub fn document(summary: &Summary, directory: &Path) -> Document {
         ),
         facts: facts(summary),
         commands: Vec::from_iter(commands.to_continue(summary)),
-        sections: findings.chain(others).collect(),
+        sections: statuses.into_iter().chain(findings).chain(others).collect(),
         footer: footer(
             &exploration.version,
             &["results.json", "rounds.jsonl", "junit.xml"],
@@ -75,6 +86,15 @@ pub fn document(summary: &Summary, directory: &Path) -> Document {
 pub fn repeat_command(summary: &Summary, directory: &Path) -> Option<String> {
     let first = &summary.findings.first()?.finding;
     Some(Commands::new(summary, directory).line("test", &first.spec))
+}
+
+/// Returns the rows of the exploration in `directory`, with the commands that repeat them.
+pub fn statuses(summary: &Summary, directory: &Path) -> Vec<FindingStatus> {
+    let (commands, mut statuses) = (Commands::new(summary, directory), summary.statuses.clone());
+    for status in statuses.iter_mut().filter(|status| !status.spec.is_empty()) {
+        status.repeat = commands.line("test", &status.spec);
+    }
+    statuses
 }
 
 /// Returns the verdict to display. An unfinished exploration is never shown as passed.
@@ -156,6 +176,7 @@ fn facts(summary: &Summary) -> Facts {
     let unless_empty = |text: String| Some(text).filter(|text| !text.is_empty());
     Facts::default()
         .with("system", &exploration.system)
+        .with_any("build", unless_empty(exploration.build.clone()))
         .with_any(
             "settings",
             unless_empty(assigned(&exploration.settings, " ")),
@@ -307,6 +328,16 @@ fn untested(summary: &Summary) -> Vec<Text> {
     }));
     lines.extend(summary.exploration.not_described.iter().cloned());
     lines.extend(scenarios::untested(summary));
+    let known = summary
+        .statuses
+        .iter()
+        .filter(|status| status.state == FindingState::Known && status.rounds > 0);
+    let avoided = known.map(|status| &status.trigger).unique().join("; ");
+    if !avoided.is_empty() {
+        lines.push(format!(
+            "The triggers of known findings were mostly avoided: {avoided}."
+        ));
+    }
     let only = &summary.exploration.only;
     if !only.is_empty() {
         lines.push(format!(

@@ -1,13 +1,25 @@
 //! Renders the failures of a suite run as GitHub Actions annotations. GitHub keeps only ten errors and ten warnings per
 //! step, so the most severe come first.
 
+use crate::explore::FindingStatus;
+use crate::report::findings;
 use crate::suite::{Outcome, Summary};
 use text::shown::annotation;
 
 /// Returns the workflow commands, one per line.
 pub fn render(summary: &Summary) -> String {
-    let mut text = String::new();
-    for failure in summary.failures() {
+    render_with(summary, &[])
+}
+
+/// Like [`render`], with a command for each finding of the suite run's explorations.
+pub fn render_with(summary: &Summary, findings: &[FindingStatus]) -> String {
+    let rows = findings.iter();
+    let mut text = String::from_iter(rows.map(|status| findings::annotate(&summary.name, status)));
+    for failure in summary
+        .failures()
+        .iter()
+        .filter(|failure| !failure.is_among(findings))
+    {
         let (level, what) = match failure.outcome {
             Outcome::Invalid => ("error", "violation in"),
             Outcome::Broken => ("error", "could not be executed:"),

@@ -4,20 +4,22 @@
 use super::Links;
 use crate::amounts::duration;
 use crate::analysis::metrics::{self, Metric};
+use crate::explore::FindingStatus;
 use crate::report::document::{
     Block, Card, Document, Facts, Rows, Section, Text, Tone, bad, below, footer, good, strong,
     texts,
 };
-use crate::report::plots;
+use crate::report::{findings, plots};
 use crate::suite::failures::TestFailure;
 use crate::suite::summary::{Outcome, Summary, TestSummary};
 use crate::suite::trend::Trend;
 use crate::suite::{RunOutcome, RunReason};
 use ::text::shown::capitalize;
+use itertools::Itertools;
 
 /// Builds the report of a suite run. `trends` is `None` if they were not computed. Links are relative to its directory.
 pub fn document(summary: &Summary, trends: Option<&[Trend]>) -> Document {
-    linked(summary, trends, Links::Night)
+    document_with(summary, trends, &[], Links::Night)
 }
 
 fn tone(outcome: Outcome) -> Tone {
@@ -36,7 +38,13 @@ pub(crate) fn verdict(summary: &Summary) -> (Tone, String) {
     }
 }
 
-pub(crate) fn linked(summary: &Summary, trends: Option<&[Trend]>, links: Links) -> Document {
+/// Like [`document`], with the findings of the suite run's explorations, and with links for another place.
+pub fn document_with(
+    summary: &Summary,
+    trends: Option<&[Trend]>,
+    findings: &[FindingStatus],
+    links: Links,
+) -> Document {
     let seconds: f64 = summary.runs.iter().map(|run| run.took_s).sum();
     let facts = Facts::default()
         .with("suite run", &summary.night)
@@ -47,8 +55,10 @@ pub(crate) fn linked(summary: &Summary, trends: Option<&[Trend]>, links: Links) 
         .with("seed", summary.seed)
         .with("started", &summary.started)
         .with_any("program", summary.program.as_ref());
+    let facts = facts.with_any("findings", count_findings(findings));
     let can_resume = !summary.finished && !summary.resume.is_empty();
-    let failures = summary.failures();
+    let mut failures = summary.failures();
+    failures.retain(|failure| !failure.is_among(findings));
     let failures_with = |outcome| {
         failures
             .iter()
@@ -66,6 +76,7 @@ pub(crate) fn linked(summary: &Summary, trends: Option<&[Trend]>, links: Links) 
         Section::new(id, title).push(Block::List(lines.collect()))
     };
     let sections = [
+        findings_section(summary, findings, links),
         Section::new("violations", "Violations")
             .push_all(failures_with(Outcome::Invalid).map(|failure| card(summary, failure, links))),
         listed("missed", "Thresholds missed", Outcome::Missed),
@@ -92,6 +103,42 @@ pub(crate) fn linked(summary: &Summary, trends: Option<&[Trend]>, links: Links) 
         ),
         ..Document::default()
     }
+}
+
+fn count_findings(findings: &[FindingStatus]) -> Option<String> {
+    let states = findings
+        .iter()
+        .map(|status| status.state)
+        .dedup_with_count();
+    let counts = states
+        .map(|(count, state)| format!("{count} {state}"))
+        .join(", ");
+    Some(counts).filter(|counts| !counts.is_empty())
+}
+
+/// Returns the table of findings, and the commands that repeat those that fail the suite run.
+pub(super) fn findings_section(
+    summary: &Summary,
+    findings: &[FindingStatus],
+    links: Links,
+) -> Section {
+    let is_removed = |status: &FindingStatus| {
+        summary
+            .removed
+            .iter()
+            .any(|run| status.run.starts_with(&format!("{run}/")))
+    };
+    let failing = findings
+        .iter()
+        .filter(|status| status.state.is_failure() && !is_removed(status));
+    let commands =
+        Vec::from_iter(failing.map(|status| Block::Command("repeat with", status.repeat.clone())));
+    let report = |status: &FindingStatus| {
+        links.run(summary, if is_removed(status) { "" } else { &status.run })
+    };
+    findings::section(findings, report)
+        .push_details(commands.clone())
+        .in_terminal(commands)
 }
 
 pub(super) fn card(summary: &Summary, failure: &TestFailure, links: Links) -> Card {

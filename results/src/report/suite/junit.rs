@@ -4,6 +4,8 @@
 //! because CI servers show skipped tests as passing. A test is skipped if some of its runs were not executed, and an
 //! unfinished suite run gets an additional test case with an error.
 
+use crate::explore::FindingStatus;
+use crate::report::findings;
 use crate::report::junit::{Case, Document, Problem, Severity};
 use crate::suite::failures::TestFailure;
 use crate::suite::summary::{TestSummary, outcome_of};
@@ -11,6 +13,13 @@ use crate::suite::{Outcome, RunReason, Summary};
 use itertools::Itertools;
 
 pub fn render(summary: &Summary) -> String {
+    render_with(summary, &[])
+}
+
+/// Like [`render`], with a further test case for each finding of the suite run's explorations.
+pub fn render_with(summary: &Summary, findings: &[FindingStatus]) -> String {
+    let class = |status: &FindingStatus| format!("{}.{}", summary.name, status.test);
+    let findings = (findings.iter()).map(|status| findings::case(&class(status), status));
     let failures = summary.failures();
     let tests = summary
         .tests
@@ -44,7 +53,7 @@ pub fn render(summary: &Summary) -> String {
             ("made", summary.size()),
             ("version", summary.version.clone()),
         ],
-        cases: tests.chain(unfinished).collect(),
+        cases: findings.chain(tests).chain(unfinished).collect(),
     }
     .render()
 }

@@ -8,8 +8,8 @@ pub mod overview;
 mod plan;
 
 use crate::suite::Summary;
-pub use document::document;
-pub(crate) use document::{linked, verdict};
+pub(crate) use document::verdict;
+pub use document::{document, document_with};
 pub use links::Links;
 
 #[doc(hidden)]

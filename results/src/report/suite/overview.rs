@@ -2,8 +2,9 @@
 //! failures.
 
 use super::Links;
-use super::document::{card, verdict};
+use super::document::{card, findings_section, verdict};
 use crate::amounts::pluralize;
+use crate::explore::FindingStatus;
 use crate::report::document::{
     Block, Document, Facts, Rows, Section, Text, bad, badged, below, footer, good, strong,
 };
@@ -66,6 +67,16 @@ impl<'a> SuiteRun<'a> {
 
 /// Builds the overview. `suite_runs` are the suite runs of one suite, newest first.
 pub fn document(suite: &str, suite_runs: &[Summary], links: Links) -> Document {
+    document_with(suite, suite_runs, &[], links)
+}
+
+/// Like [`document`], with the findings of the newest suite run. Each of them has its own date.
+pub fn document_with(
+    suite: &str,
+    suite_runs: &[Summary],
+    findings: &[FindingStatus],
+    links: Links,
+) -> Document {
     let suite_runs: Vec<SuiteRun> = suite_runs.iter().map(SuiteRun::new).collect();
     let empty = Document {
         title: format!("suite runs of {suite}"),
@@ -98,7 +109,8 @@ pub fn document(suite: &str, suite_runs: &[Summary], links: Links) -> Document {
             (!summary.finished).then(|| ("resume with", summary.resume.clone())),
         ),
         sections: vec![
-            failing(&suite_runs, links),
+            findings_section(summary, findings, links),
+            failing(&suite_runs, findings, links),
             grid(&suite_runs, links),
             list(&suite_runs, links),
         ],
@@ -107,13 +119,14 @@ pub fn document(suite: &str, suite_runs: &[Summary], links: Links) -> Document {
 }
 
 /// Lists the tests that did not pass the last time they ran.
-fn failing(suite_runs: &[SuiteRun], links: Links) -> Section {
+fn failing(suite_runs: &[SuiteRun], findings: &[FindingStatus], links: Links) -> Section {
     let cards = suite_runs[0].summary.tests.iter().filter_map(|test| {
         let ran: Vec<&SuiteRun> = suite_runs
             .iter()
             .filter(|suite_run| suite_run.has_run(&test.name))
             .collect();
-        let failure = ran.first()?.failure(&test.name)?;
+        let failure = ran.first()?.failure(&test.name);
+        let failure = failure.filter(|failure| !failure.is_among(findings))?;
         let has_failed = |suite_run: &&&SuiteRun| suite_run.failure(&test.name).is_some();
         let (streak, all) = (
             ran.iter().take_while(has_failed).count(),

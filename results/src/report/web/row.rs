@@ -139,11 +139,17 @@ impl Row {
 
     /// Creates the row of a run without results from its spec.
     pub fn without_results(id: &str, state: State, run: &Run) -> Self {
-        let dir = id.rsplit('/').nth(1).unwrap_or(id);
+        let parts = Vec::from_iter(id.rsplit('/'));
+        let name = match parts[..] {
+            // The runs of an exploration are named after their part in it.
+            [_, "round", "runs", _, test, ..] => format!("{test}: round of the search"),
+            [_, "finding", "runs", _, test, ..] => format!("{test}: attempt to reduce a finding"),
+            _ => crate::amounts::or_else(&run.name, parts.get(1).unwrap_or(&id)),
+        };
         Self {
             id: id.to_owned(),
             state,
-            name: crate::amounts::or_else(&run.name, dir),
+            name,
             system: run.system.clone(),
             environment: run.environment.clone(),
             workload: run.workload.clone(),

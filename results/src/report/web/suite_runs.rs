@@ -1,14 +1,26 @@
 //! The pages for suite runs, which the API and the routes call "nights".
 
 use super::{Section, encoded, page};
+use crate::explore::FindingStatus;
 use crate::report::document::badged;
-use crate::report::suite::{Links, linked, overview, verdict};
+use crate::report::suite::{Links, document_with, overview, verdict};
 use crate::suite::Summary;
 use maud::html;
 
 /// Renders the overview of one suite. `suites` holds the directory and the latest suite run of every suite. `shown` is
 /// the directory of the selected suite, and `all` holds its suite runs, newest first.
 pub fn render(suites: &[(&str, Summary)], shown: &str, all: &[Summary]) -> String {
+    render_with(suites, shown, all, &[])
+}
+
+/// Like [`render`], with the findings of the newest suite run.
+#[doc(hidden)]
+pub fn render_with(
+    suites: &[(&str, Summary)],
+    shown: &str,
+    all: &[Summary],
+    findings: &[FindingStatus],
+) -> String {
     let content = html! {
         @if suites.len() > 1 {
             nav.pages aria-label="Suites" { @for (dir, last) in suites {
@@ -17,7 +29,7 @@ pub fn render(suites: &[(&str, Summary)], shown: &str, all: &[Summary]) -> Strin
             } }
         }
         @if let Some(last) = all.first() {
-            @let document = overview::document(&last.name, all, Links::Served(shown));
+            @let document = overview::document_with(&last.name, all, findings, Links::Served(shown));
             (document.head())
             (document.body())
         } @else {
@@ -31,7 +43,18 @@ pub fn render(suites: &[(&str, Summary)], shown: &str, all: &[Summary]) -> Strin
 
 /// Renders one suite run. `suite` is the directory of its suite.
 pub fn one(suite: &str, suite_run: &Summary, has_report: bool) -> String {
-    let document = linked(suite_run, None, Links::Served(suite));
+    one_with(suite, suite_run, &[], has_report)
+}
+
+/// Like [`one`], with the findings of the suite run.
+#[doc(hidden)]
+pub fn one_with(
+    suite: &str,
+    suite_run: &Summary,
+    findings: &[FindingStatus],
+    has_report: bool,
+) -> String {
+    let document = document_with(suite_run, None, findings, Links::Served(suite));
     let dir = encoded(&format!("{suite}/{}/", suite_run.night));
     let content = html! {
         p.crumbs { a href={ "/nights?suite=" (encoded(suite)) } { "Suite runs of " (suite_run.name) } " / " (suite_run.night) }

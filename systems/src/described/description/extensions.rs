@@ -6,7 +6,8 @@
 use super::Description;
 use crate::described::request::{OneOrMany, Request};
 use crate::described::{
-    backups, durability, library, maintenance, members, nodes, operator, snapshots, tuning,
+    backups, durability, library, maintenance, members, nodes, operator, snapshots, trade_offs,
+    tuning,
 };
 use crate::{Error, Result};
 use schemars::JsonSchema;
@@ -19,7 +20,7 @@ use std::sync::OnceLock;
 use text::yaml::Document;
 
 /// Keys of the fields of [`Extensions`] that [`Description`] does not read too.
-const SECTIONS: [&str; 14] = [
+const SECTIONS: [&str; 15] = [
     "logs",
     "snapshots",
     "members",
@@ -34,6 +35,7 @@ const SECTIONS: [&str; 14] = [
     "traffic",
     "digest",
     "limits",
+    "trade-offs",
 ];
 
 /// The sections of a description that were added after [`Description`] was released.
@@ -72,6 +74,8 @@ pub struct Extensions {
     pub(crate) digest: BTreeMap<String, OneOrMany<Request>>,
     /// The limits that the store states.
     pub(crate) limits: operator::Limits,
+    /// Anomalies that the store documents, by name. An exploration reports them and goes on.
+    pub(crate) trade_offs: BTreeMap<String, trade_offs::TradeOff>,
 }
 
 /// A store's own rules for the check `log-patterns`. Patterns are plain, case-sensitive substrings of a line.

@@ -9,15 +9,23 @@ use crate::run::server_logs::{ServerLogs, mask_numbers};
 use crate::run_store::remove_data;
 use checker::Validity;
 use nemesis::explore::RoundLog;
-use results::explore::{Entry, Outcome, Round};
+use results::explore::{Entry, EpisodeRecord, Outcome, Reproduction, Round};
 use std::time::Duration;
+
+fn reproduction(name: Option<String>, passes: u32) -> Option<Reproduction> {
+    let mut reproduction = Reproduction::default();
+    (reproduction.name, reproduction.passes) = (name?, passes);
+    Some(reproduction)
+}
 
 impl Search<'_> {
     /// Records a job, and frees the disk space that is no longer needed.
     pub(super) fn finish_job(&mut self, ended: Ended, usage: Usage) -> Result<()> {
         self.record(ended, usage)?;
         self.merge_duplicates()?;
-        let waiting = self.unreduced.iter().map(|each| &*each.finding.round);
+        let waiting = self.unreduced.iter().chain(&self.unidentified);
+        let waiting = waiting.map(|each| &*each.finding.round);
+        let waiting = waiting.chain(self.summary.statuses.iter().map(|status| &*status.run));
         let waiting = waiting.chain(self.summary.rounds_to_repeat().map(|round| &*round.run));
         retention::enforce(self.launcher.store.path(), &self.summary, waiting)
     }
@@ -28,7 +36,16 @@ impl Search<'_> {
             Ended::Reduction(finding) => {
                 let mut finding = (*finding)?;
                 finding.share_s = Some(usage.share.as_secs_f64());
-                return self.append(Entry::Finding(Box::new(finding)));
+                return self.record_reduced(finding);
+            }
+            Ended::Control(ended) => {
+                let (mut violation, found, passed) = *ended;
+                let Some(attempt) = passed? else {
+                    return self.record_new(violation);
+                };
+                violation.finding.share_s = Some(usage.share.as_secs_f64());
+                violation.finding.attempts.push(attempt);
+                return self.record_known(violation.finding, found.name, found.cause);
             }
         };
         let failure = match run {
@@ -48,14 +65,16 @@ impl Search<'_> {
         };
         // If a round fails to run before any injection, the setup is wrong, so do not retry.
         let has_worked = self.summary.has_injected() || self.explorer.injections() > 0;
-        if !usage.exposure.is_starved() && (!has_worked || self.errors.should_stop(false)) {
+        // A reproducer may name a setting that the store no longer has.
+        let is_excused = usage.exposure.is_starved() || round.reproduces.is_some();
+        if !is_excused && (!has_worked || self.errors.should_stop(false)) {
             return Err(failure);
         }
         (self.launcher.session.progress()).note(&format!("a round failed to run: {failure}"));
         let mut record = Round::default();
         (record.seed, record.seconds) = (round.seed, round.at.elapsed().as_secs_f64());
         (record.share_s, record.reason) = (Some(usage.share.as_secs_f64()), failure.to_string());
-        record.repeats = round.repeats;
+        (record.repeats, record.reproduces) = (round.repeats, reproduction(round.reproduces, 0));
         record.blame = Some(crate::campaigns::suite::runner::blame_for(&failure));
         self.append(Entry::Round(record))
     }
@@ -71,7 +90,8 @@ impl Search<'_> {
             self.overhead = Some(self.overhead.map_or(overhead, |min| min.min(overhead)));
         }
 
-        if begun.repeats.is_none() {
+        let is_replay = begun.repeats.is_some() || begun.reproduces.is_some();
+        if !is_replay {
             self.record_discoveries(&log)?;
             ServerLogs::new(&checked.folder, marks.load_end).read_cluster(|line, _| {
                 let (time, kind) = (line.time.unwrap_or_default(), mask_numbers(&line.text));
@@ -119,12 +139,21 @@ impl Search<'_> {
         // An injection without a verdict has shown nothing, so the search tries it again.
         let hits = log.episodes.iter().flat_map(|episode| &episode.hits);
         for (hit, injection) in hits.zip(&round.injections) {
-            if injection.outcome == Outcome::Undecided && round.repeats.is_none() {
+            if injection.outcome == Outcome::Undecided && !is_replay {
                 nemesis::internal::retract(&self.explorer, hit);
             }
         }
+        let has_passed = |episode: &&EpisodeRecord| {
+            episode.outcome == Outcome::Survived && episode.abandoned.is_none()
+        };
+        let passes = match round.episodes.iter().filter(has_passed).count() {
+            0 if begun.spec.nemesis.is_empty() => usize::from(round.valid == Some(Validity::Valid)),
+            passes => passes,
+        };
+        round.reproduces = reproduction(begun.reproduces, passes as u32);
         if round.valid == Some(Validity::Invalid) {
-            return self.record_violation(round, &checked, begun.spec, suspects);
+            let syncs = nemesis::internal::added_syncs(&begun.explorer);
+            return self.record_violation(round, &checked, (begun.spec, syncs), suspects);
         }
         if round.valid == Some(Validity::Unknown) && !is_stopped {
             let note = format!("round {} is undecided: {}", begun.index + 1, round.reason);

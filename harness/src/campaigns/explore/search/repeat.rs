@@ -3,14 +3,17 @@
 //! The steps are kept in the round's directory, so a search that is resumed still repeats them.
 
 use super::{Begun, Search};
+use crate::campaigns::explore::known::{self, avoidance};
 use crate::campaigns::explore::reduce::{CONFIRMATION_BUDGET, MAX_RUNS};
 use crate::campaigns::explore::replay::Replay;
 use crate::exit::{At as _, Result};
 use crate::spec::TestSpec;
 use nemesis::explore::{Episode, Explorer};
+use nemesis::internal::Avoided;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
+use testbed::disk::Point;
 
 const SPEC: &str = "repeat.yaml";
 const SCENARIO: &str = "repeat-scenario.yaml";
@@ -46,18 +49,39 @@ impl Search<'_> {
     }
 
     pub(super) fn begin_repeat(&mut self, run: String) -> Result<Begun> {
-        let (directory, index) = (self.launcher.store.path().join(&run), self.rounds_begun);
-        let spec = TestSpec::read(&directory.join(SPEC))?;
-        let explorer = if spec.nemesis.is_empty() {
-            let explorer = Explorer::new(|_| true);
-            explorer.set_scenarios([]);
-            explorer
-        } else {
-            Explorer::repeating(crate::spec::scenario::read(&directory.join(SCENARIO))?)
-        };
-        self.rounds_begun += 1;
+        let spec = TestSpec::read(&self.launcher.store.path().join(&run).join(SPEC))?;
+        let original = self.summary.rounds.iter().find(|round| round.run == run);
+        let reproduces = original.and_then(|round| Some(round.reproduces.as_ref()?.name.clone()));
+        let mut syncs = avoidance::syncs(&known::present(&self.summary));
+        syncs.retain(|_| reproduces.is_none());
         let progress = self.launcher.session.progress();
         progress.phase("repeat", &format!("the end of {run}, alone"));
+        Ok(Begun {
+            repeats: Some(run),
+            reproduces,
+            ..self.begin_replay(spec, syncs)?
+        })
+    }
+
+    /// Begins a round that repeats the scenario of a spec, while the disks sync after these points.
+    pub(super) fn begin_replay(&mut self, spec: TestSpec, syncs: Vec<Point>) -> Result<Begun> {
+        let explorer = spec.scenario()?.map_or_else(
+            || {
+                let explorer = Explorer::new(|_| true);
+                explorer.set_scenarios([]);
+                explorer
+            },
+            Explorer::repeating,
+        );
+        nemesis::internal::avoid(
+            &explorer,
+            Avoided {
+                syncs,
+                ..Avoided::default()
+            },
+        );
+        let index = self.rounds_begun;
+        self.rounds_begun += 1;
         Ok(Begun {
             index,
             seed: workloads::seed::derive(self.header.seed, &format!("repeat {index}"))
@@ -65,7 +89,8 @@ impl Search<'_> {
             spec,
             explorer: Arc::new(explorer),
             at: Instant::now(),
-            repeats: Some(run),
+            repeats: None,
+            reproduces: None,
         })
     }
 }

@@ -1,0 +1,160 @@
+//! Copies a suite run to a directory that a CI job can upload: small, without this machine's paths, and enough to repeat each
+//! failure and to merge it with the other parts.
+
+use crate::campaigns::explore;
+use crate::commands::evidence::replace_directory;
+use crate::exit::{At as _, Result};
+use crate::run_store::{self, Contents};
+use results::explore::Store;
+use results::suite::Summary;
+use results::suite::store::SuiteRunDir;
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+/// The file that marks a directory as an export, which the next one may replace.
+const README: &str = "README.txt";
+const TITLE: &str = "An export of a shakedown suite run.";
+
+pub(crate) struct Export {
+    directory: PathBuf,
+    /// The directories of this machine, each with the text that replaces it.
+    replacements: Vec<(PathBuf, String)>,
+}
+
+/// Makes sure that an export can be written to this directory, and removes an earlier one.
+pub(crate) fn clear(directory: &Path) -> Result<()> {
+    if fs::read_to_string(directory.join(README)).is_ok_and(|text| text.starts_with(TITLE)) {
+        fs::remove_dir_all(directory).usage_at(directory)?;
+    }
+    if directory.exists() && directory.read_dir().usage_at(directory)?.next().is_some() {
+        return Err("--export needs a new or empty directory").usage_at(directory);
+    }
+    Ok(())
+}
+
+impl Export {
+    pub fn write(suite_run: &SuiteRunDir, summary: &Summary, directory: &Path) -> Result<Self> {
+        fs::create_dir_all(directory).usage_at(directory)?;
+        let (source, current) = (suite_run.path(), std::env::current_dir()?);
+        let absolute = directory.canonicalize()?;
+        let name = absolute
+            .strip_prefix(&current)
+            .ok()
+            .or(absolute.file_name().map(Path::new));
+        let name = name.unwrap_or(directory).display().to_string();
+        let sources = [
+            source.canonicalize()?,
+            std::path::absolute(source)?,
+            source.to_owned(),
+        ];
+        let mut replacements = Vec::from_iter(sources.map(|path| (path, name.clone())));
+        replacements.push((current, ".".into()));
+        let export = Self {
+            directory: directory.to_owned(),
+            replacements,
+        };
+        let readme = format!(
+            "{TITLE}\n\nOpen report.html. To repeat a failure, put this directory at `{name}` in a checkout, and run its command there.\n"
+        );
+        fs::write(directory.join(README), readme).usage_at(directory)?;
+
+        let (needed, mut explorations) = (needed_runs(suite_run, summary)?, Vec::new());
+        for found in run_store::walk(source) {
+            let (path, contents) = found?;
+            let relative = path.strip_prefix(source)?;
+            let is_round = explorations
+                .iter()
+                .any(|parent| relative.starts_with(parent));
+            match contents {
+                Contents::Run if needed.contains(relative) => export.copy_run(&path, relative)?,
+                Contents::Run if is_round => {}
+                Contents::Run => {
+                    export.copy_files(&path, relative, |name| name == Path::new("report.html"))?
+                }
+                _ => export.copy_files(&path, relative, |_| true)?,
+            }
+            explorations.extend(Store::exists_at(&path).then(|| relative.to_owned()));
+        }
+        // Their reports must not link to the rounds that were left out.
+        for relative in explorations {
+            let store = Store::at(&directory.join(&relative));
+            explore::publish(&store, &store.summary()?)?;
+            for file in ["report.html", "junit.xml"] {
+                let text = fs::read_to_string(store.path().join(file))?;
+                store.write(file, &replace_directory(&text, directory, &name))?;
+            }
+        }
+        Ok(export)
+    }
+
+    /// Replaces the paths of the suite run by those of the export, and makes those of the checkout relative.
+    pub fn portable(&self, text: &str) -> String {
+        let replacements = self.replacements.iter();
+        replacements.fold(text.to_owned(), |text, (directory, name)| {
+            replace_directory(&text, directory, name)
+        })
+    }
+
+    /// Copies a run without its servers' data.
+    fn copy_run(&self, from: &Path, relative: &Path) -> Result<()> {
+        self.copy_files(from, relative, |_| true)?;
+        let has_data = from
+            .parent()
+            .is_some_and(|parent| parent.ends_with("nodes"));
+        for entry in from.read_dir().harness_at(from)?.filter(|_| !has_data) {
+            let entry = entry?;
+            if entry.file_type()?.is_dir() {
+                self.copy_run(&entry.path(), &relative.join(entry.file_name()))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn copy_files(
+        &self,
+        from: &Path,
+        relative: &Path,
+        is_wanted: impl Fn(&Path) -> bool,
+    ) -> Result<()> {
+        for entry in from.read_dir().harness_at(from)? {
+            let entry = entry?;
+            let (name, to) = (
+                PathBuf::from(entry.file_name()),
+                self.directory.join(relative),
+            );
+            if !entry.file_type()?.is_file() || !is_wanted(&name) {
+                continue;
+            }
+            fs::create_dir_all(&to).usage_at(&to)?;
+            let to = to.join(name);
+            fs::copy(entry.path(), &to).usage_at(&to)?;
+            // The store's own files are identified by their hashes.
+            let is_of_store = relative
+                .components()
+                .any(|part| part.as_os_str() == "system");
+            if let Some(text) = fs::read_to_string(&to).ok().filter(|_| !is_of_store) {
+                fs::write(&to, self.portable(&text)).usage_at(&to)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the runs that have failed or that show a finding, relative to the suite run.
+fn needed_runs(suite_run: &SuiteRunDir, summary: &Summary) -> Result<BTreeSet<PathBuf>> {
+    let failed = summary.runs.iter().filter(|run| run.blamed().is_some());
+    let mut needed = BTreeSet::from_iter(failed.map(|run| PathBuf::from(&run.run)));
+    for run in summary
+        .runs
+        .iter()
+        .filter(|run| Store::exists_at(&suite_run.path().join(&run.run)))
+    {
+        let exploration = Store::at(&suite_run.path().join(&run.run)).summary()?;
+        let findings = exploration.findings.iter().map(|merged| &merged.finding);
+        let shown = findings.flat_map(|finding| [&finding.run, &finding.round]);
+        let shown = shown.chain(exploration.statuses.iter().map(|status| &status.run));
+        needed.extend(shown.map(|below| Path::new(&run.run).join(below)));
+    }
+    Ok(needed)
+}

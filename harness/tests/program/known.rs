@@ -1,0 +1,141 @@
+//! Tests the life of a finding: accepted, known, fixed, returned, and never mistaken for another.
+
+use crate::disk::{INVALID, VALID};
+use crate::faults::can_inject;
+use crate::runs::cluster_permit;
+use crate::sandbox::Sandbox;
+use crate::systems::store;
+use crate::tools::has;
+use serde_json::Value;
+use std::fs;
+use std::path::Path;
+
+const UNKNOWN: i32 = 2;
+const USAGE: i32 = 254;
+const ENTRY: &str = "- {name: a, title: t, issue: 'https://example.org/1', system: strata, matches: {messages: [Lost write]}}\n";
+
+/// Copies the test store into a directory, as if that were its checkout.
+pub fn check_out(directory: &Path) {
+    for file in ["checkpointer.yaml", "checkpointer.py"] {
+        fs::copy(store(file), directory.join(file)).unwrap();
+    }
+}
+
+#[track_caller]
+fn run(sandbox: &Sandbox, command: &str, expected: i32) -> String {
+    let (code, stdout, stderr) = sandbox.run(&Vec::from_iter(command.split(' ')));
+    assert_eq!(code, expected, "{command}: {stdout}{stderr}");
+    stdout + if expected == USAGE { &stderr } else { "" }
+}
+
+/// Explores the store, and returns the summary and the directory.
+#[track_caller]
+fn explore(sandbox: &Sandbox, mistake: &str, flags: &str, expected: i32) -> (Value, String) {
+    let command = format!(
+        "explore --system checkpointer.yaml --set mistake={mistake} --seed 1 --jobs 1 --min-coverage 0 --json {flags}"
+    );
+    let summary: Value = serde_json::from_str(&run(sandbox, &command, expected)).unwrap();
+    let resume = summary["exploration"]["resume"].as_str().unwrap();
+    let directory = resume.split(' ').nth(2).unwrap().to_owned();
+    (summary, directory)
+}
+
+fn states(summary: &Value) -> Vec<&str> {
+    let statuses = summary["statuses"].as_array().unwrap().iter();
+    statuses
+        .map(|status| status["state"].as_str().unwrap())
+        .collect()
+}
+
+#[test]
+fn an_accepted_finding_passes_in_another_checkout_until_it_returns_after_its_fix() {
+    if !has(&["python3"]) || !can_inject("power-loss") {
+        return;
+    }
+    let (_permit, first, second) = (cluster_permit(), Sandbox::new(), Sandbox::new());
+    check_out(first.dir.path());
+    let (_, found) = explore(&first, "ack-before-sync", "--for 3m --fail-fast", INVALID);
+    first.write("known-findings.yaml", "# Ours.\n");
+    let accept = format!("accept {found} --issue https://example.org/7");
+    assert!(run(&first, &accept, VALID).starts_with("added "));
+    assert!(run(&first, &accept, VALID).starts_with("already known "));
+
+    let root = second.dir.path();
+    check_out(root);
+    for name in ["known-findings.yaml", "known-findings"] {
+        fs::rename(first.dir.path().join(name), root.join(name)).unwrap();
+    }
+    drop(first);
+    let file = fs::read_to_string(root.join("known-findings.yaml")).unwrap();
+    assert!(
+        file.starts_with("# Ours.\n") && file.contains("missing-sync: after write wal/*.log"),
+        "{file}"
+    );
+    let reproducer = file
+        .split("reproducer: ")
+        .nth(1)
+        .unwrap()
+        .lines()
+        .next()
+        .unwrap();
+    run(&second, &format!("test {reproducer}"), INVALID);
+
+    let known = "--known known-findings.yaml --no-shrink";
+    let (summary, night) = explore(
+        &second,
+        "ack-before-sync",
+        &format!("{known} --for 25s"),
+        VALID,
+    );
+    assert_eq!(states(&summary), ["known"]);
+    assert_eq!(summary["statuses"][0]["issue"], "https://example.org/7");
+
+    // This bug loses writes too, and needs no power loss.
+    let flags = format!("{known} --for 3m --fail-fast --coverage-from {night}");
+    let (summary, night) = explore(&second, "log-removed-early", &flags, INVALID);
+    assert_eq!(states(&summary), ["new", "fixed"]);
+
+    let flags = format!("{known} --for 3m --fail-fast --coverage-from {night}");
+    assert_eq!(
+        states(&explore(&second, "ack-before-sync", &flags, INVALID).0),
+        ["returned"]
+    );
+}
+
+#[test]
+fn a_spec_that_has_never_reproduced_its_finding_cannot_pass() {
+    let sandbox = Sandbox::new();
+    let spec = "{system: 'null', nemesis: [], time: 1s, quiet: 0s, min_ops: 10, prefill: 0B, failure_rate: {failed: 0, repetitions: 5}}";
+    sandbox.write("finding.yaml", spec);
+    assert!(run(&sandbox, "test finding.yaml", UNKNOWN).contains("never reproduced"));
+}
+
+#[test]
+fn mistakes_in_the_file_and_in_the_command_are_named() {
+    let sandbox = Sandbox::new();
+    sandbox.write("twice.yaml", &ENTRY.repeat(2));
+    sandbox.write("typo.yaml", &ENTRY.replace("messages", "mesages"));
+    sandbox.write("path.yaml", &ENTRY.replace("name: a", "name: ../a"));
+    sandbox.write(
+        "gone.yaml",
+        &ENTRY.replace("name: a", "name: a, reproducer: gone/a.yaml"),
+    );
+    sandbox.write("suite.yaml", "{name: s, tests: [{name: a, knwon: k.yaml}]}");
+    for (command, reason) in [
+        ("explore --known none.yaml", "`shakedown accept` creates it"),
+        ("explore --known twice.yaml", "two findings are named a"),
+        ("explore --known typo.yaml", "did you mean `messages`?"),
+        ("explore --known path.yaml", "must consist of letters"),
+        ("explore --known gone.yaml", "gone/a.yaml"),
+        ("accept . --issue 17", "https://"),
+        (
+            "accept . --issue https://example.org/1",
+            "contains no exploration",
+        ),
+        ("suite suite.yaml", "`explore`, `without`"),
+        ("suite suite.yaml --export .", "new or empty directory"),
+    ] {
+        let message = run(&sandbox, command, USAGE);
+        assert!(message.contains(reason), "{command}: {message}");
+    }
+}
