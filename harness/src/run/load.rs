@@ -24,6 +24,7 @@ use checker::{Validity, Verdict};
 use itertools::Itertools;
 use results::RunDir;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use systems::Clients;
 use systems::log_excerpt;
@@ -416,7 +417,7 @@ impl<'a> RunState<'a> {
             .now()
             .saturating_sub(self.watchers.recent.written_at().unwrap_or(0));
         let should_give_up = self.control.is_lost()
-            || self.has_failed() && Duration::from_nanos(since_write) >= SHORT_FINAL_READS_TIMEOUT;
+            || (self.has_failed() || self.control.is_down.load(Ordering::Relaxed)) && Duration::from_nanos(since_write) >= SHORT_FINAL_READS_TIMEOUT;
         let limit = if should_give_up {
             SHORT_FINAL_READS_TIMEOUT
         } else {

@@ -17,6 +17,7 @@ use nemesis::Context;
 use nemesis::scenario::LoadControl;
 use server::Server;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::sleep;
 use verification::Attempts;
@@ -24,6 +25,8 @@ use verification::Attempts;
 pub const TICK: Duration = Duration::from_millis(100);
 /// Longer interval between measurements during a slow recovery, so that they do not slow it down further.
 const SLOW_TICK: Duration = Duration::from_millis(400);
+/// An outage is proved this long after a stall would be. The check `availability` allows at least 20 s.
+const OUTAGE_MARGIN: u64 = 12 * SECOND;
 /// Time without progress, summed over the pauses between faults, after which the next fault waits for the server.
 const POSTPONE_AFTER: u64 = 4 * SECOND;
 /// Maximum time after a random fault ends that the next fault waits for the comparison of replicas.
@@ -43,6 +46,8 @@ pub struct Settings {
     pub tick: Duration,
     /// How often the data are checked after one fault, as long as the checks are inconclusive.
     pub max_verifications: u32,
+    /// Whether a long outage ends the load.
+    pub ends_at_outage: bool,
     /// Whether the integrity check follows every recovery, and not only the last.
     pub checks_integrity_under_load: bool,
 }
@@ -109,6 +114,8 @@ impl<'a> Monitor<'a> {
     pub async fn run(&mut self) -> Result<()> {
         // The time at which the load ended.
         let mut finishing: Option<u64> = None;
+        // When the cluster last served writes, or did not have to.
+        let mut served_at = 0;
         loop {
             // No server is to blame for a backup that cannot be restored.
             if self.control.is_lost() {
@@ -130,6 +137,7 @@ impl<'a> Monitor<'a> {
             if (period.is_none() || is_idle) && finishing.is_none() {
                 *self.control.postponement.lock() = None;
                 self.compare_idle_replicas().await?;
+                served_at = self.ctx.clock.now();
                 sleep(self.settings.tick).await;
                 continue;
             }
@@ -148,6 +156,10 @@ impl<'a> Monitor<'a> {
                 .servers
                 .iter()
                 .all(|server| server.progress.is_recovered);
+            if cluster.commits || all_recovered {
+                served_at = now;
+            }
+            self.end_at_outage(now.saturating_sub(served_at.max(self.free_since())));
             match finishing {
                 Some(_) if all_recovered => return self.check_integrity(period).await.map(drop),
                 Some(since) if now >= since + self.final_timeout(is_finishing == Some(true)) => {
@@ -168,6 +180,16 @@ impl<'a> Monitor<'a> {
                 self.settings.tick
             })
             .await;
+        }
+    }
+
+    /// Ends the round of an exploration whose cluster has been down for so long that `availability` can prove that. No single
+    /// server need be to blame.
+    fn end_at_outage(&self, outage: u64) {
+        let is_proved = outage >= self.stall_timeout() + OUTAGE_MARGIN;
+        if self.settings.ends_at_outage && is_proved && !self.reporter.has_announced() {
+            self.control.is_down.store(true, Ordering::Relaxed);
+            self.reporter.announce("no server has taken a write since the last fault");
         }
     }
 

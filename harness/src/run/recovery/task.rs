@@ -53,6 +53,8 @@ pub struct Control {
     pub unrecorded_writes: RwLock<()>,
     nemesis_has_finished: AtomicBool,
     is_lost: AtomicBool,
+    /// Set when the cluster has long served no write, although no fault is in force.
+    pub is_down: AtomicBool,
     /// Set when the load is over. The value is true if the monitor should finish quickly because the verdict no longer
     /// depends on it.
     pub(super) finishing: Mutex<Option<bool>>,
@@ -198,6 +200,7 @@ impl RecoveryMonitor {
             },
             checks_integrity_under_load: integrity::is_available(ctx.system.as_ref())
                 && !prepared.plan.paces_itself(),
+            ends_at_outage: prepared.explorer.is_some() && spec.fail_fast,
             max_verifications: prepared.explorer.as_ref().map_or(1, |_| MAX_VERIFICATIONS),
         };
         let (journal, shared) = (FaultJournal::create(directory.path())?, control.clone());

@@ -16,15 +16,17 @@ use std::time::Instant;
 use testbed::disk::Point;
 
 const SPEC: &str = "repeat.yaml";
-const SCENARIO: &str = "repeat-scenario.yaml";
 
 /// Writes the files that repeat these episodes into the directory of their round.
 pub(super) fn save(directory: &Path, round: &TestSpec, episodes: &[Episode]) -> Result<()> {
     let (replay, (time, repetitions)) = (Replay::new(episodes, round), CONFIRMATION_BUDGET);
-    let spec = replay.spec(round, SCENARIO, time, repetitions);
+    // A scenario is named after its file.
+    let scenario = format!("repeat/{}.yaml", replay.scenario.name());
+    std::fs::create_dir_all(directory.join("repeat")).harness_at(directory)?;
+    let spec = replay.spec(round, &scenario, time, repetitions);
     let mut files = vec![(SPEC, serde_yaml::to_string(&spec)?)];
     if !replay.scenario.is_empty() {
-        files.push((SCENARIO, replay.scenario.to_yaml()));
+        files.push((&scenario, replay.scenario.to_yaml()));
     }
     files.into_iter().try_for_each(|(name, text)| {
         let path = directory.join(name);
