@@ -417,7 +417,8 @@ impl<'a> RunState<'a> {
             .now()
             .saturating_sub(self.watchers.recent.written_at().unwrap_or(0));
         let should_give_up = self.control.is_lost()
-            || (self.has_failed() || self.control.is_down.load(Ordering::Relaxed)) && Duration::from_nanos(since_write) >= SHORT_FINAL_READS_TIMEOUT;
+            || (self.has_failed() || self.control.is_down.load(Ordering::Relaxed))
+                && Duration::from_nanos(since_write) >= SHORT_FINAL_READS_TIMEOUT;
         let limit = if should_give_up {
             SHORT_FINAL_READS_TIMEOUT
         } else {

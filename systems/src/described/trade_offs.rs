@@ -12,6 +12,7 @@ pub(crate) struct TradeOff {
     about: String,
     /// The address of the page that documents it.
     source: String,
+    /// What a client may see.
     anomaly: Anomaly,
     /// The kinds of fault during which it may happen.
     during: Vec<Fault>,

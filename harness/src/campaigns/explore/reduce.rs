@@ -322,6 +322,13 @@ impl<'a> Investigation<'a> {
             if session.interrupt().happened() || !attempt.is_undecided {
                 break;
             }
+            if self
+                .violation
+                .deadline
+                .is_some_and(|deadline| Instant::now() > deadline)
+            {
+                return Ok(Trial::Undecided);
+            }
             session.progress().phase("reduce", &attempt.change);
             let label = format!("{} {number}", attempt.change);
             let (run, mut episodes) = match self.run(&replay, &label, time, repetitions).await {

@@ -16,7 +16,7 @@ use crate::run_store::remove_data;
 use crate::spec::TestSpec;
 use nemesis::explore::Episode;
 use results::explore::{Cause, Entry, FailureRate, Finding, FindingState, Round};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use testbed::disk::Point;
 
 /// Maximum share of the elapsed time that reductions may take. A finding that resembles a reduced one gets half of it.
@@ -36,6 +36,8 @@ pub(super) struct Violation {
     pub reproduces: Option<String>,
     /// The points after which the disks of its round have synced for the store. So do those of its reduction.
     pub syncs: Vec<Point>,
+    /// No further run of its reduction begins after this time.
+    pub deadline: Option<Instant>,
     expected_reduction: Duration,
 }
 
@@ -48,6 +50,7 @@ impl Violation {
             suspects,
             reproduces: None,
             syncs: Vec::new(),
+            deadline: None,
             expected_reduction: Duration::ZERO,
         }
     }
@@ -101,10 +104,14 @@ impl Budget {
             .min_by_key(|at| !is_novel(&waiting[*at]))
     }
 
+    /// Returns the time at which the reductions after the search end. Only the first of an exploration may take longer.
+    fn end(&self) -> Duration {
+        self.limit + MIN_OVERTIME.max(self.limit / 2)
+    }
+
     fn allows(&self, reduction: Duration, is_novel: bool) -> bool {
         if self.is_search_over {
-            let overtime = MIN_OVERTIME.max(self.limit / 2);
-            return !self.has_reduced || is_novel && self.elapsed < self.limit + overtime;
+            return !self.has_reduced || is_novel && self.elapsed < self.end();
         }
         let share =
             (self.reducing + reduction / self.jobs).div_duration_f64(self.elapsed + reduction);
@@ -285,7 +292,10 @@ impl Search<'_> {
             is_search_over,
         };
         let next = budget.next(&self.unreduced, &self.reduced())?;
-        Some(self.unreduced.remove(next))
+        Some(Violation {
+            deadline: budget.has_reduced.then(|| self.began + budget.end()),
+            ..self.unreduced.remove(next)
+        })
     }
 
     /// Records the waiting violations that a reduced finding explains, which need no reduction of their own.

@@ -189,7 +189,8 @@ impl<'a> Monitor<'a> {
         let is_proved = outage >= self.stall_timeout() + OUTAGE_MARGIN;
         if self.settings.ends_at_outage && is_proved && !self.reporter.has_announced() {
             self.control.is_down.store(true, Ordering::Relaxed);
-            self.reporter.announce("no server has taken a write since the last fault");
+            self.reporter
+                .announce("no server has taken a write since the last fault");
         }
     }
 

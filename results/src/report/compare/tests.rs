@@ -407,9 +407,7 @@ fn interleaved(random: &mut Random, recovery: f64) -> Comparison {
 fn the_headline_names_the_faster_side_with_an_interval_and_without_jargon() {
     let comparison = interleaved(&mut Random::new(32), 0.1);
     assert!(
-        comparison
-            .sentence
-            .starts_with("other recovers sooner from faults (by "),
+        comparison.sentence == "other recovers from a fault in 34.4 ms, against 412 ms for one.",
         "{}",
         comparison.sentence
     );
@@ -428,6 +426,48 @@ fn the_headline_names_the_faster_side_with_an_interval_and_without_jargon() {
         top.contains("**other is better** by") && !top.contains("p99") && !top.contains("rto"),
         "{top}"
     );
+}
+
+#[test]
+fn sides_can_be_named_and_withheld_verdicts_claim_nothing() {
+    let mut comparison = interleaved(&mut Random::new(32), 0.1);
+    let context = crate::compare::Context {
+        names: Some(["today", "tuned"].map(String::from)),
+        stores: ["etcd 3.4.23"; 2].map(String::from),
+        ..Default::default()
+    };
+    comparison.restate(&context);
+    assert_eq!(
+        comparison.sentence,
+        "tuned (etcd 3.4.23) recovers from a fault in 34.4 ms, against 412 ms for today."
+    );
+    comparison.withhold_verdicts("too few");
+    comparison.restate(&context);
+    assert!(
+        comparison.sentence.starts_with("Nothing can be concluded"),
+        "{}",
+        comparison.sentence
+    );
+    assert_eq!(
+        (comparison.tally().improved, comparison.effects.len()),
+        (0, 0)
+    );
+}
+
+#[test]
+fn a_change_has_the_direction_of_the_two_figures_beside_it() {
+    let mut random = Random::new(34);
+    for comparison in (0..5).map(|_| interleaved(&mut random, 1.0)) {
+        let rows = comparison.groups[0].rows.iter();
+        let changed = Vec::from_iter(
+            rows.filter_map(|row| Some((row, row.change.filter(|change| change.matters())?))),
+        );
+        assert!(!changed.is_empty());
+        for (row, change) in changed {
+            let [base, new] = row.typical_values().map(|value| value.unwrap().known());
+            assert_eq!(new > base, change.is_more(), "{}", row.metric);
+        }
+    }
 }
 
 #[test]
