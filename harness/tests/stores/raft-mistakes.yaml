@@ -6,6 +6,7 @@ defaults: {nodes: 3, rate: 100, clients: 10, prefill: 0B, min_ops: 100, probe_ev
 settings:
   snapshot.entries: {default: 200, from: 100, to: 100000, means: interval-entries, help: entries between snapshots}
   may-lose: {default: nothing, one-of: [nothing, unsynced], help: "what the store declares that a power loss may take"}
+  also: {default: none, help: a second mistake}
   mistake:
     default: none
     help: "which Raft mistake the servers make; raft_mistakes.py explains them"
@@ -39,7 +40,7 @@ settings:
 server:
   # -I and -S skip the site packages, which shortens the start. -X only names an import, so that evidence packs have it.
   start: [python3, -I, -S, -X, imports=../../../systems/examples/toykv/toykv.py, raft_mistakes.py,
-          "{addr:8080}", "{data}", "{peers}", "{set.snapshot.entries}", "{set.mistake}"]
+          "{addr:8080}", "{data}", "{peers}", "{set.snapshot.entries}", "{set.mistake},{set.also}"]
   lists:
     peers: {of: others, each: "{peer:8080}"}
   ready: {post: /kv, body: {op: read, key: ready}}

@@ -1,6 +1,6 @@
 """The tutorial's Raft store, with its bug fixed and with switchable classic mistakes, for tuning `shakedown explore`.
 
-Usage: raft_mistakes.py HOST:PORT DATA_DIR PEER:PORT,... SNAPSHOT_INTERVAL MISTAKE
+Usage: raft_mistakes.py HOST:PORT DATA_DIR PEER:PORT,... SNAPSHOT_INTERVAL MISTAKE[,MISTAKE]
 
 Each mistake is a subclass of `Storage` or `Raft` from systems/examples/toykv/toykv.py. With the mistake `none` the store is
 toykv with fix.patch applied. No other mistake shows without faults, and most stay hidden while the leader can resend what
@@ -393,10 +393,19 @@ MISTAKES = {
     "commit-without-majority": (FixedStorage, CommitWithoutMajority),
 }
 
+
+def combine(classes):
+    """Returns a class with the methods of all of these. Where two override the same method, the first prevails."""
+    bases = [one for one in dict.fromkeys(classes) if not any(other is not one and issubclass(other, one) for other in classes)]
+    return type("Combined", tuple(bases), {})
+
+
 if __name__ == "__main__":
-    *toykv_arguments, mistake = sys.argv[1:]
-    if mistake not in MISTAKES:
-        sys.exit(f"unknown mistake {mistake}; choose one of {', '.join(MISTAKES)}")
-    toykv.Storage, toykv.Raft = MISTAKES[mistake]  # `toykv.main` looks both classes up by name.
+    *toykv_arguments, names = sys.argv[1:]
+    for mistake in names.split(","):
+        if mistake not in MISTAKES:
+            sys.exit(f"unknown mistake {mistake}; choose one of {', '.join(MISTAKES)}")
+    storages, rafts = zip(*(MISTAKES[mistake] for mistake in names.split(",")))
+    toykv.Storage, toykv.Raft = combine(storages), combine(rafts)  # `toykv.main` looks both classes up by name.
     logging.basicConfig(level=logging.INFO, format="%(levelname)s %(message)s")
     asyncio.run(toykv.main(*toykv_arguments))

@@ -1,10 +1,11 @@
 //! Derives the [`Story`] of a finding from the records of the run that failed.
 //!
 //! This file chooses the interval. `faults` reads the fault journal, `lanes` combines it with the status samples, and
-//! `violation` finds the moment of the violation in the verdicts.
+//! `violation` finds the moment of the violation in the verdicts. `responder` tells the state of the leader at that moment.
 
 mod faults;
 mod lanes;
+mod responder;
 #[cfg(test)]
 pub(crate) mod tests;
 mod violation;

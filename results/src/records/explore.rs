@@ -420,14 +420,18 @@ pub struct Attempt {
 
 impl Finding {
     /// Returns whether both findings have the same symptom at the same crash point. A finding that does not depend on
-    /// its point matches any point. Two that have no point must come from the same scenario.
+    /// its point matches any point. Two that have no point must have the same scenario or responder.
     pub fn is_like(&self, other: &Self) -> bool {
         let point = |finding: &Self| finding.site.as_ref().map(|site| site.point.clone());
         let is_anywhere = [self, other]
             .iter()
             .any(|finding| finding.needs_point == Some(false));
         let is_same_cause = match (point(self), point(other)) {
-            (None, None) => self.scenario == other.scenario,
+            (None, None) => {
+                let causes = self.cause.as_ref().zip(other.cause.as_ref());
+                self.scenario == other.scenario
+                    || causes.is_some_and(|(own, others)| own.has_same_responder(others))
+            }
             (own, others) => is_anywhere || own == others,
         };
         self.symptom == other.symptom && is_same_cause

@@ -26,6 +26,24 @@ pub struct Cause {
     pub situation: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scenario: Option<String>,
+    /// The states in which a leader has given the wrong response.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub responders: Vec<Responder>,
+}
+
+/// The state of a server that led when a request arrived, and should no longer have responded to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Responder {
+    /// It could not reach a majority at any time during the request.
+    MinorityLeader,
+    /// It had been deposed, and was receiving a snapshot.
+    InstallingLeader,
+    /// It had been deposed during a pause.
+    ResumedLeader,
+    /// It had been deposed otherwise.
+    DeposedLeader,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -75,8 +93,16 @@ impl Cause {
         (self.messages.iter()).filter(|message| other.messages.contains(message))
     }
 
+    /// Returns whether a leader has given the same kind of wrong response in the same state, in whichever scenario.
+    #[doc(hidden)]
+    pub fn has_same_responder(&self, other: &Self) -> bool {
+        let mut states = self.responders.iter();
+        states.any(|state| other.responders.contains(state))
+            && self.shared_messages(other).next().is_some()
+    }
+
     /// Returns whether both are one bug. Lost or damaged files can show in any way, so their messages may differ. Many bugs
-    /// need the same situation, so there the messages must agree too.
+    /// need the same situation, so there the messages and the responders must agree too.
     pub fn is_same(&self, other: &Self) -> bool {
         let is_alike = self.shared_messages(other).next().is_some();
         match (self.trigger(), other.trigger()) {
@@ -85,6 +111,12 @@ impl Cause {
                     || own == others && is_alike
             }
             (own @ (Trigger::MissingSync(_) | Trigger::PowerLoss), others) => own == others,
+            (
+                Trigger::Situation(_) | Trigger::Scenario(_),
+                Trigger::Situation(_) | Trigger::Scenario(_),
+            ) if !self.responders.is_empty() || !other.responders.is_empty() => {
+                self.has_same_responder(other)
+            }
             (own, others) => own == others && is_alike,
         }
     }
@@ -236,7 +268,27 @@ mod tests {
         let sync =
             |point: &str| serde_json::json!({"conditions": "lost-data", "missing-sync": point});
         let tail = || serde_json::json!({"situation": "longer-tail"});
+        let by = |scenario: &str, state: &str| serde_json::json!({"situation": scenario, "responders": [state]});
         for (one, other, has_same_message, expected) in [
+            (
+                by("a", "resumed-leader"),
+                by("b", "resumed-leader"),
+                true,
+                true,
+            ),
+            (
+                by("a", "resumed-leader"),
+                by("b", "resumed-leader"),
+                false,
+                false,
+            ),
+            (
+                by("a", "resumed-leader"),
+                by("a", "minority-leader"),
+                true,
+                false,
+            ),
+            (by("longer-tail", "resumed-leader"), tail(), true, false),
             (sync("log"), sync("log"), false, true),
             (sync("log"), sync("term"), true, false),
             (at("a", "kill"), at("a", "kill"), false, true),

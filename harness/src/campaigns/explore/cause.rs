@@ -1,10 +1,11 @@
 //! Derives what identifies a finding across explorations: what it needs, and the kinds of message with which it shows.
 
+use crate::run::evaluation::CheckedRun;
 use crate::run::server_logs::mask_numbers;
 use checker::{Validity, Verdict};
 use itertools::Itertools;
 use results::Results;
-use results::explore::{Cause, Finding, NeededInjection};
+use results::explore::{Cause, Finding, NeededInjection, Responder};
 
 /// Separates the name of a failure from the error that the server has logged.
 const ERROR_SEPARATOR: &str = ": ";
@@ -25,6 +26,13 @@ pub(crate) fn from_record(finding: &Finding, results: &Results) -> Cause {
         .map(|(site, action)| injection(action, &site.phase, &site.point));
     cause.situation = finding.situations.last().map(|each| each.name.clone());
     cause.scenario.clone_from(&finding.scenario);
+    cause
+}
+
+/// Returns the cause of a finding, given the run that shows it.
+pub(super) fn from_run(finding: &Finding, run: &CheckedRun) -> Cause {
+    let mut cause = from_record(finding, &run.results);
+    cause.responders.extend(Responder::from_run(&run.recorded));
     cause
 }
 
@@ -72,11 +80,11 @@ pub(super) fn message(check: &str, verdict: &Verdict) -> String {
         (Some(symptom @ "crash-loop"), ..) => with_error(symptom, &failure["error"]),
         (None, Some((category, lines)), _) => with_error(category, &lines[0]["text"]),
         (Some(symptom), ..) | (_, _, Some(symptom)) => symptom.to_owned(),
-        // A headline begins with the anomaly, which is followed by its nodes or by a colon.
+        // A headline begins with the anomaly, which is followed by a count, its nodes or a colon.
         _ => verdict.headline().map_or(check.to_owned(), |headline| {
             let anomaly = headline.split([':', '.']).next().unwrap_or_default();
             let words = anomaly.split(' ');
-            let is_place = |word: &&str| ["on", "at"].contains(word);
+            let is_place = |word: &&str| ["on", "at"].contains(word) || word.starts_with('(');
             mask_numbers(&words.take_while(|word| !is_place(word)).join(" "))
         }),
     }
@@ -112,6 +120,11 @@ mod tests {
                 "Lost write",
             ),
             ("headline", json!("Stale read: key 0"), "Stale read"),
+            (
+                "headline",
+                json!("Stale reads (15) on n2: a"),
+                "Stale reads",
+            ),
             (
                 "failures",
                 failure("crash-loop"),

@@ -18,7 +18,7 @@ use crate::spec::stored::SavedSpec;
 use itertools::Itertools;
 use nemesis::explore::{Episode, Explorer};
 use nemesis::internal::Avoided;
-use results::explore::{Attempt, FailureRate, Finding};
+use results::explore::{Attempt, FailureRate, Finding, Responder};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -105,6 +105,7 @@ struct Investigation<'a> {
     repetitions_needed: u32,
     /// The kinds of message with which the runs have failed.
     messages: Vec<String>,
+    responders: Vec<Responder>,
 }
 
 /// Runs the control of a match with a known finding. Returns its record if it has passed.
@@ -216,7 +217,11 @@ impl<'a> Investigation<'a> {
             violation,
             attempts: Vec::new(),
             repetitions_needed: 0,
-            messages: cause.flat_map(|cause| cause.messages.clone()).collect(),
+            messages: cause
+                .clone()
+                .flat_map(|cause| cause.messages.clone())
+                .collect(),
+            responders: cause.flat_map(|cause| cause.responders.clone()).collect(),
         }
     }
 
@@ -287,6 +292,7 @@ impl<'a> Investigation<'a> {
             }
         }
         cause.messages = self.messages.iter().cloned().sorted().dedup().collect();
+        cause.responders = self.responders.iter().copied().sorted().dedup().collect();
         cause.traffic.clone_from(&replay.traffic);
         cause.task = nemesis::internal::tasks(&replay.scenario).pop();
         finding.cause = Some(cause);
@@ -354,6 +360,7 @@ impl<'a> Investigation<'a> {
                 let repetitions = attempt.repetitions;
                 self.attempts.push(attempt);
                 self.messages.extend(cause::messages(&run.results));
+                self.responders.extend(Responder::from_run(&run.recorded));
                 let episode = episodes.pop();
                 return Ok(Trial::Failed(Box::new(Failing {
                     replay,

@@ -141,7 +141,7 @@ impl Search<'_> {
             last.first(),
             FailureRate::default(),
         )?;
-        finding.cause = Some(cause::from_record(&finding, &checked.results));
+        finding.cause = Some(cause::from_run(&finding, checked));
         finding.found_after_s = self.began.elapsed().as_secs_f64();
         let first_fault = last.first().and_then(|episode| episode.schedule.first());
         let culprit_start_ms = first_fault.map_or(0, |fault| fault.start_ms);

@@ -18,7 +18,7 @@ const TITLE: &str = "An export of a shakedown suite run.";
 
 pub(crate) struct Export {
     directory: PathBuf,
-    /// The directories of this machine, each with the text that replaces it.
+    /// The paths of this machine, each with the text that replaces it.
     replacements: Vec<(PathBuf, String)>,
 }
 
@@ -49,6 +49,7 @@ impl Export {
             source.to_owned(),
         ];
         let mut replacements = Vec::from_iter(sources.map(|path| (path, name.clone())));
+        replacements.push((std::env::current_exe()?, "shakedown".into()));
         replacements.push((current, ".".into()));
         let export = Self {
             directory: directory.to_owned(),

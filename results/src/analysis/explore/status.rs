@@ -3,7 +3,7 @@
 use super::MergedFinding;
 use crate::amounts::pluralize;
 use crate::records::explore::{Exploration, Finding, Reproduction, Round};
-use crate::records::known::{Cause, FindingHistory, KnownFinding, Occasion, Trigger};
+use crate::records::known::{Cause, FindingHistory, KnownFinding, Occasion, Responder, Trigger};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -111,6 +111,16 @@ impl FindingStatus {
 impl Cause {
     /// Describes its trigger.
     pub fn describe(&self) -> String {
+        let responders = self.responders.iter().map(|responder| match responder {
+            Responder::MinorityLeader => "a leader without a majority",
+            Responder::InstallingLeader => "a deposed leader that receives a snapshot",
+            Responder::ResumedLeader => "a leader that was deposed during a pause",
+            Responder::DeposedLeader => "a deposed leader",
+        });
+        let state = match Vec::from_iter(responders).join(" or ") {
+            states if states.is_empty() => states,
+            states => format!("{states}, as in "),
+        };
         match self.trigger() {
             Trigger::MissingSync(point) => format!("no sync `{point}`"),
             Trigger::Injection(injection) => {
@@ -119,8 +129,8 @@ impl Cause {
             Trigger::PowerLoss => "a power loss at any moment".into(),
             Trigger::Traffic(names) => format!("the traffic `{}`", names.join("`, `")),
             Trigger::Task(name) => format!("the task `{name}`"),
-            Trigger::Situation(name) => format!("the situation `{name}`"),
-            Trigger::Scenario(name) => format!("the scenario `{name}`"),
+            Trigger::Situation(name) => format!("{state}the situation `{name}`"),
+            Trigger::Scenario(name) => format!("{state}the scenario `{name}`"),
             Trigger::Load => "the load alone".into(),
         }
     }

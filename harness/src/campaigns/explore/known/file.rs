@@ -143,7 +143,7 @@ pub(crate) fn accept(
     let mut text = if path.exists() {
         spec::settings(path)?
     } else {
-        HEADER.to_owned()
+        String::new()
     };
     let entries = parse(&text, path)?;
     let is_same = |other: &&KnownFinding| {
@@ -171,9 +171,14 @@ pub(crate) fn accept(
         reproducer.write(&directory, &entry.name)?;
         let folder = directory.file_name().unwrap_or_default().to_string_lossy();
         entry.reproducer = Some(format!("{folder}/{}.yaml", entry.name));
+        let earlier = if text.trim().is_empty() {
+            HEADER
+        } else {
+            &text
+        };
         text = format!(
             "{}\n\n{}",
-            text.trim_end(),
+            earlier.trim_end(),
             serde_yaml::to_string(&[&entry])?
         );
     }

@@ -69,7 +69,8 @@ impl Matcher<'_> {
     /// Returns the cause and the control of a match. `is_own` is whether the violation is that of the cause's reproducer.
     fn compare(self, known: &Cause, is_own: bool) -> Option<(Cause, Option<Variant>)> {
         let (violation, mut cause) = (self.violation, known.clone());
-        let shared = Vec::from_iter(known.shared_messages(violation.finding.cause.as_ref()?));
+        let own = violation.finding.cause.as_ref()?;
+        let shared = Vec::from_iter(known.shared_messages(own));
         let is_alike = !shared.is_empty();
         let replay = Replay::new(&violation.suspects, &violation.round);
         let has = |is_there: &dyn Fn(&Episode) -> bool| violation.suspects.iter().any(is_there);
@@ -106,6 +107,11 @@ impl Matcher<'_> {
             _ if !is_alike => return None,
             Trigger::Traffic(names) => replay.without_traffic(names)?,
             Trigger::Task(name) => replay.without_task(name)?,
+            Trigger::Situation(_) | Trigger::Scenario(_)
+                if !known.responders.is_empty() || !own.responders.is_empty() =>
+            {
+                return known.has_same_responder(own).then_some((cause, None));
+            }
             Trigger::Situation(name) => {
                 let is_reached =
                     has(&|episode| episode.situations.iter().any(|each| each.name == name));
