@@ -19,9 +19,10 @@ pub use crate::compat::serve_store::*;
 /// Maximum length of an [`Id`].
 const MAX_ID_BYTES: usize = 1_024;
 
-const SERVED_FILES: [&str; 31] = [
+const SERVED_FILES: [&str; 32] = [
     "report.html",
     "results.json",
+    results::suite::store::FINDINGS,
     "spec.yaml",
     "history.jsonl",
     "history.jsonl.zst",

@@ -54,7 +54,9 @@ fn an_accepted_finding_passes_in_another_checkout_until_it_returns_after_its_fix
     }
     let (_permit, first, second) = (cluster_permit(), Sandbox::new(), Sandbox::new());
     check_out(first.dir.path());
-    let (_, found) = explore(&first, "ack-before-sync", "--for 3m --fail-fast", INVALID);
+    // A finding that begins with an I/O error would be identified by its point, and not by the missing sync.
+    let flags = "--for 3m --fail-fast --without disk-error,disk-full";
+    let (_, found) = explore(&first, "ack-before-sync", flags, INVALID);
     first.write("known-findings.yaml", "# Ours.\n");
     let accept = format!("accept {found} --issue https://example.org/7");
     assert!(run(&first, &accept, VALID).starts_with("added "));

@@ -111,13 +111,16 @@ impl Row {
     /// medians.
     pub(crate) fn typical_values(&self) -> [Option<Reading>; 2] {
         let values = self.base.as_ref().map_or(&[][..], |side| &side.values);
-        let means = self.change.and_then(|change| match change {
-            Change::Relative { value, .. } => {
-                let base = mean(&Vec::from_iter(values.iter().map(|value| value.ln())))?.exp();
-                Some([base, base * (1.0 + value)])
-            }
-            Change::Absolute { value, .. } => mean(values).map(|base| [base, base + value]),
-        });
+        let means = self
+            .change
+            .filter(|_| values.len() > 1)
+            .and_then(|change| match change {
+                Change::Relative { value, .. } => {
+                    let base = mean(&Vec::from_iter(values.iter().map(|value| value.ln())))?.exp();
+                    Some([base, base * (1.0 + value)])
+                }
+                Change::Absolute { value, .. } => mean(values).map(|base| [base, base + value]),
+            });
         match means {
             Some(means) => means.map(|mean| Some(Reading::new(mean, false))),
             None => [&self.base, &self.new].map(|side| side.as_ref().map(Summary::median)),
