@@ -43,6 +43,8 @@ server:
       is-leader: {json.account_details.0.stream_detail.0.cluster.leader: ["{node}", "{node}-*"]}
       reports: {leader: json.account_details.0.stream_detail.0.cluster.leader}
     - {port: 8222, get: /varz, reports: {id: json.server_name}}
+    # After a write error, a replica deliberately stops until its server is restarted. It is also unhealthy while it catches up.
+    - {port: 8222, get: /healthz, ok: {status: "*"}, fail: {json.error: "*write error*"}}
 
 # A stream's Raft log is compacted at this size. Only the leader logs a transfer, so the proof is left to the switch.
 snapshots:

@@ -142,10 +142,8 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
     }
     if args.nights {
         let directory = SuiteDir::path_of(&args.store.runs, &suite.name);
-        let (all, findings) = (
-            suite::latest_suite_runs(&directory)?,
-            suite::latest_findings(&directory)?,
-        );
+        let all = suite::latest_suite_runs(&directory)?;
+        let findings = suite::latest_findings(&directory, &all);
         let report_document = overview::document_with(&suite.name, &all, &findings, Links::Nowhere);
         super::print_result(&report_document, &all, (args.output, &args.pages), None)?;
         return Ok(exit::VALID);

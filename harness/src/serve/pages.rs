@@ -312,8 +312,7 @@ fn suite_runs_page(site: &Shared, Query(fields): Fields) -> PageResult {
     };
     let all = directories.get(suite).into_iter().flatten().copied();
     let all: Vec<_> = all.filter_map(read).take(RECENT_SUITE_RUNS).collect();
-    let newest = all
-        .first()
+    let newest = results::suite::overview::newest_with_runs(&all)
         .and_then(|newest| Id::parse(&format!("{suite}/{}", newest.night)));
     let findings = newest
         .map(|id| findings(&site.store, &id))

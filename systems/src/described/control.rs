@@ -109,6 +109,9 @@ impl Described {
                 Some(response) => response,
                 None => context.cache_status(i, self.send_checked(request, &context, limit).await?),
             };
+            if (request.fail.0.iter()).any(|fail| fail.hold(&response, &context)) {
+                return Err(response.in_short());
+            }
             reported.add(request, &response, &context);
         }
         if self.description.server.status.0.is_empty() {

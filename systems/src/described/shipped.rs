@@ -172,6 +172,23 @@ mod tests {
     }
 
     #[test]
+    fn nats_has_stopped_only_if_its_health_check_reports_a_write_error() {
+        let health = shipped_description("nats").server.status.0.last().unwrap();
+        let names = Settings(&Default::default());
+        for (error, has_stopped) in [
+            (
+                "stream '$G > b' is not current: node write error: EIO",
+                true,
+            ),
+            ("stream '$G > b' is not current: stream catching up", false),
+        ] {
+            let response = ServerResponse::of_text(Some(503), format!(r#"{{"error":"{error}"}}"#));
+            assert!(health.is_success(&response, &names));
+            assert_eq!(health.fail.0[0].hold(&response, &names), has_stopped);
+        }
+    }
+
+    #[test]
     fn a_patroni_switchover_names_no_candidate() {
         let transfer = format!("{:?}", shipped_description("postgresql").server.transfer);
         assert!(

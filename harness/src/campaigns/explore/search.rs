@@ -6,8 +6,8 @@ mod repeat;
 mod reproduce;
 
 use super::activity::Activity;
+use super::known::avoidance;
 use super::known::matching::Match;
-use super::known::{self, avoidance};
 use super::triage::Violation;
 use super::{library, reduce, variation};
 use crate::campaigns::ConsecutiveErrors;
@@ -361,7 +361,8 @@ impl<'a> Search<'a> {
         let time = (ROUND_TIME * self.spec.fault_time_scale.unwrap_or(1))
             .max(self.overhead.unwrap_or_default() * LOAD_PER_OVERHEAD);
         let environment = session.environment();
-        let (avoided, mut without) = avoidance::for_round(&known::present(&self.summary), index);
+        let (avoided, mut without) =
+            avoidance::for_round(&avoidance::triggers(&self.summary), index);
         nemesis::internal::avoid(&explorer, avoided);
         without.extend_from_slice(&self.header.without);
         let mut spec = variation::draw(

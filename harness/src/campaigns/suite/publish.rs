@@ -138,11 +138,12 @@ pub fn latest_suite_runs(suite_dir: &Path) -> Result<Vec<Summary>> {
     Ok(latest.collect())
 }
 
-/// Returns the findings of the newest suite run in this directory.
-pub(crate) fn latest_findings(suite_dir: &Path) -> Result<Vec<FindingStatus>> {
-    let newest = store::suite_runs(suite_dir)?.pop();
-    let findings = newest.and_then(|directory| SuiteRunDir::at(&directory).findings().ok());
-    Ok(findings.unwrap_or_default())
+/// Returns the findings that the overview of these suite runs shows.
+pub(crate) fn latest_findings(suite_dir: &Path, suite_runs: &[Summary]) -> Vec<FindingStatus> {
+    let newest = overview::newest_with_runs(suite_runs);
+    let directory = newest.map(|newest| SuiteRunDir::at(&suite_dir.join(&newest.night)));
+    let findings = directory.and_then(|directory| directory.findings().ok());
+    findings.unwrap_or_default()
 }
 
 /// Hands a finished suite run to a CI server. With an export, the commands in all reports are those that work beside it.
@@ -171,7 +172,8 @@ pub(crate) fn deliver(
 /// Writes the index page of all suite runs.
 pub fn write_index(suite_dir: &Path) -> Result<()> {
     let name = suite_dir.file_name().unwrap_or_default().to_string_lossy();
-    let (suite_runs, findings) = (latest_suite_runs(suite_dir)?, latest_findings(suite_dir)?);
+    let suite_runs = latest_suite_runs(suite_dir)?;
+    let findings = latest_findings(suite_dir, &suite_runs);
     let page = overview::document_with(&name, &suite_runs, &findings, Links::Suite).html();
     Ok(replace(&suite_dir.join(INDEX), page.as_bytes())?)
 }

@@ -338,6 +338,10 @@ fn untested(summary: &Summary) -> Vec<Text> {
             "The triggers of known findings were mostly avoided: {avoided}."
         ));
     }
+    let mut findings = summary.findings.iter().map(|merged| &merged.finding);
+    if findings.any(|finding| finding.is_reproduced && finding.cause.is_some()) {
+        lines.push("A fault that a reduced finding needs was mostly avoided afterwards.".into());
+    }
     let only = &summary.exploration.only;
     if !only.is_empty() {
         lines.push(format!(

@@ -70,13 +70,20 @@ pub fn document(suite: &str, suite_runs: &[Summary], links: Links) -> Document {
     document_with(suite, suite_runs, &[], links)
 }
 
-/// Like [`document`], with the findings of the newest suite run. Each of them has its own date.
+/// Returns the suite run whose findings the overview shows. One that has only just begun has none yet.
+#[doc(hidden)]
+pub fn newest_with_runs(suite_runs: &[Summary]) -> Option<&Summary> {
+    suite_runs.iter().find(|summary| !summary.runs.is_empty())
+}
+
+/// Like [`document`], with the findings of [`newest_with_runs`]. Each of them has its own date.
 pub fn document_with(
     suite: &str,
     suite_runs: &[Summary],
     findings: &[FindingStatus],
     links: Links,
 ) -> Document {
+    let with_findings = newest_with_runs(suite_runs);
     let suite_runs: Vec<SuiteRun> = suite_runs.iter().map(SuiteRun::new).collect();
     let empty = Document {
         title: format!("suite runs of {suite}"),
@@ -109,7 +116,7 @@ pub fn document_with(
             (!summary.finished).then(|| ("resume with", summary.resume.clone())),
         ),
         sections: vec![
-            findings_section(summary, findings, links),
+            findings_section(with_findings.unwrap_or(summary), findings, links),
             failing(&suite_runs, findings, links),
             grid(&suite_runs, links),
             list(&suite_runs, links),

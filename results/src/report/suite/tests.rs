@@ -125,6 +125,8 @@ fn a_test_is_failing_since_its_first_failure_after_it_last_passed() {
             ..Summary::new(&plan(&[("a", &[1])]), runs, false, Vec::new())
         }
     });
+    let newest = super::overview::newest_with_runs(&suite_runs).unwrap();
+    assert!(newest.started.starts_with("2026-01-05"));
     let text = super::overview::document("s", &suite_runs, super::Links::Nowhere).terminal(false);
     for expected_text in [
         "UNKNOWN: Latest suite run has not finished",

@@ -3,22 +3,29 @@
 //! A missing sync is supplied by the disk, and an injection is not made. Both are so specific that the reproducer tests them
 //! enough. A task, a scenario or all power losses may hide other bugs, so each such trigger returns for one round in turn.
 
-use super::{Present, kinds_like};
+use super::{kinds_like, present};
 use nemesis::Kind;
 use nemesis::internal::Avoided;
-use results::explore::Trigger;
+use results::explore::{Cause, Summary, Trigger};
 use testbed::disk::Point;
 
 /// One round in this many leaves one broad trigger in.
 const EXPOSURE_PERIOD: usize = 8;
 
-fn triggers<'a>(present: &'a [Present<'a>]) -> impl Iterator<Item = Trigger<'a>> {
-    (present.iter().flat_map(|each| &each.causes)).map(|cause| cause.trigger())
+/// Returns the triggers of the known findings that are present, and of the new findings that have been reproduced. Of those, a
+/// scenario does not count, since it runs rarely and may show a second bug.
+pub(in super::super) fn triggers(summary: &Summary) -> Vec<Trigger<'_>> {
+    let known = present(summary).into_iter().flat_map(|each| each.causes);
+    let new = (summary.findings.iter().map(|merged| &merged.finding))
+        .filter(|finding| finding.is_reproduced)
+        .filter_map(|finding| Some(finding.cause.as_ref()?.trigger()))
+        .filter(|trigger| !matches!(trigger, Trigger::Situation(_) | Trigger::Scenario(_)));
+    known.map(Cause::trigger).chain(new).collect()
 }
 
 /// Returns the points after which the disks sync for the store.
-pub(in super::super) fn syncs(present: &[Present<'_>]) -> Vec<Point> {
-    let points = triggers(present).filter_map(|trigger| match trigger {
+pub(in super::super) fn syncs(triggers: &[Trigger<'_>]) -> Vec<Point> {
+    let points = triggers.iter().filter_map(|trigger| match trigger {
         Trigger::MissingSync(point) => point.parse().ok(),
         _ => None,
     });
@@ -26,10 +33,13 @@ pub(in super::super) fn syncs(present: &[Present<'_>]) -> Vec<Point> {
 }
 
 /// Returns what the round with this index leaves out, and the kinds of traffic among that.
-pub(in super::super) fn for_round(present: &[Present<'_>], index: usize) -> (Avoided, Vec<String>) {
+pub(in super::super) fn for_round(
+    triggers: &[Trigger<'_>],
+    index: usize,
+) -> (Avoided, Vec<String>) {
     let (mut avoided, mut traffic, mut broad) = (Avoided::default(), Vec::new(), Vec::new());
-    avoided.syncs = syncs(present);
-    for trigger in triggers(present) {
+    avoided.syncs = syncs(triggers);
+    for &trigger in triggers {
         match trigger {
             Trigger::Injection(injection) => {
                 let point = injection.point.parse::<Point>();
@@ -60,8 +70,28 @@ pub(in super::super) fn for_round(present: &[Present<'_>], index: usize) -> (Avo
 #[cfg(test)]
 mod tests {
     use super::*;
-    use results::explore::{Cause, KnownFinding};
+    use results::explore::{Entry, Exploration, Finding};
     use serde_json::json;
+
+    #[test]
+    fn a_new_finding_is_avoided_once_it_is_reproduced_unless_only_its_scenario_is_known() {
+        for (cause, is_reproduced, expected) in [
+            (
+                json!({"conditions": "lost-data"}),
+                true,
+                &[Trigger::PowerLoss][..],
+            ),
+            (json!({"conditions": "lost-data"}), false, &[]),
+            (json!({"scenario": "s"}), true, &[]),
+        ] {
+            let mut finding = Finding::default();
+            finding.cause = serde_json::from_value(cause).unwrap();
+            finding.is_reproduced = is_reproduced;
+            let entries = [Entry::Finding(Box::new(finding))];
+            let summary = Summary::new(&Exploration::default(), &entries);
+            assert_eq!(triggers(&summary), expected);
+        }
+    }
 
     #[test]
     fn broad_triggers_return_in_turn_and_narrow_ones_do_not() {
@@ -73,12 +103,9 @@ mod tests {
             {"missing-sync": "after write term"},
         ]))
         .unwrap();
-        let present = [Present {
-            known: &KnownFinding::default(),
-            causes: causes.iter().collect(),
-        }];
+        let triggers = Vec::from_iter(causes.iter().map(Cause::trigger));
         for (index, tasks, kinds) in [(0, 1, 1), (6, 1, 1), (7, 0, 1), (15, 1, 0), (23, 0, 1)] {
-            let (avoided, _) = for_round(&present, index);
+            let (avoided, _) = for_round(&triggers, index);
             assert_eq!(
                 (avoided.tasks.len(), avoided.kinds.len()),
                 (tasks, kinds),

@@ -3,7 +3,7 @@
 //! The steps are kept in the round's directory, so a search that is resumed still repeats them.
 
 use super::{Begun, Search};
-use crate::campaigns::explore::known::{self, avoidance};
+use crate::campaigns::explore::known::avoidance;
 use crate::campaigns::explore::reduce::{CONFIRMATION_BUDGET, MAX_RUNS};
 use crate::campaigns::explore::replay::Replay;
 use crate::exit::{At as _, Result};
@@ -16,6 +16,8 @@ use std::time::Instant;
 use testbed::disk::Point;
 
 const SPEC: &str = "repeat.yaml";
+/// Maximum share of the time for repeats in a search that has failed anyway. No other job runs beside them.
+const MAX_SHARE: f64 = 0.2;
 
 /// Writes the files that repeat these episodes into the directory of their round.
 pub(super) fn save(directory: &Path, round: &TestSpec, episodes: &[Episode]) -> Result<()> {
@@ -44,7 +46,13 @@ impl Search<'_> {
                 .filter(|round| round.repeats.as_deref() == Some(run));
             repeats.count()
         };
-        let mut open = self.summary.rounds_to_repeat().map(|round| &round.run);
+        let earlier = rounds.iter().filter(|round| round.repeats.is_some());
+        let spent: f64 = earlier.map(|round| round.seconds).sum();
+        let allowed = MAX_SHARE * self.began.elapsed().as_secs_f64() - spent;
+        let has_failed = !self.summary.findings.is_empty() && self.unidentified.is_empty();
+        let open = self.summary.rounds_to_repeat();
+        let open = open.filter(|round| !has_failed || round.seconds < allowed);
+        let mut open = open.map(|round| &round.run);
         let has_files = |run: &str| self.launcher.store.path().join(run).join(SPEC).exists();
         open.find(|run| repeats(run) < MAX_RUNS && has_files(run))
             .cloned()
@@ -54,7 +62,7 @@ impl Search<'_> {
         let spec = TestSpec::read(&self.launcher.store.path().join(&run).join(SPEC))?;
         let original = self.summary.rounds.iter().find(|round| round.run == run);
         let reproduces = original.and_then(|round| Some(round.reproduces.as_ref()?.name.clone()));
-        let mut syncs = avoidance::syncs(&known::present(&self.summary));
+        let mut syncs = avoidance::syncs(&avoidance::triggers(&self.summary));
         syncs.retain(|_| reproduces.is_none());
         let progress = self.launcher.session.progress();
         progress.phase("repeat", &format!("the end of {run}, alone"));

@@ -1,7 +1,7 @@
 //! Runs the reproducers of the known findings, each as a round, before the search begins.
 
 use super::{Begun, Search};
-use crate::campaigns::explore::known::{self, avoidance, file};
+use crate::campaigns::explore::known::{avoidance, file};
 use crate::exit::Result;
 use crate::spec::{Setting, Span, TestSpec};
 use results::explore::{FIXED_CHANCE, KnownFinding, Trigger};
@@ -50,7 +50,7 @@ impl Search<'_> {
         );
 
         // It must fail by its own cause.
-        let mut syncs = avoidance::syncs(&known::present(&self.summary));
+        let mut syncs = avoidance::syncs(&avoidance::triggers(&self.summary));
         syncs.retain(|point| known.matches.trigger() != Trigger::MissingSync(&point.to_string()));
         let mut begun = self.begin_replay(spec, syncs)?;
         let history = self.summary.history_of(known).cloned().unwrap_or_default();
