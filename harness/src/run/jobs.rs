@@ -20,6 +20,8 @@ const MAX_PRESSURE: f64 = 3.0;
 const SEVERE_PRESSURE: f64 = 15.0;
 /// The time over which these are averaged. The number changes at most once in that time.
 const SETTLING_TIME: Duration = Duration::from_secs(3);
+/// A number of jobs that has made the machine thrash is not tried again for this long. Every such try costs its rounds.
+const BACKOFF_TIME: Duration = Duration::from_secs(120);
 
 fn default_max() -> usize {
     let by_memory = machine::free_memory().map_or(u64::MAX, |bytes| bytes / MEMORY_PER_JOB);
@@ -98,6 +100,8 @@ pub(crate) struct Jobs {
     busy: f64,
     pressure: f64,
     since_change: Duration,
+    /// The highest limit after thrashing, and the time for which that still holds.
+    ceiling: (usize, Duration),
 }
 
 impl Jobs {
@@ -109,9 +113,11 @@ impl Jobs {
                 // The rest is reached step by step. Too many clusters that start at once can take minutes to time out.
                 jobs.min(DEFAULT_JOBS_PER_CPU * machine::cpus() / 2)
             }),
-            busy: 0.0,
+            // An average that began at zero would let a second job start beside a first that uses all CPUs.
+            busy: 1.0,
             pressure: 0.0,
             since_change: Duration::ZERO,
+            ceiling: (usize::MAX, Duration::ZERO),
         }
     }
 
@@ -127,10 +133,21 @@ impl Jobs {
 
     pub fn observe(&mut self, sample: Sample, running: usize) {
         sample.average(&mut self.busy, sample.busy, SETTLING_TIME);
+        // CPUs that are idle below the limit say nothing about the limit.
+        if running < self.limit {
+            self.busy = self.busy.max(TARGET_BUSY);
+        }
+        self.ceiling.1 = self.ceiling.1.saturating_sub(sample.elapsed);
+        if self.ceiling.1.is_zero() {
+            self.ceiling.0 = usize::MAX;
+        }
         sample.average(&mut self.pressure, sample.runnable_per_cpu, SETTLING_TIME);
         self.since_change += sample.elapsed;
         if self.since_change < SETTLING_TIME {
             return;
+        }
+        if self.is_thrashing() {
+            self.ceiling = (self.ceiling.0.min(running.max(2) - 1), BACKOFF_TIME);
         }
         // The state of the machine says nothing about a limit that has not taken effect.
         let is_overloaded = self.busy > MAX_BUSY && self.pressure > MAX_PRESSURE;
@@ -154,7 +171,11 @@ impl Jobs {
         } else {
             return;
         };
-        (self.limit, self.since_change) = (limit.clamp(1, self.max), Duration::ZERO);
+        let limit = limit.clamp(1, self.max.min(self.ceiling.0));
+        if limit > self.limit {
+            self.busy = TARGET_BUSY;
+        }
+        (self.limit, self.since_change) = (limit, Duration::ZERO);
     }
 }
 
@@ -198,6 +219,31 @@ mod tests {
             (0..20).for_each(|_| jobs.observe(sample, 8));
             assert_eq!(jobs.limit(), expected);
         }
+    }
+
+    #[test]
+    fn no_job_is_added_to_busy_cpus_or_soon_after_thrashing() {
+        let mut jobs = Jobs {
+            max: 8,
+            ..Jobs::new(None)
+        };
+        let mut observe = |seconds: u32, runnable_per_cpu: f64| {
+            let (elapsed, busy) = (Duration::from_secs(1), runnable_per_cpu.min(1.0));
+            let sample = Sample {
+                elapsed,
+                busy,
+                runnable_per_cpu,
+                free_memory: u64::MAX,
+                ..Sample::default()
+            };
+            (0..seconds).for_each(|_| jobs.observe(sample, jobs.limit()));
+            jobs.limit()
+        };
+        assert_eq!(observe(10, 2.0), 1);
+        assert_eq!(observe(3, 0.5), 2);
+        assert_eq!(observe(6, 30.0), 1);
+        assert_eq!(observe(100, 0.5), 1);
+        assert!(observe(30, 0.5) > 1);
     }
 
     #[test]

@@ -150,6 +150,11 @@ impl Scenario {
         }
     }
 
+    /// Returns whether it would be accepted from a file.
+    pub(crate) fn is_valid(&self) -> bool {
+        check::scenario(self).is_ok()
+    }
+
     /// Returns this scenario with other steps.
     pub(crate) fn with_steps(&self, steps: Vec<Step>) -> Self {
         Self {

@@ -15,6 +15,9 @@ pub struct Cause {
     /// The point after which a sync prevents it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub missing_sync: Option<String>,
+    /// The setting of the snapshot interval, if a stall needs one of the shortest that a search draws.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub short_interval: Option<String>,
     /// The injection that it needs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub injection: Option<NeededInjection>,
@@ -60,6 +63,7 @@ pub struct NeededInjection {
 #[doc(hidden)]
 pub enum Trigger<'a> {
     MissingSync(&'a str),
+    ShortInterval(&'a str),
     Injection(&'a NeededInjection),
     /// A power loss at any moment.
     PowerLoss,
@@ -77,6 +81,7 @@ impl Cause {
         let loses_power = ["lost-data", "torn-write", "ordered", "posix"];
         let candidates = [
             self.missing_sync.as_deref().map(Trigger::MissingSync),
+            self.short_interval.as_deref().map(Trigger::ShortInterval),
             self.injection.as_ref().map(Trigger::Injection),
             (loses_power.contains(&&*self.conditions)).then_some(Trigger::PowerLoss),
             (!self.traffic.is_empty()).then_some(Trigger::Traffic(&self.traffic)),

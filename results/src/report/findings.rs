@@ -30,7 +30,7 @@ pub(crate) fn section(
         .text("finding", |status| {
             let title = shortened(&status.title);
             let title = match &status.issue {
-                Some(issue) => cited(title, issue),
+                Some(issue) => cited(title, issue) + ";",
                 None => title.into(),
             };
             title + " " + report(status)

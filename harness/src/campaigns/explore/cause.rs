@@ -36,6 +36,11 @@ pub(super) fn from_run(finding: &Finding, run: &CheckedRun) -> Cause {
     cause
 }
 
+/// Returns whether a server has kept running without catching up.
+pub(super) fn is_stall(cause: &Cause) -> bool {
+    cause.messages.iter().any(|message| message == "stalled")
+}
+
 pub(super) fn injection(action: &str, phase: &str, point: &str) -> NeededInjection {
     let mut injection = NeededInjection::default();
     (injection.action, injection.phase, injection.point) =

@@ -291,6 +291,16 @@ impl<'a> Investigation<'a> {
                 break;
             }
         }
+        if let Some(longer) = violation
+            .longer_interval
+            .as_ref()
+            .filter(|_| cause::is_stall(&cause))
+            && let Trial::Passed = self
+                .trial(replay.with_setting(longer), VARIANT_BUDGET)
+                .await?
+        {
+            cause.short_interval = Some(longer.0.clone());
+        }
         cause.messages = self.messages.iter().cloned().sorted().dedup().collect();
         cause.responders = self.responders.iter().copied().sorted().dedup().collect();
         cause.traffic.clone_from(&replay.traffic);

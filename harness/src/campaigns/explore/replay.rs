@@ -1,6 +1,6 @@
 //! The steps that lead to a violation, the specs that repeat them, and their milder variants. No I/O.
 
-use crate::spec::{Span, TestSpec};
+use crate::spec::{Setting, Span, TestSpec};
 use itertools::Itertools;
 use nemesis::explore::{Action, Episode, Site};
 use nemesis::internal::WARM_UP;
@@ -23,6 +23,8 @@ pub(super) struct Replay {
     pub added_sync: Option<Point>,
     /// The kinds of traffic that are sent.
     pub traffic: Vec<String>,
+    /// The setting that differs from the round's.
+    changed_setting: Option<(String, Setting)>,
     /// The estimated duration of one repetition.
     duration: Duration,
 }
@@ -51,6 +53,7 @@ impl Replay {
             filesystem: round.filesystem,
             added_sync: None,
             traffic: round.traffic.clone(),
+            changed_setting: None,
             duration: Duration::from_millis(episodes.iter().filter_map(duration_ms).sum()),
         }
     }
@@ -120,6 +123,7 @@ impl Replay {
         let mut spec = round.clone();
         spec.filesystem = self.filesystem.filter(|_| self.loses_power());
         spec.traffic.clone_from(&self.traffic);
+        spec.settings.extend(self.changed_setting.clone());
         // Without the fault, the spec would get a rolling upgrade.
         spec.upgrade_to
             .take_if(|_| !self.scenario.kinds().contains(&Kind::Upgrade));
@@ -133,6 +137,7 @@ impl Replay {
             filesystem,
             added_sync: None,
             traffic: self.traffic.clone(),
+            changed_setting: None,
             duration: self.duration,
         };
         let change = change.to_owned();
@@ -238,6 +243,13 @@ impl Replay {
             .iter()
             .all(|name| self.traffic.contains(name))
             .then_some(variant)
+    }
+
+    pub fn with_setting(&self, (name, value): &(String, Setting)) -> Variant {
+        let change = format!("with `{name}={}`", value.0);
+        let mut variant = self.variant(&change, self.scenario.clone(), self.filesystem);
+        variant.replay.changed_setting = Some((name.clone(), value.clone()));
+        variant
     }
 
     pub fn with_sync(&self, point: Point) -> Variant {

@@ -90,6 +90,8 @@ pub(super) struct Search<'a> {
     pub unidentified: Vec<Violation>,
     pub unreduced: Vec<Violation>,
     pub trade_offs: Vec<TradeOff>,
+    /// The snapshot interval, unless the user has set it.
+    pub drawn_interval: Option<systems::IntervalSetting>,
     max_wait: Duration,
     /// When the exploration would have begun if it had never been interrupted.
     pub began: Instant,
@@ -302,6 +304,8 @@ impl<'a> Search<'a> {
         Ok(Self {
             max_wait: max_wait * spec.fault_time_scale.unwrap_or(1),
             trade_offs,
+            drawn_interval: (system.intervals().first().copied())
+                .filter(|interval| !spec.settings.contains_key(interval.key)),
             unidentified: Vec::new(),
             spec,
             began: now
@@ -361,9 +365,9 @@ impl<'a> Search<'a> {
         let time = (ROUND_TIME * self.spec.fault_time_scale.unwrap_or(1))
             .max(self.overhead.unwrap_or_default() * LOAD_PER_OVERHEAD);
         let environment = session.environment();
-        let (avoided, mut without) =
-            avoidance::for_round(&avoidance::triggers(&self.summary), index);
-        nemesis::internal::avoid(&explorer, avoided);
+        let avoided = avoidance::for_round(&avoidance::triggers(&self.summary), index);
+        nemesis::internal::avoid(&explorer, avoided.faults);
+        let mut without = avoided.traffic;
         without.extend_from_slice(&self.header.without);
         let mut spec = variation::draw(
             (&self.spec, &without),
@@ -374,6 +378,9 @@ impl<'a> Search<'a> {
             time,
             &explorer,
         )?;
+        let interval = self.drawn_interval.filter(|_| avoided.short_interval);
+        let longer = interval.and_then(|interval| variation::longer_interval(&spec, &interval));
+        spec.settings.extend(longer);
         spec.time = Span::whole_seconds(spec.time.0.min(self.remaining()).max(MIN_ROUND_TIME));
         self.rounds_begun += 1;
         if index == self.summary.rounds.len() {

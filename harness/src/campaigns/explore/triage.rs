@@ -9,11 +9,11 @@ use super::known::{self, trade_offs};
 use super::reduce::CONFIRMATION_BUDGET;
 use super::replay::Replay;
 use super::search::Search;
-use super::{cause, finding};
+use super::{cause, finding, variation};
 use crate::exit::Result;
 use crate::run::evaluation::CheckedRun;
 use crate::run_store::remove_data;
-use crate::spec::TestSpec;
+use crate::spec::{Setting, TestSpec};
 use nemesis::explore::Episode;
 use results::explore::{Cause, Entry, FailureRate, Finding, FindingState, Round};
 use std::time::{Duration, Instant};
@@ -36,6 +36,8 @@ pub(super) struct Violation {
     pub reproduces: Option<String>,
     /// The points after which the disks of its round have synced for the store. So do those of its reduction.
     pub syncs: Vec<Point>,
+    /// A longer snapshot interval, if its round has drawn one of the shortest.
+    pub longer_interval: Option<(String, Setting)>,
     /// No further run of its reduction begins after this time.
     pub deadline: Option<Instant>,
     expected_reduction: Duration,
@@ -50,6 +52,7 @@ impl Violation {
             suspects,
             reproduces: None,
             syncs: Vec::new(),
+            longer_interval: None,
             deadline: None,
             expected_reduction: Duration::ZERO,
         }
@@ -151,6 +154,8 @@ impl Search<'_> {
             seed: round.seed,
             reproduces: round.reproduces.as_ref().map(|run| run.name.clone()),
             syncs,
+            longer_interval: (self.drawn_interval)
+                .and_then(|interval| variation::longer_interval(&spec, &interval)),
             // The confirmation fails, and typically one variant does too. The others pass quickly.
             expected_reduction: 2 * time_to_fail + CONFIRMATION_BUDGET.0,
             ..Violation::new(finding, spec, suspects)

@@ -34,7 +34,9 @@ const OTHER_FAULTS: [Kind; 9] = [
 /// Time between two snapshots, in tenths of a second. Rounds cycle through these values: short intervals reach the
 /// crash points of a snapshot sooner, and long ones keep the next snapshot from repairing the damage.
 const INTERVAL_TENTHS: [u64; 5] = [3, 8, 5, 12, 2];
-/// The same for the rounds with rare snapshots, in which no snapshot repairs a damaged log. It outlasts any round.
+/// Some stores never finish a snapshot or its transfer at intervals up to this. One that stalls is tried with the second.
+const SHORT_AND_LONGER_TENTHS: (u64, u64) = (5, 12);
+/// The interval of the rounds with rare snapshots, in which no snapshot repairs a damaged log. It outlasts any round.
 const RARE_INTERVAL_TENTHS: u64 = 6_000;
 /// Rounds cycle through these too: whether there are large values, and whether the load goes on during recoveries.
 const LOADS: [(bool, bool); 3] = [(true, false), (true, true), (false, false)];
@@ -222,8 +224,7 @@ pub(super) fn draw(
         };
         spec.load.insert(0, rule);
     }
-    // About half of the workload's operations write.
-    let writes = spec.rate / 2 + spec.background.as_ref().map_or(0, |writes| writes.rate);
+    let writes = writes_per_second(&spec);
     let tenths = if has_rare_snapshots {
         RARE_INTERVAL_TENTHS
     } else {
@@ -318,6 +319,25 @@ fn set_unless_given(spec: &mut TestSpec, key: &str, value: String) {
         .or_insert(Setting(value));
 }
 
+fn writes_per_second(spec: &TestSpec) -> u64 {
+    // About half of the workload's operations write.
+    spec.rate / 2 + spec.background.as_ref().map_or(0, |writes| writes.rate)
+}
+
+/// Returns the name of the snapshot interval and a longer value for it, if a round has drawn one of the shortest.
+pub(super) fn longer_interval(
+    round: &TestSpec,
+    interval: &IntervalSetting,
+) -> Option<(String, Setting)> {
+    let value = |tenths| interval_value(interval, writes_per_second(round), tenths);
+    let (drawn, (short, longer)) = (
+        &round.settings.get(interval.key)?.0,
+        SHORT_AND_LONGER_TENTHS,
+    );
+    let is_short = (1..=short).any(|tenths| value(tenths) == *drawn) && value(longer) != *drawn;
+    is_short.then(|| (interval.key.to_owned(), Setting(value(longer))))
+}
+
 /// Returns a value of the setting that triggers a snapshot after `tenths` tenths of a second.
 fn interval_value(interval: &IntervalSetting, writes_per_second: u64, tenths: u64) -> String {
     /// Approximate size of one write's log entry, in bytes.
@@ -337,6 +357,38 @@ fn interval_value(interval: &IntervalSetting, writes_per_second: u64, tenths: u6
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_shortest_intervals_have_a_longer_one() {
+        let (key, unit, to, never) = ("interval", Unit::Entries, 1_000_000, None);
+        for (from, drawn, expected) in [
+            (2, 15, Some("60")),
+            (2, 40, None),
+            (2, 30_000, None),
+            (100, 100, None),
+        ] {
+            let mut round = TestSpec {
+                rate: 100,
+                ..TestSpec::default()
+            };
+            round.set(&format!("interval={drawn}")).unwrap();
+            let longer = longer_interval(
+                &round,
+                &IntervalSetting {
+                    key,
+                    unit,
+                    from,
+                    to,
+                    never,
+                },
+            );
+            assert_eq!(
+                longer.map(|(_, value)| value.0).as_deref(),
+                expected,
+                "{drawn}"
+            );
+        }
+    }
 
     #[test]
     fn an_interval_is_low_but_within_the_range_of_its_setting() {

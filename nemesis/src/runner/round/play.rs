@@ -130,6 +130,11 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
         let (mut filled, mut is_skipping, mut is_stopped) = (Vec::new(), false, false);
         for mut step in scenario.steps.iter().cloned() {
             is_skipping &= step != Step::Verify;
+            // A step may need a name that a skipped one would have defined.
+            if !is_skipping && self.round.episode.lock().abandoned.is_some() {
+                let steps = filled.iter().chain([&step]).cloned().collect();
+                is_skipping = !scenario.with_steps(steps).is_valid();
+            }
             if is_skipping {
                 continue;
             }

@@ -86,13 +86,17 @@ async fn a_wait_in_vain_skips_to_the_next_verification_and_heals_everything() {
         {name: {as: alone, from: followers}},
         {fault: {kind: partition, target: alone}},
         {wait: {leader: {among: alone}}},
+        {name: {as: skipped, from: leader}},
         {fault: {kind: kill}},
+        verify,
+        {fault: {kind: kill, target: skipped}},
         verify,
         {fault: {kind: pause}}]";
     let (episode, faults) = play(steps, &[], NEVER).await;
     let kinds = Vec::from_iter(faults.iter().map(|record| record.kind.to_string()));
     assert_eq!(kinds, ["partition", "pause"]);
     assert!(episode.abandoned.unwrap().contains("elected no leader"));
+    assert!(episode.scenario.unwrap().is_valid());
     assert!(episode.is_verified);
 }
 

@@ -126,6 +126,7 @@ impl Cause {
             Trigger::Injection(injection) => {
                 format!("{} at `{}`", injection.action, injection.point)
             }
+            Trigger::ShortInterval(name) => format!("a very low `{name}`"),
             Trigger::PowerLoss => "a power loss at any moment".into(),
             Trigger::Traffic(names) => format!("the traffic `{}`", names.join("`, `")),
             Trigger::Task(name) => format!("the task `{name}`"),

@@ -131,8 +131,14 @@ pub(super) fn findings_section(
     let failing = findings
         .iter()
         .filter(|status| status.state.is_failure() && !is_removed(status));
-    let commands =
+    let mut commands =
         Vec::from_iter(failing.map(|status| Block::Command("repeat with", status.repeat.clone())));
+    if commands.len() > 1 {
+        commands.insert(
+            0,
+            Block::Says("These commands are in the order of the findings.".into()),
+        );
+    }
     let report = |status: &FindingStatus| {
         links.run(summary, if is_removed(status) { "" } else { &status.run })
     };

@@ -12,6 +12,13 @@ use testbed::disk::Point;
 /// One round in this many leaves one broad trigger in.
 const EXPOSURE_PERIOD: usize = 8;
 
+/// What a round leaves out.
+pub(in super::super) struct LeftOut {
+    pub faults: Avoided,
+    pub traffic: Vec<String>,
+    pub short_interval: bool,
+}
+
 /// Returns the triggers of the known findings that are present, and of the new findings that have been reproduced. Of those, a
 /// scenario does not count, since it runs rarely and may show a second bug.
 pub(in super::super) fn triggers(summary: &Summary) -> Vec<Trigger<'_>> {
@@ -32,11 +39,8 @@ pub(in super::super) fn syncs(triggers: &[Trigger<'_>]) -> Vec<Point> {
     points.collect()
 }
 
-/// Returns what the round with this index leaves out, and the kinds of traffic among that.
-pub(in super::super) fn for_round(
-    triggers: &[Trigger<'_>],
-    index: usize,
-) -> (Avoided, Vec<String>) {
+/// Returns what the round with this index leaves out.
+pub(in super::super) fn for_round(triggers: &[Trigger<'_>], index: usize) -> LeftOut {
     let (mut avoided, mut traffic, mut broad) = (Avoided::default(), Vec::new(), Vec::new());
     avoided.syncs = syncs(triggers);
     for &trigger in triggers {
@@ -54,6 +58,7 @@ pub(in super::super) fn for_round(
     if (index + 1).is_multiple_of(EXPOSURE_PERIOD) && !broad.is_empty() {
         broad.remove(index / EXPOSURE_PERIOD % broad.len());
     }
+    let short_interval = (broad.iter()).any(|trigger| matches!(trigger, Trigger::ShortInterval(_)));
     for trigger in broad {
         match trigger {
             Trigger::PowerLoss => avoided.kinds.push(Kind::PowerLoss),
@@ -61,10 +66,17 @@ pub(in super::super) fn for_round(
             Trigger::Task(name) => avoided.tasks.push(name.to_owned()),
             Trigger::Situation(name) => avoided.situations.push(name.to_owned()),
             Trigger::Scenario(name) => avoided.scenarios.push(name.to_owned()),
-            Trigger::MissingSync(_) | Trigger::Injection(_) | Trigger::Load => {}
+            Trigger::ShortInterval(_)
+            | Trigger::MissingSync(_)
+            | Trigger::Injection(_)
+            | Trigger::Load => {}
         }
     }
-    (avoided, traffic)
+    LeftOut {
+        faults: avoided,
+        traffic,
+        short_interval,
+    }
 }
 
 #[cfg(test)]
@@ -105,7 +117,7 @@ mod tests {
         .unwrap();
         let triggers = Vec::from_iter(causes.iter().map(Cause::trigger));
         for (index, tasks, kinds) in [(0, 1, 1), (6, 1, 1), (7, 0, 1), (15, 1, 0), (23, 0, 1)] {
-            let (avoided, _) = for_round(&triggers, index);
+            let avoided = for_round(&triggers, index).faults;
             assert_eq!(
                 (avoided.tasks.len(), avoided.kinds.len()),
                 (tasks, kinds),

@@ -105,6 +105,7 @@ impl Matcher<'_> {
                     .then(|| replay.with_power_losses_as(change, Kind::Kill))?
             }
             _ if !is_alike => return None,
+            Trigger::ShortInterval(_) => replay.with_setting(violation.longer_interval.as_ref()?),
             Trigger::Traffic(names) => replay.without_traffic(names)?,
             Trigger::Task(name) => replay.without_task(name)?,
             Trigger::Situation(_) | Trigger::Scenario(_)
@@ -184,6 +185,7 @@ mod tests {
         episode.scenario =
             Some(Scenario::parse("s", &format!("steps: [{steps}]"), "test").unwrap());
         let mut violation = Violation::new(finding, Default::default(), vec![episode]);
+        violation.longer_interval = Some(("n".into(), crate::spec::Setting("60".into())));
         violation.reproduces = is_own.then(String::new);
         let site = |name: char| json!({"phase": "steady", "role": "server", "point": format!("after unlink {name}"), "actions": {}});
         let sites: Vec<SiteCoverage> =
@@ -260,6 +262,20 @@ mod tests {
                 None,
             ),
             (&json!({"task": "move"}), &kill, "Lost write", false, None),
+            (
+                &json!({"short-interval": "n"}),
+                &kill,
+                "Lost write",
+                false,
+                Some("with `n=60`"),
+            ),
+            (
+                &json!({"short-interval": "n"}),
+                &kill,
+                "Stale read",
+                false,
+                None,
+            ),
             (
                 &json!({"traffic": ["lease"]}),
                 &kill,

@@ -9,6 +9,8 @@ use std::time::Duration;
 
 /// Limits of the time of one reproducer. Together they get half of the search's time, if that is in between.
 const TIME_RANGE: (Duration, Duration) = (Duration::from_secs(20), Duration::from_secs(90));
+/// A reproducer that can show a fix in this many repetitions need not share that time. With the bug, it fails early.
+const QUICK_REPETITIONS: u32 = 15;
 /// The repetitions of a reproducer that has never failed.
 const DEFAULT_REPETITIONS: u32 = 5;
 
@@ -42,8 +44,18 @@ impl Search<'_> {
         spec.upgrade_to = spec.upgrade_to.and(base.upgrade_to.clone());
         let fixed = self.header.settings.iter();
         (spec.settings).extend(fixed.map(|(name, value)| (name.clone(), Setting(value.clone()))));
-        let share =
-            Duration::from_secs_f64(self.header.time_s) / (2 * self.header.known.len() as u32);
+        let history = self.summary.history_of(known).cloned().unwrap_or_default();
+        let repetitions = known
+            .total_failure_rate(&history)
+            .repetitions_for(FIXED_CHANCE / 2.0);
+        let is_quick =
+            history.fixed.is_none() && repetitions.is_some_and(|count| count <= QUICK_REPETITIONS);
+        let parts = if is_quick {
+            2
+        } else {
+            2 * self.header.known.len() as u32
+        };
+        let share = Duration::from_secs_f64(self.header.time_s) / parts;
         (spec.time, spec.failure_rate) = (
             Span::whole_seconds(share.clamp(TIME_RANGE.0, TIME_RANGE.1)),
             None,
@@ -53,10 +65,6 @@ impl Search<'_> {
         let mut syncs = avoidance::syncs(&avoidance::triggers(&self.summary));
         syncs.retain(|point| known.matches.trigger() != Trigger::MissingSync(&point.to_string()));
         let mut begun = self.begin_replay(spec, syncs)?;
-        let history = self.summary.history_of(known).cloned().unwrap_or_default();
-        let repetitions = known
-            .total_failure_rate(&history)
-            .repetitions_for(FIXED_CHANCE / 2.0);
         nemesis::internal::limit_repetitions(
             &begun.explorer,
             repetitions.unwrap_or(DEFAULT_REPETITIONS),
