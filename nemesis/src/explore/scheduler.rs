@@ -48,6 +48,10 @@ struct Entry {
     episodes: u32,
     running: u32,
     abandoned: u32,
+    /// The time that it had without an open goal, as in a round that did not allow the goal. That time does not delay a goal.
+    spent_without_goal: Duration,
+    /// Whether its last episode began with an open goal.
+    had_open_goal: bool,
     /// The episodes that could have reached any of its situations, since it last reached a new one.
     attempts: u32,
     /// The new things that were noticed after its last episode was charged.
@@ -90,6 +94,8 @@ impl Scheduler {
             episodes: 0,
             running: 0,
             abandoned: 0,
+            spent_without_goal: Duration::ZERO,
+            had_open_goal: false,
             attempts: 0,
             credit: 0,
         });
@@ -157,7 +163,9 @@ impl Scheduler {
         let (index, _) = possible.min_by_key(|(_, entry)| {
             (avoided.has(&entry.scenario), self.key(entry, round, sites))
         })?;
+        let class = self.class(&self.entries[index], round, sites);
         let entry = &mut self.entries[index];
+        entry.had_open_goal = class <= Class::OpenGoal;
         entry.episodes += 1;
         entry.running += 1;
         entry.attempts += u32::from(round.allows_every_branch(&entry.scenario));
@@ -178,6 +186,7 @@ impl Scheduler {
             entry.last_charge = episode.took.div_f64(1.0 + rate);
             entry.charged += entry.last_charge;
             entry.spent += episode.took;
+            entry.spent_without_goal += episode.took * u32::from(!entry.had_open_goal);
             entry.running = entry.running.saturating_sub(1);
         }
     }
@@ -216,7 +225,7 @@ impl Scheduler {
         let (class, episodes) = (self.class(entry, round, sites), entry.running + 1);
         let time = match class {
             // At first everything is new, and the cheapest scenarios would keep the others waiting.
-            Class::OpenGoal => entry.time() + EXPECTED_TIME,
+            Class::OpenGoal => entry.time() - entry.spent_without_goal + EXPECTED_TIME,
             _ => entry.charged + entry.last_charge * episodes,
         };
         (class, time / weight)
