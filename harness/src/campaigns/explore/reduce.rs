@@ -4,6 +4,7 @@
 //! A round has many faults, so its last episode is only a suspect. It becomes the cause when it fails again alone. Likewise, a
 //! sync is called missing only if a run has passed in which the disk performed that sync and nothing else differed.
 
+use super::known::matching::Control;
 use super::replay::{Replay, Variant};
 use super::search::Launcher;
 use super::triage::Violation;
@@ -108,18 +109,26 @@ struct Investigation<'a> {
     responders: Vec<Responder>,
 }
 
-/// Runs the control of a match with a known finding. Returns its record if it has passed.
+/// Runs the control of a match with a known finding. Returns its record if it confirms the match.
 pub(super) async fn run_control(
     launcher: &Launcher<'_>,
     violation: &Violation,
-    control: Variant,
+    Control { variant, error }: Control,
 ) -> Result<Option<Attempt>> {
     let mut investigation = Investigation::new(launcher, violation);
-    let has_passed = matches!(
-        investigation.trial(control, VARIANT_BUDGET).await?,
-        Trial::Passed
-    );
-    Ok(investigation.attempts.pop().filter(|_| has_passed))
+    let budget = if error.is_some() {
+        CONFIRMATION_BUDGET
+    } else {
+        VARIANT_BUDGET
+    };
+    let is_confirmed = match (investigation.trial(variant, budget).await?, error) {
+        (Trial::Passed, None) => true,
+        (Trial::Failed(failing), Some(error)) => {
+            cause::messages(&failing.run.results).contains(&error)
+        }
+        _ => false,
+    };
+    Ok(investigation.attempts.pop().filter(|_| is_confirmed))
 }
 
 /// Reduces a violation with further runs, and returns the resulting finding.

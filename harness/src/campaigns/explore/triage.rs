@@ -34,6 +34,8 @@ pub(super) struct Violation {
     pub suspects: Vec<Episode>,
     /// The known finding whose reproducer it is from.
     pub reproduces: Option<String>,
+    /// The known findings whose controls have not confirmed a match.
+    pub refuted: Vec<String>,
     /// The points after which the disks of its round have synced for the store. So do those of its reduction.
     pub syncs: Vec<Point>,
     /// A longer snapshot interval, if its round has drawn one of the shortest.
@@ -51,6 +53,7 @@ impl Violation {
             seed: 0,
             suspects,
             reproduces: None,
+            refuted: Vec::new(),
             syncs: Vec::new(),
             longer_interval: None,
             deadline: None,
@@ -214,7 +217,7 @@ impl Search<'_> {
     }
 
     /// Announces a violation that matches no known finding, and queues its reduction.
-    pub(super) fn record_new(&mut self, mut violation: Violation) -> Result<()> {
+    fn record_new(&mut self, mut violation: Violation) -> Result<()> {
         let round = violation.finding.round.clone();
         let mut others = self
             .summary

@@ -1,7 +1,8 @@
 //! Decides whether a violation is a known finding, before it is reduced. No I/O.
 //!
 //! It must have the trigger of that finding. If it has other faults too, a *control* repeats it without the trigger, and must
-//! pass. A violation that matches nothing here may still turn out to be known when it is reduced.
+//! pass. If it does not, the next candidate is tried, since one episode may have the triggers of several findings. A violation
+//! that matches nothing here may still turn out to be known when it is reduced.
 
 use super::super::cause::{self, quotes_an_error};
 use super::super::replay::{Replay, Variant};
@@ -18,8 +19,14 @@ pub(in super::super) struct Match {
     pub name: String,
     /// The cause of the known finding, with the point at which this violation has it.
     pub cause: Cause,
-    /// The run that must pass, unless the match is certain.
-    pub control: Option<Variant>,
+    /// The run that decides, unless the match is certain.
+    pub control: Option<Control>,
+}
+
+pub(in super::super) struct Control {
+    pub variant: Variant,
+    /// The error of the store with which it must fail. Without one, it must pass.
+    pub error: Option<String>,
 }
 
 /// Returns the best match of a violation. `sites` are in the order of the store's operations.
@@ -35,7 +42,7 @@ pub(in super::super) fn find(
     };
     let matches = present
         .iter()
-        .filter(|each| !each.known.is_trade_off)
+        .filter(|each| !each.known.is_trade_off && !violation.refuted.contains(&each.known.name))
         .flat_map(|each| {
             let is_own = violation.reproduces.as_ref() == Some(&each.known.name);
             let matched = each
@@ -67,7 +74,7 @@ struct Matcher<'a> {
 
 impl Matcher<'_> {
     /// Returns the cause and the control of a match. `is_own` is whether the violation is that of the cause's reproducer.
-    fn compare(self, known: &Cause, is_own: bool) -> Option<(Cause, Option<Variant>)> {
+    fn compare(self, known: &Cause, is_own: bool) -> Option<(Cause, Option<Control>)> {
         let (violation, mut cause) = (self.violation, known.clone());
         let own = violation.finding.cause.as_ref()?;
         let shared = Vec::from_iter(known.shared_messages(own));
@@ -113,16 +120,27 @@ impl Matcher<'_> {
             {
                 return known.has_same_responder(own).then_some((cause, None));
             }
-            Trigger::Situation(name) => {
-                let is_reached =
-                    has(&|episode| episode.situations.iter().any(|each| each.name == name));
-                return (is_reached || has_scenario).then_some((cause, None));
+            Trigger::Situation(name)
+                if has(&|episode| episode.situations.iter().any(|each| each.name == name)) =>
+            {
+                return Some((cause, None));
             }
-            Trigger::Scenario(_) => return has_scenario.then_some((cause, None)),
+            Trigger::Situation(_) | Trigger::Scenario(_) if has_scenario => {
+                return Some((cause, None));
+            }
+            Trigger::Situation(_) | Trigger::Scenario(_) => {
+                let error = shared.into_iter().find(|each| quotes_an_error(each))?;
+                (cause.situation, cause.scenario) = (None, own.scenario.clone());
+                let control = Control {
+                    variant: without_specific_triggers(&replay)?,
+                    error: Some(error.clone()),
+                };
+                return Some((cause, Some(control)));
+            }
             Trigger::Load => return Some((cause, None)),
         };
         // The control must not fail by another known finding.
-        let control = control
+        let variant = control
             .replay
             .without_hits(&control.change, |site, action| {
                 let causes = self.present.iter().flat_map(|each| &each.causes);
@@ -130,7 +148,8 @@ impl Matcher<'_> {
                 matches!(trigger, Trigger::Injection(needed) if is_at(needed, site, action))
             })
             });
-        Some((cause, Some(control)))
+        let error = None;
+        Some((cause, Some(Control { variant, error })))
     }
 
     /// Returns whether an injection may fall into the same window of a bug as the one that is known.
@@ -157,6 +176,16 @@ impl Matcher<'_> {
             && site.phase.name() == needed.phase
             && (is_close || has_same_error)
     }
+}
+
+/// Returns the steps without what would tell another bug from one that needs only a scenario: points and power losses.
+fn without_specific_triggers(replay: &Replay) -> Option<Variant> {
+    let untargeted = if replay.hits().is_empty() {
+        replay.clone()
+    } else {
+        replay.without_points()?.replay
+    };
+    Some(untargeted.with_power_losses_as("no crash points and no power losses", Kind::Kill))
 }
 
 fn is_at(needed: &NeededInjection, site: &Site, action: Action) -> bool {
@@ -195,10 +224,12 @@ mod tests {
             causes: vec![&entry.matches],
         }];
         let found = find(&violation, &present, &sites)?;
+        violation.refuted.push(found.name.clone());
+        assert!(find(&violation, &present, &sites).is_none());
         Some(
             found
                 .control
-                .map_or("certain".into(), |control| control.change),
+                .map_or("certain".into(), |control| control.variant.change),
         )
     }
 
@@ -294,6 +325,20 @@ mod tests {
                 &json!({"scenario": "other"}),
                 &kill,
                 "Lost write",
+                false,
+                None,
+            ),
+            (
+                &json!({"scenario": "other"}),
+                &power_loss,
+                "crash-loop: bad index",
+                false,
+                Some("no crash points and no power losses"),
+            ),
+            (
+                &json!({"scenario": "other"}),
+                &kill,
+                "crash-loop: bad term",
                 false,
                 None,
             ),

@@ -41,7 +41,9 @@ impl Search<'_> {
             Ended::Control(ended) => {
                 let (mut violation, found, passed) = *ended;
                 let Some(attempt) = passed? else {
-                    return self.record_new(violation);
+                    violation.refuted.push(found.name);
+                    self.unidentified.insert(0, violation);
+                    return Ok(());
                 };
                 violation.finding.share_s = Some(usage.share.as_secs_f64());
                 violation.finding.attempts.push(attempt);
