@@ -74,6 +74,11 @@ public class JRaftStore extends StateMachineAdapter {
           node.getLastAppliedLogIndex(), node.getLastLogIndex(), received.get(), written.get());
     }
     if (request.operation().equals("ready")) return node.getLeaderId() == null ? KeyValue.REFUSED : "null";
+    if (request.operation().equals("snapshot")) {
+      var status = new CompletableFuture<Status>();
+      node.snapshot(status::complete);
+      return status.get(2, TimeUnit.SECONDS).isOk() ? "null" : KeyValue.REFUSED;
+    }
     if (!node.isLeader()) return KeyValue.REFUSED;
     if (request.operation().equals("transfer")) {
       return node.transferLeadershipTo(PeerId.parsePeer(request.key())).isOk() ? "null" : KeyValue.REFUSED;

@@ -4,6 +4,7 @@ import java.io.*;
 import java.net.InetSocketAddress;
 import java.nio.charset.StandardCharsets;
 import java.util.HashMap;
+import java.util.TreeMap;
 import java.util.concurrent.Executors;
 
 /**
@@ -42,6 +43,8 @@ final class KeyValue {
       case "cas": return values.replace(key, '"' + request.old() + '"', value) ? "null" : REFUSED;
       case "append": values.merge(key, value, (list, element) -> list + "," + element); return "null";
       case "write": values.put(key, value); return "null";
+      case "delete": values.remove(key); return "null";
+      case "own-digest": return String.format("\"%d keys, hash %x\"", values.size(), new TreeMap<>(values).toString().hashCode());
       default: return REFUSED;
     }
   }

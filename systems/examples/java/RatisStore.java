@@ -98,6 +98,10 @@ public class RatisStore extends BaseStateMachine {
       var reply = server.transferLeadership(new TransferLeadershipRequest(CLIENT, server.getId(), GROUP, calls.incrementAndGet(), target, 1500));
       return reply.isSuccess() ? "null" : KeyValue.REFUSED;
     }
+    if (request.operation().equals("snapshot")) {
+      var reply = server.snapshotManagement(SnapshotManagementRequest.newCreate(CLIENT, server.getId(), GROUP, calls.incrementAndGet(), 1500));
+      return reply.isSuccess() ? "null" : KeyValue.REFUSED;
+    }
     if (!request.isRead() && !division.getInfo().isLeader()) return KeyValue.REFUSED;
     var reply = server.submitClientRequestAsync(RaftClientRequest.newBuilder()
         .setClientId(CLIENT).setServerId(server.getId()).setGroupId(GROUP).setCallId(calls.incrementAndGet())

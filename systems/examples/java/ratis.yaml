@@ -59,10 +59,18 @@ server:
   startup-timeout: 30s
   slow-response-threshold: 1s
 
+maintenance:
+  snapshot: {target: any, servers: target, requests: {post: /snapshot}}
+
+digest:
+  state: {post: /own-digest, value: json}
+cluster: {quorum: majority}
+
 operations:
   read: {post: "/read/{key|url}", value: json}
   write: {post: "/write/{key|url}", body: "{value}"}
   cas: {post: "/cas/{key|url}/{from|url}", body: "{to}"}
+  delete: {post: "/delete/{key|url}"}
   append: {post: "/append/{key|url}", body: "{value}"}
   list: {post: "/list/{key|url}", value: json}
 local-reads:

@@ -22,10 +22,19 @@ server:
     reports: {id: json.id, first-index: json.first, last-index: json.last, applied: json.applied, snapshots-installed: json.received}
   transfer: {post: "/transfer/{target.id}"}
 
+maintenance:
+  snapshot: {target: any, servers: target, requests: {post: /snapshot}}
+
+digest:
+  state: {post: /own-digest, value: json}
+limits: {value-size: 256KiB}
+cluster: {quorum: majority}
+
 operations:
   read: {post: "/read/{key|url}", value: json}
   write: {post: "/write/{key|url}", body: "{value}"}
   cas: {post: "/cas/{key|url}/{from|url}", body: "{to}"}
+  delete: {post: "/delete/{key|url}"}
   append: {post: "/append/{key|url}", body: "{value}"}
   list: {post: "/list/{key|url}", value: json}
 local-reads:

@@ -4,6 +4,7 @@ A request is `POST /OPERATION/KEY/OLD`, with the value as its body. Status 409 m
 504 that its outcome is unknown. Reads go through the log, except those that begin with `own-`.
 """
 
+import hashlib
 import json
 import logging
 import sys
@@ -39,6 +40,8 @@ class Store(SyncObjConsumer):  # type: ignore[misc]
         super()._deserialize(state)
 
     def read(self, operation: str, key: str) -> Response:
+        if operation == "digest":
+            return 200, hashlib.sha256(json.dumps(self.values.copy(), sort_keys=True).encode()).hexdigest()
         return 200, list(self.values.get(key, [])) if operation == "list" else self.values.get(key)
 
     @replicated  # type: ignore[untyped-decorator]
@@ -47,6 +50,8 @@ class Store(SyncObjConsumer):  # type: ignore[misc]
             return self.read(operation, key)
         if operation == "append":
             self.values.setdefault(key, []).append(value)
+        elif operation == "delete":
+            self.values.pop(key, None)
         elif operation == "write" or self.values.get(key) == old:
             self.values[key] = value
         else:
@@ -70,6 +75,9 @@ def status() -> dict[str, Any]:
 def serve(operation: str, key: str, old: str, value: str) -> Response:
     if operation == "status":
         return 200, status()
+    if operation == "snapshot":
+        raft.forceLogCompaction()
+        return 200, None
     if operation.startswith("own-"):
         return store.read(operation.removeprefix("own-"), key)
     try:

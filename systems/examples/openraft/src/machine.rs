@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io::Result;
 use std::sync::Arc;
 
@@ -34,9 +35,15 @@ impl State {
             "append" => self.values.entry(key).or_default().push(value.into()),
             "cas" if current != [path.next()?] => return None,
             "cas" | "write" => drop(self.values.insert(key, vec![value.into()])),
+            "delete" => drop(self.values.remove(&key)),
             _ => return None,
         }
         Some(Value::Null)
+    }
+
+    pub fn digest(&self) -> Value {
+        let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(&self.values);
+        format!("{} keys, hash {hash:x}", self.values.len()).into()
     }
 
     pub fn into_snapshot(self) -> SnapshotOf<Types, Values> {

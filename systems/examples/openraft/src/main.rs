@@ -106,6 +106,11 @@ async fn execute(raft: &Raft, machine: &Machine, path: &str, value: &str) -> Res
             "received": network::SNAPSHOTS_RECEIVED.load(Ordering::Relaxed),
         })),
         ("own-read" | "own-list", _) => machine.state.lock().execute(&request),
+        ("own-digest", _) => Some(machine.state.lock().digest()),
+        ("snapshot", _) => {
+            raft.trigger().snapshot().await?;
+            Some(Value::Null)
+        }
         _ if !metrics.state.is_leader() => None,
         ("transfer", id) => {
             raft.trigger().transfer_leader(id.parse()?).await?;
