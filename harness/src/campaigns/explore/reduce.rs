@@ -310,7 +310,9 @@ impl<'a> Investigation<'a> {
         {
             cause.short_interval = Some(longer.0.clone());
         }
-        cause.messages = self.messages.iter().cloned().sorted().dedup().collect();
+        // The first message names the finding, so it must be one of the reduced run.
+        let messages = cause.messages.iter().chain(&self.messages);
+        cause.messages = messages.unique().cloned().collect();
         cause.responders = self.responders.iter().copied().sorted().dedup().collect();
         cause.traffic.clone_from(&replay.traffic);
         cause.task = nemesis::internal::tasks(&replay.scenario).pop();

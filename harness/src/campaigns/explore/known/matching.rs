@@ -132,7 +132,7 @@ impl Matcher<'_> {
                 let error = shared.into_iter().find(|each| quotes_an_error(each))?;
                 (cause.situation, cause.scenario) = (None, own.scenario.clone());
                 let control = Control {
-                    variant: without_specific_triggers(&replay)?,
+                    variant: without_specific_triggers(violation)?,
                     error: Some(error.clone()),
                 };
                 return Some((cause, Some(control)));
@@ -178,14 +178,15 @@ impl Matcher<'_> {
     }
 }
 
-/// Returns the steps without what would tell another bug from one that needs only a scenario: points and power losses.
-fn without_specific_triggers(replay: &Replay) -> Option<Variant> {
-    let untargeted = if replay.hits().is_empty() {
-        replay.clone()
-    } else {
-        replay.without_points()?.replay
-    };
-    Some(untargeted.with_power_losses_as("no crash points and no power losses", Kind::Kill))
+/// Returns the last episode without what would tell another bug from one that needs only a scenario: points and power losses.
+fn without_specific_triggers(violation: &Violation) -> Option<Variant> {
+    let change = "no crash points and no power losses";
+    let last = std::slice::from_ref(violation.suspects.last()?);
+    let replay = Replay::new(last, &violation.round);
+    // Some actions exist only at a point.
+    let untargeted =
+        (replay.without_points()).unwrap_or_else(|| replay.without_hits(change, |_, _| true));
+    Some(untargeted.replay.with_power_losses_as(change, Kind::Kill))
 }
 
 fn is_at(needed: &NeededInjection, site: &Site, action: Action) -> bool {
@@ -331,6 +332,13 @@ mod tests {
             (
                 &json!({"scenario": "other"}),
                 &power_loss,
+                "crash-loop: bad index",
+                false,
+                Some("no crash points and no power losses"),
+            ),
+            (
+                &json!({"scenario": "other"}),
+                &hit("eio", "g"),
                 "crash-loop: bad index",
                 false,
                 Some("no crash points and no power losses"),
