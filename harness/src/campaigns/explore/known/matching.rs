@@ -338,7 +338,7 @@ mod tests {
             ),
             (
                 &json!({"scenario": "other"}),
-                &hit("eio", "g"),
+                &hit("eio", "g").replace("after", "before"),
                 "crash-loop: bad index",
                 false,
                 Some("no crash points and no power losses"),
