@@ -14,8 +14,13 @@ const UNKNOWN: i32 = 2;
 const USAGE: i32 = 254;
 const ENTRY: &str = "- {name: a, title: t, issue: 'https://example.org/1', system: strata, matches: {messages: [Lost write]}}\n";
 
+/// The steps that expose `ack-before-sync` every time, so that no test depends on the luck of a search.
+const BEFORE_SYNC: &str =
+    "steps: [{inject: {phase: steady, hits: [{action: power-loss, at: before sync wal/*.log}]}}]";
+
 /// Copies the test store into a directory, as if that were its checkout.
 pub fn check_out(directory: &Path) {
+    fs::write(directory.join("before-sync.yaml"), BEFORE_SYNC).unwrap();
     for file in ["checkpointer.yaml", "checkpointer.py"] {
         fs::copy(store(file), directory.join(file)).unwrap();
     }
@@ -54,8 +59,7 @@ fn an_accepted_finding_passes_in_another_checkout_until_it_returns_after_its_fix
     }
     let (_permit, first, second) = (cluster_permit(), Sandbox::new(), Sandbox::new());
     check_out(first.dir.path());
-    // A finding that begins with an I/O error would be identified by its point, and not by the missing sync.
-    let flags = "--for 3m --fail-fast --without disk-error,disk-full";
+    let flags = "--for 3m --fail-fast --scenario before-sync.yaml --only before-sync";
     let (_, found) = explore(&first, "ack-before-sync", flags, INVALID);
     first.write("known-findings.yaml", "# Ours.\n");
     let accept = format!("accept {found} --issue https://example.org/7");
@@ -86,7 +90,7 @@ fn an_accepted_finding_passes_in_another_checkout_until_it_returns_after_its_fix
     let (summary, night) = explore(
         &second,
         "ack-before-sync",
-        &format!("{known} --for 25s"),
+        &format!("{known} --for 20s --only steady --without disk-error,disk-full"),
         VALID,
     );
     assert_eq!(states(&summary), ["known"]);

@@ -15,8 +15,8 @@ const SUITE: &str = "{name: mine, tests: [{name: a, expect: {throughput.ok: '> 9
     defaults: {system: 'null', nemesis: [], time: 1s, quiet: 0s, rate: 200, min_ops: 10, prefill: 0B}}";
 /// A suite with one exploration, which finds a bug.
 const EXPLORATION: &str =
-    "{name: mine, shrink: 0s, tests: [{name: toy, explore: 20s, spread: true, only: [steady],
-    system: ../checkpointer.yaml, settings: {mistake: ack-before-sync}}]}";
+    "{name: mine, shrink: 0s, tests: [{name: toy, explore: 20s, spread: true, only: [before-sync],
+    scenarios: [../before-sync.yaml], system: ../checkpointer.yaml, settings: {mistake: ack-before-sync}}]}";
 
 /// A stub for `sudo` and `gh`. It records its calls, and serves the directory `artifact` as the artifact of run 1.
 const STUB: &str = r#"#!/bin/sh

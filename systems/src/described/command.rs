@@ -3,6 +3,9 @@
 use super::node_context::NodeContext;
 use super::steps::StepError;
 use crate::{Result, log_excerpt};
+use parking_lot::Mutex;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use testbed::{Node, Process, ProcessState, Program, Signal};
@@ -20,6 +23,29 @@ impl Drop for Running {
             let node = self.0.clone();
             runtime.spawn(async move { node.signal(&process, Signal::Kill).await });
         }
+    }
+}
+
+/// The file for the exit code of one command. No other command uses it meanwhile, even if they share a log.
+struct ExitCodeFile(PathBuf);
+
+static EXIT_CODE_FILES: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
+
+impl ExitCodeFile {
+    fn beside(log: &Path) -> Self {
+        let (mut in_use, mut number) = (EXIT_CODE_FILES.lock(), 1);
+        let mut path = log.with_extension("code");
+        while !in_use.insert(path.clone()) {
+            number += 1;
+            path = log.with_extension(format!("{number}.code"));
+        }
+        Self(path)
+    }
+}
+
+impl Drop for ExitCodeFile {
+    fn drop(&mut self) {
+        EXIT_CODE_FILES.lock().remove(&self.0);
     }
 }
 
@@ -53,8 +79,7 @@ impl NodeContext {
         Ok(String::from_utf8_lossy(&self.node.read(&log, None, MAX_BYTES).await?).into_owned())
     }
 
-    /// Like [`Self::run_on_host`], with the output appended to the node's file `output`. Commands that run at the same
-    /// time need different files.
+    /// Like [`Self::run_on_host`], with the output appended to the node's file `output`.
     pub(super) async fn run_logged(
         &self,
         argv: &[String],
@@ -64,10 +89,10 @@ impl NodeContext {
     ) -> std::result::Result<(), StepError> {
         let (node, id) = (&self.node, self.node.id());
         let log = node.dir().join(output);
-        let code = log.with_extension("code");
+        let ExitCodeFile(code) = &ExitCodeFile::beside(&log);
         // Nodes do not report exit codes, so a shell writes the code to a file. The file stays empty if the shell is
         // killed.
-        node.write(&code, b"").await?;
+        node.write(code, b"").await?;
         let logged_before = node.bytes(&log).await.unwrap_or(0);
         let script = r#"code=$0; "$@"; echo $? > "$code""#;
         let shell = [
@@ -90,7 +115,7 @@ impl NodeContext {
             StepError::no_response(format!("{id}: `{shown}` did not finish: {error}"))
         })?;
         running.1 = None;
-        let code = node.read(&code, None, 16).await?;
+        let code = node.read(code, None, 16).await?;
         let code = match String::from_utf8_lossy(&code).trim() {
             "0" => return Ok(()),
             "" => {
@@ -109,5 +134,19 @@ impl NodeContext {
             log.display(),
             log_excerpt::excerpt(&String::from_utf8_lossy(&output))
         )))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn commands_that_share_a_log_never_share_the_file_of_an_exit_code() {
+        let log = Path::new("/one/backup.txt");
+        let (first, second) = (ExitCodeFile::beside(log), ExitCodeFile::beside(log));
+        assert_ne!(first.0, second.0);
+        drop(first);
+        assert_eq!(ExitCodeFile::beside(log).0, Path::new("/one/backup.code"));
     }
 }

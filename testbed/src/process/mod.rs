@@ -72,7 +72,19 @@ pub struct LaunchContext {
 struct Job {
     node: NodeId,
     command: Command,
-    reply: oneshot::Sender<Result<Process>>,
+    reply: oneshot::Sender<Result<Unclaimed>>,
+}
+
+/// A started program on its way to the caller. It is killed if that was cancelled, since nobody else would know of it.
+struct Unclaimed(Option<Process>, Arc<Children>);
+
+impl Drop for Unclaimed {
+    fn drop(&mut self) {
+        let live = lock(&self.1.live);
+        if let Some(process) = self.0.take_if(|own| live.get(&own.pid) == Some(own)) {
+            let _ = killpg(Pid::from_raw(process.pid), SIGKILL);
+        }
+    }
 }
 
 /// The started programs that have not been reaped. The kernel cannot reuse a pid while it is in this map, because the
@@ -104,8 +116,8 @@ impl Spawner {
             .spawn(move || {
                 for mut job in queue {
                     let started = start(&mut job.command, job.node, &registry);
-                    // The caller may have been cancelled. The child is tracked either way.
-                    let _ = job.reply.send(started);
+                    let unclaimed = |process| Unclaimed(Some(process), registry.clone());
+                    let _ = job.reply.send(started.map(unclaimed));
                 }
             })
             .map_err(Error::io("start the thread that starts programs"))?;
@@ -142,7 +154,8 @@ impl Spawner {
         };
         let sender = lock(&self.jobs).clone().ok_or_else(ended)?;
         sender.send(job).map_err(|_| ended())?;
-        started.await.map_err(|_| ended())?
+        let mut unclaimed = started.await.map_err(|_| ended())??;
+        unclaimed.0.take().ok_or_else(ended)
     }
 
     /// Signals the process and its group. Returns [`Error::Gone`] if it has exited.
@@ -337,6 +350,25 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_start_that_is_cancelled_leaves_no_program_running() {
+        let temp = tempfile::tempdir().unwrap();
+        let context = LaunchContext::open(NodeId::new("n1"), temp.path().to_owned());
+        let program = Program {
+            path: "/bin/sh".into(),
+            args: ["-c", "exec sleep 60"].map(String::from).into(),
+            env: Vec::new(),
+            log: temp.path().join("sh.log"),
+        };
+        let spawner = Spawner::new().unwrap();
+        let polled_once = futures::FutureExt::now_or_never(spawner.spawn(&context, &program));
+        // Programs start in order, so the first has been started by now.
+        let mut expected = Vec::from_iter(polled_once.map(|started| started.unwrap().pid));
+        expected.push(spawner.spawn(&context, &program).await.unwrap().pid);
+        let is_settled = || lock(&spawner.children.live).keys().eq(&expected);
+        assert!(within(Duration::from_secs(5), STATE_POLL, is_settled));
+    }
 
     #[tokio::test]
     async fn the_children_of_a_program_are_killed_when_it_exits() {
