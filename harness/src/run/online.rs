@@ -177,6 +177,23 @@ mod tests {
     }
 
     #[test]
+    fn a_violation_on_a_key_that_is_never_used_again_is_reported_a_second_later() {
+        let checkers = checker::checkers_for("cas-register").unwrap();
+        let mut watches = checkers
+            .iter()
+            .flat_map(|each| each.watch(Budget::default()));
+        let mut watch = watches.next().unwrap();
+        events(2).iter().for_each(|event| watch.observe(event));
+        for mut later in events(1).split_off(2) {
+            (later.index, later.time) = (later.index + 2, later.time + 1_000_000_000);
+            later.op = Op::Read { key: Key::Int(2) };
+            watch.observe(&later);
+        }
+        let reason = &watch.early().unwrap().reason;
+        assert!(reason.starts_with("key 1 "), "{reason}");
+    }
+
+    #[test]
     fn a_violation_is_found() {
         let (verdicts, _) = verdicts_after_read(2);
         assert_eq!(verdicts[0].valid, Validity::Invalid);

@@ -22,6 +22,9 @@ use stream::{Advance, BufferedOp, Stream};
 /// Number of completed operations after which a stream advances. Batching amortizes the setup cost of a search.
 const SEGMENT_LEN: usize = 256;
 
+/// Time in the history, in nanoseconds, after which a stream with fewer operations advances too. Its key may never be used again.
+const MAX_DELAY_NS: u64 = 1_000_000_000;
+
 /// Minimum number of buffered operations at which all streams advance. There may be many streams with only a few
 /// operations each.
 const MIN_BUFFERED: usize = 50_000;
@@ -39,6 +42,9 @@ pub struct OnlineLinearizable<M> {
     succeeded: bool,
     /// Number of completed operations after which a stream advances; normally [`SEGMENT_LEN`].
     segment_len: usize,
+    /// The streams that have completed an operation since `advanced_at`, which is a time in the history.
+    waiting: Vec<usize>,
+    advanced_at: u64,
     /// Number of operations buffered in all streams.
     buffered: usize,
     /// Number of buffered operations above which all streams advance.
@@ -63,6 +69,8 @@ impl<M: Model> OnlineLinearizable<M> {
             checked: 0,
             succeeded: false,
             segment_len: SEGMENT_LEN,
+            waiting: Vec::new(),
+            advanced_at: 0,
             buffered: 0,
             buffer_limit: MIN_BUFFERED,
             configurations: 0,
@@ -98,8 +106,19 @@ impl<M: Model> OnlineLinearizable<M> {
                 "completes a different operation from the one it invoked",
             );
         }
+        if stream.completed() == 1 {
+            self.waiting.push(slot);
+        }
         if stream.completed() >= self.segment_len {
             self.advance_stream(slot, false);
+        }
+        if event.time.saturating_sub(self.advanced_at) >= MAX_DELAY_NS {
+            self.advanced_at = event.time;
+            for slot in std::mem::take(&mut self.waiting) {
+                if self.end.is_none() && self.streams[slot].1.completed() > 0 {
+                    self.advance_stream(slot, false);
+                }
+            }
         }
         if self.buffered > self.buffer_limit {
             self.advance_all(false);
