@@ -46,6 +46,8 @@ pub struct Settings {
     pub tick: Duration,
     /// How often the data are checked after one fault, as long as the checks are inconclusive.
     pub max_verifications: u32,
+    /// Whether the first violation ends the load.
+    pub fails_fast: bool,
     /// Whether a long outage ends the load.
     pub ends_at_outage: bool,
     /// Whether the integrity check follows every recovery, and not only the last.

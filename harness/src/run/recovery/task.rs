@@ -200,6 +200,7 @@ impl RecoveryMonitor {
             },
             checks_integrity_under_load: integrity::is_available(ctx.system.as_ref())
                 && !prepared.plan.paces_itself(),
+            fails_fast: spec.fail_fast,
             ends_at_outage: prepared.explorer.is_some() && spec.fail_fast,
             max_verifications: prepared.explorer.as_ref().map_or(1, |_| MAX_VERIFICATIONS),
         };

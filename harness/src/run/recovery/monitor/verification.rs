@@ -72,15 +72,14 @@ impl Monitor<'_> {
             }
         };
         match self.attempts.record(period, unchecked) {
-            // After a violation, the run is about to stop.
-            Some(_) if self.reporter.has_announced() => {}
+            Some(_) if self.is_about_to_stop() => {}
             Some(verification) => *self.control.verification.lock() = verification,
             None => (self.servers.iter_mut()).for_each(|server| server.progress.verify_again()),
         }
         Ok(())
     }
 
-    /// Compares the replicas if a scenario has requested that. After a violation, the scenario gets no result.
+    /// Compares the replicas if a scenario has requested that. If that stops the run, the scenario gets no result.
     pub(super) async fn compare_idle_replicas(&mut self) -> Result<()> {
         let Some((request, mut result)) = self.control.idle_comparison.lock().take() else {
             return Ok(());
@@ -102,10 +101,15 @@ impl Monitor<'_> {
             // The time without load does not count against a recovery.
             control.faults.lock().free_since = self.ctx.clock.now();
         }
-        if !self.reporter.has_announced() {
+        if !self.is_about_to_stop() {
             let _ = result.send(is_conclusive);
         }
         Ok(())
+    }
+
+    /// Returns whether a violation is ending the run. Its episode must then not count as verified, nor go on.
+    fn is_about_to_stop(&self) -> bool {
+        self.settings.fails_fast && self.reporter.has_announced()
     }
 
     /// Announces a violation that the reads have shown. Nothing remains unchecked.
