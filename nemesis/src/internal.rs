@@ -9,7 +9,9 @@ use crate::Kind;
 use crate::explore::{Action, Episode, Explorer, Hit, Site};
 use crate::scenario::Scenario;
 use crate::scenario::draw::SnapshotRate;
+use std::sync::Arc;
 use testbed::disk::Point;
+use testbed::tracer::{Catalog, Patterns};
 
 /// A limit that the store states, and has not kept.
 #[derive(Clone, Debug)]
@@ -93,6 +95,27 @@ pub type Convergence = tokio::sync::oneshot::Receiver<bool>;
 
 /// The name under which [`leave_alone`] forbids rollbacks.
 pub const ROLLBACK: &str = "rollback";
+
+/// The name under which [`leave_alone`] forbids tracing.
+pub const FUNCTIONS: &str = "functions";
+
+/// Returns whether a scenario stops a thread at a function.
+pub fn needs_tracer(scenario: &Scenario) -> bool {
+    scenario.needs_tracer()
+}
+
+/// Returns the catalog with which the rounds of a search trace their servers, unless that is forbidden.
+pub fn begin_tracing(explorer: &Explorer, patterns: Patterns) -> Option<Arc<Catalog>> {
+    let state = &mut *explorer.state();
+    if !state.untouchable.contains(FUNCTIONS) {
+        (state.functions.catalog).get_or_insert_with(|| Arc::new(Catalog::new(patterns)));
+    }
+    state.functions.catalog.clone()
+}
+
+pub fn catalog(explorer: &Explorer) -> Option<Arc<Catalog>> {
+    explorer.state().functions.catalog.clone()
+}
 
 /// Returns whether a scenario of the search needs an even number of nodes.
 pub fn wants_even_nodes(explorer: &Explorer) -> bool {

@@ -187,6 +187,11 @@ digest:
   roles: {post: /v3/auth/role/list, body: {}, value: json.roles}
   members: {post: /v3/cluster/member/list, body: {}, value: json.members.*.ID}
 
+# A build from the Go module has another main module. The proxies, the clients and the old API are in the program too.
+functions:
+  include: ["go.etcd.io/*"]
+  exclude: ["*/proxy/*", "go.etcd.io/etcd/client*", "*/api/v2*", "*/v3client*", "*/v3election*", "*/v3lock*", "*/v3discovery*"]
+
 # A request may have 1.5 MiB. etcd states no times, so these are many times what it needs.
 limits: {value-size: 1MiB, shutdown: 30s, failover: 20s}
 cluster: {quorum: majority}

@@ -119,6 +119,7 @@ digest:
 # rqlite states no limits, so these are many times what it needs.
 limits: {value-size: 1MiB, shutdown: 30s, failover: 30s}
 cluster: {quorum: majority}
+functions: {include: ["github.com/hashicorp/raft*"]}
 
 operations:
   read:

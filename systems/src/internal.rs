@@ -132,6 +132,10 @@ pub trait Operator: Send + Sync {
     fn trade_offs(&self) -> Vec<TradeOff> {
         Vec::new()
     }
+    /// Returns which functions an exploration traces.
+    fn functions(&self) -> testbed::tracer::Patterns {
+        Default::default()
+    }
     /// Returns the version that another release of the server program reports.
     fn version_of(&self, _program: &std::path::Path) -> Option<String> {
         None

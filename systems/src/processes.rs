@@ -90,7 +90,7 @@ impl Processes {
             )));
         }
         let log_start = length(&program.log);
-        let process = node.spawn(program).await?;
+        let process = node.spawn_server(program).await?;
         self.adopt(node, process.clone(), program.log.clone());
         if let Some(server) = self.servers.lock().get_mut(id) {
             server.log_start = log_start;

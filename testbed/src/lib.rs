@@ -11,6 +11,7 @@
 //! | [`environments`] | the table of all kinds of environment |
 //! | [`process`] | starting, signalling and reaping programs |
 //! | [`disk`] | simulated disks |
+//! | `tracer` | breakpoints at the functions of a server |
 //! | [`files`] | file operations for nodes on this machine |
 //! | [`content`] | content hashes of programs |
 //! | [`tree`], [`container`] | packing and unpacking directory trees; running programs with one as their root |
@@ -32,6 +33,8 @@ pub mod process;
 pub mod remote;
 #[cfg(feature = "ssh")]
 pub mod ssh;
+#[doc(hidden)]
+pub mod tracer;
 pub mod tree;
 
 pub use environments::open;
@@ -188,6 +191,20 @@ pub trait Node: Send + Sync {
     fn route(&self, peer: &NodeId, port: u16) -> SocketAddr;
     /// Starts a program. It is killed when the controller exits.
     async fn spawn(&self, program: &Program) -> Result<Process>;
+    /// Starts the node's server, which its tracer follows if it has one.
+    #[doc(hidden)]
+    async fn spawn_server(&self, program: &Program) -> Result<Process> {
+        self.spawn(program).await
+    }
+    /// Traces the servers that are started from now on.
+    #[doc(hidden)]
+    fn trace(&self, _catalog: Arc<tracer::Catalog>) -> Result<()> {
+        Err(Error::Unsupported(tracer::NO_TRACER.into()))
+    }
+    #[doc(hidden)]
+    fn tracer(&self) -> Option<Arc<tracer::Tracer>> {
+        None
+    }
     /// Makes a program from the controller's machine available on the node, and returns its path there.
     async fn install(&self, program: &Path) -> Result<PathBuf> {
         Ok(program.to_owned())

@@ -20,7 +20,9 @@ pub fn run(args: &Doctor) -> Result<u8> {
         let program = program.as_ref().ok();
         json!({"name": name, "program": program})
     });
+    let no_tracing = testbed::tracer::unavailable();
     let document = json!({
+        "tracing": {"works": no_tracing.is_none(), "reason": no_tracing},
         "abilities": found, "auto": choice.as_ref().map_err(ToString::to_string),
         "systems": Vec::from_iter(programs),
     });
@@ -35,6 +37,12 @@ pub fn run(args: &Doctor) -> Result<u8> {
             if let Some(remedy) = &capability.remedy {
                 println!("{:<29} {remedy}", "");
             }
+        }
+        let mark = if no_tracing.is_none() { "works" } else { "missing" };
+        println!("{mark:<8} {:<20} {}", "tracing", no_tracing.as_deref().unwrap_or("tested"));
+        if no_tracing.is_some() {
+            let remedy = "only points at functions need it. kernel.yama.ptrace_scope must be 0 or 1; a container needs --cap-add SYS_PTRACE";
+            println!("{:<29} {remedy}", "");
         }
         println!("\nsystems (--system):");
         for (name, program) in &systems {

@@ -314,6 +314,7 @@ impl Explore {
                 );
                 return Err(why).usage_at(directory);
             }
+            header.earlier_functions = earlier.functions.reached();
             (header.earlier, header.history) = (earlier.coverage_to_continue(), earlier.history);
         }
         header.environment = session.environment().to_owned();

@@ -3,12 +3,16 @@
 use super::prepare::PreparedRun;
 use crate::exit::{Failure, Result};
 use crate::spec::TestSpec;
-use nemesis::Capabilities;
+use nemesis::explore::Explorer;
+use nemesis::{Capabilities, internal};
 use results::RunDir;
 use serde::Serialize;
 use std::collections::BTreeMap;
-use testbed::NodeId;
+use std::sync::Arc;
+use systems::System;
 use testbed::disk::Point;
+use testbed::tracer::Catalog;
+use testbed::{Environment, NodeId};
 
 const FILE: &str = "crash-points.jsonl";
 
@@ -33,6 +37,41 @@ pub fn check(spec: &TestSpec, capabilities: &Capabilities) -> Result<()> {
         ))),
         _ => Ok(()),
     }
+}
+
+/// Traces the servers of a search, and those of a test whose faults need a function.
+pub(super) fn trace_functions(
+    environment: &dyn Environment,
+    system: &dyn System,
+    spec: &TestSpec,
+    explorer: Option<&Explorer>,
+) -> testbed::Result<()> {
+    let scenario = explorer.and_then(Explorer::repeated_scenario);
+    let scheduled = spec
+        .schedule
+        .iter()
+        .filter_map(|fault| fault.trigger.file.as_ref()?.parse().ok());
+    let planned = scenario.iter().flat_map(|scenario| scenario.hits());
+    let points = scheduled.chain(planned.map(|(site, _)| site.point));
+    let named =
+        Vec::from_iter(points.filter_map(|point: Point| point.function().map(str::to_owned)));
+    let is_needed = !named.is_empty() || scenario.as_ref().is_some_and(internal::needs_tracer);
+    let described = system.operator().map(|operator| operator.functions());
+    if !is_needed && (described.is_none() || explorer.is_none() || scenario.is_some()) {
+        return Ok(());
+    }
+    let mut patterns = described.unwrap_or_default();
+    patterns.include.extend(named);
+    let catalog = match explorer {
+        Some(explorer) => internal::begin_tracing(explorer, patterns),
+        None => Some(Arc::new(Catalog::new(patterns))),
+    };
+    let Some(catalog) = catalog else {
+        return Ok(());
+    };
+    let traced = (environment.nodes().iter()).try_for_each(|node| node.trace(catalog.clone()));
+    // A search does without, and reports that.
+    if is_needed { traced } else { Ok(()) }
 }
 
 /// Saves how often each node reached each crash point. Errors do not affect the verdict, so they are only logged.

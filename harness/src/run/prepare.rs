@@ -141,8 +141,14 @@ impl ValidatedTest {
             None => None,
         };
         if let Some(environment) = &environment
-            && let Err(error) =
-                provision(environment.as_ref(), system.as_ref(), &kinds, &spec).await
+            && let Err(error) = provision(
+                environment.as_ref(),
+                system.as_ref(),
+                &kinds,
+                &spec,
+                explorer.as_deref(),
+            )
+            .await
         {
             if let Err(other) = environment.teardown().await {
                 tracing::error!(%other, "teardown failed");
@@ -188,14 +194,16 @@ async fn open_environment(
     }
 }
 
-/// Gives the nodes the disks and clocks that these faults need.
+/// Gives the nodes the disks, clocks and tracers that these faults need.
 async fn provision(
     environment: &dyn Environment,
     system: &dyn System,
     kinds: &[Kind],
     spec: &TestSpec,
+    explorer: Option<&Explorer>,
 ) -> nemesis::Result<()> {
     nemesis::check(kinds, environment, system)?;
+    crash_points::trace_functions(environment, system, spec, explorer)?;
     let nodes = environment.nodes();
     if nemesis::need_disks(kinds, system) || crash_points::are_scheduled(spec) {
         let mounting = nodes.iter().map(|node| async {

@@ -17,6 +17,7 @@ mod explore;
 mod faults;
 mod filesystem;
 mod fixtures;
+mod functions;
 mod gc;
 mod known;
 mod membership;

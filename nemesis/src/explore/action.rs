@@ -73,6 +73,10 @@ struct Row {
 }
 
 impl Action {
+    /// The actions that the search can choose at a function.
+    pub(crate) const AT_FUNCTIONS: [Self; 4] =
+        [Self::Kill, Self::PowerLoss, Self::Delay, Self::Hold];
+
     #[rustfmt::skip]
     fn row(self) -> Row {
         use Victim::{All, Links, Sender, Server};

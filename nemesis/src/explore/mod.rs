@@ -10,12 +10,14 @@
 //! |---|---|
 //! | `scheduler` | which scenario runs next |
 //! | `sites` | the known sites, how often each was tried, and which to arm |
+//! | `functions` | which functions of a traced server to arm |
 //! | `action` | the table of the actions |
 //! | `pace` | how long the steps wait, by how long the store takes to start, to elect a leader and to compact its log |
 //! | `masking` | which faults fail so often that most rounds leave them out |
 //! | `heuristics` | the switches with which each heuristic is measured |
 
 mod action;
+mod functions;
 pub(crate) mod heuristics;
 mod masking;
 pub(crate) mod pace;
@@ -163,6 +165,7 @@ pub struct Explorer {
 
 pub(crate) struct State {
     pub sites: Sites,
+    pub functions: functions::Functions,
     pub scheduler: Scheduler,
     pub pace: Pace,
     /// Whether it only repeats one scenario, as a test does.
@@ -205,6 +208,7 @@ impl Explorer {
     pub fn new(is_own: impl Fn(&Site) -> bool + Send + 'static) -> Self {
         let state = Mutex::new(State {
             sites: Sites::new(Box::new(is_own)),
+            functions: Default::default(),
             scheduler: Scheduler::new(Scenario::built_in().cloned()),
             pace: Pace::default(),
             is_repeating: false,

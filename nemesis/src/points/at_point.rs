@@ -4,7 +4,7 @@
 //! usual, and the runner resumes the disk. Proof: the usual proof for the fault's kind, the point, and the last file
 //! operations.
 
-use super::{PointSource, source};
+use super::{HeldOperation, PointSource, source};
 use crate::faults::disks::{self, DiskNemesis};
 use crate::{
     Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, ScheduledFault,
@@ -21,6 +21,9 @@ pub(crate) const REACHED_BY: &str = "reached_by";
 /// How long the disks stay frozen before a power loss, so that acknowledgements sent before the sync can reach the
 /// clients.
 const STALL_BEFORE_POWER_LOSS: Duration = Duration::from_millis(30);
+/// How long a thread is held at a function before its server crashes, so that the other threads can act on its half-done work.
+/// Periodic commits and flushes commonly run ten times a second.
+const HOLD_BEFORE_CRASH: Duration = Duration::from_millis(200);
 /// Maximum number of unsynced files of one disk that the proof lists.
 const MAX_LISTED_FILES: usize = 20;
 
@@ -72,6 +75,12 @@ impl ScheduledFault {
         };
         let problem = match self.point_action() {
             None => "is for kill, power-loss, disk-error, disk-full, disk-slow, partition and hold",
+            Some(PointAction::IoError | PointAction::NoSpace) if point.function().is_some() => {
+                "names a function, whose call cannot fail"
+            }
+            _ if point.function().is_some() && self.trigger.skip.is_some() => {
+                "names a function, which is stopped at its next call, without `skip`"
+            }
             Some(PointAction::IoError | PointAction::NoSpace) if !point.is_before() => {
                 "must start with `before`, because an operation that has happened cannot fail"
             }
@@ -100,7 +109,10 @@ pub(crate) struct AtPoint {
 impl AtPoint {
     /// Returns the nemesis of a fault that names a crash point.
     pub fn create(fault: &ScheduledFault) -> Option<Box<dyn Nemesis>> {
-        let action = fault.crash_point().and(fault.point_action())?;
+        let (point, action) = fault.crash_point().zip(fault.point_action())?;
+        if point.function().is_some() && fault.kind == Kind::DiskSlow {
+            return Some(HeldOperation::create());
+        }
         let fault = if fault.hits_operation() {
             DiskNemesis::at_point(fault.kind, action)
         } else {
@@ -136,6 +148,9 @@ impl Nemesis for AtPoint {
         let not_frozen = || Error::NoEffect("no disk is frozen at the crash point".into());
         let node = target.reached_by().ok_or_else(not_frozen)?;
         let freeze = source(ctx, &node)?.hit().await?.ok_or_else(not_frozen)?;
+        if freeze.point.function().is_some() && self.action == PointAction::Crash {
+            tokio::time::sleep(HOLD_BEFORE_CRASH.saturating_sub(freeze.elapsed)).await;
+        }
         let mut unsynced = Vec::new();
         if self.kind() == Kind::PowerLoss {
             tokio::time::sleep(STALL_BEFORE_POWER_LOSS).await;
@@ -233,6 +248,16 @@ mod tests {
             ("kill", json!({"file": file, "behind": 5}), "combined"),
             ("kill", json!({"file": file, "within_ms": 0}), "outside"),
             ("kill", json!({"file": file, "on": "n7"}), "no node `n7`"),
+            (
+                "disk-error",
+                json!({"file": "before call f"}),
+                "cannot fail",
+            ),
+            (
+                "kill",
+                json!({"file": "before call f", "skip": 1}),
+                "without `skip`",
+            ),
             ("kill", json!({"on": "leader"}), "need `when.file`"),
         ] {
             let refusal = plan(kind, when).check().unwrap_err().to_string();

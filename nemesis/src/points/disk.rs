@@ -25,7 +25,10 @@ impl PointSource for FileOperations {
         Ok(run_blocking(&self.0, |disk| disk.drain_points()).await??)
     }
 
-    async fn arm(&self, selection: Selection, skips: u64) -> Result<()> {
+    async fn arm(&self, mut selection: Selection, skips: u64) -> Result<()> {
+        // The disk compares each of its operations with all of them.
+        let (Selection::Only(points) | Selection::AllExcept(points)) = &mut selection;
+        points.retain(|point| point.function().is_none());
         let armed = run_blocking(&self.0, move |disk| {
             if skips > 0 {
                 disk.skip(skips)?;

@@ -6,12 +6,14 @@
 //! | module | job |
 //! |---|---|
 //! | `disk` | the source whose points are file operations |
+//! | `function` | the source whose points are the entries of functions |
 //! | `trap` | arms points on several nodes, and finds the one that is hit first |
 //! | `at_point` | injects a fault while a server is stopped at a point |
 //! | `hold` | keeps one operation waiting while the rest of its server goes on |
 
 mod at_point;
 mod disk;
+mod function;
 mod hold;
 mod trap;
 
@@ -29,7 +31,7 @@ use testbed::{Node, NodeId};
 /// Returns the points of one kind that a node has, if it has any.
 type Open = fn(&dyn Node) -> Option<Box<dyn PointSource>>;
 
-const SOURCES: &[Open] = &[disk::source];
+const SOURCES: &[Open] = &[disk::source, function::source];
 
 /// The points at which a source stops its server. It ignores those of other sources.
 #[derive(Clone, Debug, PartialEq)]

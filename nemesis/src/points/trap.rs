@@ -120,7 +120,9 @@ impl<'c> Trap<'c> {
     pub async fn explain_miss(&self, point: &Point, within: Duration) -> Result<String> {
         let mut passed_points: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for node in self.ctx.node_ids() {
-            for (point, count) in source(self.ctx, &node)?.totals().await? {
+            let mut totals = source(self.ctx, &node)?.totals().await?;
+            totals.retain(|other, _| other.function().is_some() == point.function().is_some());
+            for (point, count) in totals {
                 let counts = passed_points.entry(point.to_string()).or_default();
                 counts.push(format!("{node}: {count}"));
             }
@@ -131,7 +133,11 @@ impl<'c> Trap<'c> {
             .sort_by_cached_key(|(name, _)| Reverse(similarity_percent(&point_name, name)));
         let similar = passed_points.iter().take(SUGGESTIONS);
         let similar = similar.map(|(name, counts)| format!("`{name}` ({})", counts.join(", ")));
-        let hint = if passed_points.is_empty() {
+        let tracer = self.ctx.env.nodes().iter().find_map(|node| node.tracer());
+        let untraced = tracer.and_then(|tracer| tracer.catalog().why_empty());
+        let hint = if let Some(why) = untraced.filter(|_| point.function().is_some()) {
+            format!("No function is traced: {why}")
+        } else if passed_points.is_empty() {
             "No file operation was seen at all: keep the store's data in {data}".to_owned()
         } else {
             let similar = Vec::from_iter(similar).join(", ");

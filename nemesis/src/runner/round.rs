@@ -13,6 +13,7 @@ use super::{Flow, Run};
 use crate::explore::heuristics::{Heuristic, MAX_ATTEMPTS};
 use crate::explore::pace::{GRACE_TIME, POINT_TIMEOUT, SETTLING_TIME, SLOW_POLL_INTERVAL, WARM_UP};
 use crate::explore::{Action, Episode, Explorer, Omitted, Phase, Role};
+use crate::internal::FUNCTIONS;
 use crate::scenario::draw::Conditions;
 use crate::scenario::{LoadControl, Scenario};
 use crate::{Capabilities, Kind, Result, ScheduledFault, Stream, Target, View, faults::disks};
@@ -66,6 +67,15 @@ impl<'r, 'a> Round<'r, 'a> {
         let capabilities = Capabilities::from_environment(run.ctx.env.as_ref());
         let mut conditions = Conditions::new(&capabilities, run.ctx.system.as_ref());
         let state = &mut *explorer.state();
+        let tracer = run.ctx.env.nodes().iter().find_map(|node| node.tracer());
+        conditions.no_functions = match (tracer, &state.functions.catalog) {
+            (Some(tracer), _) => tracer.catalog().why_empty(),
+            (None, Some(_)) => Some(testbed::tracer::NO_TRACER.into()),
+            (None, None) if state.untouchable.contains(FUNCTIONS) => {
+                Some("functions are excluded".into())
+            }
+            (None, None) => Some("the functions of this system cannot be traced".into()),
+        };
         let may_use = |name: &str| !state.untouchable.contains(name);
         let avoided = explorer.round().avoided.clone();
         let is_avoided = |name: &str| avoided.tasks.iter().any(|task| task == name);
@@ -333,7 +343,8 @@ impl<'r, 'a> Round<'r, 'a> {
         state
             .masking
             .record_episode(&episode.schedule, !is_verified);
-        let novelties = std::mem::take(&mut *self.novelties.lock());
+        let novelties =
+            std::mem::take(&mut *self.novelties.lock()) + u32::from(state.functions.has_news());
         (state.scheduler).charge(scenario, &episode, novelties);
         // An episode without faults has shown nothing, unless its scenario is meant to leave the cluster alone.
         let inject = episode.scenario.as_ref().and_then(Scenario::own_injection);

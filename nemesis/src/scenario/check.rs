@@ -203,6 +203,18 @@ impl Scope {
             {
                 return Err("`hold` must be the only action of its step, without `witness`".into());
             }
+            _ if inject.functions
+                && (inject.witness
+                    || !inject.actions.iter().all(|action| inject.allows(*action))) =>
+            {
+                return Err("`functions` allows the actions kill, power-loss, delay and hold, without `witness`".into());
+            }
+            _ if (inject.hits.iter().flatten()).any(|hit| {
+                hit.at.function().is_some() && (hit.action.is_error() || hit.skip > 0)
+            }) =>
+            {
+                return Err("the call of a function can neither fail nor be skipped".into());
+            }
             _ if inject.task.is_some() && phase != Phase::Maintenance => {
                 return Err("`task` is for the phase `maintenance`".into());
             }

@@ -33,6 +33,8 @@ pub(crate) struct Conditions {
     pub unavailable: BTreeMap<Kind, String>,
     /// Why there are no crash points, if the nodes have no simulated disks.
     pub no_disks: Option<String>,
+    /// Why the functions of the servers are not traced. It is only known once they run.
+    pub no_functions: Option<String>,
     pub has_other_faults: bool,
     pub has_bounded_loss: bool,
     pub may_lose_writes: bool,
@@ -80,6 +82,7 @@ impl Conditions {
             snapshots: SnapshotRate::Fixed,
             unavailable: unavailable.collect(),
             no_disks: capabilities.no_disks.clone(),
+            no_functions: None,
             has_other_faults: false,
             has_bounded_loss: system.storage().is_some_and(|storage| {
                 storage
@@ -106,6 +109,7 @@ impl Conditions {
             snapshots: SnapshotRate::Fixed,
             unavailable: BTreeMap::new(),
             no_disks: None,
+            no_functions: None,
             has_other_faults: true,
             has_bounded_loss: true,
             may_lose_writes: false,
@@ -152,6 +156,9 @@ impl Conditions {
             Step::Inject(_) | Step::LoseUnsyncedFiles(_) if self.no_disks.is_some() => {
                 let why = self.no_disks.as_ref()?;
                 Some(format!("crash points need simulated disks, but {why}"))
+            }
+            Step::Inject(inject) if inject.needs_tracer() && self.no_functions.is_some() => {
+                self.no_functions.clone()
             }
             Step::Wait(Wait::Compaction { .. }) if self.promises.is_partial => Some(PARTIAL.into()),
             Step::Task(task) => {

@@ -198,6 +198,10 @@ impl Scenario {
         steps.any(|step| matches!(step, Step::Inject(_) | Step::LoseUnsyncedFiles(_)))
     }
 
+    pub(crate) fn needs_tracer(&self) -> bool {
+        (self.all_steps()).any(|step| matches!(step, Step::Inject(inject) if inject.needs_tracer()))
+    }
+
     /// Returns the sites and actions that are filled in, in order.
     pub fn hits(&self) -> Vec<(Site, Action)> {
         let hits = self.steps.iter().flat_map(Step::hits);

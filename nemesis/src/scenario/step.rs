@@ -223,6 +223,9 @@ pub(crate) struct Inject {
     /// The name of the victim if it kept running after an I/O error, and otherwise of no server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub survivor: Option<String>,
+    /// Whether the search chooses among the server's functions, instead of its file operations.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub functions: bool,
     /// Whether a hand-over follows. Such injections are counted as actions of their own.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub witness: bool,
@@ -472,13 +475,22 @@ impl Inject {
 
     /// Returns whether it leaves the choice of the point and of the action entirely to the search.
     pub fn is_open(&self) -> bool {
-        self.hits.is_none() && self.actions.is_empty() && self.observe_ms.is_none()
+        self.hits.is_none()
+            && self.actions.is_empty()
+            && self.observe_ms.is_none()
+            && !self.functions
+    }
+
+    /// Returns whether it stops a thread at a function.
+    pub fn needs_tracer(&self) -> bool {
+        self.functions || (self.hits.iter().flatten()).any(|hit| hit.at.function().is_some())
     }
 
     /// Returns whether the search may choose an action. A hold needs the steps that follow it, so it must be listed.
     pub fn allows(&self, action: Action) -> bool {
         let is_default = self.actions.is_empty() && action != Action::Hold;
         (is_default || self.actions.contains(&action.base()))
+            && (!self.functions || Action::AT_FUNCTIONS.contains(&action))
             && action.is_on_witness() == self.witness
     }
 }

@@ -1,8 +1,10 @@
 //! Derives the verdict, the coverage and the merged findings of an exploration from its records.
 
+mod functions;
 mod scenarios;
 mod status;
 
+pub use functions::FunctionCoverage;
 pub use scenarios::{ScenarioCoverage, SituationCoverage};
 pub use status::{FIXED_CHANCE, FindingState, FindingStatus};
 
@@ -36,6 +38,8 @@ pub struct Summary {
     pub undecided: usize,
     /// The coverage of each site, in the order of the store's file operations.
     pub sites: Vec<SiteCoverage>,
+    #[serde(default, skip_serializing_if = "FunctionCoverage::is_empty")]
+    pub functions: FunctionCoverage,
     #[serde(default)]
     pub scenarios: Vec<ScenarioCoverage>,
     /// Every situation that a scenario can lead to, reached or not.
@@ -85,6 +89,7 @@ impl Summary {
     pub fn new(exploration: &Exploration, entries: &[Entry]) -> Self {
         let (mut rounds, mut findings) = (Vec::new(), Vec::<Finding>::new());
         let mut sites = exploration.earlier.clone();
+        let mut functions = FunctionCoverage::default();
         let mut known_scenarios = Vec::<ScenarioRecord>::new();
         for entry in entries {
             match entry {
@@ -94,6 +99,9 @@ impl Summary {
                     known_scenarios.extend(scenarios.iter().cloned());
                 }
                 Entry::Sites { sites: known } => add_sites(&mut sites, known),
+                Entry::Functions { packages } => {
+                    functions.add(packages, &exploration.earlier_functions)
+                }
                 Entry::Round(round) => rounds.push(round.clone()),
                 Entry::Finding(finding) => {
                     match findings
@@ -122,6 +130,7 @@ impl Summary {
             reason: String::new(),
             exploration: Exploration {
                 earlier: Vec::new(),
+                earlier_functions: Default::default(),
                 history: Vec::new(),
                 ..exploration.clone()
             },
@@ -138,6 +147,7 @@ impl Summary {
                 .cloned()
                 .collect(),
             sites,
+            functions,
             scenarios: scenarios::scenarios(&known_scenarios, &episodes),
             situations: scenarios::situations(&known_scenarios, &episodes),
             snapshots_installed: None,
@@ -258,6 +268,9 @@ impl Summary {
         for injection in std::mem::take(&mut round.injections) {
             self.injections += 1;
             self.undecided += usize::from(injection.outcome == Outcome::Undecided);
+            if self.functions.count(&injection) {
+                continue;
+            }
             let position = position_of(&mut self.sites, &injection.site, None);
             let tally = self.sites[position]
                 .actions
@@ -362,6 +375,9 @@ impl Summary {
                 pluralize(all, "crash point")
             ),
         };
+        if !self.functions.tried.is_empty() {
+            reason += &format!(" and {}", pluralize(self.functions.tried.len(), "function"));
+        }
         if self.undecided > 0 {
             reason += &format!(", of which {} could not be decided", self.undecided);
         }

@@ -9,7 +9,7 @@ use super::recorded::Program;
 use super::story::Story;
 use checker::Validity;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// The directory of an exploration.
@@ -67,6 +67,9 @@ pub struct Exploration {
     pub resume: String,
     /// The coverage of the exploration that it continues.
     pub earlier: Vec<SiteCoverage>,
+    /// The functions that have run in the exploration that it continues.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub earlier_functions: BTreeSet<String>,
     /// The version of the store, as far as it reports one, and the hash of its program.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub build: String,
@@ -125,6 +128,10 @@ pub enum Entry {
     Round(Round),
     /// A later line for the same run replaces an earlier one.
     Finding(Box<Finding>),
+    /// Whether each function of the server has run, by package and name. A later line has only what has changed.
+    Functions {
+        packages: BTreeMap<String, BTreeMap<String, bool>>,
+    },
     /// A line of a later release.
     #[serde(other)]
     Other,

@@ -180,6 +180,15 @@ impl Operator for Described {
         self.available(&self.repertoire.tasks)
     }
 
+    fn functions(&self) -> testbed::tracer::Patterns {
+        let section = self.extensions.functions.clone();
+        testbed::tracer::Patterns {
+            include: section.include,
+            exclude: section.exclude,
+            only_crate: None,
+        }
+    }
+
     fn trade_offs(&self) -> Vec<internal::TradeOff> {
         let all = self.extensions.trade_offs.iter();
         all.map(|(name, each)| each.summary(name)).collect()

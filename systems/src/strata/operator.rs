@@ -47,6 +47,14 @@ impl Operator for Strata {
         }
     }
 
+    fn functions(&self) -> testbed::tracer::Patterns {
+        // The server may be built into the harness.
+        testbed::tracer::Patterns {
+            only_crate: Some("strata"),
+            ..Default::default()
+        }
+    }
+
     fn tasks(&self) -> Vec<Task> {
         let names = [CHECKPOINT]
             .into_iter()

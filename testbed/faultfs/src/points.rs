@@ -54,6 +54,8 @@ pub(crate) enum OperationKind {
     Unlink,
     Rmdir,
     Xattr,
+    /// The entry of a function. No disk passes it.
+    Call,
 }
 
 impl Side {
@@ -68,7 +70,7 @@ impl Side {
 }
 
 impl OperationKind {
-    const ALL: [Self; 12] = [
+    const ALL: [Self; 13] = [
         Self::Create,
         Self::Mkdir,
         Self::Write,
@@ -81,6 +83,7 @@ impl OperationKind {
         Self::Unlink,
         Self::Rmdir,
         Self::Xattr,
+        Self::Call,
     ];
 
     pub(crate) fn name(self) -> &'static str {
@@ -97,11 +100,28 @@ impl OperationKind {
             Self::Unlink => "unlink",
             Self::Rmdir => "rmdir",
             Self::Xattr => "xattr",
+            Self::Call => "call",
         }
     }
 }
 
 impl Point {
+    /// Returns the point at the entry of a function, whose name is `before call NAME`.
+    #[doc(hidden)]
+    pub fn at_function(name: &str) -> Self {
+        Self {
+            masked_paths: name.to_owned(),
+            kind: OperationKind::Call,
+            side: Side::Before,
+        }
+    }
+
+    /// Returns the name of its function, unless it is at a file operation.
+    #[doc(hidden)]
+    pub fn function(&self) -> Option<&str> {
+        (self.kind == OperationKind::Call).then_some(&self.masked_paths)
+    }
+
     /// Returns whether the operation has yet to happen at this point.
     pub fn is_before(&self) -> bool {
         self.side == Side::Before
@@ -147,6 +167,11 @@ impl FromStr for Point {
                 let known = OperationKind::ALL.map(OperationKind::name).join(", ");
                 error(&format!("the second word must be one of {known}"))
             })?;
+        if kind == OperationKind::Call {
+            let is_entry = side == Side::Before && !["", ANY_PATH].contains(&paths);
+            let point = is_entry.then(|| Self::at_function(paths));
+            return point.ok_or_else(|| error("write a function as `before call NAME`"));
+        }
         if paths.is_empty() || paths.starts_with('/') {
             return Err(error(
                 "it must end with a path relative to the data directory",
@@ -221,6 +246,7 @@ mod tests {
             ("after write", "a path relative"),
             ("after write /data/log", "a path relative"),
             ("before rename log", "two paths"),
+            ("after call main.run", "`before call NAME`"),
         ] {
             let error = name.parse::<Point>().unwrap_err().to_string();
             assert!(error.contains(reason), "{error}");

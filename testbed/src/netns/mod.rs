@@ -32,6 +32,7 @@ pub(crate) use packet::open as open_packet_socket;
 use crate::disk::{self, Disk};
 use crate::endpoints::{CONTROLLER, Endpoint, Endpoints, Pairs};
 use crate::process::{Confinement, LaunchContext, Spawner, lock};
+use crate::tracer::{Catalog, Tracer};
 use crate::{
     ClockOffset, Environment, Error, HeldRequests, LinkCounters, LinkQuality, Network, Node,
     NodeId, Process, Program, Result, Signal,
@@ -78,6 +79,17 @@ struct Host {
     endpoints: Endpoints,
     disk: Slot,
     clock: OnceLock<clock::Clock>,
+    tracer: OnceLock<Arc<Tracer>>,
+}
+
+impl Host {
+    async fn start(&self, program: &Program, tracer: Option<Arc<Tracer>>) -> Result<Process> {
+        let (mut program, clock) = (program.clone(), self.clock.get());
+        (program.env).extend(clock.into_iter().flat_map(|clock| clock.variables.clone()));
+        (self.spawner)
+            .spawn_traced(&self.context, &program, tracer)
+            .await
+    }
 }
 
 impl Netns {
@@ -112,6 +124,7 @@ impl Netns {
                 endpoints: endpoints.clone(),
                 disk,
                 clock: OnceLock::new(),
+                tracer: OnceLock::new(),
             }));
         }
         Ok(Arc::new(Self {
@@ -247,14 +260,20 @@ impl Node for Host {
     }
 
     async fn spawn(&self, program: &Program) -> Result<Process> {
-        let mut program = program.clone();
-        program.env.extend(
-            self.clock
-                .get()
-                .into_iter()
-                .flat_map(|clock| clock.variables.clone()),
-        );
-        self.spawner.spawn(&self.context, &program).await
+        self.start(program, None).await
+    }
+
+    async fn spawn_server(&self, program: &Program) -> Result<Process> {
+        self.start(program, self.tracer()).await
+    }
+
+    fn trace(&self, catalog: Arc<Catalog>) -> Result<()> {
+        self.tracer.get_or_init(|| Arc::new(Tracer::new(catalog)));
+        Ok(())
+    }
+
+    fn tracer(&self) -> Option<Arc<Tracer>> {
+        self.tracer.get().cloned()
     }
 
     fn prepare_clock(&self) -> Result<()> {

@@ -34,6 +34,7 @@ pub use output::log_pipe;
 pub use stat::boot;
 
 use crate::files::{at, create_dir};
+use crate::tracer::{self, Tracer};
 use crate::{Error, NodeId, Process, ProcessState, Program, Result, Signal};
 use nix::errno::Errno;
 use nix::sys::signal::{SIGCONT, SIGKILL, SIGSTOP, SIGTERM, killpg};
@@ -72,6 +73,7 @@ pub struct LaunchContext {
 struct Job {
     node: NodeId,
     command: Command,
+    tracer: Option<Arc<Tracer>>,
     reply: oneshot::Sender<Result<Unclaimed>>,
 }
 
@@ -114,8 +116,8 @@ impl Spawner {
         thread::Builder::new()
             .name("spawner".into())
             .spawn(move || {
-                for mut job in queue {
-                    let started = start(&mut job.command, job.node, &registry);
+                for job in queue {
+                    let started = start(job.command, job.node, job.tracer, &registry);
                     let unclaimed = |process| Unclaimed(Some(process), registry.clone());
                     let _ = job.reply.send(started.map(unclaimed));
                 }
@@ -136,6 +138,16 @@ impl Spawner {
     }
 
     pub async fn spawn(&self, context: &LaunchContext, program: &Program) -> Result<Process> {
+        self.spawn_traced(context, program, None).await
+    }
+
+    #[doc(hidden)]
+    pub async fn spawn_traced(
+        &self,
+        context: &LaunchContext,
+        program: &Program,
+        tracer: Option<Arc<Tracer>>,
+    ) -> Result<Process> {
         let mut command = command(context, program)?;
         if let Some(orphans) = &self.orphans {
             orphans.mark(&mut command);
@@ -144,6 +156,7 @@ impl Spawner {
         let job = Job {
             node: context.node.clone(),
             command,
+            tracer,
             reply,
         };
         let ended = || {
@@ -322,8 +335,15 @@ fn command(context: &LaunchContext, program: &Program) -> Result<Command> {
 }
 
 /// Starts a program and its reaper thread. Runs on the spawner's thread.
-fn start(command: &mut Command, node: NodeId, children: &Arc<Children>) -> Result<Process> {
+fn start(
+    mut command: Command,
+    node: NodeId,
+    tracer: Option<Arc<Tracer>>,
+    children: &Arc<Children>,
+) -> Result<Process> {
     let program = command.get_program().to_string_lossy().into_owned();
+    let session = tracer.map(|tracer| tracer::attach(&mut command, tracer));
+    let session = session.transpose().map_err(Error::io("start the tracer"))?;
     let child = command
         .spawn()
         .map_err(Error::io(format!("{node}: start {program}")))?;
@@ -335,7 +355,11 @@ fn start(command: &mut Command, node: NodeId, children: &Arc<Children>) -> Resul
     let registry = children.clone();
     thread::Builder::new()
         .name(format!("reap-{pid}"))
-        .spawn(move || registry.reap(Pid::from_raw(pid)))
+        .spawn(move || {
+            // A wait of this thread would report the stops of a traced process too.
+            let _ = session.map(thread::JoinHandle::join);
+            registry.reap(Pid::from_raw(pid));
+        })
         .map_err(Error::io("start the thread that reaps a process"))?;
     Ok(process)
 }

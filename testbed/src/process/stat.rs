@@ -71,6 +71,7 @@ pub fn state(process: &Process) -> ProcessState {
             'Z' if stat.threads <= 1 => ProcessState::Gone,
             'X' | 'x' => ProcessState::Gone,
             'T' => ProcessState::Stopped,
+            't' if crate::tracer::is_paused(process.pid) => ProcessState::Stopped,
             _ => ProcessState::Running,
         },
         _ => ProcessState::Gone,

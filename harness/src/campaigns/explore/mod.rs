@@ -46,6 +46,7 @@ use crate::spec::TestSpec;
 use itertools::Itertools;
 use known::file::KnownFindings;
 use nemesis::explore::Explorer;
+use nemesis::internal::FUNCTIONS;
 use nemesis::scenario::Scenario;
 use results::explore::{Exploration, Store, Summary};
 use results::report::Document;
@@ -157,11 +158,11 @@ pub(crate) fn excluded_faults(names: &[String], spec: &TestSpec) -> Result<Vec<S
         if !excludable
             .iter()
             .chain(&own)
-            .chain(&[ALL_TASKS, ALL_TRAFFIC])
+            .chain(&[ALL_TASKS, ALL_TRAFFIC, FUNCTIONS])
             .any(|known| known == name)
             && Scenario::built_in().all(|each| each.name() != name)
         {
-            let choices = [&excludable[..], &[ALL_TASKS, ALL_TRAFFIC], &own]
+            let choices = [&excludable[..], &[ALL_TASKS, ALL_TRAFFIC, FUNCTIONS], &own]
                 .concat()
                 .join(", ");
             return Err(Failure::usage(format!(

@@ -124,6 +124,9 @@ fn merge_headers(directories: &[PathBuf]) -> Result<Exploration> {
         merged.time_s += header.time_s;
         merged.finished &= header.finished;
         merge_coverage(&mut merged.earlier, &header.earlier);
+        merged
+            .earlier_functions
+            .extend(header.earlier_functions.iter().cloned());
     }
     merged.part = None;
     Ok(merged)

@@ -55,6 +55,9 @@ pub async fn explore(
                 .extend(last.iter().flat_map(|(_, last)| last.history.clone()));
             let last =
                 last.filter(|(_, last)| !starts_fresh && last.exploration.has_subject_of(&header));
+            header
+                .earlier_functions
+                .extend(last.iter().flat_map(|(_, last)| last.functions.reached()));
             header.earlier = last.map_or(Vec::new(), |(_, last)| last.coverage_to_continue());
             header.environment = session.environment().to_owned();
             (header.time_s, header.reduces) = (spec.time.0.as_secs_f64(), reduces && !starts_fresh);

@@ -20,6 +20,8 @@ use tokio::time::Instant;
 
 /// Maximum number of injections that the search chooses for one chain. Each costs little more than one start of the server.
 const MAX_CHAIN: usize = 10;
+/// How long a thread is held at a function. Other requests and periodic work overtake it, but no election begins.
+const FUNCTION_DELAY_MS: u64 = 200;
 /// A schedule waits for each point this many times as long as the exploration did.
 const REPLAY_WAIT_FACTOR: u32 = 3;
 
@@ -27,6 +29,8 @@ const REPLAY_WAIT_FACTOR: u32 = 3;
 pub(super) struct Chain {
     /// The actions that the search chooses from.
     pub actions: Vec<Action>,
+    /// Whether it chooses a function, and not a file operation. It then makes one injection.
+    pub is_at_functions: bool,
     /// The remaining injections, if they are filled in.
     pub planned: Option<VecDeque<PlannedHit>>,
     /// Whether the chain ends at its first crash, and leaves the server down.
@@ -68,7 +72,8 @@ impl Round<'_, '_> {
     ) -> Result<Chained> {
         let run = self.run;
         let unwatched = run.unwatched.lock().len();
-        let max_length = (chain.planned.as_ref()).map_or(MAX_CHAIN, |planned| planned.len() + 1);
+        let max_chosen = if chain.is_at_functions { 1 } else { MAX_CHAIN };
+        let max_length = (chain.planned.as_ref()).map_or(max_chosen, |planned| planned.len() + 1);
         let (mut next, mut interrupted, mut chained) =
             (Some(window), Vec::new(), Chained::default());
         let (mut change, mut process_with_error, mut deadline) = (None, None, None);
@@ -253,6 +258,9 @@ impl Round<'_, '_> {
                     hit.action.fault(hit.duration_ms, hit.variant),
                     hit.replace_leader,
                 ),
+                Armed::Functions(Action::Delay) => {
+                    (Action::Delay.fault(FUNCTION_DELAY_MS, None), false)
+                }
                 _ => (reached.action.draw_fault(&mut self.stream.lock()), false),
             };
             let hit = PlannedHit {
@@ -366,6 +374,9 @@ impl Round<'_, '_> {
         let mut state = self.explorer.state();
         // A failed injection also counts as an attempt, or it would be repeated forever.
         let is_first = state.sites.record_try(&reached.site, reached.action);
+        if let Some(function) = reached.site.point.function() {
+            state.functions.record_try(function, reached.action);
+        }
         *self.novelties.lock() += u32::from(is_first);
         let Some((injection, end)) = started else {
             return Ok(None);

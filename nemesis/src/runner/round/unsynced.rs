@@ -59,6 +59,7 @@ impl Round<'_, '_> {
         let faults = self.episode.lock().schedule.len();
         let window = Window::next_point(view, node, action, is_victim);
         let only_this = Chain {
+            is_at_functions: false,
             actions: Vec::new(),
             planned: Some([].into()),
             stays_down: false,

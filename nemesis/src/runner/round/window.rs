@@ -5,7 +5,9 @@ use super::Round;
 use super::chain::Chain;
 use super::unsynced::CaughtUp;
 use crate::cluster::servers::STATUS_TIMEOUT;
-use crate::explore::pace::{POINT_TIMEOUT, SETTLING_TIME, SLOW_POLL_INTERVAL, WARM_UP};
+use crate::explore::pace::{
+    POINT_TIMEOUT, SETTLING_TIME, SLOW_POLL_INTERVAL, SNAPSHOT_TIME, WARM_UP,
+};
 use crate::explore::sites::{Choice, Scope};
 use crate::explore::{Action, Phase, Role, Site};
 use crate::points::{PointSource, Selection, Trap, source};
@@ -54,6 +56,8 @@ pub(super) enum Armed {
     Planned(PlannedHit),
     /// This action hits the next point, whichever that is.
     Anywhere(Action),
+    /// This action hits the first of the least-tried functions.
+    Functions(Action),
     Nothing,
 }
 
@@ -196,12 +200,35 @@ impl Round<'_, '_> {
                 Some(hit) => arm_planned(window, trap, hit).await?,
                 None => Armed::Nothing,
             },
+            (None, None) if chain.is_at_functions => {
+                self.arm_functions(window, trap, &chain.actions).await?
+            }
             (None, None) => self.arm_least_tried(window, trap, &chain.actions).await?,
         };
         if let Some(armed) = window.armed.take() {
             let _ = armed.send(());
         }
         Ok(armed)
+    }
+
+    async fn arm_functions(
+        &self,
+        window: &Window,
+        trap: &mut Trap<'_>,
+        actions: &[Action],
+    ) -> Result<Armed> {
+        let catalog = self.explorer.state().functions.catalog.clone();
+        let action = self.stream.lock().pick(actions).copied();
+        let Some((catalog, action)) = catalog.zip(action) else {
+            return Ok(Armed::Nothing);
+        };
+        let (reached, goal) = (catalog.reached(), (window.phase, action));
+        let points =
+            (self.explorer.state().functions).choose(&reached, goal, &mut self.stream.lock());
+        for (node, _) in &window.nodes {
+            trap.arm(node, points.clone()).await?;
+        }
+        Ok(Armed::Functions(action))
     }
 
     async fn arm_least_tried(
@@ -267,6 +294,9 @@ impl Round<'_, '_> {
                     .filter(|_| frozen.is_none())
                     .map(|site| CaughtUp { node, site, faults });
         }
+        if let (Armed::Functions(action), None) = (armed, &freeze) {
+            (self.explorer.state().functions).record_miss(window.phase, *action);
+        }
         let sites = &mut self.explorer.state().sites;
         let node = window
             .nodes
@@ -290,7 +320,7 @@ impl Round<'_, '_> {
             }
             Armed::Planned(hit) if hit.at.has_any_path() => (site, hit.action),
             Armed::Planned(hit) => (hit.site(), hit.action),
-            Armed::Anywhere(action) => (site, *action),
+            Armed::Anywhere(action) | Armed::Functions(action) => (site, *action),
             Armed::Nothing => return Ok(None),
         };
         let node = node.clone();
@@ -311,6 +341,7 @@ impl Round<'_, '_> {
                 let overdue = match armed {
                     Armed::Chosen(choice) => self.explorer.state().sites.steady_wait(choice),
                     Armed::Planned(_) | Armed::Anywhere(_) => POINT_TIMEOUT,
+                    Armed::Functions(_) => SNAPSHOT_TIME,
                     Armed::Nothing => Duration::ZERO,
                 };
                 sleep(time.unwrap_or(overdue)).await;

@@ -1,9 +1,10 @@
 //! The report of an exploration: its findings first, then what it has covered and what it has not.
 //!
-//! `finding` writes the bug reports, `scenarios` lists the situations, `sequence` draws the store's file operations, `time` shows where
+//! `finding` writes the bug reports, `scenarios` lists the situations, `functions` the code that never ran, `sequence` draws the store's file operations, `time` shows where
 //! the time went, and `junit` is for build servers.
 
 mod finding;
+mod functions;
 mod junit;
 mod scenarios;
 mod sequence;
@@ -58,6 +59,7 @@ pub fn document(summary: &Summary, directory: &Path) -> Document {
         Section::new("sequence", "Observed sequence").push_details(sequence::draw(summary)),
         time::steps(summary),
         rounds(summary, directory),
+        functions::never_run(summary),
     ];
     let unfinished = (!exploration.finished)
         .then_some("The exploration has not finished: it is running, or it was interrupted.");
@@ -195,6 +197,7 @@ fn facts(summary: &Summary) -> Facts {
         )
         .with("injections", injections)
         .with("crash points", points)
+        .with_any("functions", functions::share(summary))
         .with_any(
             "RPO",
             summary

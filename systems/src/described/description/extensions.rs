@@ -20,7 +20,7 @@ use std::sync::OnceLock;
 use text::yaml::Document;
 
 /// Keys of the fields of [`Extensions`] that [`Description`] does not read too.
-const SECTIONS: [&str; 15] = [
+const SECTIONS: [&str; 16] = [
     "logs",
     "snapshots",
     "members",
@@ -36,6 +36,7 @@ const SECTIONS: [&str; 15] = [
     "digest",
     "limits",
     "trade-offs",
+    "functions",
 ];
 
 /// The sections of a description that were added after [`Description`] was released.
@@ -76,6 +77,18 @@ pub struct Extensions {
     pub(crate) limits: operator::Limits,
     /// Anomalies that the store documents, by name. An exploration reports them and goes on.
     pub(crate) trade_offs: BTreeMap<String, trade_offs::TradeOff>,
+    /// The server's functions that an exploration traces, and at which it holds threads.
+    pub(crate) functions: Functions,
+}
+
+/// Changes which functions are traced. In a pattern, `*` stands for any text.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct Functions {
+    /// Functions outside the main module or crate and its siblings.
+    pub include: Vec<String>,
+    /// Functions that are left out, even if they are included.
+    pub exclude: Vec<String>,
 }
 
 /// A store's own rules for the check `log-patterns`. Patterns are plain, case-sensitive substrings of a line.

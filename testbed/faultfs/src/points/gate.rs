@@ -33,6 +33,18 @@ pub struct Freeze {
     pub elapsed: Duration,
 }
 
+impl Freeze {
+    #[doc(hidden)]
+    pub fn new(point: Point, operation: String, elapsed: Duration) -> Self {
+        Self {
+            point,
+            operation,
+            recent_operations: Vec::new(),
+            elapsed,
+        }
+    }
+}
+
 /// What happens to the operation at which a disk is frozen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

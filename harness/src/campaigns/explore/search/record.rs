@@ -165,7 +165,7 @@ impl Search<'_> {
         remove_data(checked.folder.path())
     }
 
-    /// Records the sites and the scenarios, if they have changed.
+    /// Records the sites, the functions and the scenarios, if they have changed.
     fn record_discoveries(&mut self, log: &RoundLog) -> Result<()> {
         let sites = outcome::sites(log, &self.explorer);
         let last_sites = self
@@ -174,6 +174,12 @@ impl Search<'_> {
             .rfind(|entry| matches!(entry, Entry::Sites { .. }));
         if last_sites != Some(&sites) {
             self.append(sites)?;
+        }
+        if let Some(catalog) = nemesis::internal::catalog(&self.explorer) {
+            let packages = self.summary.functions.news(catalog.coverage());
+            if !packages.is_empty() {
+                self.append(Entry::Functions { packages })?;
+            }
         }
         let scenarios = outcome::scenarios(log, self.spec.nodes);
         if !log.scenarios.is_empty() && !self.entries.contains(&scenarios) {

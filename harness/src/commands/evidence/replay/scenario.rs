@@ -66,6 +66,14 @@ fn expand(block: &Value) -> Result<Vec<Value>, String> {
                 return Err("the script changes neither settings nor releases".into());
             }
             "inject" if fields["phase"] == "shutdown" => return unsupported("phase", "shutdown"),
+            "inject"
+                if fields["functions"] == true
+                    || items(&fields["hits"]).any(|hit| {
+                        hit["at"].as_str().is_some_and(super::schedule::is_function)
+                    }) =>
+            {
+                return Err(super::schedule::NO_FUNCTIONS.into());
+            }
             "include" => {
                 let mut files = Scenario::built_in_files().iter();
                 let (_, yaml) = files
@@ -119,6 +127,8 @@ mod tests {
                 "late-snapshot",
                 "membership",
                 "other-fault",
+                "race",
+                "rare-race",
                 "reconfigure",
                 "rejoin",
                 "resize",

@@ -6,7 +6,7 @@ use super::faults::Active;
 use super::{Acted, Halt, Play, Played};
 use crate::Kind;
 use crate::cluster::catch_up::highest_index;
-use crate::explore::pace::SNAPSHOT_TIME;
+use crate::explore::pace::{GRACE_TIME, SNAPSHOT_TIME};
 use crate::explore::{Action, Phase};
 use crate::lag::Witness;
 use crate::scenario::step::{Inject, LoseUnsyncedFiles, Names, PlannedHit};
@@ -35,6 +35,7 @@ impl Play<'_, '_, '_> {
         }
         let chain = Chain {
             actions: self.actions(step, window.is_degraded),
+            is_at_functions: step.functions,
             planned: step.hits.clone().map(Into::into),
             stays_down: step.stay_down,
             stall: Duration::from_millis(step.stall_ms),
@@ -78,6 +79,7 @@ impl Play<'_, '_, '_> {
             .extend(step.survivor.clone().map(|name| (name, survivor)));
         let wanted = step.hits.replace(chained.hits.clone()).unwrap_or_default();
         step.actions.clear();
+        step.functions = false;
         self.conclude(chained, &wanted);
         if holds && !is_hit {
             return Err(Halt::Abandoned(
@@ -118,12 +120,32 @@ impl Play<'_, '_, '_> {
             step.phase,
             Phase::Steady | Phase::Maintenance | Phase::Shutdown
         );
+        if step.functions
+            && step.hits.is_none()
+            && round.explorer.state().functions.steady.is_none()
+        {
+            self.observe_steady_functions(&present).await?;
+        }
         if meets_steady_points && step.hits.is_none() && !is_known {
             let nodes = roles(&self.view, nodes);
             round.discard_passes(&nodes).await;
             self.sleep(SNAPSHOT_TIME).await?;
             round.record_passes(Phase::Steady, &nodes).await;
         }
+        Ok(())
+    }
+
+    async fn observe_steady_functions(&self, nodes: &[NodeId]) -> Played {
+        let tracers = nodes
+            .iter()
+            .filter_map(|node| self.round.run.ctx.node(node).ok()?.tracer());
+        let tracers = Vec::from_iter(tracers);
+        tracers.iter().for_each(|tracer| tracer.watch_all());
+        self.round.need_load(true);
+        // The functions of a snapshot mostly stay out of so short a time, and count as rare.
+        self.sleep(GRACE_TIME).await?;
+        let passed = tracers.iter().flat_map(|tracer| tracer.passed());
+        self.round.explorer.state().functions.steady = Some(passed.collect());
         Ok(())
     }
 

@@ -1,0 +1,89 @@
+//! Tests the points at a server's functions, on the store `threads.rs`.
+
+use crate::disk::{INVALID, VALID};
+use crate::faults::can_inject;
+use crate::runs::cluster_permit;
+use crate::sandbox::Sandbox;
+use crate::systems::store;
+use serde_json::Value;
+use std::process::Command;
+
+const WINDOW: &str = "before call threads::Store::overwrite";
+const EXPLORE: &str = "explore --system threads.yaml --only race --seed 1 --jobs 1 --json";
+
+/// Returns a sandbox with the compiled store, or `None` if the test has to be skipped.
+fn sandbox() -> Option<Sandbox> {
+    let sandbox = can_inject("power-loss").then(Sandbox::new)?;
+    sandbox.write("threads.yaml", include_str!("../stores/threads.yaml"));
+    let mut rustc = Command::new("rustc");
+    rustc
+        .args(["--edition", "2024", "--out-dir"])
+        .arg(sandbox.dir.path());
+    assert!(rustc.arg(store("threads.rs")).status().unwrap().success());
+    Some(sandbox)
+}
+
+#[track_caller]
+fn run(sandbox: &Sandbox, command: &str, expected: i32) -> String {
+    let (code, stdout, stderr) = sandbox.run(&Vec::from_iter(command.split(' ')));
+    assert_eq!(code, expected, "{command}: {stdout}{stderr}");
+    stdout
+}
+
+#[test]
+fn a_schedule_holds_a_thread_in_the_window_of_a_race() {
+    let Some(sandbox) = sandbox() else { return };
+    let _permit = cluster_permit();
+    let schedule = |point: &str| {
+        let hold = |start_ms| {
+            format!(
+                "{{kind: disk-slow, target: n1, start_ms: {start_ms}, duration_ms: 700, when: {{file: '{point}', within_ms: 3000}}}}"
+            )
+        };
+        let holds = [500, 1_500, 2_500].map(hold).join(", ");
+        sandbox.write("spec.yaml", &format!("{{system: threads.yaml, nodes: 1, time: 4s, quiet: 0s, prefill: 0B, nemesis: [], schedule: [{holds}]}}"));
+    };
+    schedule(WINDOW);
+    assert!(
+        run(
+            &sandbox,
+            "test spec.yaml --set mistake=replaced-in-two-steps",
+            INVALID
+        )
+        .contains("linearizable: invalid")
+    );
+    schedule("before call threads::Store::change");
+    run(&sandbox, "test spec.yaml", VALID);
+}
+
+#[test]
+fn an_exploration_of_a_correct_store_is_valid_and_lists_the_functions_that_never_ran() {
+    let Some(sandbox) = sandbox() else { return };
+    let _permit = cluster_permit();
+    let summary: Value =
+        serde_json::from_str(&run(&sandbox, &format!("{EXPLORE} --for 15s"), VALID)).unwrap();
+    let functions = &summary["functions"]["packages"]["threads::Store"];
+    assert_eq!(functions["threads::Store::change"], true, "{functions}");
+    assert_eq!(functions["threads::Store::overwrite"], false, "{functions}");
+    assert_ne!(summary["functions"]["tried"][0], Value::Null);
+}
+
+#[test]
+#[ignore = "slow: a search for each race"]
+fn slow_each_race_is_found() {
+    let Some(sandbox) = sandbox() else { return };
+    let _permit = cluster_permit();
+    for mistake in [
+        "index-apart",
+        "compare-apart",
+        "logged-late",
+        "cache-filled-late",
+        "replaced-in-two-steps",
+    ] {
+        run(
+            &sandbox,
+            &format!("{EXPLORE} --for 3m --fail-fast --no-reduce --set mistake={mistake}"),
+            INVALID,
+        );
+    }
+}

@@ -1,0 +1,9 @@
+about: one thread of a server under load is held at a function, and then released or killed
+weight: 24
+steps:
+  - load: resume
+  - repeat:
+      times: 3
+      steps:
+        - inject: {phase: steady, functions: true, actions: [delay]}
+        - inject: {phase: steady, functions: true, actions: [kill]}
