@@ -1,15 +1,32 @@
 //! Chooses the functions at which a thread is stopped.
 //!
 //! Of the functions that have run, the least-tried ones are armed, and the first that a thread enters gets the action. Most of them
-//! cannot be reached in a given phase, so "least" is a limit for each phase, which rises when none is reached. Outside the steady
-//! phase, the functions that the load runs anyway are left out.
+//! cannot be reached in a given phase, so "least" is a limit for each phase, which rises when none is reached. The functions that
+//! the load runs anyway are only armed in the steady phase, a few at a time.
 
+use super::heuristics::Heuristic;
 use super::{Action, Phase};
 use crate::Stream;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use testbed::disk::Point;
 use testbed::tracer::Catalog;
+
+/// If all were armed, the functions of a request would be tried in their order, and the deepest ones last.
+const ARMED_STEADY_FUNCTIONS: usize = 4;
+/// The range of the random number that orders the functions with equally many tries.
+const TURN: u64 = 1 << 20;
+/// A crash only matters while state is changed or stored. Functions whose names suggest that get this many times the crashes.
+const PROMISING_WEIGHT: u64 = 8;
+const STATE_WORDS: [&str; 8] = [
+    "appl", "commit", "persist", "save", "write", "flush", "snapshot", "compact",
+];
+
+/// Looks at the type and the method, but not at the path of the package.
+fn changes_state(name: &str) -> bool {
+    let name = name.rsplit('/').next().unwrap_or(name).to_ascii_lowercase();
+    STATE_WORDS.iter().any(|word| name.contains(word))
+}
 
 #[derive(Default)]
 pub(crate) struct Functions {
@@ -33,15 +50,26 @@ impl Functions {
         let max_tries = self.max_tries.get(&(phase, action)).copied().unwrap_or(0);
         let tries = |name: &str| self.tries.get(&action)?.get(name).copied();
         let is_steady = |name: &str| self.steady.iter().any(|steady| steady.contains(name));
-        // If all were armed, the functions of a request would be tried in their order, and the deepest ones last.
-        let mut is_drawn = |name: &str| match phase {
-            Phase::Steady => !is_steady(name) || stream.below(4) == 0,
-            _ => !is_steady(name),
-        };
-        let armed = reached
-            .iter()
-            .filter(|name| tries(name).unwrap_or(0) <= max_tries && is_drawn(name));
-        armed.map(|name| Point::at_function(name)).collect()
+        let (mut common, mut armed): (Vec<_>, Vec<_>) =
+            reached.iter().partition(|name| is_steady(name));
+        armed.retain(|name| tries(name).unwrap_or(0) <= max_tries);
+        if phase == Phase::Steady {
+            common.sort_by_cached_key(|name| {
+                let is_promising =
+                    action.is_crash() && Heuristic::FunctionNames.is_on() && changes_state(name);
+                let turn = u64::from(tries(name).unwrap_or(0)) * TURN + stream.below(TURN);
+                if is_promising {
+                    turn / PROMISING_WEIGHT
+                } else {
+                    turn
+                }
+            });
+            armed.extend(common.into_iter().take(ARMED_STEADY_FUNCTIONS));
+        }
+        armed
+            .into_iter()
+            .map(|name| Point::at_function(name))
+            .collect()
     }
 
     pub fn record_try(&mut self, function: &str, action: Action) {
@@ -94,5 +122,35 @@ mod tests {
             [Phase::Steady, Phase::Recovery].map(|phase| armed(&functions, phase)),
             [1, 1]
         );
+    }
+
+    #[test]
+    fn crashes_come_first_at_functions_that_change_state_but_reach_all() {
+        let names = (0..100).map(|number| {
+            format!(
+                "db/commit/x.{}{number}",
+                if number < 10 { "Apply" } else { "get" }
+            )
+        });
+        let reached = Vec::from_iter(names);
+        let mut functions = Functions {
+            steady: Some(reached.iter().cloned().collect()),
+            ..Functions::default()
+        };
+        let (mut stream, mut tried) = (Stream::derive(1, "test"), Vec::new());
+        for _ in 0..200 {
+            let armed = functions.choose(&reached, (Phase::Steady, Action::Kill), &mut stream);
+            tried.push(armed[0].function().unwrap().to_owned());
+            functions.record_try(&tried[tried.len() - 1], Action::Kill);
+        }
+        assert!(
+            tried[..20]
+                .iter()
+                .filter(|name| name.contains("Apply"))
+                .count()
+                >= 7,
+            "{tried:?}"
+        );
+        assert_eq!(BTreeSet::from_iter(tried).len(), 100);
     }
 }

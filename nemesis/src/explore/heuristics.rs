@@ -40,6 +40,8 @@ named! {
         Restarts = "restarts",
         /// In a quiet round, the load only runs while a step needs it.
         Rest = "rest",
+        /// A crash prefers the functions whose names suggest that they change or store state.
+        FunctionNames = "function-names",
     }
 }
 
