@@ -1,5 +1,5 @@
 about: one thread of a server under load is held at a function, and then released or killed
-weight: 24
+weight: 48
 steps:
   - load: resume
   - repeat:

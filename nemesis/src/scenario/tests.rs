@@ -168,6 +168,30 @@ fn shorter_variants_end_after_each_injection_or_keep_only_the_last() {
 }
 
 #[test]
+fn each_of_several_injections_at_functions_is_first_tried_alone() {
+    let step = |(action, name)| {
+        format!(
+            "{{inject: {{phase: steady, hits: [{{action: {action}, at: before call db/{name}}}]}}}}"
+        )
+    };
+    let steps = [("kill", "a"), ("kill", "b"), ("delay", "c")]
+        .map(step)
+        .join(", ");
+    let variants = parse(&format!("[{{load: resume}}, {steps}]")).shorter();
+    let first = variants[..3]
+        .iter()
+        .map(|each| (&*each.change, each.scenario.steps.len()));
+    assert_eq!(
+        Vec::from_iter(first),
+        [
+            ("only the kill at `b`", 2),
+            ("only the kill at `a`", 2),
+            ("only the delay at `c`", 2)
+        ]
+    );
+}
+
+#[test]
 fn the_shorter_variants_of_a_witness_keep_its_hand_over() {
     let scenario = parse(
         "[{inject: {phase: steady, witness: true, hits: [

@@ -68,7 +68,42 @@ impl Scenario {
             let position = variants.partition_point(|other| other.scenario.hits().len() <= last);
             variants.insert(position, self.variant(change, steps));
         }
-        variants
+        [self.with_one_function(), variants].concat()
+    }
+
+    /// Returns a variant for each of several independent injections at functions, without the others. Crashes come first, and
+    /// then the later ones, since a violation usually ends its episode.
+    fn with_one_function(&self) -> Vec<Variant> {
+        let independent = self.steps.iter().enumerate().filter_map(|(index, step)| {
+            let (Step::Inject(inject), [hit]) = (step, step.hits()) else {
+                return None;
+            };
+            let is_independent = inject.phase == Phase::Steady
+                && inject.victim.is_none()
+                && inject.survivor.is_none()
+                && !inject.stay_down;
+            Some((index, hit.action, hit.at.function()?)).filter(|_| is_independent)
+        });
+        let mut independent = Vec::from_iter(independent.rev());
+        if independent.len() < 2 {
+            return Vec::new();
+        }
+        independent.sort_by_key(|(_, action, _)| !action.is_crash());
+        let variants = independent.iter().map(|(kept, action, function)| {
+            let is_dropped =
+                |index| index != *kept && independent.iter().any(|other| other.0 == index);
+            let steps = self
+                .steps
+                .iter()
+                .enumerate()
+                .filter(|(index, _)| !is_dropped(*index));
+            let name = function.rsplit('/').next().unwrap_or(function);
+            self.variant(
+                format!("only the {action} at `{name}`"),
+                steps.map(|(_, step)| step.clone()).collect(),
+            )
+        });
+        variants.collect()
     }
 
     /// Returns a variant without each task, and without each labelled fault that runs beside a hold or a task.
