@@ -141,6 +141,15 @@ maintenance:
   update-member:
     target: any
     requests: {post: /v3/cluster/member/update, body: {ID: "{target.id}", peerURLs: ["http://{target:2380}"]}}
+  hash-and-watch:
+    target: any
+    servers: target
+    requests:
+      - {post: /v3/maintenance/hash, body: {}}
+      - command: [etcdctl, "--endpoints=http://{addr:2379}", endpoint, hashkv]
+      - {post: /v3/maintenance/status, body: {}, value: json.header.revision}
+      # A watch does not end by itself. It begins in the past, so it has to catch up.
+      - command: [sh, -c, 'timeout 1 etcdctl "$0" watch --prefix "" "$1" > /dev/null; test $? = 124', "--endpoints=http://{addr:2379}", "--rev={value}"]
 
 # The keys begin with `t/`.
 traffic:
@@ -150,6 +159,7 @@ traffic:
       # No lease expires during a run, since that would change an idle cluster.
       - {post: /v3/lease/grant, body: {ID: "{id}", TTL: 86400}, ok: {json.message: [null, "*lease already exists"]}}
       - {post: /v3/kv/put, body: {key: "{key|base64}", lease: "{id}"}}
+      - {post: /v3/lease/keepalive, body: {ID: "{id}"}}
   revoke:
     draw: {id: {from: 1, to: 8}}
     requests: {post: /v3/lease/revoke, body: {ID: "{id}"}, ok: {json.message: [null, "*lease not found"]}}

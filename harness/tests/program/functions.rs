@@ -12,7 +12,7 @@ const WINDOW: &str = "before call threads::Store::overwrite";
 const EXPLORE: &str = "explore --system threads.yaml --only race --seed 1 --jobs 1 --json";
 
 /// Returns a sandbox with the compiled store, or `None` if the test has to be skipped.
-fn sandbox() -> Option<Sandbox> {
+pub fn sandbox() -> Option<Sandbox> {
     let sandbox = can_inject("power-loss").then(Sandbox::new)?;
     sandbox.write("threads.yaml", include_str!("../stores/threads.yaml"));
     let mut rustc = Command::new("rustc");

@@ -160,3 +160,22 @@ fn slow_the_script_shows_crash_loops_and_hand_overs_only_with_the_mistake() {
         }
     }
 }
+
+#[test]
+fn the_script_holds_a_thread_at_a_function() {
+    let sandbox = has(&["python3", "nm"]).then(crate::functions::sandbox);
+    let Some(sandbox) = sandbox.flatten() else {
+        return;
+    };
+    let _permit = cluster_permit();
+    let when = json!({"file": "before call threads::Store::advance_index"});
+    let kill = |second: u64| json!({"kind": "kill", "target": "n1", "start_ms": 1000 * second, "duration_ms": 0, "when": when});
+    let spec = json!({
+        "system": "threads.yaml", "settings": {"mistake": "index-apart"}, "nodes": 1, "workloads": ["ledger"], "prefill": "0B",
+        "time": "6s", "quiet": "0s", "schedule": Vec::from_iter((1..=4).map(kill)),
+    });
+    let pack = Pack::from_spec(sandbox, &spec);
+    pack.assert_shows("2 times, although it was appended once");
+    let control = "sed -i s/Store::advance_index/Store::checkpoint/g replay.json && python3 replay.py --tries 1 --set mistake=none";
+    pack.run(control, 0);
+}

@@ -1,4 +1,4 @@
-"""Follows the schedule of replay.json, whose faults may wait for a file operation, while clients append numbers to lists.
+"""Follows the schedule of replay.json, whose faults may wait for a file operation or a function, while clients append numbers to lists.
 
 Between the faults, every server must be running and every list must have each acknowledged number once.
 """
@@ -26,6 +26,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from functions import RESUME
 from replay import (
     HERE,
     NO_ANSWER,
@@ -53,12 +54,29 @@ MAX_EVENTS_SHOWN = 20
 FILLER_TIMEOUT_S = 30
 # Time for a call that was let through to finish, and for acknowledgements that did not wait for the disk to arrive.
 GRACE_S = 0.03
+# How long a thread is held at a function before its server crashes.
+HOLD_S = 0.2
+AT_FUNCTION = "before call "
 # What `*` stands for in the name of a point: numbers, hashes, and the random parts of temporary names.
 VARIABLE = r"(?:[\w-]*\d[\w-]*|[a-f]+|\w*[A-Z]\w*|(?<=tmp)\w+)"
 
 
 class Violation(Exception):
     pass
+
+
+@dataclass
+class HeldThread(Call):
+    """A thread that waits at the function `name`."""
+
+    channel: socket.socket
+
+    def operation(self) -> tuple[str, list[str]]:
+        return "call", [self.name]
+
+    def respond(self, error: int = 0) -> None:
+        with contextlib.suppress(OSError):  # The server has died.
+            self.channel.send(RESUME)
 
 
 @dataclass
@@ -75,12 +93,15 @@ class Trap:
         when, kind = self.fault["when"], self.fault["kind"]
         side, _, name = when["file"].partition(" ")
         pattern = ".*".join(VARIABLE.join(map(re.escape, part.split("*"))) for part in name.split("**"))
-        if disk not in self.disks or not re.fullmatch(pattern, operation):
+        is_function = isinstance(call, HeldThread)
+        if disk not in self.disks or not (name == operation if is_function else re.fullmatch(pattern, operation)):
             return False
         self.passes[disk] += 1
         if self.passes[disk] <= when.get("skip", 0) or not self.is_sprung.acquire(blocking=False):
             return False
-        if self.fault.get("stall_ms") and kind in CRASHES and operation.startswith("rename"):
+        if is_function and kind in CRASHES:
+            threading.Timer(HOLD_S, self.spring, [disk, call, side, operation]).start()
+        elif self.fault.get("stall_ms") and kind in CRASHES and operation.startswith("rename"):
             # The server goes on acknowledging writes while its rename waits.
             threading.Timer(self.fault["stall_ms"] / 1000, self.spring, [disk, call, side, operation]).start()
         else:
@@ -91,7 +112,7 @@ class Trap:
         when, kind = self.fault["when"], self.fault["kind"]
         if kind in ERRORS:
             call.respond(ERRORS[kind])
-        elif kind == "held-operation":
+        elif kind == "held-operation" or kind == "disk-slow" and isinstance(call, HeldThread):
             self.fault["release"] = functools.partial(disk.perform, call)
         elif kind == "disk-slow":
             threading.Timer(self.fault["delay_ms"] / 1000, disk.perform, [call]).start()
@@ -113,6 +134,8 @@ class TracedCluster(Cluster):
         self.trap: Trap | None = None
         self.disks = {node: Disk(self.names[node]["data"], self.intercept) for node in NODES}
         self.servers: dict[str, subprocess.Popen[bytes]] = {}
+        # The socket of each node's functions.py, if a fault names a function.
+        self.breakpoints: dict[str, socket.socket] = {}
         # The clients of the main thread.
         self.client_at = functools.cache(self.client)
         self.last_hit: list[str] = []
@@ -137,10 +160,31 @@ class TracedCluster(Cluster):
         self.disks[node].is_frozen = False
         for command in [*SERVER.get("helpers", {}).values(), SERVER["start"]]:
             ours, theirs = socket.socketpair()
-            with theirs:
-                tracer = [word.replace("{", "{{").replace("}", "}}") for word in (sys.executable, "-S", str(HERE / "tracer.py"))]
-                self.servers[node] = self.spawn(node, [*tracer, theirs.fileno(), *command], pass_fds=[theirs.fileno()])
+            wrappers = {"tracer.py": theirs}
+            if command is SERVER["start"] and AT_FUNCTION in plain(PLAN.get("schedule") or PLAN.get("scenario")):
+                self.breakpoints[node], wrappers["functions.py"] = socket.socketpair(type=socket.SOCK_SEQPACKET)
+                self.set_breakpoint(node)
+                threading.Thread(target=self.watch_functions, args=[node, self.breakpoints[node]], daemon=True).start()
+            for name, channel in wrappers.items():
+                script = [word.replace("{", "{{").replace("}", "}}") for word in (sys.executable, "-S", str(HERE / name))]
+                command = [*script, channel.fileno(), *command]
+            self.servers[node] = self.spawn(node, command, pass_fds=[channel.fileno() for channel in wrappers.values()])
+            for channel in wrappers.values():
+                channel.close()
             threading.Thread(target=self.disks[node].watch, args=[ours], daemon=True).start()
+
+    def set_breakpoint(self, node: str) -> None:
+        trap = self.trap
+        if trap and self.disks[node] in trap.disks and trap.fault["when"]["file"].startswith(AT_FUNCTION):
+            with contextlib.suppress(OSError):  # The server is down, and gets it at its start.
+                self.breakpoints[node].send(trap.fault["when"]["file"].removeprefix(AT_FUNCTION).encode())
+
+    def watch_functions(self, node: str, channel: socket.socket) -> None:
+        with contextlib.suppress(OSError):  # The server has died.
+            while name := channel.recv(65536).decode():
+                thread = HeldThread(0, 0, 0, name, (), channel)
+                if not self.intercept(self.disks[node], thread, f"call {name}"):
+                    thread.respond()
 
     def request(self, step: dict[str, Any], node: str, client: Client | None = None, **names: Any) -> Any:
         """Performs a step of the description: a request, a command, or a call of the client program."""
@@ -185,6 +229,8 @@ class TracedCluster(Cluster):
     def arm(self, fault: Fault) -> None:
         nodes = self.candidates(fault["when"].get("on", fault["target"]))
         self.trap = Trap(fault, [self.disks[node] for node in nodes])
+        for node in nodes:
+            self.set_breakpoint(node)
 
     def await_point(self, fault: Fault) -> tuple[str, str] | None:
         """Returns the node that has reached the point, and its operation."""

@@ -27,6 +27,7 @@ pub(super) fn files(case: &Case) -> Result<Vec<(&'static str, String)>, String> 
         Some(spec) => {
             files.push(("crashes.py", include_str!("crashes.py").to_owned()));
             files.push(("tracer.py", include_str!("tracer.py").to_owned()));
+            files.push(("functions.py", include_str!("functions.py").to_owned()));
             if spec.scenario_entry().is_some() {
                 files.push(("scenario.py", include_str!("scenario.py").to_owned()));
                 files.push(("network.py", include_str!("network.py").to_owned()));

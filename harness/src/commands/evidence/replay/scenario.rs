@@ -66,13 +66,8 @@ fn expand(block: &Value) -> Result<Vec<Value>, String> {
                 return Err("the script changes neither settings nor releases".into());
             }
             "inject" if fields["phase"] == "shutdown" => return unsupported("phase", "shutdown"),
-            "inject"
-                if fields["functions"] == true
-                    || items(&fields["hits"]).any(|hit| {
-                        hit["at"].as_str().is_some_and(super::schedule::is_function)
-                    }) =>
-            {
-                return Err(super::schedule::NO_FUNCTIONS.into());
+            "inject" if fields["functions"] == true => {
+                return Err("the script only stops at a function that is named".into());
             }
             "include" => {
                 let mut files = Scenario::built_in_files().iter();

@@ -13,14 +13,6 @@ const CHECKS: [&str; 4] = ["ledger", "replicas", "recovery", "crashes"];
 /// Time for a server to catch up, in addition to the time that it may take to start.
 const CATCH_UP_TIME: Duration = Duration::from_secs(30);
 
-pub(super) const NO_FUNCTIONS: &str = "the script cannot stop a thread at a function";
-
-pub(super) fn is_function(point: &str) -> bool {
-    point
-        .parse()
-        .is_ok_and(|point: testbed::disk::Point| point.function().is_some())
-}
-
 /// Returns the spec whose schedule or scenario the script should follow, unless the recorded requests and faults can be repeated by time.
 pub(super) fn spec(case: &Case) -> Result<Option<TestSpec>, String> {
     // The findings of earlier releases have their schedule in the second file.
@@ -98,9 +90,7 @@ fn why_unsupported(fault: &ScheduledFault) -> Option<String> {
         Kind::DiskError | Kind::DiskFull | Kind::DiskSlow => at_point,
         _ => false,
     };
-    if fault.trigger.file.as_deref().is_some_and(is_function) {
-        Some(NO_FUNCTIONS.into())
-    } else if !is_supported {
+    if !is_supported {
         Some(format!(
             "the script does not support this form of the fault `{kind}`"
         ))
