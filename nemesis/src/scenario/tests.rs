@@ -171,7 +171,7 @@ fn shorter_variants_end_after_each_injection_or_keep_only_the_last() {
 fn each_of_several_injections_at_functions_is_first_tried_alone() {
     let step = |(action, name)| {
         format!(
-            "{{inject: {{phase: steady, hits: [{{action: {action}, at: before call db/{name}}}]}}}}"
+            "{{inject: {{phase: steady, hits: [{{action: {action}, duration_ms: 200, at: before call db/{name}}}]}}}}"
         )
     };
     let steps = [("kill", "a"), ("kill", "b"), ("delay", "c")]
