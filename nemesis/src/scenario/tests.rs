@@ -177,7 +177,7 @@ fn each_of_several_injections_at_functions_is_first_tried_alone() {
     let steps = [("kill", "a"), ("kill", "b"), ("delay", "c")]
         .map(step)
         .join(", ");
-    let variants = parse(&format!("[{{load: resume}}, {steps}]")).shorter();
+    let variants = parse(&format!("[{{load: resume}}, {{load: resume}}, {steps}]")).shorter();
     let first = variants[..3]
         .iter()
         .map(|each| (&*each.change, each.scenario.steps.len()));

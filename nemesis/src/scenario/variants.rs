@@ -98,10 +98,9 @@ impl Scenario {
                 .enumerate()
                 .filter(|(index, _)| !is_dropped(*index));
             let name = function.rsplit('/').next().unwrap_or(function);
-            self.variant(
-                format!("only the {action} at `{name}`"),
-                steps.map(|(_, step)| step.clone()).collect(),
-            )
+            let mut steps = Vec::from_iter(steps.map(|(_, step)| step.clone()));
+            steps.dedup_by(|step, previous| matches!(step, Step::Load(_)) && step == previous);
+            self.variant(format!("only the {action} at `{name}`"), steps)
         });
         variants.collect()
     }
