@@ -1,6 +1,6 @@
 //! Chooses the functions at which a thread is stopped.
 //!
-//! Of the functions that have run, the least-tried ones are armed, and the first that a thread enters gets the action. Most of them
+//! The search arms the least-tried functions that have run, and the first that a thread enters gets the action. Most of them
 //! cannot be reached in a given phase, so "least" is a limit for each phase, which rises when none is reached. The functions that
 //! the load runs anyway are only armed in the steady phase, a few at a time.
 
