@@ -72,6 +72,16 @@ impl Functions {
             .collect()
     }
 
+    /// Returns whether a steady function that changes state has had no kill. Some are never reached again, so this ends after
+    /// as many kills as there are steady functions.
+    pub fn lacks_kills(&self) -> bool {
+        let (Some(steady), Some(kills)) = (&self.steady, self.tries.get(&Action::Kill)) else {
+            return false;
+        };
+        let is_due = |name: &String| changes_state(name) && !kills.contains_key(name);
+        steady.iter().any(is_due) && (kills.values().sum::<u32>() as usize) < steady.len()
+    }
+
     pub fn record_try(&mut self, function: &str, action: Action) {
         let tries = self.tries.entry(action).or_default();
         *tries.entry(function.to_owned()).or_default() += 1;
@@ -122,6 +132,20 @@ mod tests {
             [Phase::Steady, Phase::Recovery].map(|phase| armed(&functions, phase)),
             [1, 1]
         );
+    }
+
+    #[test]
+    fn kills_are_lacking_until_each_function_that_changes_state_had_one_or_is_given_up() {
+        for kills in [&["get", "apply"][..], &["get", "get", "list"]] {
+            let mut functions = Functions {
+                steady: Some(["apply", "get", "list"].map(String::from).into()),
+                ..Functions::default()
+            };
+            for (number, name) in (1..).zip(kills) {
+                functions.record_try(name, Action::Kill);
+                assert_eq!(functions.lacks_kills(), number < kills.len());
+            }
+        }
     }
 
     #[test]

@@ -2,7 +2,8 @@
 //!
 //! A round begins with what needs its even size, and with the tasks that have not run under each of its options, unless those
 //! have had half of the time. Then scenarios with an *open goal* come first: one that has never run to its end, that has a
-//! situation which was never reached, or that can fail an operation on a kind of file which has had no error. Within that class and within the rest, the time is shared by
+//! situation which was never reached, or that can fail an operation on a kind of file which has had no error. So has one that kills
+//! at functions while a promising one has had no kill, for at most a third of the time. Within that class and within the rest, the time is shared by
 //! weight (stride scheduling; Waldspurger and Weihl, 1995). An episode is charged less, the faster it has produced new
 //! things: points, injections, situations and kinds of log line. So a scenario gets more turns for as long as it does that.
 
@@ -31,6 +32,8 @@ pub(crate) struct Scheduler {
     pub actions: Vec<Action>,
     /// The situations that have been reached.
     pub situations: BTreeSet<String>,
+    /// Whether a function that changes state still awaits its first kill.
+    pub lacks_kills_at_functions: bool,
     /// For each task that has been started, the options of those rounds.
     task_options: BTreeMap<&'static str, BTreeSet<String>>,
     /// The hashes of the kinds of log line. They are short, so that lines which never repeat cannot fill the memory.
@@ -104,6 +107,7 @@ impl Scheduler {
             conditions: Conditions::permissive(),
             actions: Vec::new(),
             situations: BTreeSet::new(),
+            lacks_kills_at_functions: false,
             task_options: BTreeMap::new(),
             log_lines: BTreeSet::new(),
         }
@@ -239,7 +243,11 @@ impl Scheduler {
                 && inject.allows(Action::IoError)
                 && self.actions.contains(&Action::IoError)
         };
+        let total_time = self.entries.iter().map(Entry::time).sum::<Duration>();
         let has_open_goal = entry.episodes == entry.abandoned && entry.episodes < MAX_ATTEMPTS
+            || self.lacks_kills_at_functions
+                && entry.time() <= total_time / 3
+                && scenario.kills_at_steady_functions()
             || entry.attempts < MAX_ATTEMPTS
                 && round.allows_every_branch(scenario)
                 && scenario.situations().iter().any(is_unreached)
@@ -247,7 +255,7 @@ impl Scheduler {
                 .is_some_and(|inject| sites.lacks_errors(inject.phase, entry.episodes));
         let has_new_task = scenario.begins_with_any_task()
             && entry.abandoned < MAX_ATTEMPTS
-            && entry.time() <= self.entries.iter().map(Entry::time).sum::<Duration>() / 2
+            && entry.time() <= total_time / 2
             && (round.tasks.iter()).any(|task| self.is_new_task(task.name, round));
         let is_urgent = has_new_task || has_open_goal && scenario.needs_even_nodes();
         if is_urgent && Heuristic::Breadth.is_on() {

@@ -345,6 +345,7 @@ impl<'r, 'a> Round<'r, 'a> {
             .record_episode(&episode.schedule, !is_verified);
         let novelties =
             std::mem::take(&mut *self.novelties.lock()) + u32::from(state.functions.has_news());
+        state.scheduler.lacks_kills_at_functions = state.functions.lacks_kills();
         (state.scheduler).charge(scenario, &episode, novelties);
         // An episode without faults has shown nothing, unless its scenario is meant to leave the cluster alone.
         let inject = episode.scenario.as_ref().and_then(Scenario::own_injection);

@@ -80,6 +80,14 @@ impl Scenario {
         })
     }
 
+    /// Returns whether it lets the search kill a server at one of the functions that the load runs.
+    pub(crate) fn kills_at_steady_functions(&self) -> bool {
+        use crate::explore::{Action, Phase};
+        self.all_steps().any(|step| {
+            matches!(step, Step::Inject(inject) if inject.functions && inject.phase == Phase::Steady && inject.allows(Action::Kill))
+        })
+    }
+
     pub(crate) fn needs_even_nodes(&self) -> bool {
         let needs_them = |step: &Step| matches!(step, Step::Needs(needs) if needs.contains(&step::Need::EvenNodes));
         self.all_steps().any(needs_them)

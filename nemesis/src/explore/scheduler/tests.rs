@@ -153,3 +153,13 @@ fn a_scenario_whose_fault_no_round_draws_does_not_prevent_rare_snapshots() {
     };
     assert_eq!([Kind::Wipe, Kind::Kill].map(is_rare), [false, true]);
 }
+
+#[test]
+fn functions_without_a_kill_get_a_third_of_the_time_while_other_goals_are_open() {
+    for (lacks_kills, expected) in [(false, 1), (true, 3)] {
+        let mut scheduler = scheduler(&["contested-election", "race", "short-lived-leaders"]);
+        scheduler.lacks_kills_at_functions = lacks_kills;
+        let names = run(&mut scheduler, &sites(), 9, |_, _| 0);
+        assert_eq!(count(&names, "race"), expected, "{names:?}");
+    }
+}
