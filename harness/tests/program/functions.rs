@@ -37,11 +37,12 @@ fn a_schedule_holds_a_thread_in_the_window_of_a_race() {
     let schedule = |point: &str| {
         let hold = |start_ms| {
             format!(
-                "{{kind: disk-slow, target: n1, start_ms: {start_ms}, duration_ms: 700, when: {{file: '{point}', within_ms: 3000}}}}"
+                "{{kind: disk-slow, target: n1, start_ms: {start_ms}, duration_ms: 150, when: {{file: '{point}', within_ms: 3000}}}}"
             )
         };
-        let holds = [500, 1_500, 2_500].map(hold).join(", ");
-        sandbox.write("spec.yaml", &format!("{{system: threads.yaml, nodes: 1, time: 4s, quiet: 0s, prefill: 0B, nemesis: [], schedule: [{holds}]}}"));
+        // A hold shows the race only if the next operation on its key is a read, which about every second one is.
+        let holds = Vec::from_iter((2..32).map(|number| hold(200 * number))).join(", ");
+        sandbox.write("spec.yaml", &format!("{{system: threads.yaml, nodes: 1, time: 7s, quiet: 0s, workloads: [register], prefill: 0B, nemesis: [], schedule: [{holds}]}}"));
     };
     schedule(WINDOW);
     assert!(

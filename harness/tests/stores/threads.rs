@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `index-apart` | applying an entry, and advancing the index that a checkpoint stores |
 //! | `compare-apart` | the comparison of a `cas`, and its write |
-//! | `logged-late` | taking the entries of all threads for the log, and locking the log |
+//! | `logged-late` | taking the entries of all threads for the log, and writing them |
 //! | `cache-filled-late` | reading a value, and caching it |
 //! | `replaced-in-two-steps` | removing a value, and inserting the new one |
 
@@ -32,6 +32,16 @@ struct Store {
     state: Mutex<State>,
 }
 
+/// Polls, because an unlock that wakes a waiting thread is a system call, and would hand that thread the window.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    loop {
+        match mutex.try_lock() {
+            Ok(guard) => return guard,
+            Err(_) => thread::sleep(Duration::from_millis(1)),
+        }
+    }
+}
+
 impl State {
     fn get(&self, key: &str) -> String {
         self.values.get(key).cloned().unwrap_or_default()
@@ -54,7 +64,7 @@ impl State {
 
 impl Store {
     fn read(&self, key: &str) -> String {
-        let state = self.state.lock().unwrap();
+        let state = lock(&self.state);
         let (cached, value) = (state.cache.get(key).cloned(), state.get(key));
         drop(state);
         if cached.is_none() && self.mistake == "cache-filled-late" {
@@ -64,12 +74,12 @@ impl Store {
     }
 
     fn fill_cache(&self, key: &str, value: String) {
-        self.state.lock().unwrap().cache.insert(key.into(), value);
+        lock(&self.state).cache.insert(key.into(), value);
     }
 
     /// Returns false if the key does not have the expected value.
     fn change(&self, operation: &str, key: &str, value: &str, expected: Option<&str>) -> bool {
-        let mut state = self.state.lock().unwrap();
+        let mut state = lock(&self.state);
         let old = state.get(key);
         match (&*self.mistake, operation) {
             _ if expected.is_some_and(|expected| expected != old) => return false,
@@ -91,32 +101,32 @@ impl Store {
     }
 
     fn overwrite(&self, key: &str, value: &str) {
-        let mut state = self.state.lock().unwrap();
+        let mut state = lock(&self.state);
         state.apply("write", key, value);
         state.index += 1;
     }
 
     fn advance_index(&self) {
-        self.state.lock().unwrap().index += 1;
+        lock(&self.state).index += 1;
     }
 
     fn flush(&self) {
-        let log = (self.mistake != "logged-late").then(|| self.log.lock().unwrap());
-        let entries = std::mem::take(&mut self.state.lock().unwrap().unwritten);
+        let log = Some(lock(&self.log));
+        let entries = std::mem::take(&mut lock(&self.state).unwritten);
         if !entries.is_empty() {
-            self.write_log(log, &entries);
+            self.write_log(log.filter(|_| self.mistake != "logged-late"), &entries);
         }
     }
 
     fn write_log(&self, log: Option<MutexGuard<File>>, entries: &str) {
-        let mut log = log.unwrap_or_else(|| self.log.lock().unwrap());
+        let mut log = log.unwrap_or_else(|| lock(&self.log));
         if log.write_all(entries.as_bytes()).is_err() {
             std::process::exit(1);
         }
     }
 
     fn checkpoint(&self, data: &str) -> io::Result<()> {
-        let state = self.state.lock().unwrap();
+        let state = lock(&self.state);
         let values = state
             .values
             .iter()
