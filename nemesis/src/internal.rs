@@ -13,6 +13,9 @@ use std::sync::Arc;
 use testbed::disk::Point;
 use testbed::tracer::{Catalog, Patterns};
 
+/// The variant in the records of a `lose-everything` after which the store restores itself.
+pub const FROM_BUCKET: &str = "from-bucket";
+
 /// A limit that the store states, and has not kept.
 #[derive(Clone, Debug)]
 pub struct Breach {

@@ -21,6 +21,8 @@ pub mod report;
 pub use analysis::measure::{Results, measure, overall};
 pub use analysis::{measure, metrics, statistics, trials};
 pub use checker::history::observed as observe;
+#[doc(hidden)]
+pub use records::bucket::BucketUsage;
 pub use records::losses::PermittedLosses;
 pub use records::recorded::{LedgerMetrics, Marks, Method, Program, Recorded, Run};
 pub use records::run_dir::{Error, RunDir};
@@ -62,6 +64,8 @@ pub mod suite {
 pub mod sweep {
     pub use crate::analysis::sweep::*;
     pub use crate::records::sweep::*;
+    #[doc(hidden)]
+    pub use crate::report::sweep::document_with_buckets;
     pub use crate::report::sweep::{document, markdown, page, text};
 }
 

@@ -84,7 +84,11 @@ def stop(message: str) -> None:
     os._exit(1)
 
 
-def serve(open_engine: Callable[[], Engine], errors: tuple[type[Exception], ...]) -> None:
+def respond(response: dict[str, object]) -> None:
+    print(json.dumps(response), flush=True)
+
+
+def serve(open_engine: Callable[[], Engine], errors: tuple[type[Exception], ...], send: Callable[[dict[str, object]], None] = respond) -> None:
     """Responds until the input ends. The variable ON_ERROR decides whether one of `errors` ends the program."""
     try:
         engine = open_engine()
@@ -100,5 +104,5 @@ def serve(open_engine: Callable[[], Engine], errors: tuple[type[Exception], ...]
             if os.environ.get("ON_ERROR") != "continue":
                 stop(f"{request['f']} failed: {error}")
             response = {"type": "info", "error": f"engine: {error}"}
-        print(json.dumps({"id": request["id"], **response}), flush=True)
+        send({"id": request["id"], **response})
     return None

@@ -59,4 +59,5 @@ class Sqlite(Engine):
             return str(error)
 
 
-serve(Sqlite, (sqlite3.Error, OSError))
+if __name__ == "__main__":
+    serve(Sqlite, (sqlite3.Error, OSError))

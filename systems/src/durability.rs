@@ -22,6 +22,8 @@ pub enum LossCause {
     PowerLoss,
     /// The leader is lost or cut off.
     Failover,
+    /// All disks are lost, and the store restores itself from its bucket.
+    LoseEverything,
 }
 
 /// The servers that a fault must hit before writes may be lost. One that is out of service at the time counts as well.
@@ -92,11 +94,23 @@ pub trait Storage: Send + Sync {
     async fn check_integrity(&self, node: &NodeId) -> Result<Integrity>;
 }
 
+impl LossCause {
+    /// Returns whether it takes whatever the other cause takes. A power loss, for one, also kills the server.
+    #[doc(hidden)]
+    pub fn includes(self, other: Self) -> bool {
+        self == other
+            || matches!(
+                (self, other),
+                (Self::PowerLoss, Self::Kill)
+                    | (Self::LoseEverything, Self::Kill | Self::PowerLoss)
+            )
+    }
+}
+
 impl PermittedLoss {
-    /// Returns whether it applies to a cause. A power loss also kills the server.
+    /// Returns whether it applies to a cause.
     pub fn covers(&self, cause: LossCause) -> bool {
-        self.at.contains(&cause)
-            || cause == LossCause::PowerLoss && self.at.contains(&LossCause::Kill)
+        self.at.iter().any(|declared| cause.includes(*declared))
     }
 
     pub fn is_bounded(&self) -> bool {

@@ -5,11 +5,14 @@
 
 use crate::{Result, System};
 use async_trait::async_trait;
+use bucket::Bucket;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 use testbed::NodeId;
+use text::units::Unit;
 
 /// The code with which a local read fails on a server that is not among the replicas.
 pub const NOT_A_REPLICA: &str = "not-a-replica";
@@ -88,6 +91,40 @@ pub struct Promises {
     pub is_partial: bool,
 }
 
+/// What a store does with the bucket of its run.
+#[derive(Clone, Debug, Default)]
+pub struct BucketUse {
+    pub writers: Writers,
+    /// Whether a server that starts without data gets them from the bucket.
+    pub restores_itself: bool,
+    /// The setting for the time between two uploads, if writes may be acknowledged before theirs.
+    pub upload_interval: Option<String>,
+    /// If obsolete objects are deleted sooner than by default, the setting and its default.
+    pub full_retention: Option<(String, String)>,
+}
+
+/// Returns the unit of a setting that is a time, which the end of its name states.
+pub fn time_unit(setting: &str) -> Option<Duration> {
+    match Unit::from_name(setting)? {
+        Unit::Milliseconds => Some(Duration::from_millis(1)),
+        Unit::Seconds => Some(Duration::from_secs(1)),
+        _ => None,
+    }
+}
+
+/// How many processes may write to the same data in a bucket.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Writers {
+    /// The operator must ensure that only one runs.
+    #[default]
+    One,
+    /// A new writer fences the old one, which must acknowledge nothing that is lost.
+    Fenced,
+    /// Several may write side by side.
+    Concurrent,
+}
+
 /// Stale reads that a store documents.
 #[derive(Clone, Debug, Default)]
 pub struct TradeOff {
@@ -131,6 +168,18 @@ pub trait Operator: Send + Sync {
     }
     fn trade_offs(&self) -> Vec<TradeOff> {
         Vec::new()
+    }
+    /// Returns `None` if the store needs no bucket.
+    fn bucket_use(&self) -> Option<BucketUse> {
+        None
+    }
+    /// Returns the bucket, once the system is set up.
+    fn bucket(&self) -> Option<Arc<Bucket>> {
+        None
+    }
+    /// Prepares the start of a server that has nothing but the bucket. In a takeover, its predecessor keeps running.
+    async fn replace_machine(&self, _node: &NodeId, _is_takeover: bool) -> Result<()> {
+        Ok(())
     }
     /// Returns which functions an exploration traces.
     fn functions(&self) -> testbed::tracer::Patterns {
@@ -182,6 +231,22 @@ pub fn promises(system: &dyn System) -> Promises {
         .operator()
         .map(Operator::promises)
         .unwrap_or_default()
+}
+
+pub fn bucket(system: &dyn System) -> Option<Arc<Bucket>> {
+    system.operator()?.bucket()
+}
+
+pub fn bucket_use(system: &dyn System) -> Option<BucketUse> {
+    system.operator()?.bucket_use()
+}
+
+pub fn restores_itself(system: &dyn System) -> bool {
+    bucket_use(system).is_some_and(|bucket| bucket.restores_itself)
+}
+
+pub fn writers(system: &dyn System) -> Writers {
+    bucket_use(system).unwrap_or_default().writers
 }
 
 /// Returns the maintenance tasks of any system.

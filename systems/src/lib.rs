@@ -27,6 +27,7 @@ pub mod library;
 pub mod log_excerpt;
 pub mod maelstrom;
 pub mod null;
+mod object_storage;
 mod processes;
 pub mod registry;
 mod releases;

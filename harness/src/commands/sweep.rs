@@ -256,8 +256,18 @@ pub(super) fn report(
 ) -> Result<u8> {
     let sweep = Store::read(store.path()).map_err(Failure::usage)?;
     let findings = sweep::analyse(&sweep, target);
-    let report_document = sweep::document(&sweep, &findings);
-    let document = serde_json::json!({ "sweep": sweep, "findings": findings });
+    let usage = |run: &sweep::Repeat| {
+        Some((
+            run.run.clone(),
+            results::BucketUsage::read(&store.path().join(&run.run))?,
+        ))
+    };
+    let buckets = sweep.repeats.iter().filter_map(usage).collect();
+    let report_document = sweep::document_with_buckets(&sweep, &findings, &buckets);
+    let mut document = serde_json::json!({ "sweep": sweep, "findings": findings });
+    if !buckets.is_empty() {
+        document["buckets"] = serde_json::json!(buckets);
+    }
     store.write("results.json", &serde_json::to_string_pretty(&document)?)?;
     store.write("report.html", &report_document.html())?;
     store.write("report.md", &report_document.markdown())?;

@@ -1,5 +1,6 @@
 //! What each kind of fault does to a server, as far as the checks of the servers must allow for it.
 
+use checker::history::faults::FaultRecord;
 use nemesis::Kind;
 
 /// The consequences of a fault for the nodes that it targets.
@@ -47,6 +48,14 @@ impl Consequences {
     /// Looks up a fault by its name in the journal. An unknown name, from a later release, gets [`Self::STRICT`].
     pub fn from_name(name: &str) -> Self {
         name.parse().map_or(Self::STRICT, Self::new)
+    }
+
+    pub fn from_record(record: &FaultRecord) -> Self {
+        if record.variant == nemesis::internal::FROM_BUCKET {
+            // Healing only starts the servers.
+            return Self::new(Kind::Kill);
+        }
+        Self::from_name(&record.kind)
     }
 
     // There is no wildcard arm, so that a new fault does not compile until its consequences are stated.

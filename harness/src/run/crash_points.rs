@@ -10,6 +10,7 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use systems::System;
+use systems::internal::{Writers, bucket, writers};
 use testbed::disk::Point;
 use testbed::tracer::Catalog;
 use testbed::{Environment, NodeId};
@@ -56,7 +57,11 @@ pub(super) fn trace_functions(
     let named =
         Vec::from_iter(points.filter_map(|point: Point| point.function().map(str::to_owned)));
     let is_needed = !named.is_empty() || scenario.as_ref().is_some_and(internal::needs_tracer);
-    let described = system.operator().map(|operator| operator.functions());
+    // A node has one tracer, which cannot follow a zombie and its successor.
+    let operator = system
+        .operator()
+        .filter(|_| writers(system) == Writers::One);
+    let described = operator.map(|operator| operator.functions());
     if !is_needed && (described.is_none() || explorer.is_none() || scenario.is_some()) {
         return Ok(());
     }
@@ -81,7 +86,9 @@ pub async fn save(prepared: &PreparedRun, directory: &RunDir) {
         let Some(disk) = node.disk() else { continue };
         match tokio::task::spawn_blocking(move || disk.points()).await {
             Ok(Ok(passed)) => {
-                for (point, count) in passed {
+                let requests = bucket(prepared.system.as_ref())
+                    .map(|bucket| bucket.gate(node.id().as_str()).totals());
+                for (point, count) in passed.into_iter().chain(requests.unwrap_or_default()) {
                     let counts = points.entry(point).or_default();
                     counts.insert(node.id().clone(), count);
                 }

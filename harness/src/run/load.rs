@@ -295,8 +295,10 @@ impl<'a> RunState<'a> {
             }
             loaded
         };
+        let save_bucket_usage = super::bucket_usage::start(self.prepared.system.as_ref());
         let (loaded, summary) = tokio::join!(load, faults);
         background_tasks.abort_all();
+        save_bucket_usage(self.directory)?;
         self.stored.marks.load_end = clock.now();
         self.stored.marks.all_healed = clock.now();
         self.stored.save(self.directory).await?;
@@ -566,8 +568,7 @@ fn online(
     losses: Option<Arc<LossWatch>>,
 ) -> Result<Option<OnlineCheckers>> {
     // A restore may undo acknowledged writes, and which ones is known only after the run.
-    let mut faults = prepared.plan.faults.iter();
-    if faults.any(|fault| fault.traits().takes_back) {
+    if prepared.may_roll_back() {
         return Ok(None);
     }
     let spec = &prepared.spec;

@@ -5,6 +5,7 @@
 
 pub(crate) mod background;
 mod backups;
+mod bucket_usage;
 mod capacity;
 mod client_errors;
 mod consequences;

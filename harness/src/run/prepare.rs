@@ -220,6 +220,7 @@ async fn provision(
         nodes.iter().try_for_each(|node| node.prepare_clock())?;
     }
     if nemesis::need_archive_disk(kinds)
+        && systems::internal::bucket_use(system).is_none()
         && let Some(archive) = systems::archive_dir(nodes[0].as_ref())
     {
         environment.mount_shared_disk(&archive).await?;
@@ -236,6 +237,15 @@ impl PreparedRun {
     /// Returns the state through which scenarios steer the clients, if the run has any.
     pub(super) fn load_control(&self) -> Option<Arc<LoadControl>> {
         Some(self.explorer.as_ref()?.load())
+    }
+
+    /// Returns whether a planned fault restores an archive or a backup, and so undoes writes.
+    pub(super) fn may_roll_back(&self) -> bool {
+        self.plan
+            .faults
+            .iter()
+            .any(|fault| fault.traits().takes_back)
+            && !systems::internal::restores_itself(self.system.as_ref())
     }
 
     pub fn nodes(&self) -> Vec<NodeId> {

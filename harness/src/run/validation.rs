@@ -16,8 +16,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use systems::System;
 use systems::described::{Described, Description};
+use systems::{System, internal};
 use testbed::disk::NO_DISKS;
 use testbed::doctor::EnvironmentKind;
 use testbed::environments;
@@ -168,9 +168,18 @@ pub(crate) fn validate(mut spec: TestSpec, binary: Option<PathBuf>) -> Result<Va
         spec.probe_every = spec.probe_every.max(MIN_PROGRAM_PROBE_INTERVAL);
     }
     spec.adapt_to(described)?;
-    if described.is_some_and(Description::is_library) && spec.nodes != 1 {
+    if described.is_some_and(Description::is_library)
+        && spec.nodes != 1
+        && internal::writers(system.as_ref()) != internal::Writers::Concurrent
+    {
         return Err(Failure::usage(format!(
             "nodes: {} is a library, so it runs on one node; pass --nodes 1",
+            system.name()
+        )));
+    }
+    if internal::bucket_use(system.as_ref()).is_some() && environment_kind.is_remote() {
+        return Err(Failure::usage(format!(
+            "env: {} uses the run's bucket, which only nodes on this machine can reach",
             system.name()
         )));
     }

@@ -86,6 +86,20 @@ impl Context {
         self.require(self.system.archive(), "keeps no archive")
     }
 
+    pub(crate) fn bucket(&self) -> Result<Arc<bucket::Bucket>> {
+        let missing =
+            || crate::Error::Failed(format!("system {} has no bucket", self.system.name()));
+        systems::internal::bucket(self.system.as_ref()).ok_or_else(missing)
+    }
+
+    /// Prepares the start of a server that has nothing but the bucket.
+    pub(crate) async fn replace_machine(&self, node: &NodeId, is_takeover: bool) -> Result<()> {
+        self.require(self.system.operator(), "has no bucket")?
+            .replace_machine(node, is_takeover)
+            .await?;
+        crate::faults::disks::persist_wipe(self, node).await
+    }
+
     pub(crate) fn backups(&self) -> Result<&dyn Backups> {
         self.require(self.system.backups(), "cannot be backed up")
     }

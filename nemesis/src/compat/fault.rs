@@ -13,6 +13,7 @@ const WHEN_FILE: &str = "when.file";
 const WHEN_ON: &str = "when.on";
 const WHEN_SKIP: &str = "when.skip";
 const FILLER: &str = "filler";
+const RESPONSE: &str = "response";
 
 /// Removes a field from the map. A value of the wrong type stays, so that the plan is refused.
 fn take<T: DeserializeOwned>(details: &mut Details, key: &str) -> Option<T> {
@@ -23,6 +24,7 @@ fn take<T: DeserializeOwned>(details: &mut Details, key: &str) -> Option<T> {
 
 fn take_fields(details: &mut Details) -> (FileTrigger, Option<FillerAmount>) {
     let trigger = details.when.is_some().then(|| FileTrigger {
+        response: take(details, RESPONSE),
         file: take(details, WHEN_FILE),
         on: take(details, WHEN_ON),
         skip: take(details, WHEN_SKIP),
@@ -36,6 +38,7 @@ fn insert_fields(details: &mut Details, trigger: FileTrigger, filler: Option<Fil
         (WHEN_ON, json!(trigger.on)),
         (WHEN_SKIP, json!(trigger.skip)),
         (FILLER, json!(filler)),
+        (RESPONSE, json!(trigger.response)),
     ];
     let present = fields.into_iter().filter(|(_, value)| !value.is_null());
     details

@@ -6,6 +6,7 @@ use crate::links::Shape;
 use crate::names::named;
 use crate::power_loss::Survivors;
 use crate::{Kind, ScheduledFault, Stream, Target, Variant};
+use bucket::RequestFault;
 use testbed::disk::Point;
 
 /// The durations of the faults that crash no server. A crashed one is restarted at once. After a short fault, no snapshot
@@ -40,6 +41,22 @@ named! {
         KillAll = "kill-all",
         /// The operation waits while the scenario's next steps run, until one of them releases it or crashes the server.
         Hold = "hold",
+        /// The same for a request to the bucket.
+        HoldRequest = "hold-request",
+        /// A write to the bucket takes effect. Its response is held in the same way, and then replaced by an error.
+        HoldResponse = "hold-response",
+        /// A request gets 500, before or after it has taken effect.
+        ServerError = "server-error",
+        /// An upload gets 400.
+        UploadTimeout = "upload-timeout",
+        /// A conditional write gets 409.
+        Conflict = "conflict",
+        ErrorIn200 = "error-in-200",
+        /// All requests of the node get 503.
+        Throttle = "throttle",
+        CutBody = "cut-body",
+        /// A write gets 500, and takes effect later.
+        LateEffect = "late-effect",
     }
 }
 
@@ -49,6 +66,17 @@ const WITNESS_ACTIONS: [(Action, Action); 4] = [
     (Action::PowerLoss, Action::WitnessPowerLoss),
     (Action::TornWrite, Action::WitnessTornWrite),
     (Action::IoError, Action::WitnessIoError),
+];
+
+/// The actions that fail a request to the bucket.
+const REQUEST_FAULTS: [(Action, RequestFault); 7] = [
+    (Action::ServerError, RequestFault::ServerError),
+    (Action::UploadTimeout, RequestFault::UploadTimeout),
+    (Action::Conflict, RequestFault::Conflict),
+    (Action::ErrorIn200, RequestFault::ErrorIn200),
+    (Action::Throttle, RequestFault::Throttle),
+    (Action::CutBody, RequestFault::CutBody),
+    (Action::LateEffect, RequestFault::LateEffect),
 ];
 
 /// What the fault of an action hits.
@@ -84,7 +112,9 @@ impl Action {
         let before = |site: &Site| site.point.is_before();
         let catch_up = |site: &Site| site.phase == Phase::CatchUp;
         let unsynced = |site: &Site| is_one_of(&site.point, &["after write", "before sync"]);
-        let holdable = |site: &Site| site.point.is_before() && matches!(site.phase, Phase::Steady | Phase::CatchUp | Phase::Recovery);
+        let is_write_done = |site: &Site| site.point.is_after_write_request();
+        let is_unapplied = |site: &Site| !site.point.is_after_write_request();
+        let commits = &["after PUT-if-absent", "after PUT-if-match"];
         match self {
             Self::Kill | Self::WitnessKill => row(Kind::Kill, Server, |_| true, &["after rename", "after unlink", "after truncate"]),
             Self::PowerLoss | Self::WitnessPowerLoss => row(Kind::PowerLoss, Server, |_| true, &["before sync", "before sync-dir"]),
@@ -97,7 +127,11 @@ impl Action {
             Self::CutLink => row(Kind::Partition, Links(Shape::One.into()), catch_up, &[]),
             Self::HoldLink => row(Kind::Hold, Links(Packets::Incoming.into()), catch_up, &[]),
             Self::KillAll => row(Kind::Kill, All, |_| false, &[]),
-            Self::Hold => row(Kind::DiskSlow, Server, holdable, &["before rename", "before sync"]),
+            Self::Hold => row(Kind::DiskSlow, Server, before, &["before rename", "before sync"]),
+            Self::HoldRequest => row(Kind::DiskSlow, Server, is_unapplied, &["before PUT", "before PUT-if-absent", "before PUT-if-match"]),
+            Self::HoldResponse => row(Kind::DiskError, Server, is_write_done, commits),
+            Self::ServerError => row(Kind::DiskError, Server, |_| true, commits),
+            Self::UploadTimeout | Self::Conflict | Self::ErrorIn200 | Self::Throttle | Self::CutBody | Self::LateEffect => row(Kind::DiskError, Server, |_| true, &[]),
         }
     }
 
@@ -105,12 +139,43 @@ impl Action {
     pub fn applies_at(self, site: &Site) -> bool {
         let is_in_phase = match site.phase {
             Phase::Start => false,
+            phase if self.is_hold() => {
+                matches!(phase, Phase::Steady | Phase::CatchUp | Phase::Recovery)
+            }
             Phase::Maintenance | Phase::Join | Phase::Election => !self.is_on_witness(),
             Phase::Shutdown => self.is_crash() && self.min_nodes() == 1,
             Phase::Truncation => self.is_on_witness(),
             Phase::Steady | Phase::CatchUp | Phase::Recovery => true,
         };
-        is_in_phase && (self.row().applies_at)(site)
+        is_in_phase && self.suits(&site.point) && (self.row().applies_at)(site)
+    }
+
+    /// Returns whether it is meant for this source of points.
+    fn suits(self, point: &Point) -> bool {
+        match (point.request(), self.request_fault()) {
+            (None, _) => !self.needs_bucket(),
+            (Some(_), Some(fault)) => fault.applies_at(point),
+            (Some(request), None) => {
+                self.needs_bucket()
+                    || matches!(self, Self::Kill | Self::Delay) && !request.is_read()
+            }
+        }
+    }
+
+    fn request_fault(self) -> Option<RequestFault> {
+        REQUEST_FAULTS
+            .iter()
+            .find(|(action, _)| *action == self)
+            .map(|(_, fault)| *fault)
+    }
+
+    pub(crate) fn needs_bucket(self) -> bool {
+        self.request_fault().is_some() || matches!(self, Self::HoldRequest | Self::HoldResponse)
+    }
+
+    /// Returns whether it lasts until a later step heals it.
+    pub(crate) fn is_hold(self) -> bool {
+        matches!(self, Self::Hold | Self::HoldRequest | Self::HoldResponse)
     }
 
     /// Returns its rank at a site, from 0 to 3. The promising operations come first, and kills before the other actions.
@@ -166,7 +231,7 @@ impl Action {
     }
 
     pub(crate) fn is_error(self) -> bool {
-        matches!(self.base(), Self::IoError | Self::NoSpace)
+        matches!(self.kind(), Kind::DiskError | Kind::DiskFull)
     }
 
     pub(crate) fn hits_transfer(self) -> bool {
@@ -175,8 +240,14 @@ impl Action {
 
     /// Draws a fault that injects it. The caller adds the crash point.
     pub(crate) fn draw_fault(self, stream: &mut Stream) -> ScheduledFault {
-        let lasts = !matches!(self.kind(), Kind::Kill | Kind::PowerLoss) && self != Self::Hold;
-        let duration_ms = stream.pick(&DURATIONS_MS).filter(|_| lasts);
+        let lasts = !matches!(self.kind(), Kind::Kill | Kind::PowerLoss) && !self.is_hold();
+        let is_instant = self.needs_bucket() && !matches!(self, Self::Throttle | Self::LateEffect);
+        let durations = if is_instant {
+            &DURATIONS_MS[..1]
+        } else {
+            &DURATIONS_MS
+        };
+        let duration_ms = stream.pick(durations).filter(|_| lasts);
         let survivors = stream.pick(&Survivors::ALL).map(|way| (*way).into());
         self.fault(
             duration_ms.copied().unwrap_or(0),
@@ -188,6 +259,7 @@ impl Action {
     pub(crate) fn fault(self, duration_ms: u64, variant: Option<Variant>) -> ScheduledFault {
         let mut fault = ScheduledFault::new(self.kind(), Target::Matched, duration_ms);
         fault.variant = variant;
+        fault.trigger.response = self.request_fault();
         match self.row().victim {
             Victim::Server => {}
             Victim::All => fault.target = Target::All,
@@ -221,7 +293,17 @@ mod tests {
         let mut stream = Stream::derive(1, "actions");
         for action in Action::ALL {
             let mut fault = action.draw_fault(&mut stream);
-            let point = "before sync log".parse().unwrap();
+            let points = [
+                "before sync log",
+                "before PUT-if-absent log",
+                "before COPY log",
+                "after GET log",
+            ];
+            let point = points
+                .into_iter()
+                .map(|name| name.parse().unwrap())
+                .find(|point| action.suits(point))
+                .unwrap();
             fault.wait_for(&point, &Target::Follower, Duration::from_secs(1));
             let mut plan = FaultPlan::from_faults(1, 3, Duration::from_secs(9), &[fault]);
             plan.check().unwrap();

@@ -84,6 +84,8 @@ impl Sites {
     pub fn site(&self, phase: Phase, role: Role, point: &Point) -> Site {
         let is_steady = self.is_known_in(Phase::Steady, point);
         let (phase, role) = match phase {
+            // A compaction commits with the same request as a write, but other code deals with its failure.
+            Phase::Maintenance if point.request().is_some() => (phase, role),
             Phase::Maintenance | Phase::Shutdown if is_steady => (Phase::Steady, role),
             // As at the first start of the cluster, the creation of a data directory counts as installation.
             Phase::Join if !is_steady && self.is_known_in(Phase::Start, point) => {
@@ -105,7 +107,8 @@ impl Sites {
     pub fn observe(&mut self, phase: Phase, role: Role, passed: &[(Point, u64)]) -> u32 {
         // A task that changes no file does what the kernel's writeback may do at any time. Each file would add a site.
         let is_no_change = |(point, _): &(Point, u64)| {
-            point.operation().starts_with("sync") || self.is_known_in(Phase::Steady, point)
+            point.operation().starts_with("sync")
+                || self.site(phase, role, point).phase == Phase::Steady
         };
         if phase == Phase::Maintenance && passed.iter().all(is_no_change) {
             return 0;
@@ -168,7 +171,8 @@ impl Sites {
     fn lacks_error(&self, site: &Site) -> bool {
         let file = subject(&site.point);
         let is_better = |sync: Point| sync != site.point && self.is_known_in(site.phase, &sync);
-        !self.failed_files.contains(&(site.phase, file.clone()))
+        site.point.is_at_file()
+            && !self.failed_files.contains(&(site.phase, file.clone()))
             && !self.is_avoided(Kind::DiskError, &site.point)
             && !format!("before sync {file}").parse().is_ok_and(is_better)
     }

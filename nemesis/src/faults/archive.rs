@@ -17,6 +17,7 @@ use crate::{
     Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
 };
 use async_trait::async_trait;
+use bucket::{Bucket, Outage};
 use checker::history::faults::{FaultColor, FaultTraits};
 use serde_json::json;
 use std::sync::Arc;
@@ -128,12 +129,70 @@ impl Archive {
     }
 }
 
-/// Returns the disk that holds the archive.
-fn disk(ctx: &Context) -> Result<Arc<dyn Disk>> {
-    let disk = ctx.env.shared_disk();
-    disk.ok_or_else(|| {
-        Error::Failed("the archive is not on a disk that supports fault injection".into())
-    })
+/// What holds the archive.
+enum Storage {
+    Disk(Arc<dyn Disk>),
+    Bucket(Arc<Bucket>),
+}
+
+impl Storage {
+    fn new(ctx: &Context) -> Result<Self> {
+        let storage = ctx
+            .bucket()
+            .ok()
+            .map(Self::Bucket)
+            .or(ctx.env.shared_disk().map(Self::Disk));
+        storage.ok_or_else(|| {
+            Error::Failed("the archive is not on a disk that supports fault injection".into())
+        })
+    }
+
+    /// Returns the number of requests that the previous fault has affected.
+    fn set_fault(&self, fault: DiskFault) -> u64 {
+        match self {
+            Self::Disk(disk) => {
+                let affected = disk.met();
+                disk.set_trouble(fault);
+                affected
+            }
+            Self::Bucket(bucket) => bucket.set_outage(match fault {
+                DiskFault::None => None,
+                DiskFault::Slow(delay) => Some(Outage::Slow(delay)),
+                // S3 is never full, but it may throttle all writes.
+                DiskFault::Full => Some(Outage::NoWrites),
+                _ => Some(Outage::Unavailable),
+            }),
+        }
+    }
+
+    /// Verifies that a write meets this fault, or none, and returns a description for the proof.
+    async fn prove(&self, fault: DiskFault) -> Result<String> {
+        let failing = |error| Error::Failed(format!("the archive is still failing: {error}"));
+        let (status, took) = match self {
+            Self::Disk(disk) if fault == DiskFault::None => {
+                return run_blocking(disk, |disk| disk.probe())
+                    .await?
+                    .map(|_| "a file was synced".into())
+                    .map_err(failing);
+            }
+            Self::Disk(disk) => return prove(disk, "the archive", fault).await,
+            Self::Bucket(bucket) => bucket.probe().await.map_err(failing)?,
+        };
+        let is_expected = match fault {
+            DiskFault::None => status == 204,
+            DiskFault::Slow(delay) => took >= delay,
+            _ => status == 503,
+        };
+        let text = format!(
+            "a write to the bucket got {status} after {} ms",
+            took.as_millis()
+        );
+        if is_expected {
+            Ok(text)
+        } else {
+            Err(Error::NoEffect(text))
+        }
+    }
 }
 
 #[async_trait]
@@ -158,13 +217,13 @@ impl Nemesis for Archive {
     }
 
     async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
-        let disk = disk(ctx)?;
+        let storage = Storage::new(ctx)?;
         let fault = self.variant.disk_fault();
         await_archive_lag(ctx, MAX_LAG_MS).await?;
         self.is_injected = true;
-        disk.set_trouble(fault);
+        storage.set_fault(fault);
         let mut effect = Effect::nothing(ctx);
-        let met = prove(&disk, "the archive", fault).await?;
+        let met = storage.prove(fault).await?;
         if self.variant.loses_everything() {
             tokio::time::sleep(LAG_BEFORE_LOSS).await;
             effect = self.loss.inject(ctx, target).await?;
@@ -178,22 +237,15 @@ impl Nemesis for Archive {
         if !self.is_injected {
             return Ok(effect);
         }
-        let disk = disk(ctx)?;
-        let met = *self.met.get_or_insert(disk.met());
+        let storage = Storage::new(ctx)?;
         if self.variant == ArchiveVariant::LostWhileSlow {
             effect = self.loss.heal(ctx).await?;
-            disk.set_trouble(DiskFault::None);
-        } else {
-            disk.set_trouble(DiskFault::None);
-            if self.variant.loses_everything() {
-                effect = self.loss.heal(ctx).await?;
-            }
         }
-        if let Err(error) = run_blocking(&disk, |disk| disk.probe()).await? {
-            return Err(Error::Failed(format!(
-                "the archive is still failing: {error}"
-            )));
+        let met = *self.met.get_or_insert(storage.set_fault(DiskFault::None));
+        if self.variant == ArchiveVariant::LostWhileUnreachable {
+            effect = self.loss.heal(ctx).await?;
         }
+        storage.prove(DiskFault::None).await?;
         let lag_ms = await_archive_lag(ctx, MAX_LAG_MS).await?;
         self.is_injected = false;
         let text = format!("server requests affected: {met}; the archive now lags by {lag_ms} ms");

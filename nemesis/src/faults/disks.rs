@@ -25,6 +25,10 @@ use testbed::{NodeId, Process, ProcessState};
 /// Maximum time to wait for the test file on a slow disk.
 const MAX_PROBE_WAIT: Duration = Duration::from_millis(300);
 
+/// The time in which a server that does not respond is awaited, restarted and awaited again.
+pub(crate) const RECOVERY_LIMIT: Duration =
+    Duration::from_secs(2 * systems::DEFAULT_STARTUP_TIMEOUT.as_secs() + 10);
+
 /// Returns the definition of a disk fault. Its traits determine whether servers may exit because of it.
 pub(crate) const fn definition(
     name: &'static str,
@@ -196,8 +200,7 @@ impl Nemesis for DiskNemesis {
     }
 
     fn limit(&self) -> Duration {
-        // A server that does not respond is restarted and awaited again.
-        systems::DEFAULT_STARTUP_TIMEOUT * 2 + Duration::from_secs(10)
+        RECOVERY_LIMIT
     }
 
     fn waits(&self) -> u32 {
@@ -261,7 +264,7 @@ impl Nemesis for DiskNemesis {
 }
 
 /// Restarts a server that has exited or does not respond. Returns a description for the proof.
-async fn ensure_responding(ctx: &Context, server: &Process) -> Result<String> {
+pub(crate) async fn ensure_responding(ctx: &Context, server: &Process) -> Result<String> {
     let current = ctx.process(&server.node);
     let is_running = ctx.node(&server.node)?.state(server).await? != ProcessState::Gone;
     if current.as_ref() == Some(server)

@@ -1,9 +1,9 @@
 //! The `lose-everything` fault: kills all servers at once and deletes their data. They are restored from the store's
-//! archive, or from the newest backup.
+//! archive or from the newest backup, or they restore themselves from the bucket.
 //!
 //! Proof: each node's process has exited and its data directory is empty; after healing, what was restored. Writes that
 //! the archive or the backup lacked are lost. The checks allow for that, using the archive's reported lag or the
-//! backup's start time.
+//! backup's start time. A restore from the bucket may lose only what `durability` declares.
 
 use crate::archive::await_archive_lag;
 use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_may_exit};
@@ -21,6 +21,7 @@ use serde_json::json;
 use std::time::Duration;
 use systems::Backups;
 use systems::backups::{Backup, RestoreError};
+use systems::internal::restores_itself;
 use testbed::NodeId;
 
 /// Maximum time to wait for the first backup of a cluster. It starts immediately, and is retried if it fails.
@@ -122,6 +123,7 @@ impl Nemesis for LoseEverything {
     async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
         match ctx.system.backups() {
             Some(backups) => self.choose_backup(backups).await?,
+            None if restores_itself(ctx.system.as_ref()) => {}
             // Nothing can be restored from an empty archive.
             None => drop(await_archive_lag(ctx, u64::MAX).await?),
         }
@@ -146,6 +148,9 @@ impl Nemesis for LoseEverything {
             node.remove_folder(&dir).await?;
             crate::faults::disks::persist_wipe(ctx, id).await?;
             crate::faults::disks::check_empty(ctx, id).await?;
+            if restores_itself(ctx.system.as_ref()) {
+                ctx.replace_machine(id, false).await?;
+            }
             effect.update_text(id.as_str(), |kill_proof| {
                 format!("{kill_proof}; {bytes} bytes of data were deleted")
             });
@@ -160,6 +165,9 @@ impl Nemesis for LoseEverything {
             }
             // The injection failed before any data was deleted.
             backups.resume();
+            return self.kill.heal(ctx).await;
+        }
+        if restores_itself(ctx.system.as_ref()) {
             return self.kill.heal(ctx).await;
         }
         let archive = ctx.archive()?;

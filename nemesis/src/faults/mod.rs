@@ -28,6 +28,7 @@ pub mod reboot;
 pub mod slow_link;
 pub mod starve;
 pub(crate) mod stop;
+pub(crate) mod takeover;
 pub(crate) mod task;
 pub mod transfer;
 pub mod upgrade;

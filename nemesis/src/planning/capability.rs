@@ -268,7 +268,7 @@ fn missing(need: Need, capabilities: &Capabilities, system: &dyn System) -> Opti
             "specify the other release with --upgrade-to".into(),
         ),
         Need::Archive => (
-            system.archive().is_some() || system.backups().is_some(),
+            system.archive().is_some() || system.backups().is_some() || systems::internal::restores_itself(system),
             format!(
                 "system {name} keeps no archive, and has no way to be backed up; add the section `backup` to its description \
                  (docs/backups.md)"
@@ -286,6 +286,7 @@ fn missing(need: Need, capabilities: &Capabilities, system: &dyn System) -> Opti
                      setting `archive`"
                 ),
             ),
+            Some(_) if systems::internal::bucket_use(system).is_some() => return None,
             Some(_) => return capabilities.no_disks.clone(),
         },
     };

@@ -37,6 +37,8 @@ pub struct FileTrigger {
     pub on: Option<Target>,
     /// How often a node passes the point before the fault is injected there.
     pub skip: Option<u64>,
+    /// How the request at the point fails. It is written beside `when`.
+    pub(crate) response: Option<bucket::RequestFault>,
 }
 
 impl ScheduledFault {

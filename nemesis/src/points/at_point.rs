@@ -4,6 +4,7 @@
 //! usual, and the runner resumes the disk. Proof: the usual proof for the fault's kind, the point, and the last file
 //! operations.
 
+use super::request::FailedRequest;
 use super::{HeldOperation, PointSource, source};
 use crate::faults::disks::{self, DiskNemesis};
 use crate::{
@@ -11,6 +12,7 @@ use crate::{
     Stream, Target, View, When, disk_slow,
 };
 use async_trait::async_trait;
+use bucket::RequestFault;
 use serde_json::{Value, json};
 use std::time::Duration;
 use testbed::NodeId;
@@ -38,6 +40,12 @@ impl ScheduledFault {
     /// Returns the crash point at which the fault is injected, if it names a valid one.
     pub(crate) fn crash_point(&self) -> Option<Point> {
         self.trigger.file.as_ref()?.parse().ok()
+    }
+
+    /// Returns how it fails the request at its crash point, if it does.
+    pub(crate) fn request_fault(&self) -> Option<RequestFault> {
+        self.crash_point()?.request()?;
+        (self.kind == Kind::DiskError).then(|| self.trigger.response.unwrap_or_default())
     }
 
     /// Returns what the fault does to the operation at a crash point, or `None` if its kind does not support crash
@@ -81,7 +89,21 @@ impl ScheduledFault {
             _ if point.function().is_some() && self.trigger.skip.is_some() => {
                 "names a function, which is stopped at its next call, without `skip`"
             }
-            Some(PointAction::IoError | PointAction::NoSpace) if !point.is_before() => {
+            Some(PointAction::NoSpace) if point.request().is_some() => {
+                "names a request, but S3 is never full"
+            }
+            Some(PointAction::Delay(_)) if point.is_after_write_request() => {
+                "must start with `before` to delay a write to the bucket"
+            }
+            _ if self
+                .request_fault()
+                .is_some_and(|fault| !fault.applies_at(&point)) =>
+            {
+                "names a point at which S3 cannot give this `response` (docs/buckets.md)"
+            }
+            Some(PointAction::IoError | PointAction::NoSpace)
+                if !point.is_before() && point.is_at_file() =>
+            {
                 "must start with `before`, because an operation that has happened cannot fail"
             }
             _ if self.target.helper().is_some() => "cannot be used with a helper as the target",
@@ -110,10 +132,12 @@ impl AtPoint {
     /// Returns the nemesis of a fault that names a crash point.
     pub fn create(fault: &ScheduledFault) -> Option<Box<dyn Nemesis>> {
         let (point, action) = fault.crash_point().zip(fault.point_action())?;
-        if point.function().is_some() && fault.kind == Kind::DiskSlow {
+        if !point.is_at_file() && fault.kind == Kind::DiskSlow {
             return Some(HeldOperation::create());
         }
-        let fault = if fault.hits_operation() {
+        let fault = if let Some(response) = fault.request_fault() {
+            FailedRequest::create(response)
+        } else if fault.hits_operation() {
             DiskNemesis::at_point(fault.kind, action)
         } else {
             (fault.kind.definition().create)(fault)

@@ -1,8 +1,8 @@
 //! The points before and after each operation on a simulated disk.
 
 use super::{PointSource, Selection};
-use crate::Result;
 use crate::faults::disks::run_blocking;
+use crate::{Context, Result};
 use async_trait::async_trait;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use testbed::disk::{Disk, Freeze, Point, PointAction};
 
 struct FileOperations(Arc<dyn Disk>);
 
-pub(super) fn source(node: &dyn Node) -> Option<Box<dyn PointSource>> {
+pub(super) fn source(_: &Context, node: &dyn Node) -> Option<Box<dyn PointSource>> {
     Some(Box::new(FileOperations(node.disk()?)))
 }
 
@@ -28,7 +28,7 @@ impl PointSource for FileOperations {
     async fn arm(&self, mut selection: Selection, skips: u64) -> Result<()> {
         // The disk compares each of its operations with all of them.
         let (Selection::Only(points) | Selection::AllExcept(points)) = &mut selection;
-        points.retain(|point| point.function().is_none());
+        points.retain(Point::is_at_file);
         let armed = run_blocking(&self.0, move |disk| {
             if skips > 0 {
                 disk.skip(skips)?;

@@ -4,7 +4,7 @@
 //! `explore::functions` chooses among them.
 
 use super::{PointSource, Selection};
-use crate::Result;
+use crate::{Context, Result};
 use async_trait::async_trait;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use testbed::tracer::Tracer;
 
 struct FunctionEntries(Arc<Tracer>);
 
-pub(super) fn source(node: &dyn Node) -> Option<Box<dyn PointSource>> {
+pub(super) fn source(_: &Context, node: &dyn Node) -> Option<Box<dyn PointSource>> {
     Some(Box::new(FunctionEntries(node.tracer()?)))
 }
 

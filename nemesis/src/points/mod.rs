@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `disk` | the source whose points are file operations |
 //! | `function` | the source whose points are the entries of functions |
+//! | `request` | the source whose points are requests to the bucket |
 //! | `trap` | arms points on several nodes, and finds the one that is hit first |
 //! | `at_point` | injects a fault while a server is stopped at a point |
 //! | `hold` | keeps one operation waiting while the rest of its server goes on |
@@ -15,6 +16,7 @@ mod at_point;
 mod disk;
 mod function;
 mod hold;
+mod request;
 mod trap;
 
 pub(crate) use at_point::{AtPoint, REACHED_BY};
@@ -29,9 +31,9 @@ use testbed::disk::{Freeze, Point, PointAction};
 use testbed::{Node, NodeId};
 
 /// Returns the points of one kind that a node has, if it has any.
-type Open = fn(&dyn Node) -> Option<Box<dyn PointSource>>;
+type Open = fn(&Context, &dyn Node) -> Option<Box<dyn PointSource>>;
 
-const SOURCES: &[Open] = &[disk::source, function::source];
+const SOURCES: &[Open] = &[disk::source, function::source, request::source];
 
 /// The points at which a source stops its server. It ignores those of other sources.
 #[derive(Clone, Debug, PartialEq)]
@@ -59,7 +61,11 @@ pub(crate) trait PointSource: Send + Sync {
 /// Returns all points of a node, or an error if it has none.
 pub(crate) fn source(ctx: &Context, id: &NodeId) -> Result<impl PointSource + use<>> {
     let node = ctx.node(id)?;
-    let sources = Vec::from_iter(SOURCES.iter().filter_map(|source| source(node.as_ref())));
+    let sources = Vec::from_iter(
+        SOURCES
+            .iter()
+            .filter_map(|source| source(ctx, node.as_ref())),
+    );
     if sources.is_empty() {
         return Err(Error::Failed(format!(
             "{id}: its disk does not support fault injection"

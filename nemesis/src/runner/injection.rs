@@ -2,7 +2,8 @@
 
 use super::{Group, NOT_UNDONE, Run, Stage, stopped, targeting};
 use crate::definition::Lifetime;
-use crate::{Effect, Error, FaultTarget, Nemesis, Result, ScheduledFault};
+use crate::internal::FROM_BUCKET;
+use crate::{Effect, Error, FaultTarget, Kind, Nemesis, Result, ScheduledFault};
 use checker::history::faults::{FaultRecord, RUN_STOPPED, Step};
 use std::time::Duration;
 use systems::DEFAULT_STARTUP_TIMEOUT;
@@ -26,7 +27,7 @@ impl Injection {
             nemesis: crate::create_nemesis(fault),
             fault: fault.clone(),
             target,
-            variant: None,
+            variant: fault.request_fault().map(|fault| fault.name()),
             may_exit: false,
         }
     }
@@ -38,6 +39,9 @@ impl Injection {
         }
         if let Some(traits) = &mut record.traits {
             traits.ends_servers |= self.may_exit;
+            if self.variant == Some(FROM_BUCKET) {
+                (traits.takes_back, traits.removes_data) = (false, true);
+            }
         }
         record
     }
@@ -87,6 +91,11 @@ impl Run<'_> {
         mut active: Injection,
         in_force: impl FnOnce(),
     ) -> Result<Option<(Injection, Instant)>> {
+        if active.fault.kind == Kind::LoseEverything
+            && systems::internal::restores_itself(self.ctx.system.as_ref())
+        {
+            active.variant = Some(FROM_BUCKET);
+        }
         let intention = Effect::now(self.ctx, active.target.shape.clone());
         let fault = &active.fault.clone();
         self.record_step(&active.record(Step::Intend, intention))

@@ -87,6 +87,7 @@ impl<'r, 'a> Round<'r, 'a> {
             capabilities.nodes >= action.min_nodes()
                 && !conditions.unavailable.contains_key(&action.kind())
                 && !state.masking.excluded.contains(&action.kind())
+                && (conditions.bucket.is_some() || !action.needs_bucket())
                 && (hands_over || !action.is_on_witness())
                 && (*action != Action::PowerLossAll || conditions.restart != Restart::Operator)
         };

@@ -18,7 +18,7 @@ const MAX_FILL_WRITES: u64 = 500;
 const MAX_WEIGHT: u64 = 1_000;
 const MAX_NODES: usize = 9;
 /// The faults that can stay active while other steps run. The others wait for the cluster, or choose their own nodes.
-const LASTING_KINDS: [Kind; 11] = [
+const LASTING_KINDS: [Kind; 12] = [
     Kind::Kill,
     Kind::PowerLoss,
     Kind::Pause,
@@ -30,6 +30,7 @@ const LASTING_KINDS: [Kind; 11] = [
     Kind::Transfer,
     Kind::Members,
     Kind::Wipe,
+    Kind::LoseEverything,
 ];
 
 /// What is wrong, and the path of its top-level field in the file.
@@ -106,6 +107,9 @@ impl Scope {
                 }
                 self.servers(&[&step.target, &step.peers.clone().unwrap_or_default()])?;
                 let mut planned = ScheduledFault::new(step.kind, Target::Leader, 0);
+                if step.kind == Kind::LoseEverything && !step.target.is_all() {
+                    return Err("`lose-everything` needs `target: all`".into());
+                }
                 planned.variant = step.variant;
                 planned.details.peers = step.peers.as_ref().map(|_| Target::Follower);
                 check_fault(&planned)?;
@@ -128,6 +132,10 @@ impl Scope {
                 self.faults(&hold.healing)?;
                 in_range("min_bytes", hold.min_bytes, 0, 1_400)?;
                 self.labels.insert(hold.label.clone());
+            }
+            Step::Takeover(takeover) => {
+                self.servers(&[&takeover.from])?;
+                self.labels.insert(takeover.label.clone());
             }
             Step::Heal(names) => self.faults(names)?,
             Step::Inject(inject) => self.inject(inject)?,
@@ -197,7 +205,7 @@ impl Scope {
                 return Err("`hold` is for the phases `steady`, `catch-up` and `recovery`".into());
             }
             _ if inject.holds()
-                && (inject.actions.len() > 1
+                && (!inject.actions.iter().all(|action| action.is_hold())
                     || inject.hits.iter().flatten().count() > 1
                     || inject.witness) =>
             {

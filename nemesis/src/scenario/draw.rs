@@ -6,7 +6,7 @@ use crate::explore::Phase;
 use crate::{Capabilities, Kind, Stream};
 use itertools::Itertools;
 use std::collections::BTreeMap;
-use systems::internal::{Promises, Task};
+use systems::internal::{BucketUse, Promises, Task, Writers};
 use systems::{Restart, System};
 
 const PARTIAL: &str = "only some servers hold the data";
@@ -46,6 +46,7 @@ pub(crate) struct Conditions {
     /// The values of the settings that rounds draw, each as `name=value`.
     pub options: Vec<String>,
     pub may_roll_back: bool,
+    pub bucket: Option<BucketUse>,
 }
 
 impl Conditions {
@@ -96,6 +97,7 @@ impl Conditions {
             tasks: crate::faults::task::available(system, capabilities.nodes),
             changeable,
             options,
+            bucket: systems::internal::bucket_use(system),
             may_roll_back: true,
         }
     }
@@ -120,6 +122,11 @@ impl Conditions {
             tasks: vec![Task::default()],
             changeable: vec![Default::default()],
             options: Vec::new(),
+            bucket: Some(BucketUse {
+                writers: Writers::Fenced,
+                restores_itself: true,
+                ..BucketUse::default()
+            }),
             may_roll_back: true,
         }
     }
@@ -161,6 +168,22 @@ impl Conditions {
                 self.no_functions.clone()
             }
             Step::Wait(Wait::Compaction { .. }) if self.promises.is_partial => Some(PARTIAL.into()),
+            Step::Takeover(_) => {
+                let has_one_writer = self
+                    .bucket
+                    .as_ref()
+                    .is_none_or(|bucket| bucket.writers == Writers::One);
+                has_one_writer.then(|| "`bucket.writers` allows no second writer".into())
+            }
+            Step::Fault(fault)
+                if fault.kind == Kind::LoseEverything
+                    && !self
+                        .bucket
+                        .as_ref()
+                        .is_some_and(|bucket| bucket.restores_itself) =>
+            {
+                Some("the store does not restore itself from a bucket".into())
+            }
             Step::Task(task) => {
                 self.why_no_task(task.name.as_deref(), &task.arguments, task.target.is_some())
             }
@@ -242,6 +265,7 @@ impl Conditions {
             (Need::MajorityQuorum, _) if !self.promises.needs_majority => {
                 "the description does not state `cluster.quorum`"
             }
+            (Need::Bucket, _) if self.bucket.is_none() => "the store has no `bucket`",
             (Need::OneNode, _) if self.nodes > 1 => "it is for a single node",
             (Need::ThreeNodes | Need::OddNodes, _) if self.nodes < 3 => "it needs at least 3 nodes",
             (Need::OddNodes, _) if self.nodes.is_multiple_of(2) => {

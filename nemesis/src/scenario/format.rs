@@ -82,6 +82,10 @@ fn describe(step: &Step) -> Vec<String> {
                 hold.label
             )
         }
+        Step::Takeover(takeover) => format!(
+            "a successor takes over from {} (`{}`)",
+            takeover.from, takeover.label
+        ),
         Step::Heal(names) => format!("heal {names}"),
         Step::Inject(inject) => {
             let task = inject

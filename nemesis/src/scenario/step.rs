@@ -28,6 +28,7 @@ pub(crate) enum Step {
     Stop(Stop),
     Task(Task),
     HoldRequests(HoldRequests),
+    Takeover(Takeover),
     /// Heals the faults with these labels, and the unlabelled faults of these servers.
     Heal(Names),
     Inject(Inject),
@@ -79,6 +80,8 @@ pub(crate) enum Need {
     FullRestart,
     /// The store states that a write needs a majority.
     MajorityQuorum,
+    /// The store uses the run's bucket.
+    Bucket,
 }
 
 /// One name or a list of names, of servers or of faults.
@@ -203,6 +206,15 @@ pub(crate) struct HoldRequests {
     /// What is healed once the link is armed.
     #[serde(default, skip_serializing_if = "Names::is_empty")]
     pub healing: Names,
+    #[serde(rename = "as")]
+    pub label: String,
+}
+
+/// Starts a successor beside a server, whose requests to the bucket wait. Healing releases them, and then kills that server.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Takeover {
+    pub from: Names,
     #[serde(rename = "as")]
     pub label: String,
 }
@@ -453,7 +465,7 @@ impl Step {
             Self::Task(task) if task.name.as_deref() == Some(TRANSFER_TASK) => Some(Kind::Transfer),
             Self::Task(_) => Some(Kind::Maintenance),
             Self::Scheduled(fault) => Some(fault.kind),
-            Self::HoldRequests(_) => Some(Kind::Hold),
+            Self::HoldRequests(_) | Self::Takeover(_) => Some(Kind::Hold),
             Self::Inject(inject) if inject.holds() => Some(Action::Hold.kind()),
             Self::Inject(inject) if inject.phase == Phase::Maintenance => Some(Kind::Maintenance),
             _ => None,
@@ -470,7 +482,7 @@ impl Inject {
         self.actions
             .iter()
             .chain(planned)
-            .any(|action| *action == Action::Hold)
+            .any(|action| action.is_hold())
     }
 
     /// Returns whether it leaves the choice of the point and of the action entirely to the search.
@@ -488,7 +500,7 @@ impl Inject {
 
     /// Returns whether the search may choose an action. A hold needs the steps that follow it, so it must be listed.
     pub fn allows(&self, action: Action) -> bool {
-        let is_default = self.actions.is_empty() && action != Action::Hold;
+        let is_default = self.actions.is_empty() && !action.is_hold();
         (is_default || self.actions.contains(&action.base()))
             && (!self.functions || Action::AT_FUNCTIONS.contains(&action))
             && action.is_on_witness() == self.witness

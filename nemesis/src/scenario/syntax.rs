@@ -8,7 +8,7 @@ use std::fmt;
 use text::units::Unit;
 
 /// The steps that have a value: the name, what the value is, and an example.
-const VALUES: [(&str, &str, &str); 20] = [
+const VALUES: [(&str, &str, &str); 21] = [
     ("needs", "a list of requirements", "[three-nodes]"),
     (
         "name",
@@ -22,6 +22,11 @@ const VALUES: [(&str, &str, &str); 20] = [
         "hold-requests",
         "a link and a label",
         "{from: leader, to: followers, as: late}",
+    ),
+    (
+        "takeover",
+        "a server and a label",
+        "{from: leader, as: zombie}",
     ),
     ("heal", "the servers or the label of a fault", "all"),
     ("inject", "a phase", "{phase: steady}"),

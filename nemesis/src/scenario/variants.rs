@@ -68,12 +68,12 @@ impl Scenario {
             let position = variants.partition_point(|other| other.scenario.hits().len() <= last);
             variants.insert(position, self.variant(change, steps));
         }
-        [self.with_one_function(), variants].concat()
+        [self.with_one_injection(), variants].concat()
     }
 
-    /// Returns a variant for each of several independent injections at functions, without the others. Crashes come first, and
+    /// Returns a variant for each of several independent injections at functions or requests, without the others. Crashes come first, and
     /// then the later ones, since a violation usually ends its episode.
-    fn with_one_function(&self) -> Vec<Variant> {
+    fn with_one_injection(&self) -> Vec<Variant> {
         let independent = self.steps.iter().enumerate().filter_map(|(index, step)| {
             let (Step::Inject(inject), [hit]) = (step, step.hits()) else {
                 return None;
@@ -82,14 +82,14 @@ impl Scenario {
                 && inject.victim.is_none()
                 && inject.survivor.is_none()
                 && !inject.stay_down;
-            Some((index, hit.action, hit.at.function()?)).filter(|_| is_independent)
+            Some((index, hit.action, &hit.at)).filter(|_| is_independent && !hit.at.is_at_file())
         });
         let mut independent = Vec::from_iter(independent.rev());
         if independent.len() < 2 {
             return Vec::new();
         }
         independent.sort_by_key(|(_, action, _)| !action.is_crash());
-        let variants = independent.iter().map(|(kept, action, function)| {
+        let variants = independent.iter().map(|(kept, action, point)| {
             let is_dropped =
                 |index| index != *kept && independent.iter().any(|other| other.0 == index);
             let steps = self
@@ -97,7 +97,8 @@ impl Scenario {
                 .iter()
                 .enumerate()
                 .filter(|(index, _)| !is_dropped(*index));
-            let name = function.rsplit('/').next().unwrap_or(function);
+            let function = point.function().and_then(|name| name.rsplit('/').next());
+            let name = function.map_or_else(|| point.to_string(), str::to_owned);
             let mut steps = Vec::from_iter(steps.map(|(_, step)| step.clone()));
             steps.dedup_by(|step, previous| matches!(step, Step::Load(_)) && step == previous);
             self.variant(format!("only the {action} at `{name}`"), steps)
@@ -122,6 +123,7 @@ impl Scenario {
                     format!("no {} meanwhile", fault.kind),
                     Some(fault.label.as_ref()?),
                 ),
+                Step::Takeover(takeover) => ("no takeover".into(), Some(&takeover.label)),
                 Step::Stop(stop) => ("no graceful stop".into(), Some(stop.label.as_ref()?)),
                 _ => return None,
             };
@@ -319,7 +321,7 @@ fn without_points(inject: &Inject) -> Option<Vec<Step>> {
         count: Count::One,
     }));
     for hit in hits {
-        if hit.action == Action::Hold {
+        if hit.action.is_hold() {
             continue;
         }
         let planned = hit.action.fault(hit.duration_ms, hit.variant);

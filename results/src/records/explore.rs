@@ -376,7 +376,7 @@ pub struct Finding {
     /// `None` if that was not tested.
     pub needs_point: Option<bool>,
     /// The mildest conditions under which it was seen: `no-fault`, `kill`, `lost-data`, `torn-write`, `ordered`, `posix`,
-    /// `io-error`, or the kinds of its other faults. It is `unknown` if the finding was not reproduced.
+    /// `io-error`, `request-error`, `slow-request`, or the kinds of its other faults. It is `unknown` if the finding was not reproduced.
     pub conditions: String,
     /// The runs of the reduction, and their total duration.
     pub attempts: Vec<Attempt>,
@@ -393,6 +393,9 @@ pub struct Finding {
     pub unsynced_files: Vec<String>,
     /// A sentence about the sync that is missing, if the failure vanished when the disk performed it.
     pub missing_sync: Option<String>,
+    /// Present if the store deleted obsolete objects from its bucket sooner than it does by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retention: Option<ShortRetention>,
     /// What each server did during the faults in `run`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub story: Option<Story>,
@@ -408,6 +411,16 @@ pub struct Finding {
     /// The simplest run that failed, and a spec that repeats it.
     pub run: String,
     pub spec: String,
+}
+
+/// A setting that was lowered so that a store's collector runs during a test.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ShortRetention {
+    pub setting: String,
+    pub store_default: String,
+    /// Whether the steps of the finding passed with the default, or `None` if no run has decided that.
+    pub is_needed: Option<bool>,
 }
 
 /// One run of a reduction.

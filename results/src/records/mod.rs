@@ -1,6 +1,7 @@
 //! The on-disk records: the directories of runs, suites, sweeps, tunings and explorations, and the files in them.
 
 pub mod backups;
+pub(crate) mod bucket;
 pub mod campaign;
 pub mod diagnosis;
 pub mod dir_lock;

@@ -117,7 +117,7 @@ impl Described {
         if self.description.server.status.0.is_empty() {
             let server = match context.node().addr() {
                 // On loopback, clients go through a proxy, which accepts connections even if the server is down.
-                node_addr if node_addr.is_loopback() => (node_addr, self.description.port).into(),
+                node_addr if node_addr.is_loopback() => (node_addr, context.port()).into(),
                 _ => context.server(None),
             };
             connect(server, limit)

@@ -30,6 +30,9 @@ pub(super) struct State {
     /// Unique id of this cluster: the value of `{run}`.
     pub(super) run: String,
     pub(super) prepared: BTreeSet<NodeId>,
+    pub(super) bucket: Option<Arc<bucket::Bucket>>,
+    /// How often a successor has replaced each node's server.
+    pub(super) takeovers: BTreeMap<NodeId, u32>,
     /// Nodes whose data has been removed. Their servers join the existing cluster.
     pub(super) wiped: BTreeSet<NodeId>,
     /// The node that the cluster has formed without, until it joins.

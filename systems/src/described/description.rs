@@ -334,6 +334,9 @@ impl Description {
         extensions
             .durability
             .add_settings(&mut description.settings);
+        if extensions.bucket.is_some() {
+            super::object_storage::Section::add_settings(&mut description.settings);
+        }
         description.text = text.to_owned();
         if let Some(Err(problem)) = extensions
             .library

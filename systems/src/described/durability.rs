@@ -112,7 +112,9 @@ impl Section {
     pub fn check(&self, settings: &BTreeMap<String, Setting>) -> std::result::Result<(), String> {
         for rule in &self.may_lose.0 {
             if rule.at.is_empty() {
-                return Err("`at` needs one of kill, power-loss and failover".into());
+                return Err(
+                    "`at` needs one of kill, power-loss, failover and lose-everything".into(),
+                );
             }
             if rule.servers.is_some() && rule.at == [LossCause::Failover] {
                 return Err(

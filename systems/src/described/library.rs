@@ -82,7 +82,14 @@ impl Connection {
                 .try_read(&mut [0])
                 .is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
         };
-        let mut stream = match self.0.take().filter(is_open) {
+        // After a takeover, it leads to the predecessor.
+        let is_current = |stream: &BufReader<TcpStream>| {
+            stream
+                .get_ref()
+                .peer_addr()
+                .is_ok_and(|peer| peer == server)
+        };
+        let mut stream = match self.0.take().filter(is_open).filter(is_current) {
             Some(stream) => stream,
             None => BufReader::new(connect(server, CONNECT_TIMEOUT).await?),
         };

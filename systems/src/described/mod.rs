@@ -15,6 +15,7 @@
 //! | `control`, `status` | readiness, status and admin requests; the status that servers report |
 //! | `steps`, `command`, `failed_steps` | an operator's procedure as a list of requests and commands; one command on a node; the procedures that have failed |
 //! | [`maintenance`], `snapshots`, `members`, `backups`, `durability` | the sections that consist of such procedures |
+//! | `object_storage` | the section `bucket` |
 //! | `operator` | performs tasks and traffic, and reads digests |
 
 mod backups;
@@ -36,6 +37,7 @@ pub mod manual_commands;
 mod members;
 mod node_context;
 mod nodes;
+mod object_storage;
 pub mod operations;
 mod operator;
 mod placeholders;
@@ -385,6 +387,7 @@ impl System for Described {
             }
         }
         self.deployment.begin(env.clone()).await?;
+        self.serve_bucket(env.as_ref()).await?;
         if let Some(dir) = env.client_folder() {
             self.clients.begin(dir, &self.deployment)?;
             self.clients
@@ -504,7 +507,8 @@ impl System for Described {
     }
 
     fn failed_steps(&self) -> Vec<String> {
-        self.failed_steps.errors()
+        let limitations = self.bucket().map(|bucket| bucket.limitations());
+        [self.failed_steps.errors(), limitations.unwrap_or_default()].concat()
     }
 
     fn take_exchanges(&self) -> Vec<crate::Exchange> {

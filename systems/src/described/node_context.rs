@@ -49,7 +49,7 @@ impl NodeContext {
 
     /// Returns the address at which clients reach this server.
     pub fn server(&self, port: Option<u16>) -> SocketAddr {
-        let port = port.unwrap_or(self.deployment.description.port);
+        let port = port.unwrap_or_else(|| self.port());
         self.env.client_addr(self.node.id(), port)
     }
 
@@ -208,7 +208,7 @@ impl NodeContext {
     fn relay_prefix(&self) -> Option<Vec<String>> {
         let description = self.deployment.description;
         if description.is_library() {
-            let address = SocketAddr::new(self.node.addr(), description.port);
+            let address = SocketAddr::new(self.node.addr(), self.port());
             return Some(vec![
                 crate::library::COMMAND.to_owned(),
                 address.to_string(),
@@ -250,7 +250,9 @@ impl NodeContext {
                 let value = self.fill(value, "server.environment")?;
                 Ok((name.clone(), value))
             });
-        own.collect()
+        let bucket = self.deployment.state.lock().bucket.clone();
+        let of_bucket = crate::object_storage::variables(bucket.as_deref(), self.node.id());
+        of_bucket.into_iter().map(Ok).chain(own).collect()
     }
 
     /// Returns the environment for processes started on the node. It is empty for a container, which has its own.
@@ -300,7 +302,7 @@ impl NodeContext {
         let changes = self.node.dir().join(testbed::container::STATE);
         self.node.remove_folder(&changes).await?;
         self.node.remove_folder(&dir).await?;
-        Ok(self.node.make_folder(&dir).await?)
+        Ok(self.node.make_folder(&self.data_dir()).await?)
     }
 
     /// Expands a placeholder that is defined in `server.first-or-others` or `server.lists`.
@@ -391,7 +393,7 @@ impl Resolver for NodeContext {
             ("majority", None) => (count() / 2 + 1).to_string().into(),
             ("port", None) => self.deployment.description.port.to_string().into(),
             ("dir", None) => path(dir()),
-            ("data", None) => path(data_dir(self.node.as_ref())),
+            ("data", None) => path(self.data_dir()),
             ("here" | "shared", None) if self.deployment.description.defines(&name.name) => {
                 self.text(&name.name)?.into()
             }
@@ -407,7 +409,10 @@ impl Resolver for NodeContext {
             }
             (other, None) => match other.strip_prefix("set.") {
                 Some(key) => self.deployment.settings.lock().get(key)?.clone().into(),
-                None => self.text(other)?.into(),
+                None => self
+                    .text(other)
+                    .or_else(|| self.bucket_placeholder(other))?
+                    .into(),
             },
             _ => return None,
         })

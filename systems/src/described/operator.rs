@@ -189,6 +189,18 @@ impl Operator for Described {
         }
     }
 
+    fn bucket_use(&self) -> Option<internal::BucketUse> {
+        self.described_bucket_use()
+    }
+
+    fn bucket(&self) -> Option<std::sync::Arc<bucket::Bucket>> {
+        self.deployment.state.lock().bucket.clone()
+    }
+
+    async fn replace_machine(&self, node: &NodeId, is_takeover: bool) -> Result<()> {
+        self.deployment.on(node)?.replace_machine(is_takeover).await
+    }
+
     fn trade_offs(&self) -> Vec<internal::TradeOff> {
         let all = self.extensions.trade_offs.iter();
         all.map(|(name, each)| each.summary(name)).collect()

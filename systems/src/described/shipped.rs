@@ -24,7 +24,7 @@ macro_rules! shipped {
 }
 
 /// The built-in descriptions, in display order.
-const ALL: [Shipped; 18] = [
+const ALL: [Shipped; 20] = [
     shipped!("etcd"),
     shipped!("rqlite"),
     shipped!("redis-sentinel"),
@@ -43,6 +43,13 @@ const ALL: [Shipped; 18] = [
     shipped!("sqlite", "sqlite_store.py", "engine.py"),
     shipped!("rocksdb", "rocksdb_store.py", "engine.py"),
     shipped!("duckdb", "duckdb_store.py", "engine.py"),
+    shipped!(
+        "litestream",
+        "litestream_store.py",
+        "sqlite_store.py",
+        "engine.py"
+    ),
+    shipped!("slatedb", "slatedb_store.py", "engine.py"),
 ];
 
 /// Returns all built-in descriptions. Parse errors are ignored here, because a test checks that there are none.
@@ -124,10 +131,10 @@ mod tests {
                 assert_eq!(super::super::programs::missing(&description, command), None);
             }
             assert!(
-                // Debian has no package of these two.
+                // Debian has no package of these.
                 !description.about.is_empty()
                     && (description.package.is_some()
-                        || ["rqlite", "mongodb"].contains(&shipped.name)),
+                        || ["rqlite", "mongodb", "litestream"].contains(&shipped.name)),
                 "{}",
                 shipped.name
             );

@@ -1,6 +1,6 @@
 //! Locates strata's archive in a run, and restores nodes from it.
 
-use super::settings::OWN_ARCHIVE;
+use super::settings::{BUCKET_ARCHIVE, OWN_ARCHIVE};
 use super::{BUILT_IN, Member, Strata};
 use crate::{Archive, Error, Result, Servers, archive_dir, data_dir};
 use async_trait::async_trait;
@@ -37,6 +37,7 @@ impl Strata {
         let archive = self.settings.lock().archive()?.to_owned();
         match archive.as_str() {
             OWN_ARCHIVE => Some(archive_dir(node)?.display().to_string()),
+            BUCKET_ARCHIVE => Some(format!("s3://{}/archive", bucket::NAME)),
             url => Some(url.to_owned()),
         }
     }
@@ -72,7 +73,10 @@ fn log(node: &dyn Node) -> PathBuf {
 #[async_trait]
 impl Archive for Strata {
     fn is_in_run(&self) -> bool {
-        self.settings.lock().archive() == Some(OWN_ARCHIVE)
+        matches!(
+            self.settings.lock().archive(),
+            Some(OWN_ARCHIVE | BUCKET_ARCHIVE)
+        )
     }
 
     async fn restore(&self, id: &NodeId, limit: Duration) -> Result<String> {

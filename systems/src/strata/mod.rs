@@ -82,6 +82,7 @@ struct Deployment {
     /// `--join` and wait to receive the state from their peers.
     wiped: BTreeSet<NodeId>,
     restores: archive::Restores,
+    bucket: Option<Arc<bucket::Bucket>>,
 }
 
 /// A node with its environment and the id of its server.
@@ -175,7 +176,7 @@ impl Strata {
         Program {
             path: installed.cloned().unwrap_or_else(|| current_exe.into()),
             args,
-            env: Vec::new(),
+            env: crate::object_storage::variables(deployment.bucket.as_deref(), node.id()),
             log: log(node),
         }
     }
@@ -253,6 +254,10 @@ impl System for Strata {
                     .into(),
             ));
         }
+        let mut bucket = None;
+        if self.bucket_use().is_some() {
+            bucket = Some(crate::object_storage::serve(env.as_ref(), Default::default()).await?);
+        }
         let installs = env.nodes().iter().map(|node| async move {
             node.make_folder(&data_dir(node.as_ref())).await?;
             Ok::<_, Error>(match &self.binary {
@@ -263,6 +268,7 @@ impl System for Strata {
         let programs = try_join_all(installs).await?.into_iter().flatten();
         let programs = programs.collect();
         *self.deployment.lock() = Deployment {
+            bucket,
             env: Some(env),
             programs,
             ..Deployment::default()
@@ -307,6 +313,12 @@ impl System for Strata {
 
     fn admin(&self) -> Option<&dyn Admin> {
         Some(self)
+    }
+
+    fn failed_steps(&self) -> Vec<String> {
+        self.bucket()
+            .map(|bucket| bucket.limitations())
+            .unwrap_or_default()
     }
 
     fn archive(&self) -> Option<&dyn Archive> {

@@ -47,6 +47,15 @@ impl Operator for Strata {
         }
     }
 
+    fn bucket_use(&self) -> Option<crate::internal::BucketUse> {
+        (self.settings.lock().archive() == Some(super::settings::BUCKET_ARCHIVE))
+            .then(Default::default)
+    }
+
+    fn bucket(&self) -> Option<std::sync::Arc<bucket::Bucket>> {
+        self.deployment.lock().bucket.clone()
+    }
+
     fn functions(&self) -> testbed::tracer::Patterns {
         // The server may be built into the harness.
         testbed::tracer::Patterns {

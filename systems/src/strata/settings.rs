@@ -37,7 +37,7 @@ enum Form {
     Sync,
     /// `discard`, `trailing=<count>` or `keep-for-followers=<size>`.
     Retention,
-    /// `folder` or a URL.
+    /// `folder`, `bucket` or a URL.
     Archive,
     /// A name from the catalog of planted bugs.
     Bug,
@@ -47,6 +47,8 @@ enum Form {
 const ARCHIVE: &str = "--archive";
 /// The value of `archive` that keeps the archive in the run's directory.
 pub(super) const OWN_ARCHIVE: &str = "folder";
+/// The value that keeps it in the run's bucket.
+pub(super) const BUCKET_ARCHIVE: &str = "bucket";
 
 /// Upper bound for checkpoint intervals, far beyond the size of any log.
 const MAX_INTERVAL: u64 = 1_000_000_000_000;
@@ -172,7 +174,7 @@ const SETTINGS: &[Setting] = &[
         flag: ARCHIVE,
         default: "",
         form: Form::Archive,
-        help: "where to archive the data for restoring a lost cluster: `folder` for the run's directory, or a URL, with credentials from the environment",
+        help: "where to archive the data for restoring a lost cluster: `folder` for the run's directory, `bucket` for its S3 endpoint, or a URL, with credentials from the environment",
     },
     Setting {
         key: "archive.every",
@@ -428,7 +430,9 @@ impl Form {
             Form::Retention => {
                 "discard | trailing=<entries, such as 100> | keep-for-followers=<bytes, such as 64MiB>"
             }
-            Form::Archive => "folder | a URL, such as s3://bucket/path or webhdfs://host:port/path",
+            Form::Archive => {
+                "folder | bucket | a URL, such as s3://bucket/path or webhdfs://host:port/path"
+            }
             Form::Bug => "a name that `shakedown sim --list-bugs` prints",
         }
     }
@@ -450,7 +454,9 @@ impl Form {
                 Some(("keep-for-followers", max)) => Form::Size.accepts(max),
                 Some(_) => false,
             },
-            Form::Archive => value == OWN_ARCHIVE || value.contains("://"),
+            Form::Archive => {
+                [OWN_ARCHIVE, BUCKET_ARCHIVE].contains(&value) || value.contains("://")
+            }
             Form::Bug => strata::bugs::find(value).is_some(),
         }
     }
@@ -609,7 +615,7 @@ mod tests {
             (
                 "archive",
                 "backup",
-                "folder | a URL, such as s3://bucket/path or webhdfs://host:port/path",
+                "folder | bucket | a URL, such as s3://bucket/path or webhdfs://host:port/path",
             ),
             (
                 "bug",

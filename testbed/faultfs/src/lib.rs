@@ -46,6 +46,8 @@ pub use corrupt::Flip;
 pub use links::ExternalLink;
 pub use names::Filesystem;
 pub use points::gate::{Freeze, PointAction};
+#[doc(hidden)]
+pub use points::request::RequestKind;
 pub use points::{ParsePointError, Point};
 pub use refusals::Refusal;
 pub use unsynced::TornWrite;

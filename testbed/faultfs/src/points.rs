@@ -6,8 +6,10 @@
 
 pub(crate) mod gate;
 mod mask;
+pub(crate) mod request;
 pub(crate) mod trace;
 
+use request::RequestKind;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
@@ -56,6 +58,7 @@ pub(crate) enum OperationKind {
     Xattr,
     /// The entry of a function. No disk passes it.
     Call,
+    Request(RequestKind),
 }
 
 impl Side {
@@ -101,6 +104,7 @@ impl OperationKind {
             Self::Rmdir => "rmdir",
             Self::Xattr => "xattr",
             Self::Call => "call",
+            Self::Request(kind) => kind.name(),
         }
     }
 }
@@ -161,12 +165,26 @@ impl FromStr for Point {
         let side = (Side::ALL.into_iter())
             .find(|known| Some(known.name()) == side)
             .ok_or_else(|| error("it must start with `before` or `after`"))?;
-        let kind = (OperationKind::ALL.into_iter())
+        let requests = RequestKind::NAMES.map(|(kind, _)| OperationKind::Request(kind));
+        let kinds = OperationKind::ALL.into_iter().chain(requests);
+        let kind = kinds
+            .clone()
             .find(|known| Some(known.name()) == kind)
             .ok_or_else(|| {
-                let known = OperationKind::ALL.map(OperationKind::name).join(", ");
+                let known = Vec::from_iter(kinds.map(OperationKind::name)).join(", ");
                 error(&format!("the second word must be one of {known}"))
             })?;
+        if let OperationKind::Request(request) = kind {
+            if request.is_read() && side == Side::Before {
+                return Err(error(
+                    "a request that only reads has just the point `after` it",
+                ));
+            }
+            return Ok(Self {
+                side,
+                ..Self::at_request(request, paths)
+            });
+        }
         if kind == OperationKind::Call {
             let is_entry = side == Side::Before && !["", ANY_PATH].contains(&paths);
             let point = is_entry.then(|| Self::at_function(paths));

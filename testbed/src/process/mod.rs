@@ -328,11 +328,22 @@ fn command(context: &LaunchContext, program: &Program) -> Result<Command> {
         .stdout(log)
         .stderr(errors);
     command.env_remove(crate::STAGE_VARIABLE);
+    if program.env.iter().any(|(name, _)| name == BUCKET_VARIABLE) {
+        for (name, _) in
+            std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"AWS_"))
+        {
+            command.env_remove(name);
+        }
+    }
     command.envs(program.env.iter().map(|(name, value)| (name, value)));
     close_files_on_exec(&mut command);
     child::tie_to_parent(&mut command, context.confinement.clone());
     Ok(command)
 }
+
+/// Names the bucket of a run. A program that gets it inherits no `AWS_*` variable, which could lead it to the user's own account.
+#[doc(hidden)]
+pub const BUCKET_VARIABLE: &str = "SHAKEDOWN_BUCKET";
 
 /// Starts a program and its reaper thread. Runs on the spawner's thread.
 fn start(

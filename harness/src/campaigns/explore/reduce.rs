@@ -14,8 +14,8 @@ use crate::exit::{At as _, Result};
 use crate::run::evaluation::CheckedRun;
 use crate::run::reproducer;
 use crate::run_store::remove_data;
-use crate::spec::TestSpec;
 use crate::spec::stored::SavedSpec;
+use crate::spec::{Setting, TestSpec};
 use itertools::Itertools;
 use nemesis::explore::{Episode, Explorer};
 use nemesis::internal::Avoided;
@@ -74,6 +74,14 @@ enum Trial {
 }
 
 impl Trial {
+    fn has_passed(&self) -> Option<bool> {
+        match self {
+            Self::Failed(_) => Some(false),
+            Self::Passed => Some(true),
+            Self::Undecided => None,
+        }
+    }
+
     fn outcome(&self) -> Outcome {
         match self {
             Self::Failed(_) => Outcome::Failed,
@@ -273,11 +281,7 @@ impl<'a> Investigation<'a> {
 
         // The control runs only affect the report. The spec keeps its crash point, where the violation is most likely.
         if let Some(untargeted) = replay.without_points() {
-            finding.needs_point = match self.trial(untargeted, VARIANT_BUDGET).await? {
-                Trial::Failed(_) => Some(false),
-                Trial::Passed => Some(true),
-                Trial::Undecided => None,
-            };
+            finding.needs_point = self.trial(untargeted, VARIANT_BUDGET).await?.has_passed();
         } else if finding.site.is_none() {
             finding.needs_point = Some(false);
         }
@@ -287,6 +291,17 @@ impl<'a> Investigation<'a> {
                 self.trial(replay.without_faults(), VARIANT_BUDGET).await?
         {
             finding.conditions = control.replay.conditions();
+        }
+        finding.retention.clone_from(&violation.finding.retention);
+        if let Some(retention) = &mut finding.retention {
+            let default = (
+                retention.setting.clone(),
+                Setting(retention.store_default.clone()),
+            );
+            retention.is_needed = self
+                .trial(replay.with_setting(&default), VARIANT_BUDGET)
+                .await?
+                .has_passed();
         }
         let mut cause = cause::from_record(&finding, &run.results);
         for candidate in missing_sync::candidates(&finding) {

@@ -75,7 +75,13 @@ impl Replay {
             .iter()
             .filter(|kind| **kind != Kind::Transfer || kinds.len() == 1);
         let others = results::amounts::or_else(others.join(", "), "no-fault");
+        let is_at_request = self
+            .hits()
+            .last()
+            .is_some_and(|(site, _)| site.point.request().is_some());
         match self.filesystem {
+            _ if is_at_request && injected == Some(Kind::DiskError) => "request-error",
+            _ if is_at_request && injected == Some(Kind::DiskSlow) => "slow-request",
             _ if kinds.contains(&Kind::DiskError) || kinds.contains(&Kind::DiskFull) => "io-error",
             Some(level) if self.loses_power() => level.name(),
             _ if self.scenario.tears_writes() => "torn-write",

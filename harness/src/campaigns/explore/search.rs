@@ -24,7 +24,9 @@ use futures::future::LocalBoxFuture;
 use futures::stream::FuturesUnordered;
 use nemesis::explore::{Action, Explorer, Site};
 use results::amounts::pluralize;
-use results::explore::{Attempt, Entry, Exploration, Finding, Store, Summary, Tally};
+use results::explore::{
+    Attempt, Entry, Exploration, Finding, ShortRetention, Store, Summary, Tally,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -92,6 +94,7 @@ pub(super) struct Search<'a> {
     pub trade_offs: Vec<TradeOff>,
     /// The snapshot interval, unless the user has set it.
     pub drawn_interval: Option<systems::IntervalSetting>,
+    pub short_retention: Option<ShortRetention>,
     max_wait: Duration,
     /// When the exploration would have begun if it had never been interrupted.
     pub began: Instant,
@@ -301,7 +304,14 @@ impl<'a> Search<'a> {
         let mut trade_offs = systems::internal::trade_offs(system.as_ref());
         trade_offs.retain(|each| header.known.iter().any(|known| known.name == each.name));
         let max_wait = MAX_WAIT.max(3 * servers::startup_timeout(system.as_ref()));
+        let full_retention =
+            systems::internal::bucket_use(system.as_ref()).and_then(|bucket| bucket.full_retention);
         Ok(Self {
+            short_retention: full_retention.map(|default| {
+                let mut retention = ShortRetention::default();
+                (retention.setting, retention.store_default) = default;
+                retention
+            }),
             max_wait: max_wait * spec.fault_time_scale.unwrap_or(1),
             trade_offs,
             drawn_interval: (system.intervals().first().copied())

@@ -140,6 +140,7 @@ impl Search<'_> {
         (finding.round, finding.run) = (round.run.clone(), round.run.clone());
         // Only a reduction shows which of the round's faults matter.
         finding.conditions = "unknown".into();
+        finding.retention.clone_from(&self.short_retention);
         finding.spec = self.launcher.write_finding_specs(
             &replay,
             &spec,

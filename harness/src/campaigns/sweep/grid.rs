@@ -13,6 +13,7 @@ use results::sweep::{Cell, Interval, Scenario};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use systems::System;
+use systems::internal::{bucket_use, time_unit};
 
 #[doc(hidden)]
 pub use crate::compat::campaigns_sweep_grid::*;
@@ -243,6 +244,25 @@ impl Builder<'_> {
             .backup_interval_s()
             .map(Interval::Seconds)
             .or(cell.interval);
+        if let Some(bucket) =
+            bucket_use(checked.system.as_ref()).filter(|bucket| bucket.restores_itself)
+        {
+            let time = |name: &String| {
+                Some(time_unit(name)? * checked.system.operator()?.setting(name)?.parse().ok()?)
+            };
+            let varied = settings
+                .keys()
+                .filter(|name| !name.starts_with("bucket."))
+                .find_map(time);
+            cell.interval = varied
+                .map(|time| Interval::Seconds(time.as_secs_f64()))
+                .or(cell.interval);
+            cell.durability = bucket
+                .upload_interval
+                .as_ref()
+                .and_then(time)
+                .map(|time| systems::Durability::WithinSeconds(time.as_secs_f64()));
+        }
         Ok(GridPoint {
             cell,
             spec,

@@ -58,9 +58,7 @@ impl Crash {
 
     /// Returns whether the writes that have survived an earlier crash, which has `tested` them, must survive this one.
     pub fn must_keep_survivors_of(&self, tested: Option<LossCause>) -> bool {
-        let is_covered = tested == Some(self.cause)
-            || tested == Some(LossCause::PowerLoss) && self.cause == LossCause::Kill;
-        is_covered && !self.permits.again
+        tested.is_some_and(|tested| tested.includes(self.cause)) && !self.permits.again
     }
 }
 

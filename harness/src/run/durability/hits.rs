@@ -57,6 +57,7 @@ enum Effect {
     /// The first death after a disk error, at which data that the server still had in memory go missing.
     KillAfterDiskError,
     PowerLoss,
+    LostDisk,
 }
 
 /// A server that has not recovered from an incident.
@@ -71,6 +72,7 @@ impl Effect {
     fn from_fault(kind: &str, ends_servers: bool) -> Self {
         match kind.parse() {
             Ok(Kind::PowerLoss | Kind::Reboot) => Self::PowerLoss,
+            Ok(Kind::LoseEverything) => Self::LostDisk,
             _ if Consequences::from_name(kind).disk == DiskEffect::Errors => Self::DiskError,
             _ if ends_servers => Self::Kill,
             Ok(Kind::Pause | Kind::Partition | Kind::Lag | Kind::Hold) => Self::OutOfService,
@@ -82,6 +84,7 @@ impl Effect {
         match self {
             Self::None | Self::OutOfService => None,
             Self::Kill => Some(LossCause::Kill),
+            Self::LostDisk => Some(LossCause::LoseEverything),
             Self::DiskError | Self::KillAfterDiskError | Self::PowerLoss => {
                 Some(LossCause::PowerLoss)
             }
@@ -90,8 +93,7 @@ impl Effect {
 
     /// Returns whether a rule for this cause applies. A power loss also kills the server.
     fn amounts_to(self, cause: LossCause) -> bool {
-        self.cause()
-            .is_some_and(|own| own == cause || cause == LossCause::Kill)
+        self.cause().is_some_and(|own| own.includes(cause))
     }
 }
 
@@ -143,12 +145,20 @@ impl ServerRecords {
         let (effective, kind) = (step(Step::Effective), intent.kind.parse().ok());
         let healed = step(Step::Healed).or(step(Step::Failed));
         let healed = healed.map_or(end, |record| record.time);
-        let death = effective.filter(|_| matches!(kind, Some(Kind::Kill | Kind::PowerLoss)));
+        let death = effective.filter(|_| {
+            matches!(
+                kind,
+                Some(Kind::Kill | Kind::PowerLoss | Kind::LoseEverything)
+            )
+        });
         let targets = records.iter().flat_map(|record| &record.targets);
         let nodes = Vec::from_iter(targets.map(String::as_str).unique());
         // A partition that lists most servers does not say which of them are cut off.
         let effect = if kind == Some(Kind::Partition) && self.is_majority(nodes.len()) {
             Effect::None
+        } else if kind == Some(Kind::DiskError) && !intent.variant.is_empty() {
+            // A request to the bucket has failed. The server may exit, but its disk loses nothing.
+            Effect::Kill
         } else {
             Effect::from_fault(&intent.kind, intent.traits().ends_servers)
         };
@@ -225,9 +235,9 @@ impl ServerRecords {
                         Effect::DiskError
                     }
                     Effect::Kill if damaged_disks.remove(node) => Effect::KillAfterDiskError,
-                    Effect::PowerLoss => {
+                    Effect::PowerLoss | Effect::LostDisk => {
                         damaged_disks.remove(node);
-                        Effect::PowerLoss
+                        incident.effect
                     }
                     effect => effect,
                 };
@@ -268,31 +278,39 @@ impl ServerRecords {
         hits: &[Hit<'_>],
         earlier: usize,
     ) -> Option<Crash> {
-        let (permits, losing) = [LossCause::PowerLoss, LossCause::Kill]
-            .into_iter()
-            .find_map(|cause| {
-                let losing = Vec::from_iter(hits.iter().filter(|hit| hit.effect.amounts_to(cause)));
-                let is_news = |new: &Hit<'_>| {
-                    new.effect.amounts_to(cause)
-                        || hits[..earlier].iter().all(|old| old.node != new.node)
-                };
-                if losing.is_empty() || !hits[earlier..].iter().any(is_news) {
-                    return None;
-                }
-                let permits = declared.iter().find(|loss| {
-                    loss.at.contains(&cause) && self.are_hit(loss.servers, incident, hits, &losing)
-                })?;
-                Some((permits, losing))
+        let (permits, losing) = [
+            LossCause::LoseEverything,
+            LossCause::PowerLoss,
+            LossCause::Kill,
+        ]
+        .into_iter()
+        .find_map(|cause| {
+            let losing = Vec::from_iter(hits.iter().filter(|hit| hit.effect.amounts_to(cause)));
+            let is_news = |new: &Hit<'_>| {
+                new.effect.amounts_to(cause)
+                    || hits[..earlier].iter().all(|old| old.node != new.node)
+            };
+            if losing.is_empty() || !hits[earlier..].iter().any(is_news) {
+                return None;
+            }
+            let permits = declared.iter().find(|loss| {
+                loss.at.contains(&cause) && self.are_hit(loss.servers, incident, hits, &losing)
             })?;
+            Some((permits, losing))
+        })?;
         let effects = || losing.iter().map(|hit| hit.effect);
-        let cause = if effects().any(|effect| effect.amounts_to(LossCause::PowerLoss)) {
+        let cause = if incident.effect == Effect::LostDisk {
+            LossCause::LoseEverything
+        } else if effects().any(|effect| effect.amounts_to(LossCause::PowerLoss)) {
             LossCause::PowerLoss
         } else {
             LossCause::Kill
         };
         let mut crash = Crash::new(&incident.name, incident.during.clone(), permits, cause);
         crash.first_hit = losing.iter().map(|hit| hit.during.start).min()?;
-        crash.tested = if effects().all(|effect| effect == Effect::PowerLoss) {
+        crash.tested = if cause == LossCause::LoseEverything {
+            Some(cause)
+        } else if effects().all(|effect| effect == Effect::PowerLoss) {
             Some(LossCause::PowerLoss)
         } else if effects().all(|effect| effect != Effect::DiskError) {
             Some(LossCause::Kill)

@@ -56,8 +56,7 @@ impl LossWatch {
         records.append(&Record::Declared {
             losses: declared.clone(),
         })?;
-        let stops_early =
-            prepared.spec.fail_fast && !faults.iter().any(|fault| fault.traits().takes_back);
+        let stops_early = prepared.spec.fail_fast && !prepared.may_roll_back();
         Ok(Some(Arc::new(Self {
             declared,
             directory: directory.clone(),

@@ -59,7 +59,7 @@ impl FaultState {
     fn begin(&mut self, record: &FaultRecord) {
         let (kind, traits) = (record.kind.parse().ok(), record.traits());
         let targets = record.targets.clone();
-        let consequences = Consequences::from_name(&record.kind);
+        let consequences = Consequences::from_record(record);
         match consequences.disk {
             DiskEffect::Corruption => self.corrupted.extend(targets.clone()),
             DiskEffect::Errors => {

@@ -181,13 +181,8 @@ impl RecoveryMonitor {
                 .compare_replicas
                 .then(|| IdleComparison::new(ctx.clone(), written.clone(), is_really_idle)),
         });
-        let may_roll_back = prepared
-            .plan
-            .faults
-            .iter()
-            .any(|fault| fault.traits().takes_back);
-        let reads_back =
-            (losses.is_some() || spec.fail_fast && !may_roll_back) && !prepared.plan.paces_itself();
+        let reads_back = (losses.is_some() || spec.fail_fast && !prepared.may_roll_back())
+            && !prepared.plan.paces_itself();
         let ledgers = reads_back.then_some(Ledgers { written, losses });
         let probes = prepared.probes;
         let settings = Settings {

@@ -149,7 +149,9 @@ impl Sites {
             costs.min_by_key(|(cost, action)| (*cost, !action.is_crash())),
             choice.actions[0],
         ) {
-            (Some((_, action)), _) | (None, action @ Action::Hold) => action,
+            (Some((_, action)), _) => action,
+            (None, Action::Hold) if site.point.is_after_write_request() => Action::HoldResponse,
+            (None, action) if action.is_hold() => action,
             (None, action) => Action::Kill.like(action),
         }
     }
@@ -158,7 +160,10 @@ impl Sites {
     pub fn selection(&self, choice: &Choice, role: Role) -> Selection {
         let armed = choice.armed.iter().filter(|site| site.role == role);
         let armed = Vec::from_iter(armed.map(|site| site.point.clone()));
-        if self.is_full(choice.phase, role) {
+        // An unknown point may be at a file.
+        if self.is_full(choice.phase, role)
+            || choice.actions.iter().all(|action| action.needs_bucket())
+        {
             return Selection::Only(armed);
         }
         let avoided = self.avoided.iter().map(|(_, point)| point);

@@ -26,7 +26,9 @@ pub(crate) async fn await_first_write(ctx: &Context, targets: &[NodeId]) {
 
 /// Returns [`Error::NoEffect`] unless a target has data on its disk and the load has caused writes to some disk.
 pub(crate) async fn check(ctx: &Context, targets: &[NodeId]) -> Result<()> {
-    if ctx.system.guarantees().kill_loses_unsynced {
+    let is_in_bucket = systems::internal::restores_itself(ctx.system.as_ref())
+        && ctx.bucket()?.usage().uploaded_bytes > 0;
+    if is_in_bucket || ctx.system.guarantees().kill_loses_unsynced {
         return Ok(());
     }
     let mut activities = Vec::new();

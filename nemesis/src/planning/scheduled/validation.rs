@@ -7,7 +7,7 @@ use crate::links::Shape;
 
 /// The fields of a fault, for suggestions.
 const FIELDS: &str = "number kind variant target start_ms duration_ms pause_ms steady_within_ms settings when led_by peers \
-                      files bits delay_ms sector_bytes task filler";
+                      files bits delay_ms sector_bytes task filler response";
 
 impl ScheduledFault {
     /// Returns an error message if a field does not apply to the fault's kind or has an invalid value.
@@ -36,6 +36,11 @@ impl ScheduledFault {
             ("files", kind == Kind::Corrupt, "corrupt"),
             ("bits", kind == Kind::Corrupt, "corrupt"),
             ("delay_ms", kind == Kind::DiskSlow, "disk-slow"),
+            (
+                "response",
+                self.request_fault().is_some(),
+                "a disk-error at a request to the bucket",
+            ),
             ("task", kind == Kind::Maintenance, "maintenance"),
         ];
         for (field, is_owner, owner) in owners {

@@ -63,6 +63,8 @@ pub(crate) struct WrittenDetails {
     task: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     filler: Option<FillerAmount>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    response: Option<bucket::RequestFault>,
     #[serde(flatten, skip_serializing)]
     unknown: BTreeMap<String, Value>,
 }
@@ -193,6 +195,7 @@ impl WrittenDetails {
             piece: details.piece,
             task: details.task,
             filler,
+            response: trigger.response,
             unknown: details.unknown,
         }
     }
@@ -210,7 +213,11 @@ impl WrittenDetails {
             task: self.task,
             unknown: self.unknown,
         };
-        (details, trigger.unwrap_or_default(), self.filler)
+        let trigger = FileTrigger {
+            response: self.response,
+            ..trigger.unwrap_or_default()
+        };
+        (details, trigger, self.filler)
     }
 }
 
@@ -229,6 +236,7 @@ impl WrittenWhen {
             file: self.file,
             on: self.on,
             skip: self.skip,
+            response: None,
         };
         (when, trigger)
     }

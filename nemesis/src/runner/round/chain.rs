@@ -353,7 +353,8 @@ impl Round<'_, '_> {
         fault: &ScheduledFault,
         target: FaultTarget,
     ) -> Result<Option<(Injection, Instant)>> {
-        if fault.traits().ends_servers {
+        // No chain follows a hold, so its server stays supervised.
+        if fault.traits().ends_servers && !reached.action.is_hold() {
             self.run
                 .unwatched
                 .lock()
@@ -366,7 +367,7 @@ impl Round<'_, '_> {
                 .extend(self.run.ctx.process(&reached.node));
         }
         let mut injection = Injection::new(fault, target);
-        if reached.action == Action::Hold {
+        if reached.action.is_hold() {
             injection.nemesis = HeldOperation::create();
             injection.variant = Some(HeldOperation::VARIANT);
         }

@@ -6,7 +6,7 @@
 //!
 //! | module | steps |
 //! |---|---|
-//! | `faults` | `fault`, `hold-requests`, `heal`, and the faults of a schedule |
+//! | `faults` | `fault`, `hold-requests`, `takeover`, `heal`, and the faults of a schedule |
 //! | `inject` | `inject` and `lose-unsynced-files` |
 //! | `hold` | an `inject` with the action `hold` |
 //! | `tasks`, `stops` | `task` and `stop`, and an `inject` during either |
@@ -176,6 +176,7 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             Step::Converge => return self.converge().await,
             Step::Fault(fault) => return self.fault(fault).await,
             Step::HoldRequests(hold) => self.hold_requests(hold).await?,
+            Step::Takeover(takeover) => self.take_over(takeover).await?,
             Step::Heal(names) => return self.heal(names).await,
             Step::Inject(inject) => self.inject(inject).await?,
             Step::LoseUnsyncedFiles(loss) => return self.lose_unsynced_files(loss).await,
@@ -360,6 +361,7 @@ fn activity(step: &Step) -> String {
         Step::LoseUnsyncedFiles(_) => "lose unsynced files",
         Step::RandomFault | Step::Scheduled(_) => "other fault",
         Step::Stop(_) => "stop",
+        Step::Takeover(_) => "takeover",
         Step::Task(_) => "task",
         Step::Converge => "converge",
         Step::Heal(_) => "heal",

@@ -1,12 +1,16 @@
-//! A sweep over the interval between backups: what each interval loses, how long its restores take, and what it costs.
+//! A sweep over the interval between backups, or between uploads to a bucket: what each interval loses, how long its restores take, and what it costs.
 //!
 //! Such a sweep stores its backup metrics in the record fields that other sweeps use for checkpoints.
 
 use super::waiting::Summary;
+use crate::BucketUsage;
 use crate::analysis::measure::Results;
 use crate::analysis::statistics::mean;
 use crate::records::backups::BackupMetrics;
-use crate::records::sweep::{Cell, Interval, Measure, Repeat, Scenario, Sweep, WaitTime};
+use crate::records::sweep::{
+    Cell, Durability, Interval, Measure, Repeat, Scenario, Sweep, WaitTime,
+};
+use std::collections::BTreeMap;
 
 /// The setting that a backup sweep varies.
 pub const BACKUP_INTERVAL: &str = "backup.seconds";
@@ -25,6 +29,8 @@ pub(crate) struct BackupCell<'a> {
     /// Means over all backups with these settings.
     pub backup_bytes: Option<f64>,
     pub backup_ms: Option<f64>,
+    /// The usage of the bucket in a run without faults.
+    pub bucket: Option<BucketUsage>,
 }
 
 impl Cell {
@@ -37,6 +43,29 @@ impl Cell {
 }
 
 impl Sweep {
+    /// Returns the interval against which the restores of a cell are measured.
+    pub(crate) fn restore_interval_s(&self, cell: &Cell) -> Option<f64> {
+        match cell.interval {
+            Some(Interval::Seconds(seconds)) if self.only_restores() && !self.varies_backups() => {
+                Some(seconds)
+            }
+            _ => cell.backup_interval_s(),
+        }
+    }
+
+    /// Returns whether it measures nothing but restores, against an interval in time.
+    pub(crate) fn only_restores(&self) -> bool {
+        self.cells.iter().all(|cell| {
+            matches!(
+                (cell.scenario, cell.interval),
+                (
+                    Scenario::LoseEverything | Scenario::Control,
+                    Some(Interval::Seconds(_))
+                )
+            )
+        })
+    }
+
     pub(crate) fn varies_backups(&self) -> bool {
         self.varied.iter().any(|name| name == BACKUP_INTERVAL)
     }
@@ -63,17 +92,21 @@ impl Repeat {
 
 impl<'a> BackupCell<'a> {
     /// Returns the backup cells of a sweep, shortest interval first.
-    pub fn all(sweep: &'a Sweep) -> Vec<Self> {
+    pub fn all(sweep: &'a Sweep, buckets: &BTreeMap<String, BucketUsage>) -> Vec<Self> {
         let cells = sweep
             .cells
             .iter()
             .filter(|cell| cell.scenario == Scenario::LoseEverything);
-        let mut cells = Vec::from_iter(cells.filter_map(|cell| Self::new(sweep, cell)));
+        let mut cells = Vec::from_iter(cells.filter_map(|cell| Self::new(sweep, cell, buckets)));
         cells.sort_by(|a, b| a.interval_s.total_cmp(&b.interval_s));
         cells
     }
 
-    fn new(sweep: &'a Sweep, cell: &'a Cell) -> Option<Self> {
+    fn new(
+        sweep: &'a Sweep,
+        cell: &'a Cell,
+        buckets: &BTreeMap<String, BucketUsage>,
+    ) -> Option<Self> {
         let runs = sweep
             .repeats_of(cell.number)
             .filter(|run| run.acknowledged > 0 && !run.recoveries.is_empty());
@@ -81,6 +114,12 @@ impl<'a> BackupCell<'a> {
             .cells
             .iter()
             .filter(|other| other.settings == cell.settings);
+        let controls = matching
+            .clone()
+            .filter(|other| other.scenario == Scenario::Control);
+        let bucket = controls
+            .flat_map(|control| sweep.repeats_of(control.number))
+            .find_map(|run| buckets.get(&run.run).copied());
         let costs = Vec::from_iter(
             matching
                 .flat_map(|other| sweep.repeats_of(other.number))
@@ -95,7 +134,8 @@ impl<'a> BackupCell<'a> {
         };
         Some(Self {
             cell,
-            interval_s: cell.backup_interval_s()?,
+            interval_s: sweep.restore_interval_s(cell)?,
+            bucket,
             lost: runs.map(|run| (run.lost, run.lost_seconds)).collect(),
             rto: sweep.waited(cell.number, Measure::Service),
             phases_ms: RESTORE_PHASES.map(|name| mean(&Vec::from_iter(phase(name)))),
@@ -118,7 +158,7 @@ impl<'a> BackupCell<'a> {
         Some(self.interval_s.max(self.backup_ms? / 1e3))
     }
 
-    /// Returns the worst-case RPO: that of a loss just before the next backup has finished. A few losses at random
+    /// Returns the worst-case RPO: that of a loss just before the next backup has finished, or before the next upload. A few losses at random
     /// times usually underestimate it.
     pub fn worst_rpo_s(&self) -> Option<f64> {
         let worst_observed = self
@@ -126,10 +166,18 @@ impl<'a> BackupCell<'a> {
             .iter()
             .map(|(_, seconds)| *seconds)
             .reduce(f64::max)?;
-        Some(worst_observed.max(self.period_s()? + self.backup_ms? / 1e3))
+        let bound = match (self.cell.backup_interval_s(), self.cell.durability) {
+            (Some(_), _) => self.period_s()? + self.backup_ms? / 1e3,
+            (None, Some(Durability::WithinSeconds(seconds))) => seconds,
+            (None, _) => 0.0,
+        };
+        Some(worst_observed.max(bound))
     }
 
     pub fn bytes_per_hour(&self) -> Option<f64> {
+        if let Some(usage) = self.bucket {
+            return Some(usage.per_hour(usage.uploaded_bytes));
+        }
         Some(self.backup_bytes? * 3_600.0 / self.period_s()?)
     }
 

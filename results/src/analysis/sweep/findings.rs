@@ -107,7 +107,7 @@ fn remarks(sweep: &Sweep, charts: &[Chart], costs: &[Costs]) -> Vec<String> {
         .iter()
         .filter(|repeat| repeat.valid == checker::Validity::Unknown);
     let unknown = unknown.unique_by(|repeat| &repeat.run).count();
-    let is_checkpoint_sweep = !sweep.varies_backups();
+    let is_checkpoint_sweep = !sweep.varies_backups() && !sweep.only_restores();
     let remarks = [
         (empty > 0).then(|| format!("No recovery has been measured yet in {}.", pluralize(empty, "cell"))),
         (incomplete > 0).then(|| format!("Fewer recoveries than requested were measured in {}.", pluralize(incomplete, "cell"))),

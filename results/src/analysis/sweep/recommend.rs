@@ -121,11 +121,11 @@ pub fn recommend(
         let (a, b) = (key(a), key(b));
         a.0.total_cmp(&b.0).then(a.1.total_cmp(&b.1))
     });
-    // Backups follow a schedule, so the longest interval is the cheapest.
+    // Backups and uploads follow a schedule, so the longest interval is the cheapest.
     let backup_interval = |candidate: &CheckedCandidate| {
         sweep
             .cell(candidate.cell)
-            .and_then(Cell::backup_interval_s)
+            .and_then(|cell| sweep.restore_interval_s(cell))
             .unwrap_or(0.0)
     };
     checked.sort_by(|a, b| backup_interval(b).total_cmp(&backup_interval(a)));
@@ -194,7 +194,7 @@ fn check_candidate(
         |loss: &Loss| loss.scenario.may_lose() && cells().any(|cell| cell.number == loss.cell);
     let is_matching =
         |loss: &Loss| loss.scenario == Scenario::PowerLoss && loss.durability == control.durability;
-    let backups = BackupCell::all(sweep)
+    let backups = BackupCell::all(sweep, &Default::default())
         .into_iter()
         .filter(|candidate| candidate.cell.belongs_to(control));
     let own_loss_s = backups

@@ -146,10 +146,30 @@ fn facts(merged: &MergedFinding) -> Vec<(&'static str, String)> {
         ),
         ("reproduced", Some(reproduced.to_owned())),
         ("needs the point", needs_point.map(str::to_owned)),
+        (
+            "retention",
+            finding.retention.as_ref().map(explain_retention),
+        ),
         ("found", Some(found)),
     ];
     let known = |(name, value): (_, Option<String>)| Some((name, value?));
     facts.into_iter().filter_map(known).collect()
+}
+
+fn explain_retention(retention: &crate::explore::ShortRetention) -> String {
+    let default = format!(
+        "the store's default, {}={}",
+        retention.setting, retention.store_default
+    );
+    match retention.is_needed {
+        Some(true) => {
+            format!("it needs the shortened retention: the same steps passed with {default}")
+        }
+        Some(false) => format!("it also fails with {default}"),
+        None => {
+            format!("it may need the shortened retention: no run has decided that with {default}")
+        }
+    }
 }
 
 fn explain_conditions(name: &str) -> String {
@@ -161,6 +181,8 @@ fn explain_conditions(name: &str) -> String {
         "ordered" => "a power loss that also undoes name operations, as ext4 and xfs can",
         "posix" => "a power loss that also undoes name operations that no directory sync protects",
         "io-error" => "a file operation returns an error",
+        "request-error" => "a request to the bucket fails, or seems to",
+        "slow-request" => "a request to the bucket is delayed",
         _ => return name.to_owned(),
     };
     format!("{name} ({meaning})")

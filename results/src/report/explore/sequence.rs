@@ -8,7 +8,7 @@ use itertools::Itertools;
 use maud::{Markup, PreEscaped, html};
 
 /// The order of the columns, and what each action does. Actions of a later release follow these.
-const ACTIONS: [(&str, &str); 14] = [
+const ACTIONS: [(&str, &str); 24] = [
     ("kill", "kills the server"),
     ("power-loss", "cuts the power of its node"),
     ("power-loss-all", "cuts the power of all nodes"),
@@ -37,6 +37,22 @@ const ACTIONS: [(&str, &str); 14] = [
     (
         "witness-eio",
         "fails an operation of such a server with EIO",
+    ),
+    ("hold", "holds the operation while other steps run"),
+    ("hold-request", "does the same with a request to the bucket"),
+    (
+        "hold-response",
+        "holds the response to a write, and then loses it",
+    ),
+    ("server-error", "responds with 500"),
+    ("upload-timeout", "responds with 400"),
+    ("conflict", "responds with 409"),
+    ("error-in-200", "responds with 200 and an error document"),
+    ("throttle", "responds to all requests of the node with 503"),
+    ("cut-body", "breaks the connection during the response"),
+    (
+        "late-effect",
+        "responds with 500, and applies the write later",
     ),
 ];
 

@@ -1,6 +1,7 @@
 //! The report of a sweep, which starts with the recommendation.
 
 use super::wording::{self, percent};
+use crate::BucketUsage;
 use crate::amounts::{assigned, count, duration, optional, rate};
 use crate::report::document::{
     Block, Card, Document, Facts, Rows, Section, Text, Tone, bad, badged, code, explained, footer,
@@ -12,8 +13,18 @@ use crate::sweep::{
     Chart, CheckedCandidate, CurveCell, Findings, Interval, Measure, Optimum, STEP, Sweep, Verdict,
 };
 use ::text::shown::capitalize;
+use std::collections::BTreeMap;
 
 pub fn document(sweep: &Sweep, findings: &Findings) -> Document {
+    document_with_buckets(sweep, findings, &BTreeMap::new())
+}
+
+/// `buckets` has the usage of each run that had a bucket, by its directory.
+pub fn document_with_buckets(
+    sweep: &Sweep,
+    findings: &Findings,
+    buckets: &BTreeMap<String, BucketUsage>,
+) -> Document {
     let facts = Facts::default()
         .with("sweep", &sweep.name)
         .with("system", &sweep.system)
@@ -30,9 +41,13 @@ pub fn document(sweep: &Sweep, findings: &Findings) -> Document {
         Section::new("limits", "Caveats").push(Block::List(texts(&findings.remarks))),
     ];
     let mut subject = "checkpoint setting";
-    if sweep.varies_backups() {
-        subject = "backup interval";
-        sections.extend(super::backups::sections(sweep, findings));
+    if sweep.varies_backups() || sweep.only_restores() && !buckets.is_empty() {
+        subject = if sweep.varies_backups() {
+            "backup interval"
+        } else {
+            "interval"
+        };
+        sections.extend(super::backups::sections(sweep, findings, buckets));
         sections.push(Section::new("method", "Machine").push_detail(machine(sweep)));
     } else {
         sections.extend([

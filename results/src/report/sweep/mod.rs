@@ -5,7 +5,7 @@ mod document;
 pub(crate) mod wording;
 
 use crate::sweep::{Findings, Sweep};
-pub use document::document;
+pub use document::{document, document_with_buckets};
 
 pub fn page(sweep: &Sweep, findings: &Findings) -> String {
     document(sweep, findings).html()

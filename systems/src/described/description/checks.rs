@@ -2,6 +2,7 @@
 //! used.
 
 use super::{Addresses, Description, EmptyResolver, Extensions, ListScope, Request, Template};
+use crate::described::object_storage;
 use crate::described::operations::{self, BATCH, CLIENT_LOCAL_READS, KNOWN, LOCAL_READS};
 use crate::described::response::Selector;
 use crate::described::template::{Check, Placeholder};
@@ -139,6 +140,9 @@ impl Description {
     pub(super) fn check_extensions(&self, extensions: &Extensions) -> Checked {
         self.check_nodes(&extensions.nodes)?;
         self.check_operator(extensions)?;
+        if let Some(bucket) = &extensions.bucket {
+            at_path("bucket", bucket.check(self))?;
+        }
         at_path(
             "durability.may-lose",
             extensions.durability.check(&self.settings),
@@ -472,7 +476,10 @@ impl Description {
     /// Like [`Self::names`], and also accepts everything that has a value on a node.
     fn node_names(&self, more: &[&[&str]]) -> impl Fn(&Placeholder) -> Result<(), String> + use<> {
         let defined = self.server.lists.keys().chain(self.server.texts.keys());
-        let defined = Vec::from_iter(defined.map(String::as_str));
+        let mut defined = Vec::from_iter(defined.map(String::as_str));
+        if self.has_bucket() {
+            defined.extend(object_storage::PLACEHOLDERS);
+        }
         self.names(&[&more.concat(), &NODE, &defined])
     }
 

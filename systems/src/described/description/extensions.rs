@@ -6,8 +6,8 @@
 use super::Description;
 use crate::described::request::{OneOrMany, Request};
 use crate::described::{
-    backups, durability, library, maintenance, members, nodes, operator, snapshots, trade_offs,
-    tuning,
+    backups, durability, library, maintenance, members, nodes, object_storage, operator, snapshots,
+    trade_offs, tuning,
 };
 use crate::{Error, Result};
 use schemars::JsonSchema;
@@ -20,7 +20,7 @@ use std::sync::OnceLock;
 use text::yaml::Document;
 
 /// Keys of the fields of [`Extensions`] that [`Description`] does not read too.
-const SECTIONS: [&str; 16] = [
+const SECTIONS: [&str; 17] = [
     "logs",
     "snapshots",
     "members",
@@ -37,6 +37,7 @@ const SECTIONS: [&str; 16] = [
     "limits",
     "trade-offs",
     "functions",
+    "bucket",
 ];
 
 /// The sections of a description that were added after [`Description`] was released.
@@ -79,6 +80,8 @@ pub struct Extensions {
     pub(crate) trade_offs: BTreeMap<String, trade_offs::TradeOff>,
     /// The server's functions that an exploration traces, and at which it holds threads.
     pub(crate) functions: Functions,
+    /// Gives the store an S3 bucket, whose requests are crash points.
+    pub(crate) bucket: Option<object_storage::Section>,
 }
 
 /// Changes which functions are traced. In a pattern, `*` stands for any text.

@@ -32,7 +32,7 @@ pub struct Setting {
     pub to_try: Vec<Template>,
     /// Values that an exploration draws in place of the default.
     #[serde(default)]
-    pub(super) draw: Vec<Template>,
+    pub(in crate::described) draw: Vec<Template>,
     /// The effective default, with `{here}` expanded and `variable` applied.
     #[serde(skip)]
     pub(in crate::described) default_text: String,

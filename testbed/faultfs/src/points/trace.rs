@@ -121,12 +121,15 @@ impl Trace {
     /// Records that an operation is about to begin, or has succeeded.
     pub fn record(&mut self, side: Side, operation: &Operation) {
         let (kind, paths) = (operation.kind, &operation.label.masked_paths);
+        let index = OperationKind::ALL
+            .iter()
+            .position(|other| *other == kind)
+            .expect("a disk passes no requests");
         self.passes += 1;
         if let Some(counts) = self.counts.get_mut(paths) {
-            counts[kind as usize][side as usize].add(self.passes);
+            counts[index][side as usize].add(self.passes);
         } else if self.counts.len() < MAX_COUNTED_PATHS {
-            self.counts.entry(paths.clone()).or_default()[kind as usize][side as usize]
-                .add(self.passes);
+            self.counts.entry(paths.clone()).or_default()[index][side as usize].add(self.passes);
         }
         if side == Side::Before {
             return;

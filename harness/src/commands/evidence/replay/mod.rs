@@ -62,6 +62,9 @@ fn description(case: &Case) -> Result<Value, String> {
         .filter(|store| store.maelstrom.is_none() && !store.is_library());
     let store =
         store.ok_or("the script needs a description of the store's servers and requests")?;
+    if store.has_bucket() {
+        return Err("the script cannot serve a bucket".into());
+    }
     let description = store
         .to_json_with_former_names()
         .map_err(|error| error.to_string())?;

@@ -6,6 +6,7 @@
 use super::{Acted, Halt, Play, Played};
 use crate::explore::heuristics::TURNS;
 use crate::faults::hold_requests::{self, HoldRequests};
+use crate::faults::takeover::{self, Takeover};
 use crate::links::Link;
 use crate::members::Change;
 use crate::runner::RETRY_TIMEOUT;
@@ -203,6 +204,24 @@ impl Play<'_, '_, '_> {
         self.evidence
             .record_held(&step.label, link, round.run.ctx.clock.now());
         self.keep(started?, Some(step.label.clone()), step.to.clone())
+    }
+
+    pub(super) async fn take_over(&mut self, step: &step::Takeover) -> Played {
+        let node = self.server(&step.from).await?;
+        let target = FaultTarget {
+            hit_leader: true,
+            ..FaultTarget::for_serving_nodes(vec![node], &self.view)
+        };
+        self.needs_scenario();
+        let injection = Injection {
+            fault: self.begin(ScheduledFault::new(Kind::Hold, Target::One, 0), &target),
+            nemesis: Box::new(Takeover::default()),
+            target,
+            variant: Some(takeover::VARIANT),
+            may_exit: false,
+        };
+        let started = self.round.run.start_injection(injection, || ()).await?;
+        self.keep(started, Some(step.label.clone()), step.from.clone())
     }
 
     /// Returns the next of the plan's own faults, unless the round leaves its kind out.
@@ -424,10 +443,14 @@ impl Play<'_, '_, '_> {
 
     /// Returns whether an active fault keeps this node's server from responding.
     pub(super) fn is_silenced(&self, node: &NodeId) -> bool {
-        (self.active_on(node)).any(|injection| injection.fault.kind.stops_servers())
+        (self.active_on(node))
+            .any(|injection| injection.fault.kind.stops_servers() || kills(injection))
     }
 }
 
 fn kills(injection: &Injection) -> bool {
-    matches!(injection.fault.kind, Kind::Kill | Kind::PowerLoss)
+    matches!(
+        injection.fault.kind,
+        Kind::Kill | Kind::PowerLoss | Kind::LoseEverything
+    )
 }

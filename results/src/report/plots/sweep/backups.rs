@@ -4,7 +4,7 @@ use super::scale::Scale;
 use super::{FRAME, up_to};
 use crate::amounts::{duration, size};
 use crate::analysis::statistics::mean;
-use crate::analysis::sweep::backups::BackupCell;
+use crate::analysis::sweep::backups::{BACKUP_INTERVAL, BackupCell};
 use crate::report::draw::{Canvas, Color, Line, Plot};
 use crate::sweep::Target;
 
@@ -20,7 +20,16 @@ type PlotSpec<'a> = (
 );
 
 /// Returns the plots of cells that differ only in their interval. `suffix` makes their names unique.
-pub(crate) fn backups(cells: &[&BackupCell], target: Target, suffix: &str) -> Vec<Plot> {
+pub(crate) fn backups(
+    cells: &[&BackupCell],
+    target: Target,
+    suffix: &str,
+    setting: &str,
+) -> Vec<Plot> {
+    let (interval, kind) = match setting {
+        BACKUP_INTERVAL => ("the backup interval", "Backup"),
+        _ => (setting, "Uploaded"),
+    };
     let rpo = |cell: &BackupCell| {
         let lost = cell.lost.iter().map(|(_, seconds)| seconds * 1e3);
         (
@@ -41,19 +50,19 @@ pub(crate) fn backups(cells: &[&BackupCell], target: Target, suffix: &str) -> Ve
     let plots: [PlotSpec; 3] = [
         (
             "rpo",
-            "RPO against the backup interval: each loss, and the mean",
+            &format!("RPO against {interval}: each loss, and the mean"),
             &rpo,
             target.rpo_s.map(|seconds| seconds * 1e3),
         ),
         (
             "rto",
-            "RTO against the backup interval: each restore, and the mean",
+            &format!("RTO against {interval}: each restore, and the mean"),
             &rto,
             target.rto_ms,
         ),
         (
             "bytes",
-            "Backup bytes per hour against the backup interval",
+            &format!("{kind} bytes per hour against {interval}"),
             &bytes,
             None,
         ),

@@ -1,0 +1,27 @@
+//! Records the requests and bytes that the load causes in the run's bucket.
+
+use crate::exit::Result;
+use results::lines::Lines;
+use results::{BucketUsage, RunDir};
+use std::time::Instant;
+use systems::System;
+
+/// Begins the measurement, and returns the function that ends and saves it.
+pub(super) fn start(system: &dyn System) -> impl FnOnce(&RunDir) -> Result<()> + use<> {
+    let began = Instant::now();
+    let measured = systems::internal::bucket(system).map(|bucket| (bucket.usage(), bucket));
+    move |directory| {
+        let Some((before, bucket)) = measured else {
+            return Ok(());
+        };
+        let after = bucket.usage();
+        let usage = BucketUsage {
+            seconds: began.elapsed().as_secs_f64(),
+            writes_and_lists: after.writes_and_lists - before.writes_and_lists,
+            other_requests: after.other_requests - before.other_requests,
+            uploaded_bytes: after.uploaded_bytes - before.uploaded_bytes,
+            stored_bytes: after.stored_bytes,
+        };
+        Ok(Lines::open(directory.path().join(BucketUsage::FILE))?.append(&usage)?)
+    }
+}

@@ -1,0 +1,11 @@
+about: requests to the bucket fail, or take effect although they seem to fail
+weight: 24
+steps:
+  - needs: [bucket]
+  - load: resume
+  - repeat:
+      times: 6
+      steps:
+        - inject: {phase: steady, actions: [server-error, upload-timeout, conflict, error-in-200, throttle, cut-body, late-effect]}
+  - wait: {ms: 300} # The last request is retried.
+  - try: [{fault: {kind: lose-everything, target: all}}]

@@ -1,0 +1,52 @@
+# SQLite with Litestream beside it. Debian has no package: put `litestream` from a release in PATH.
+system: litestream
+about: replicates an SQLite database to S3
+written-for: "0.5.10"
+
+defaults: {rate: 30, clients: 10, prefill: 16KiB, status_every: 250ms, min_ops: 50}
+
+settings:
+  acknowledge:
+    default: uploaded
+    one-of: [uploaded, local]
+    help: "uploaded: each response waits for the bucket, as `litestream sync -wait` does; local: it only waits for SQLite"
+  upload.ms: {default: 200, from: 10, to: 3600000, help: "time between two uploads of the log; Litestream's own default is 1000"}
+  snapshot.seconds: {default: 86400, from: 1, to: 86400, means: interval-seconds, help: time between two snapshots}
+  compaction.seconds: {default: 30, from: 1, to: 299, draw: [1, 30], help: time between two compactions of level 0}
+
+# Nothing fences a second writer.
+bucket: {upload-interval: upload.ms}
+
+library:
+  program: [python3, -S, "{dir}/litestream_store.py", "{data}/db", synchronous=full, journal_mode=wal]
+  operations: [read, write, cas, append, list, txn]
+
+server:
+  version: [litestream, version]
+  needs: [litestream]
+  environment: {ACKNOWLEDGE: "{set.acknowledge}", SYNC_AT_START: "true"}
+  slow-response-threshold: 3s
+  files:
+    litestream.yml: |
+      socket: {{enabled: true, path: litestream.sock}}
+      levels: [{{interval: {set.compaction.seconds}s}}, {{interval: 5m}}]
+      snapshot: {{interval: {set.snapshot.seconds}s}}
+      dbs:
+        - path: "{data}/db"
+          monitor-interval: 100ms
+          replica:
+            type: s3
+            endpoint: "{bucket.url}"
+            region: {bucket.region}
+            bucket: {bucket.name}
+            path: db
+            force-path-style: true
+            sync-interval: {set.upload.ms}ms
+
+durability:
+  may-lose:
+    - when: {acknowledge: local}
+      at: [lose-everything]
+      source: https://litestream.io/tips/#data-loss-window
+
+integrity: {client: [check], ok: {json: ok}}

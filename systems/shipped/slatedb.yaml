@@ -1,0 +1,29 @@
+# SlateDB, through its Python module: `python3 -m pip install slatedb`. Each write waits until it is durable.
+system: slatedb
+about: an embedded key-value store whose log-structured merge tree is in S3
+written-for: "0.12, 0.17"
+package: python3
+
+# A zombie's response must arrive in time to count.
+defaults: {rate: 40, clients: 8, prefill: 16KiB, status_every: 250ms, min_ops: 50, deadline: 15s}
+
+settings:
+  flush.ms: {default: 5, from: 1, to: 10000, help: "time between two uploads of the log; SlateDB's own default is 100"}
+  memtable.bytes: {default: 65536, from: 1024, to: 10000000000, means: interval-bytes, help: "size at which the memtable is uploaded; SlateDB's own default is 64 MiB"}
+  min-age.seconds: {default: 0, from: 0, to: 86400, help: age from which the collector deletes obsolete logs and manifests}
+
+bucket:
+  writers: fenced
+  retention: {setting: min-age.seconds, store-default: 300}
+
+library:
+  program: [python3, "{dir}/slatedb_store.py", "{set.flush.ms}", "{set.memtable.bytes}", "{set.min-age.seconds}"]
+  operations: [read, write, cas, append, list, txn]
+
+server:
+  version: [python3, -c, "import importlib.metadata as m; print('SlateDB', m.version('slatedb'))"]
+  environment: {CLOUD_PROVIDER: aws, SLATEDB_UNIFFI_RUNTIME_THREADS: "2"}
+  slow-response-threshold: 2s
+
+maintenance:
+  flush: {requests: {client: [flush]}}

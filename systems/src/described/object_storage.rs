@@ -1,0 +1,213 @@
+//! The section `bucket` of a description: its settings, its placeholders, and the successors of a library.
+
+use super::description::{Description, Setting};
+use super::{Described, NodeContext};
+use crate::durability::Storage;
+use crate::internal::{BucketUse, Writers, time_unit};
+use crate::{Result, data_dir};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+use testbed::Environment;
+
+pub(super) const PLACEHOLDERS: [&str; 5] = [
+    "bucket.url",
+    "bucket.name",
+    "bucket.region",
+    "bucket.access-key",
+    "bucket.secret-key",
+];
+const LATENCY: &str = "bucket.latency.ms";
+const BANDWIDTH: &str = "bucket.bandwidth.bytes";
+const CAPACITY: &str = "bucket.capacity.bytes";
+const SHORT_PAGES: &str = "bucket.short-pages";
+
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
+#[schemars(rename = "Bucket")]
+pub(crate) struct Section {
+    /// What happens if a second process of a library opens the same data.
+    writers: Writers,
+    /// Whether the servers need their disks too. Otherwise they restore themselves when they start without data.
+    needs_disks: bool,
+    /// The setting for the time between two uploads, if writes may be acknowledged before theirs. `tune` varies it.
+    upload_interval: Option<String>,
+    /// The setting for how long obsolete objects are kept, if the description shortens that.
+    retention: Option<Retention>,
+}
+
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+struct Retention {
+    /// The name of the setting.
+    setting: String,
+    /// The value that the store has by itself.
+    store_default: u64,
+}
+
+impl Section {
+    pub fn add_settings(settings: &mut BTreeMap<String, Setting>) {
+        let capacity = bucket::Options::default().capacity_bytes.to_string();
+        let mut short_pages = Setting::built_in(
+            "false",
+            Err(&["false", "true"]),
+            "whether the first page of each listing ends halfway, as S3 allows",
+        );
+        short_pages.draw = short_pages.one_of.clone();
+        for (name, setting) in [
+            (
+                LATENCY,
+                Setting::built_in(
+                    "0",
+                    Ok((0, 10_000)),
+                    "time that the bucket adds to each request",
+                ),
+            ),
+            (
+                BANDWIDTH,
+                Setting::built_in(
+                    "0",
+                    Ok((0, 1 << 40)),
+                    "bytes per second of each request; 0 is no limit",
+                ),
+            ),
+            (
+                CAPACITY,
+                Setting::built_in(
+                    &capacity,
+                    Ok((1 << 20, 1 << 40)),
+                    "maximum size of the bucket, which is kept in memory",
+                ),
+            ),
+            (SHORT_PAGES, short_pages),
+        ] {
+            settings.entry(name.to_owned()).or_insert(setting);
+        }
+    }
+
+    pub fn check(&self, description: &Description) -> std::result::Result<(), String> {
+        if self.writers != Writers::One && (!description.is_library() || self.needs_disks) {
+            return Err("`writers` is for a `library` that needs nothing but the bucket".into());
+        }
+        if self
+            .upload_interval
+            .iter()
+            .any(|name| !description.settings.contains_key(name) || time_unit(name).is_none())
+        {
+            return Err(
+                "`upload-interval` must name a setting that ends in `.ms` or `.seconds`".into(),
+            );
+        }
+        match &self.retention {
+            Some(Retention { setting, .. }) if !description.settings.contains_key(setting) => {
+                Err(format!("`retention`: there is no setting `{setting}`"))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Description {
+    /// Returns whether it has the section `bucket`, which has then added its settings.
+    #[doc(hidden)]
+    pub fn has_bucket(&self) -> bool {
+        self.settings.contains_key(CAPACITY)
+    }
+}
+
+impl Described {
+    fn number(&self, setting: &str) -> Option<u64> {
+        self.deployment.settings.lock().get(setting)?.parse().ok()
+    }
+
+    pub(super) fn described_bucket_use(&self) -> Option<BucketUse> {
+        let section = self.extensions.bucket.as_ref()?;
+        let shortened = section
+            .retention
+            .iter()
+            .find(|retention| self.number(&retention.setting) < Some(retention.store_default));
+        Some(BucketUse {
+            writers: section.writers,
+            upload_interval: section
+                .upload_interval
+                .clone()
+                .filter(|_| !self.permitted_losses().is_empty()),
+            restores_itself: !section.needs_disks && self.extensions.backup.is_none(),
+            full_retention: shortened.map(|retention| {
+                (
+                    retention.setting.clone(),
+                    retention.store_default.to_string(),
+                )
+            }),
+        })
+    }
+
+    /// Starts an empty bucket, if the description has one.
+    pub(super) async fn serve_bucket(&self, env: &dyn Environment) -> Result<()> {
+        if self.extensions.bucket.is_some() {
+            let has_short_pages = self.deployment.settings.lock()[SHORT_PAGES] == "true";
+            let [latency_ms, bytes_per_second, capacity_bytes] =
+                [LATENCY, BANDWIDTH, CAPACITY].map(|name| self.number(name).unwrap_or(0));
+            let options = bucket::Options {
+                latency: Duration::from_millis(latency_ms),
+                bytes_per_second,
+                capacity_bytes,
+                has_short_pages,
+                log: None,
+            };
+            let bucket = crate::object_storage::serve(env, options).await?;
+            self.deployment.state.lock().bucket = Some(bucket);
+        }
+        Ok(())
+    }
+}
+
+impl NodeContext {
+    pub(super) fn bucket_placeholder(&self, name: &str) -> Option<String> {
+        let index = PLACEHOLDERS.iter().position(|known| *known == name)?;
+        let served = self.deployment.state.lock().bucket.clone()?;
+        let values = [
+            &served.url(),
+            bucket::NAME,
+            bucket::REGION,
+            &served.access_key(self.node.id().as_str()),
+            bucket::SECRET_KEY,
+        ];
+        Some(values[index].to_owned())
+    }
+
+    fn takeovers(&self) -> u32 {
+        self.deployment
+            .state
+            .lock()
+            .takeovers
+            .get(self.node.id())
+            .copied()
+            .unwrap_or(0)
+    }
+
+    /// Returns the port of the node's current server. A successor runs beside its predecessor, so they alternate between two.
+    pub(super) fn port(&self) -> u16 {
+        self.deployment.description.port ^ (self.takeovers() % 2) as u16
+    }
+
+    /// Returns the value of `{data}`. A successor starts with an empty directory.
+    pub(super) fn data_dir(&self) -> PathBuf {
+        match self.takeovers() {
+            0 => data_dir(self.node.as_ref()),
+            number => data_dir(self.node.as_ref()).join(format!("successor-{number}")),
+        }
+    }
+
+    /// Makes the node's next server start as if it were on a new machine.
+    pub(super) async fn replace_machine(&self, is_takeover: bool) -> Result<()> {
+        {
+            let (state, id) = (&mut *self.deployment.state.lock(), self.node.id());
+            *state.takeovers.entry(id.clone()).or_default() += u32::from(is_takeover);
+            state.prepared.remove(id);
+        }
+        Ok(self.node.make_folder(&self.data_dir()).await?)
+    }
+}
