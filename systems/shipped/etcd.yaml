@@ -24,6 +24,7 @@ settings:
   batch.interval: {default: "", draw: [10ms, 2s], help: maximum time between two commits of the database}
   batch.limit: {default: "", draw: [10, 10000], help: maximum number of operations in one commit of the database}
   kept-files: {default: "", draw: [1, 5], help: number of old snapshots and log files to keep}
+  feature-gates: {default: "", draw: ["LeaseCheckpoint=true,CompactHashCheck=true"], help: optional features of 3.6 and newer}
 
 server:
   version: [etcd, --version]
@@ -50,6 +51,8 @@ server:
     ETCD_BACKEND_BATCH_LIMIT: "{set.batch.limit}"
     ETCD_MAX_SNAPSHOTS: "{set.kept-files}"
     ETCD_MAX_WALS: "{set.kept-files}"
+    ETCD_FEATURE_GATES: "{set.feature-gates}"
+    ETCD_COMPACT_HASH_CHECK_TIME: 5s
   lists:
     members: {each: "{peer}=http://{peer:2380}"}
   ready: {get: /health, ok: {json.health: "true"}}
@@ -149,7 +152,12 @@ maintenance:
       - command: [etcdctl, "--endpoints=http://{addr:2379}", endpoint, hashkv]
       - {post: /v3/maintenance/status, body: {}, value: json.header.revision}
       # A watch does not end by itself. It begins in the past, so it has to catch up.
-      - command: [sh, -c, 'timeout 1 etcdctl "$0" watch --prefix "" "$1" > /dev/null; test $? = 124', "--endpoints=http://{addr:2379}", "--rev={value}"]
+      - command:
+          - sh
+          - -c
+          - '(echo watch --prefix "$1" t/; echo progress; sleep 1) | timeout 0.8 etcdctl "$0" watch -i > /dev/null; test $? = 124'
+          - --endpoints=http://{addr:2379}
+          - --rev={value}
 
 # The keys begin with `t/`.
 traffic:
@@ -160,6 +168,7 @@ traffic:
       - {post: /v3/lease/grant, body: {ID: "{id}", TTL: 86400}, ok: {json.message: [null, "*lease already exists"]}}
       - {post: /v3/kv/put, body: {key: "{key|base64}", lease: "{id}"}}
       - {post: /v3/lease/keepalive, body: {ID: "{id}"}}
+      - {post: /v3/lease/timetolive, body: {ID: "{id}", keys: true}}
   revoke:
     draw: {id: {from: 1, to: 8}}
     requests: {post: /v3/lease/revoke, body: {ID: "{id}"}, ok: {json.message: [null, "*lease not found"]}}

@@ -3,14 +3,14 @@ system: litestream
 about: replicates an SQLite database to S3
 written-for: "0.5.10"
 
-defaults: {rate: 30, clients: 10, prefill: 16KiB, status_every: 250ms, min_ops: 50}
+defaults: {rate: 30, clients: 10, prefill: 16KiB, status_every: 250ms, min_ops: 50, deadline: 6s}
 
 settings:
   acknowledge:
     default: uploaded
     one-of: [uploaded, local]
     help: "uploaded: each response waits for the bucket, as `litestream sync -wait` does; local: it only waits for SQLite"
-  upload.ms: {default: 200, from: 10, to: 3600000, help: "time between two uploads of the log; Litestream's own default is 1000"}
+  upload.ms: {default: 100, from: 50, to: 3600000, help: "time between two uploads of the log; Litestream's own default is 1000"}
   snapshot.seconds: {default: 86400, from: 1, to: 86400, means: interval-seconds, help: time between two snapshots}
   compaction.seconds: {default: 30, from: 1, to: 299, draw: [1, 30], help: time between two compactions of level 0}
 
@@ -25,7 +25,6 @@ server:
   version: [litestream, version]
   needs: [litestream]
   environment: {ACKNOWLEDGE: "{set.acknowledge}", SYNC_AT_START: "true"}
-  slow-response-threshold: 3s
   files:
     litestream.yml: |
       socket: {{enabled: true, path: litestream.sock}}
@@ -33,7 +32,8 @@ server:
       snapshot: {{interval: {set.snapshot.seconds}s}}
       dbs:
         - path: "{data}/db"
-          monitor-interval: 100ms
+          # Each check of the database makes one file, which is then uploaded at once.
+          monitor-interval: {set.upload.ms}ms
           replica:
             type: s3
             endpoint: "{bucket.url}"
@@ -41,7 +41,7 @@ server:
             bucket: {bucket.name}
             path: db
             force-path-style: true
-            sync-interval: {set.upload.ms}ms
+            sync-interval: 50ms
 
 durability:
   may-lose:

@@ -382,6 +382,17 @@ def consume(connection: Connection, name: str, ack_policy: str, max_deliver: str
         connection.ask(acknowledge_to, reply.encode())
 
 
+def delete_message(connection: Connection, subject: str, how: str) -> None:
+    if sequence := connection.get(f"t.{subject}")[1]:
+        connection.ask("$JS.API.STREAM.MSG.DELETE.KV_b", json.dumps({"seq": sequence, "no_erase": how != "erase"}).encode())
+
+
+def inspect(connection: Connection) -> None:
+    """Reads the stream's index of subjects and its deleted messages. The second request needs NATS 2.11."""
+    call(connection, "STREAM.INFO.KV_b", {"subjects_filter": "$KV.b.t.*", "deleted_details": True})
+    connection.ask("$JS.API.DIRECT.GET.KV_b", json.dumps({"multi_last": ["$KV.b.t.1", "$KV.b.t.2"]}).encode())
+
+
 def consumer_names(connection: Connection) -> list[str]:
     return [name for name in call(connection, "CONSUMER.NAMES.KV_b")["consumers"] or [] if name.startswith("traffic-")]
 
@@ -397,6 +408,8 @@ PROCEDURES = {
     "check-stream": check_stream,
     "publish-once": publish_once,
     "purge": lambda connection, subject: call(connection, "STREAM.PURGE.KV_b", {"filter": f"$KV.b.t.{subject}"}),
+    "delete-message": delete_message,
+    "inspect": inspect,
     "consume": consume,
     "delete-consumer": lambda connection, name: call(connection, f"CONSUMER.DELETE.KV_b.traffic-{name}", None, (NO_SUCH_CONSUMER,)),
     "consumer-names": consumer_names,

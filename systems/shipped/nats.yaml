@@ -11,6 +11,7 @@ settings:
   replicas: {default: all, one-of: [all, 1, 2, 3], draw: [1, 2], help: "servers that hold the stream; all: each server, up to five"}
   retention: {default: limits, one-of: [limits, interest], draw: [interest], help: "interest: a message is kept until every consumer has acknowledged it, which one consumer never does"}
   compression: {default: none, one-of: [none, s2], draw: [none, s2], help: how full blocks of messages are compressed (NATS 2.10 and newer)}
+  encryption: {default: none, one-of: [none, chacha], draw: [none, chacha], help: how the files are encrypted}
 
 server:
   version: [nats-server, --version]
@@ -19,7 +20,7 @@ server:
       include "name.conf"
       listen: "{addr:4222}"
       http: "{addr:8222}"
-      jetstream {{ store_dir: "{data}", max_mem: 64M, max_file: 1G, include "sync-{set.sync}.conf" }}
+      jetstream {{ store_dir: "{data}", max_mem: 64M, max_file: 1G, include "sync-{set.sync}.conf", include "{set.encryption}.conf" }}
       cluster {{ name: main, listen: "{addr:6222}", no_advertise: true, routes: [{routes}] }}
       server_tags: [{tags}]
       # Only the system account may remove a server. Other clients still need no login.
@@ -27,6 +28,8 @@ server:
     name.conf: "server_name: {node}"
     sync-late.conf: "# The server's own interval."
     sync-always.conf: "sync_interval: always"
+    none.conf: "# No encryption."
+    chacha.conf: "key: not-a-secret"
   lists:
     routes: {of: others, each: "nats://{peer:6222}"}
     # A stream is moved off n1 by requiring the tag `not-n1`.
@@ -92,6 +95,11 @@ traffic:
   purge:
     draw: {subject: {from: 1, to: 20}}
     requests: {client: [purge, "{subject}"]}
+  delete-message:
+    draw: {subject: {from: 1, to: 20}, how: [erase, unlink]}
+    requests: {client: [delete-message, "{subject}", "{how}"]}
+  inspect:
+    requests: {client: [inspect]}
   consume:
     # Some of these updates are rejected.
     draw: {name: [a, b], ack: [explicit, all], max-deliver: [-1, 2], reply: [+ACK, -NAK, +TERM]}

@@ -23,7 +23,7 @@ library:
 server:
   version: [python3, -c, "import importlib.metadata as m; print('SlateDB', m.version('slatedb'))"]
   environment: {CLOUD_PROVIDER: aws, SLATEDB_UNIFFI_RUNTIME_THREADS: "2"}
-  slow-response-threshold: 2s
+  slow-response-threshold: 500ms
 
 maintenance:
   flush: {requests: {client: [flush]}}

@@ -126,7 +126,7 @@ mod tests {
         assert_eq!(
             refusal("strat", Options::default()),
             "unknown system `strat`; did you mean `strata`?; known: strata, null, etcd, rqlite, redis-sentinel, redis-cluster, redis-rdb, postgresql, postgresql-single, galera, \
-             zookeeper, nats, rabbitmq, cassandra, kafka, flink, mongodb, sqlite, rocksdb, duckdb; or a file that describes yours"
+             zookeeper, nats, rabbitmq, cassandra, kafka, flink, mongodb, sqlite, rocksdb, duckdb, litestream, slatedb; or a file that describes yours"
         );
     }
 

@@ -66,6 +66,16 @@ fn a_cluster_that_lost_everything_is_restored_from_a_directory() {
 }
 
 #[test]
+fn a_cluster_that_lost_everything_is_restored_from_the_bucket_whatever_account_the_user_has() {
+    let _permit = cluster_permit();
+    assert_restores(
+        &Sandbox::new(),
+        "--set archive=bucket",
+        &[("AWS_ENDPOINT_URL_S3", "http://127.0.0.1:1")],
+    );
+}
+
+#[test]
 fn shards_that_lost_everything_are_restored_to_one_point_in_time() {
     let _permit = cluster_permit();
     // Transfers between shards are always in flight. A shard restored to a different time would lose or duplicate one.
@@ -255,22 +265,22 @@ fn lose_everything_is_rejected_without_an_archive() {
 }
 
 /// An S3 server with one bucket. It is killed on drop.
-struct S3 {
+pub struct S3 {
     child: Child,
-    url: String,
+    pub url: String,
     /// The server's data directory.
     _files: tempfile::TempDir,
 }
 
 impl S3 {
     /// Starts moto, an in-memory mock. Returns `None` if it is not installed.
-    fn moto() -> Option<Self> {
+    pub fn moto() -> Option<Self> {
         let [port] = free_ports();
         Self::start("moto_server", &["-H", "127.0.0.1", "-p", &port], &port)
     }
 
     /// Starts SeaweedFS, a production server. Returns `None` if it is not installed.
-    fn seaweedfs() -> Option<Self> {
+    pub fn seaweedfs() -> Option<Self> {
         let ports: [String; 8] = free_ports();
         let names = ["master", "volume", "filer", "s3"]
             .map(|part| [format!("-{part}.port="), format!("-{part}.port.grpc=")]);

@@ -5,6 +5,8 @@ mod backups;
 mod bisect;
 mod blame;
 mod board;
+mod bucket_protocol;
+mod buckets;
 mod container_images;
 mod crash_points;
 mod disk;

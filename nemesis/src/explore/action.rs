@@ -45,6 +45,8 @@ named! {
         HoldRequest = "hold-request",
         /// A write to the bucket takes effect. Its response is held in the same way, and then replaced by an error.
         HoldResponse = "hold-response",
+        /// `hold-request` for writes only. It is counted separately, so that two scenarios each try all points.
+        HoldUpload = "hold-upload",
         /// A request gets 500, before or after it has taken effect.
         ServerError = "server-error",
         /// An upload gets 400.
@@ -129,6 +131,7 @@ impl Action {
             Self::KillAll => row(Kind::Kill, All, |_| false, &[]),
             Self::Hold => row(Kind::DiskSlow, Server, before, &["before rename", "before sync"]),
             Self::HoldRequest => row(Kind::DiskSlow, Server, is_unapplied, &["before PUT", "before PUT-if-absent", "before PUT-if-match"]),
+            Self::HoldUpload => row(Kind::DiskSlow, Server, before, &[]),
             Self::HoldResponse => row(Kind::DiskError, Server, is_write_done, commits),
             Self::ServerError => row(Kind::DiskError, Server, |_| true, commits),
             Self::UploadTimeout | Self::Conflict | Self::ErrorIn200 | Self::Throttle | Self::CutBody | Self::LateEffect => row(Kind::DiskError, Server, |_| true, &[]),
@@ -170,12 +173,15 @@ impl Action {
     }
 
     pub(crate) fn needs_bucket(self) -> bool {
-        self.request_fault().is_some() || matches!(self, Self::HoldRequest | Self::HoldResponse)
+        self.request_fault().is_some() || self.is_hold() && self != Self::Hold
     }
 
     /// Returns whether it lasts until a later step heals it.
     pub(crate) fn is_hold(self) -> bool {
-        matches!(self, Self::Hold | Self::HoldRequest | Self::HoldResponse)
+        matches!(
+            self,
+            Self::Hold | Self::HoldUpload | Self::HoldRequest | Self::HoldResponse
+        )
     }
 
     /// Returns its rank at a site, from 0 to 3. The promising operations come first, and kills before the other actions.

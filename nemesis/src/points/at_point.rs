@@ -132,11 +132,12 @@ impl AtPoint {
     /// Returns the nemesis of a fault that names a crash point.
     pub fn create(fault: &ScheduledFault) -> Option<Box<dyn Nemesis>> {
         let (point, action) = fault.crash_point().zip(fault.point_action())?;
+        let duration = Duration::from_millis(fault.duration_ms);
         if !point.is_at_file() && fault.kind == Kind::DiskSlow {
-            return Some(HeldOperation::create());
+            return Some(HeldOperation::for_at_most(duration));
         }
         let fault = if let Some(response) = fault.request_fault() {
-            FailedRequest::create(response)
+            FailedRequest::create(response, duration)
         } else if fault.hits_operation() {
             DiskNemesis::at_point(fault.kind, action)
         } else {

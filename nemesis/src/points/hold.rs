@@ -14,9 +14,9 @@ use testbed::disk::PointAction;
 /// The operation continues after this time even if the controller has gone.
 const MAX_HOLD: Duration = Duration::from_secs(3_600);
 
-#[derive(Default)]
 pub(crate) struct HeldOperation {
     node: Option<NodeId>,
+    limit: Duration,
 }
 
 impl HeldOperation {
@@ -24,7 +24,15 @@ impl HeldOperation {
     pub const VARIANT: &str = "one-operation";
 
     pub fn create() -> Box<dyn Nemesis> {
-        AtPoint::wrap(Box::new(Self::default()), PointAction::Delay(MAX_HOLD))
+        Self::for_at_most(MAX_HOLD)
+    }
+
+    /// Returns a hold that ends by itself. During a recovery, its healing only comes when the server has started.
+    pub fn for_at_most(limit: Duration) -> Box<dyn Nemesis> {
+        AtPoint::wrap(
+            Box::new(Self { node: None, limit }),
+            PointAction::Delay(limit),
+        )
     }
 }
 
@@ -36,7 +44,9 @@ impl Nemesis for HeldOperation {
 
     async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
         let node = self.node.insert(target.nodes[0].clone());
-        source(ctx, node)?.act(PointAction::Delay(MAX_HOLD)).await?;
+        source(ctx, node)?
+            .act(PointAction::Delay(self.limit))
+            .await?;
         let proof = proof_from([(node.as_str(), json!("the operation is held"))]);
         Ok(Effect::now(ctx, proof))
     }

@@ -52,13 +52,15 @@ impl PointSource for Requests {
 
 pub(super) struct FailedRequest {
     fault: RequestFault,
+    duration: Duration,
     server: Option<Process>,
 }
 
 impl FailedRequest {
-    pub fn create(fault: RequestFault) -> Box<dyn Nemesis> {
+    pub fn create(fault: RequestFault, duration: Duration) -> Box<dyn Nemesis> {
         Box::new(Self {
             fault,
+            duration,
             server: None,
         })
     }
@@ -84,7 +86,7 @@ impl Nemesis for FailedRequest {
             .insert(ctx.server(&target.nodes[0])?)
             .node
             .as_str();
-        if !ctx.bucket()?.gate(node).fail(self.fault) {
+        if !ctx.bucket()?.gate(node).fail(self.fault, self.duration) {
             return Err(Error::NoEffect(format!(
                 "{node} has given up the request at the crash point"
             )));

@@ -8,6 +8,6 @@ library:
   operations: [append, list]
 server:
   version: [python3, -c, "import importlib.metadata as m; print('deltalake', m.version('deltalake'))"]
-  slow-response-threshold: 3s
+  slow-response-threshold: 1s
 maintenance:
   compact: {requests: {client: [compact]}}

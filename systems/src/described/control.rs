@@ -138,6 +138,18 @@ impl Described {
         Ok(reported)
     }
 
+    /// Waits until the relay of a killed library has exited. Its open port would be mistaken for a response of the next process.
+    pub(super) async fn await_closed_relay(&self, id: &NodeId) {
+        let closed = async {
+            while self.fetch_status(id, POLL_TIMEOUT).await.is_ok() {
+                tokio::time::sleep(POLL_TIMEOUT / 100).await;
+            }
+        };
+        if self.description.is_library() {
+            let _ = tokio::time::timeout(POLL_TIMEOUT, closed).await;
+        }
+    }
+
     async fn probe_ready(&self, id: &NodeId, limit: Duration) -> std::result::Result<(), String> {
         let ready = &self.description.server.ready.0;
         if ready.is_empty() {

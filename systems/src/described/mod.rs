@@ -540,6 +540,7 @@ impl Servers for Described {
         context.prepare().await?;
         let upgraded = self.releases.on(context.node().as_ref()).await?;
         let program = context.server_program(upgraded.as_ref().unwrap_or(&self.program))?;
+        self.await_closed_relay(id).await;
         context.clear_cached_responses();
         let now = std::time::Instant::now();
         self.deployment.state.lock().started.insert(id.clone(), now);

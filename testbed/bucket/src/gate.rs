@@ -6,7 +6,7 @@ use crate::RequestFault;
 use faultfs::{Freeze, Point, PointAction};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
 const RECENT_REQUESTS: usize = 20;
@@ -27,7 +27,10 @@ struct State {
     armed: Armed,
     stopped: Option<Stopped>,
     expects_crash: bool,
-    held: Vec<(oneshot::Sender<Decision>, Decision)>,
+    /// Dropping one ends the delay of its request.
+    held: Vec<oneshot::Sender<()>>,
+    /// A throttling ends by itself, since a healing may first wait for a server that it keeps from starting.
+    throttled_until: Option<Instant>,
     /// The fault that has not been healed, and the request that takes effect then.
     fault: Option<RequestFault>,
     late_effect: Option<Box<dyn FnOnce() + Send>>,
@@ -99,15 +102,12 @@ impl Gate {
         Some(freeze)
     }
 
-    /// Disarms all points, and decides about the stopped request. A delay lasts until the next release. The response to a write
-    /// is then lost, as it is when a client times out.
+    /// Disarms all points, and decides about the stopped request. A delayed response to a write
+    /// is lost, as it is when a client times out.
     pub fn act(&self, action: PointAction) {
         let state = &mut *self.0.lock();
         if action == PointAction::Release {
-            for (decide, decision) in state.held.drain(..) {
-                let _ = decide.send(decision);
-            }
-            return;
+            return state.held.clear();
         }
         state.armed = Armed::default();
         let has_crashed = std::mem::replace(&mut state.expects_crash, action == PointAction::Crash);
@@ -115,14 +115,18 @@ impl Gate {
         else {
             return;
         };
-        if matches!(action, PointAction::Delay(_)) {
-            state.held.push((
-                decide,
-                freeze
-                    .point
-                    .is_after_write_request()
-                    .then_some(RequestFault::ServerError),
-            ));
+        if let PointAction::Delay(delay) = action {
+            let (release, released) = oneshot::channel();
+            state.held.push(release);
+            tokio::spawn(async move {
+                let _ = tokio::time::timeout(delay, released).await;
+                decide.send(
+                    freeze
+                        .point
+                        .is_after_write_request()
+                        .then_some(RequestFault::ServerError),
+                )
+            });
         } else {
             // The connection of a killed client may not have been closed yet.
             let _ = decide.send(has_crashed.then_some(RequestFault::ServerError));
@@ -130,8 +134,10 @@ impl Gate {
     }
 
     /// Disarms all points and fails the stopped request. Returns false if no client is waiting for one.
-    pub fn fail(&self, fault: RequestFault) -> bool {
+    pub fn fail(&self, fault: RequestFault, duration: Duration) -> bool {
         let state = &mut *self.0.lock();
+        state.throttled_until =
+            (fault == RequestFault::Throttle).then(|| Instant::now() + duration);
         (state.armed, state.fault) = (Armed::default(), Some(fault));
         state
             .stopped
@@ -142,7 +148,7 @@ impl Gate {
     /// Ends the fault of [`Self::fail`].
     pub fn heal(&self) {
         let mut state = self.0.lock();
-        state.fault = None;
+        (state.fault, state.throttled_until) = (None, None);
         if let Some(effect) = state.late_effect.take() {
             drop(state);
             effect();
@@ -154,7 +160,7 @@ impl Gate {
     }
 
     pub(crate) fn is_throttled(&self) -> bool {
-        self.0.lock().fault == Some(RequestFault::Throttle)
+        self.0.lock().throttled_until > Some(Instant::now())
     }
 
     pub(crate) fn postpone(&self, effect: impl FnOnce() + Send + 'static) {

@@ -251,3 +251,6 @@ impl Drop for Bucket {
             .for_each(|(gate, _)| gate.clear());
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -130,8 +130,13 @@ impl Catalog {
             return loaded.clone().ok();
         }
         let name = path.file_name()?.to_string_lossy();
+        let is_shakedown =
+            fs::metadata("/proc/self/exe").is_ok_and(|own| (own.dev(), own.ino()) == id);
         let loaded = match symbols::why_not_native(&name) {
             Some(why) => Err(why.to_owned()),
+            None if is_shakedown && self.patterns.only_crate.is_none() => {
+                Err("only relays the requests to the store".into())
+            }
             // If the process has just been killed, the next start reads the file.
             None => self.load(&fs::read(&link).ok()?),
         };

@@ -106,6 +106,10 @@ pub(super) fn run(args: &TuneArgs, mut base: TestSpec) -> Result<u8> {
     // Drop the default background load: it only fills the log, which a backup does not contain.
     base.background
         .take_if(|_| args.from.is_none() && args.sizing.write_rate.is_none());
+    if bucket.is_some() && args.from.is_none() {
+        // A loss is measured between appends, so they should be close together.
+        base.workloads = vec!["ledger".into()];
+    }
     let mut fields: serde_yaml::Mapping = serde_yaml::from_value(serde_yaml::to_value(&base)?)?;
     fields.retain(|field, _| !RESERVED_FIELDS.iter().any(|own| field == own));
     let seconds = Vec::from_iter(

@@ -24,6 +24,7 @@ fn cluster() -> ServerRecords {
 /// recover at once, unless the fault ends with `+`.
 fn add_fault(records: &mut ServerRecords, fault: &str, time: u64) {
     let (kind, targets) = fault.split_once(':').unwrap_or((fault, "123"));
+    let (kind, variant) = kind.split_once('/').unwrap_or((kind, ""));
     let nodes = targets.matches(char::is_numeric);
     let nodes = Vec::from_iter(nodes.map(|number| format!("n{number}")));
     let number = records.faults.len() as u32;
@@ -33,6 +34,7 @@ fn add_fault(records: &mut ServerRecords, fault: &str, time: u64) {
         .extend(steps.map(|(offset, step)| FaultRecord {
             step,
             kind: kind.into(),
+            variant: variant.into(),
             targets: nodes.clone(),
             leader: Some("n1".into()),
             hit_leader: targets.contains('1'),
@@ -101,6 +103,7 @@ fn analyze(declared: &str, script: &str) -> Analysis {
 }
 
 const ANY: &str = "{at: [power-loss]}";
+const RESTORED: &str = "{at: [lose-everything]}";
 const PER_KEY: &str = "{at: [power-loss], keeps: key-prefix}";
 const AGAIN: &str = "{at: [power-loss], again: true}";
 const MAJORITY: &str = "{at: [power-loss], servers: majority}";
@@ -122,6 +125,23 @@ fn each_script_has_its_anomaly() {
         ),
         (AGAIN, "a1 a2 power-loss a=1 a3 power-loss a=", None),
         (ANY, "a1 power-loss power-loss a=", None),
+        (RESTORED, "a1 a2 lose-everything a=1", None),
+        (
+            RESTORED,
+            "a1 lose-everything a=1 a2 power-loss a=1",
+            Some(Unpermitted),
+        ),
+        (
+            RESTORED,
+            "a1 lose-everything a=1 lose-everything a=",
+            Some(Recovered),
+        ),
+        (ANY, "a1 disk-error a=", None),
+        (
+            ANY,
+            "a1 power-loss a=1 a2 disk-error/throttle a=1",
+            Some(Unpermitted),
+        ),
         // A kill does not show that a write is on disk.
         ("{at: [kill]}", "a1 kill a=1 power-loss a=", None),
         ("{at: [kill]}", "a1 kill a=1 kill a=", Some(Recovered)),

@@ -59,7 +59,7 @@ impl Written {
         self.objects.lock()
     }
 
-    /// Returns the acknowledged elements of the most recently written lists of the ledgers.
+    /// Returns the acknowledged elements of the most recently written lists of the ledgers and the batches.
     pub fn acknowledged_appends(&self) -> Vec<AcknowledgedList> {
         self.acknowledged.lock().iter().rev().cloned().collect()
     }
@@ -76,6 +76,10 @@ impl Written {
     }
 
     fn record_acknowledged(&self, key: &Key, element: i64) {
+        let blocks = [LEDGER, BATCHES].map(|first| first / store::BLOCK);
+        if !matches!(key, Key::Int(number) if blocks.contains(&(number / store::BLOCK))) {
+            return;
+        }
         let mut lists = self.acknowledged.lock();
         let position_in_cache = lists.iter().position(|(other, _)| other == key);
         let mut list =
@@ -112,16 +116,18 @@ impl<G: Generator> Generator for WriteTracker<G> {
     }
 
     fn observe(&mut self, event: &Event) {
-        if let (
-            Op::Append {
-                key: key @ Key::Int(number),
-                value,
-            },
-            Phase::Ok(_),
-        ) = (&event.op, &event.phase)
-            && number / store::BLOCK == LEDGER / store::BLOCK
-        {
-            self.written.record_acknowledged(key, *value);
+        match (&event.op, &event.phase) {
+            (Op::Append { key, value }, Phase::Ok(_)) => {
+                self.written.record_acknowledged(key, *value)
+            }
+            (Op::Txn { ops }, Phase::Ok(_)) => {
+                for step in ops.iter() {
+                    if let Mop::Append { key, value } = step {
+                        self.written.record_acknowledged(key, *value);
+                    }
+                }
+            }
+            _ => {}
         }
         self.generator.observe(event);
     }

@@ -125,7 +125,11 @@ impl Sites {
         let is_shared = Role::ALL.into_iter().any(|role| tries_as(role) > tries)
             || is_steady_too && action.base() != Action::Kill;
         let tried_actions = known.iter().flat_map(|known| known.tries.keys());
-        let other_actions = tried_actions.filter(|other| **other != action).count() as u32;
+        // Errors are cheap and soon cover a store's commit, which must not postpone the few holds there.
+        let is_spread = !(action.needs_bucket() && action.is_hold());
+        let other_actions = tried_actions
+            .filter(|other| is_spread && **other != action)
+            .count() as u32;
         let rank = if action.base() == Action::IoError && self.lacks_error(site) {
             // The first error on a kind of file comes after the promising kills, and before any repeat.
             Heuristic::Ranks.weigh(1)

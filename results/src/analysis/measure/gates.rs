@@ -223,7 +223,15 @@ fn probes_recorded(recorded: &Recorded) -> Gate {
 }
 
 fn recovery_observed(faults: &[FaultSummary]) -> Gate {
-    let unobserved = faults.iter().filter(|fault| {
+    // A scenario may inject several faults between two probes. Their recovery is observed after the last.
+    let is_observed = |fault: &FaultSummary| {
+        fault
+            .rto
+            .iter()
+            .any(|rto| rto.due && rto.first_success_ms.is_some())
+    };
+    let last_observed = faults.iter().rposition(is_observed).unwrap_or(0);
+    let unobserved = faults[last_observed..].iter().filter(|fault| {
         let rto = fault.rto.as_ref();
         rto.is_some_and(|rto| rto.due && rto.first_success_ms.is_none() && rto.censored.is_empty())
     });

@@ -27,9 +27,17 @@ pub fn repeat(scenario: Scenario, recorded: &Recorded, results: &Results) -> Rep
         cost: cost(recorded, results),
         acknowledged: usable_ledgers().map(|ledger| ledger.acknowledged).sum(),
         lost: usable_ledgers().map(|ledger| ledger.lost).sum(),
-        lost_seconds: usable_ledgers()
-            .map(|ledger| ledger.lost_seconds)
-            .fold(0.0, f64::max),
+        // A ledger's own figure includes the time after the loss, if the load has gone on.
+        lost_seconds: crate::PermittedLosses::from_checks(&results.checks)
+            .filter(|_| scenario == Scenario::LoseEverything)
+            .map_or_else(
+                || {
+                    usable_ledgers()
+                        .map(|ledger| ledger.lost_seconds)
+                        .fold(0.0, f64::max)
+                },
+                |losses| losses.max_seconds,
+            ),
         lost_span_seconds: usable_ledgers()
             .map(|ledger| ledger.lost_span_seconds)
             .fold(0.0, f64::max),

@@ -292,10 +292,10 @@ fn untested(summary: &Summary) -> Vec<Text> {
     let mut lines = Vec::from_iter(match &summary.phases_not_seen[..] {
         [] => None,
         [phase] => Some(format!(
-            "The phase {phase} never happened: no file operation was seen in it."
+            "The phase {phase} never happened: no crash point was seen in it."
         )),
         phases => Some(format!(
-            "These phases never happened, since no file operation was seen in them: {}.",
+            "These phases never happened, since no crash point was seen in them: {}.",
             phases.join(", ")
         )),
     });

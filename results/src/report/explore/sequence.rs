@@ -8,7 +8,7 @@ use itertools::Itertools;
 use maud::{Markup, PreEscaped, html};
 
 /// The order of the columns, and what each action does. Actions of a later release follow these.
-const ACTIONS: [(&str, &str); 24] = [
+const ACTIONS: [(&str, &str); 25] = [
     ("kill", "kills the server"),
     ("power-loss", "cuts the power of its node"),
     ("power-loss-all", "cuts the power of all nodes"),
@@ -44,6 +44,7 @@ const ACTIONS: [(&str, &str); 24] = [
         "hold-response",
         "holds the response to a write, and then loses it",
     ),
+    ("hold-upload", "holds a write until all disks are lost"),
     ("server-error", "responds with 500"),
     ("upload-timeout", "responds with 400"),
     ("conflict", "responds with 409"),

@@ -4,6 +4,7 @@ use super::{Elf, Filter, Symbol};
 use addr2line::Context;
 use addr2line::gimli::{Dwarf, EndianSlice, LittleEndian};
 use object::{CompressionFormat, Object, ObjectSection, ObjectSymbol, SymbolKind};
+use std::collections::BTreeSet;
 
 /// The crates and namespaces of the languages themselves.
 const RUNTIME: [&str; 7] = ["std", "core", "alloc", "backtrace", "test", "boost", "absl"];
@@ -40,21 +41,26 @@ pub(super) fn read(
             .and_then(|section| section.data().ok())
             .unwrap_or_default(),
     );
+    let mut siblings = BTreeSet::from_iter(
+        functions
+            .iter()
+            .filter_map(|((name, _), _)| path(name).next()),
+    );
+    siblings.retain(|root| {
+        mains.iter().any(|main| root.starts_with(main))
+            || directories.iter().any(|each| each.ends_with(root))
+    });
     let is_own = |name: &str, is_rust: bool| {
         let root = path(name).next().unwrap_or_default();
         if let Some(only) = only_crate {
             return root == only;
         }
-        let is_sibling = || {
-            mains.iter().any(|main| root.starts_with(main))
-                || directories.iter().any(|each| each.ends_with(root))
-        };
         let is_runtime =
             RUNTIME.contains(&root) || START_FILES.contains(&root) || root.starts_with('_');
         // The C code in a Rust program belongs to its dependencies.
         !is_runtime
             && if is_rust {
-                root.len() > 1 && is_sibling()
+                root.len() > 1 && siblings.contains(root)
             } else {
                 mains.is_empty()
             }
