@@ -7,3 +7,6 @@ steps:
       steps:
         - inject: {phase: steady, functions: true, actions: [delay]}
         - inject: {phase: steady, functions: true, actions: [kill]}
+  - verify
+  # Later writes hide a skipped one from the clients, but not from a digest.
+  - converge

@@ -148,7 +148,11 @@ fn why_not(kind: Kind, capabilities: &Capabilities, system: &dyn System) -> Opti
         return Some(format!("system {name} runs no servers"));
     }
     let min_nodes = kind.definition().least_nodes;
-    if nodes < min_nodes && system.storage().is_some_and(|storage| storage.is_library()) {
+    let may_share = systems::internal::writers(system) == systems::internal::Writers::Concurrent;
+    if nodes < min_nodes
+        && !may_share
+        && system.storage().is_some_and(|storage| storage.is_library())
+    {
         return Some("a library runs on one node".into());
     }
     if nodes < min_nodes {

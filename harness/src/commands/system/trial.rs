@@ -193,6 +193,7 @@ impl Trial {
             self.try_without_majority(&node, client.as_mut()).await?;
         }
         self.restart_and_read().await?;
+        self.restore_from_bucket().await?;
         self.try_procedures().await
     }
 
@@ -337,6 +338,42 @@ impl Trial {
             format!("all servers were killed and started again, ready after {elapsed_s:.1} s");
         self.report.step("again", &started);
         self.read_again("restart").await
+    }
+
+    /// Does the same without the servers' disks, if all acknowledged writes should be in the bucket.
+    async fn restore_from_bucket(&mut self) -> Result<()> {
+        let system = self.system.clone();
+        let Some((operator, bucket)) = system
+            .operator()
+            .zip(systems::internal::bucket(system.as_ref()))
+        else {
+            return Ok(());
+        };
+        self.report.step(
+            "bucket",
+            &format!(
+                "the bucket holds {}",
+                results::amounts::size(bucket.usage().stored_bytes)
+            ),
+        );
+        let may_lose = system
+            .storage()
+            .is_some_and(|storage| !storage.permitted_losses().is_empty());
+        if may_lose || !systems::internal::restores_itself(system.as_ref()) {
+            return Ok(());
+        }
+        self.kill(None).await?;
+        for node in self.environment.nodes() {
+            node.remove_folder(&systems::data_dir(node.as_ref()))
+                .await?;
+            operator.replace_machine(node.id(), false).await?;
+        }
+        self.start_missing().await?;
+        self.report.step(
+            "bucket",
+            "all servers were killed and started again without their disks",
+        );
+        self.read_again("restore from the bucket").await
     }
 
     /// Checks that the reads return the last values after this event.

@@ -63,6 +63,10 @@ impl Ledgers {
             .iter()
             .zip(&sets)
             .any(|(read, set)| read.elements.len() > set.len());
+        let has_failed = reads
+            .iter()
+            .zip(&sets)
+            .any(|(read, set)| self.written.has_failed_append(&read.key, set));
         let (ledgers, batches) = sets.split_at(acknowledged.len());
         let loss = match &self.losses {
             Some(watch) => watch.add_reads(reads)?,
@@ -79,6 +83,9 @@ impl Ledgers {
         Ok(
             match loss.or(has_duplicate.then(|| "a ledger has a write twice".into())) {
                 Some(how) => ReadBack::Damaged(how),
+                None if has_failed => {
+                    ReadBack::Damaged("a ledger has a write that was reported as failed".into())
+                }
                 None if has_half_batch => ReadBack::HalfBatch,
                 None => ReadBack::Intact,
             },

@@ -5,13 +5,16 @@ use checker::{Event, Key, Mop, Op, Phase};
 use itertools::Itertools;
 use nemesis::Clock;
 use parking_lot::{Mutex, MutexGuard};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use workloads::keys::{BATCHES, LEDGER};
 use workloads::{Context, Generator, Next};
 
 /// Maximum number of lists whose acknowledged elements are remembered.
 const MAX_ACKNOWLEDGED_LISTS: usize = 24;
+
+/// Maximum number of failed appends that are remembered.
+const MAX_FAILED_APPENDS: usize = 1_000;
 
 /// The key of a list, and its acknowledged elements.
 type AcknowledgedList = (Key, BTreeSet<i64>);
@@ -52,6 +55,8 @@ pub struct Written {
     objects: Arc<Mutex<BTreeMap<Object, Writes>>>,
     /// The acknowledged elements of the lists that were last appended to, the most recent last.
     acknowledged: Arc<Mutex<Vec<AcknowledgedList>>>,
+    /// The last appends to the ledgers that have failed. Their numbers are never used again.
+    failed: Arc<Mutex<VecDeque<(Key, i64)>>>,
 }
 
 impl Written {
@@ -73,6 +78,22 @@ impl Written {
             .rev()
             .map(|(list, _)| list.key().clone());
         keys.tuples().map(|(a, b)| [a, b]).take(2).collect()
+    }
+
+    /// Returns whether a list has an element whose append was recently reported as failed.
+    pub(crate) fn has_failed_append(&self, key: &Key, elements: &BTreeSet<i64>) -> bool {
+        self.failed
+            .lock()
+            .iter()
+            .any(|(other, element)| other == key && elements.contains(element))
+    }
+
+    fn record_failed(&self, key: &Key, element: i64) {
+        if matches!(key, Key::Int(number) if number / store::BLOCK == LEDGER / store::BLOCK) {
+            let failed = &mut *self.failed.lock();
+            failed.push_front((key.clone(), element));
+            failed.truncate(MAX_FAILED_APPENDS);
+        }
     }
 
     fn record_acknowledged(&self, key: &Key, element: i64) {
@@ -120,6 +141,7 @@ impl<G: Generator> Generator for WriteTracker<G> {
             (Op::Append { key, value }, Phase::Ok(_)) => {
                 self.written.record_acknowledged(key, *value)
             }
+            (Op::Append { key, value }, Phase::Fail(_)) => self.written.record_failed(key, *value),
             (Op::Txn { ops }, Phase::Ok(_)) => {
                 for step in ops.iter() {
                     if let Mop::Append { key, value } = step {
@@ -155,5 +177,25 @@ fn for_each_written(op: &Op, mut visit: impl FnMut(Object)) {
             }
         }
         _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn batches_must_be_read_back_and_the_failed_appends_of_a_ledger_must_not() {
+        let (written, keys) = (Written::default(), [LEDGER, BATCHES, 0].map(Key::Int));
+        for key in &keys {
+            written.record_acknowledged(key, 1);
+            written.record_failed(key, 2);
+        }
+        assert_eq!(written.acknowledged_appends().len(), 2);
+        assert!(!written.has_failed_append(&keys[0], &[1].into()));
+        assert_eq!(
+            keys.map(|key| written.has_failed_append(&key, &[1, 2].into())),
+            [true, false, false]
+        );
     }
 }
