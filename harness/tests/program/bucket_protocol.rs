@@ -27,7 +27,7 @@ fn the_bucket_responds_like_moto_and_seaweedfs() {
     let output = Command::new("sh")
         .args([
             "-c",
-            r#"exec "$(sed -n '1s/^#!//p' "$(command -v moto_server)")" "$@""#,
+            r#"PATH=$(dirname "$(command -v moto_server)"):$PATH; exec python3 "$@""#,
             "sh",
         ])
         .arg(store("s3_requests.py"))

@@ -16,11 +16,12 @@ fn assert_exposes(steps: &str, mistake: &str, message: &str) {
     sandbox.write("steps.yaml", &format!("steps: [{steps}]"));
     // The run ends at the violation. Some repetitions only hit a probe, which is not in the history.
     for (mistake, time, expected) in [(mistake, "90s", INVALID), ("none", "6s", VALID)] {
-        let spec = serde_json::json!({
-            "system": store("bucket-log.yaml"), "settings": {"mistake": mistake}, "nemesis": ["steps.yaml"], "time": time, "quiet": "0s",
-        });
-        sandbox.write("spec.yaml", &spec.to_string());
-        let (code, stdout, stderr) = sandbox.run(&["test", "spec.yaml", "--fail-fast"]);
+        let command = format!(
+            "test --set mistake={mistake} --nemesis steps.yaml --time {time} --quiet-period 0s --fail-fast --system"
+        );
+        let system = store("bucket-log.yaml");
+        let (code, stdout, stderr) =
+            sandbox.run(&Vec::from_iter(command.split(' ').chain([system.as_str()])));
         assert_eq!(code, expected, "{mistake}: {stdout}{stderr}");
         assert_eq!(stdout.contains(message), expected == INVALID, "{stdout}");
     }
@@ -40,8 +41,9 @@ fn a_takeover_exposes_a_write_without_a_condition() {
 #[test]
 fn what_s3_cannot_do_and_what_the_description_does_not_allow_is_refused() {
     let sandbox = Sandbox::new();
-    let fault =
-        |fields: &str| format!("schedule: [{{target: n1, start_ms: 0, duration_ms: 1, {fields}}}]");
+    let fault = |fields: &str| {
+        format!("nodes: 1\nschedule: [{{target: n1, start_ms: 0, duration_ms: 1, {fields}}}]")
+    };
     for (section, spec, reason) in [
         (
             "{}",
@@ -61,7 +63,7 @@ fn what_s3_cannot_do_and_what_the_description_does_not_allow_is_refused() {
         ("{}", "nodes: 2".into(), "runs on one node"),
         (
             "{needs-disks: true}",
-            "nemesis: [restore]".into(),
+            "nodes: 1\nnemesis: [restore]".into(),
             "does not restore itself",
         ),
         (
@@ -71,7 +73,7 @@ fn what_s3_cannot_do_and_what_the_description_does_not_allow_is_refused() {
         ),
     ] {
         // Without simulated disks, a fault at a point is refused for that reason.
-        if spec.starts_with("schedule") && !can_inject("power-loss") {
+        if spec.contains("schedule") && !can_inject("power-loss") {
             continue;
         }
         sandbox.write("a.yaml", &format!("{{system: a, bucket: {section}, library: {{program: [sh], operations: [append, list]}}}}"));

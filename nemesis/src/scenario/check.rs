@@ -107,8 +107,8 @@ impl Scope {
                 }
                 self.servers(&[&step.target, &step.peers.clone().unwrap_or_default()])?;
                 let mut planned = ScheduledFault::new(step.kind, Target::Leader, 0);
-                if step.kind == Kind::LoseEverything && !step.target.is_all() {
-                    return Err("`lose-everything` needs `target: all`".into());
+                if step.kind == Kind::LoseEverything && step.target.is_all() {
+                    planned.target = Target::All;
                 }
                 planned.variant = step.variant;
                 planned.details.peers = step.peers.as_ref().map(|_| Target::Follower);

@@ -60,6 +60,9 @@ fn expand(block: &Value) -> Result<Vec<Value>, String> {
             None => (step.as_str().unwrap_or_default(), &Value::Null),
         };
         match name {
+            "needs" if items(fields).any(|need| need == "bucket") => {
+                return unsupported("requirement", "bucket");
+            }
             "needs" | "situation" => {}
             "hold-requests" | "random-fault" | "scheduled" => return unsupported("step", name),
             "stop" if fields.get("set").or(fields.get("release")).is_some() => {
@@ -118,6 +121,7 @@ mod tests {
         assert_eq!(
             refused,
             [
+                "hold-upload",
                 "late-request",
                 "late-snapshot",
                 "membership",
@@ -126,9 +130,12 @@ mod tests {
                 "rare-race",
                 "reconfigure",
                 "rejoin",
+                "request-error",
                 "resize",
+                "restore",
                 "rolling-upgrade",
-                "shutdown"
+                "shutdown",
+                "takeover"
             ]
         );
     }
