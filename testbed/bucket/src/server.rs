@@ -5,6 +5,7 @@ use crate::response::{Error, Response, Result};
 use crate::{Gate, Outage, RequestFault, Shared, objects};
 use axum::body::{Body, HttpBody};
 use axum::handler::HandlerWithoutStateExt;
+use axum::http::HeaderValue;
 use axum::serve::ListenerExt;
 use faultfs::{Point, RequestKind};
 use futures::{StreamExt, stream};
@@ -26,7 +27,9 @@ pub(crate) async fn run(listener: TcpListener, shared: Weak<Shared>) {
             return encode(Error::NO_SUCH_BUCKET.into(), false);
         };
         let (method, uri) = (request.method().clone(), request.uri().clone());
-        shared.serve(request).await.unwrap_or_else(|error| {
+        // hyper sends no `100 Continue` for an empty body, after which some releases of boto3 cannot reuse the connection.
+        let must_close = request.headers().contains_key("expect") && request.body().is_end_stream();
+        let mut response = shared.serve(request).await.unwrap_or_else(|error| {
             let response = shared.refuse(error);
             shared.log(format_args!(
                 "- {method} {}: {}",
@@ -34,7 +37,13 @@ pub(crate) async fn run(listener: TcpListener, shared: Weak<Shared>) {
                 response.status
             ));
             encode(response, false)
-        })
+        });
+        if must_close {
+            response
+                .headers_mut()
+                .insert("connection", HeaderValue::from_static("close"));
+        }
+        response
     };
     let listener = listener.tap_io(|stream| drop(stream.set_nodelay(true)));
     // It retries after an error, and never returns.
