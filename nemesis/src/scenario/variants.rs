@@ -123,7 +123,6 @@ impl Scenario {
                     format!("no {} meanwhile", fault.kind),
                     Some(fault.label.as_ref()?),
                 ),
-                Step::Takeover(takeover) => ("no takeover".into(), Some(&takeover.label)),
                 Step::Stop(stop) => ("no graceful stop".into(), Some(stop.label.as_ref()?)),
                 _ => return None,
             };

@@ -3,10 +3,10 @@
 //! Such a sweep stores its backup metrics in the record fields that other sweeps use for checkpoints.
 
 use super::waiting::Summary;
-use crate::BucketUsage;
 use crate::analysis::measure::Results;
 use crate::analysis::statistics::mean;
 use crate::records::backups::BackupMetrics;
+use crate::records::bucket::BucketUsage;
 use crate::records::sweep::{
     Cell, Durability, Interval, Measure, Repeat, Scenario, Sweep, WaitTime,
 };

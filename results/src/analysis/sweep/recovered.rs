@@ -28,7 +28,7 @@ pub fn repeat(scenario: Scenario, recorded: &Recorded, results: &Results) -> Rep
         acknowledged: usable_ledgers().map(|ledger| ledger.acknowledged).sum(),
         lost: usable_ledgers().map(|ledger| ledger.lost).sum(),
         // A ledger's own figure includes the time after the loss, if the load has gone on.
-        lost_seconds: crate::PermittedLosses::from_checks(&results.checks)
+        lost_seconds: crate::records::losses::PermittedLosses::from_checks(&results.checks)
             .filter(|_| scenario == Scenario::LoseEverything)
             .map_or_else(
                 || {

@@ -1,10 +1,10 @@
 //! The sections of a sweep over the interval between backups, or between uploads to a bucket.
 
 use super::wording;
-use crate::BucketUsage;
 use crate::amounts::{assigned, count, duration, optional};
 use crate::analysis::statistics::mean;
 use crate::analysis::sweep::backups::{BACKUP_INTERVAL, BackupCell};
+use crate::records::bucket::BucketUsage;
 use crate::report::document::{Rows, Section, Tone, badged, code, heading};
 use crate::report::plots::sweep::backups as plots;
 use crate::sweep::{Findings, Sweep};

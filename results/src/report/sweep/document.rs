@@ -1,8 +1,8 @@
 //! The report of a sweep, which starts with the recommendation.
 
 use super::wording::{self, percent};
-use crate::BucketUsage;
 use crate::amounts::{assigned, count, duration, optional, rate};
+use crate::records::bucket::BucketUsage;
 use crate::report::document::{
     Block, Card, Document, Facts, Rows, Section, Text, Tone, bad, badged, code, explained, footer,
     good, heading, report_of, texts,
