@@ -8,6 +8,7 @@ import sys
 import boto3
 from botocore.config import Config
 from botocore.exceptions import ClientError
+from botocore.handlers import add_expect_header
 
 KEYS = ["a", "b/1", "b/2", "c/d/1", "c/e", "f g+&<é"]
 BODIES = [b"", b"one", b"0123456789"]
@@ -96,6 +97,9 @@ def deviates(peer, name, arguments, ours, theirs):
 def main():
     bucket = Server(os.environ["AWS_ENDPOINT_URL"], os.environ["AWS_BUCKET"])
     peers = {"moto": Server(sys.argv[1], "cellar"), "seaweedfs": Server(sys.argv[2], "cellar")}
+    for peer in peers.values():
+        # Some releases of boto3 hang after a server has not sent `100 Continue` for an empty body.
+        peer.client.meta.events.unregister("before-call.s3", add_expect_header)
     compared = excused = different = 0
     for seed in range(int(sys.argv[3]) if sys.argv[3:] else 3):
         rng = random.Random(seed)
