@@ -269,7 +269,7 @@ fn a_known_bug_is_rediscovered_without_a_schedule_and_counts_on_the_board() {
     let _permit = cluster_permit();
     let test = json!({
         "name": "toy", "bug": "the index is stored apart", "explore": "3m", "finds": "ledger",
-        "system": store("checkpointer.yaml"), "settings": {"mistake": "index-apart"},
+        "system": store("checkpointer.yaml"), "settings": {"mistake": "index-apart"}, "workloads": ["ledger"],
     });
     let suite = json!({"name": "s", "seeds": [1], "tests": [test]});
     sandbox.write("suite.yaml", &suite.to_string());
@@ -286,8 +286,11 @@ fn a_known_bug_is_recognized_by_its_injection_and_fails_a_control_that_has_it() 
         return;
     }
     let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
+    // With other workloads or scenarios, the bug could first show in a way that the signature does not match.
+    sandbox.write("before-sync.yaml", crate::known::BEFORE_SYNC);
     let test = json!({
         "name": "toy", "explore": "3m", "system": store("checkpointer.yaml"), "settings": {"mistake": "ack-before-sync"},
+        "workloads": ["ledger"], "scenarios": ["before-sync.yaml"], "only": ["before-sync"],
         "finds": "ledger", "signature": ["lost write", " at server, steady, "], "control": {"clients": 9},
     });
     sandbox.write(

@@ -15,7 +15,7 @@ const USAGE: i32 = 254;
 const ENTRY: &str = "- {name: a, title: t, issue: 'https://example.org/1', system: strata, matches: {messages: [Lost write]}}\n";
 
 /// The steps that expose `ack-before-sync` every time, so that no test depends on the luck of a search.
-const BEFORE_SYNC: &str =
+pub const BEFORE_SYNC: &str =
     "steps: [{inject: {phase: steady, hits: [{action: power-loss, at: before sync wal/*.log}]}}]";
 
 /// Copies the test store into a directory, as if that were its checkout.
