@@ -4,7 +4,7 @@
 //! cannot be reached in a given phase, so "least" is a limit for each phase, which rises when none is reached. The functions that
 //! the load runs anyway are only armed in the steady phase, a few at a time.
 
-use super::heuristics::Heuristic;
+use super::heuristics::{Heuristic, MAX_ATTEMPTS, TURNS};
 use super::{Action, Phase};
 use crate::Stream;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,10 +14,7 @@ use testbed::tracer::Catalog;
 
 /// If all were armed, the functions of a request would be tried in their order, and the deepest ones last.
 const ARMED_STEADY_FUNCTIONS: usize = 4;
-/// The range of the random number that orders the functions with equally many tries.
-const TURN: u64 = 1 << 20;
-/// A crash only matters while state is changed or stored. Functions whose names suggest that get this many times the crashes.
-const PROMISING_WEIGHT: u64 = 8;
+/// A crash only matters while state is changed or stored. Functions whose names suggest that get the first crashes.
 const STATE_WORDS: [&str; 8] = [
     "appl", "commit", "persist", "save", "write", "flush", "snapshot", "compact",
 ];
@@ -49,27 +46,36 @@ impl Functions {
     ) -> Vec<Point> {
         let max_tries = self.max_tries.get(&(phase, action)).copied().unwrap_or(0);
         let tries = |name: &str| self.tries.get(&action)?.get(name).copied();
-        let is_steady = |name: &str| self.steady.iter().any(|steady| steady.contains(name));
+        // They are armed by themselves, because the first function that is entered wins, and most are of no interest.
+        let prefers_state = phase == Phase::Steady
+            && action.is_crash()
+            && max_tries < MAX_ATTEMPTS
+            && Heuristic::FunctionNames.is_on();
+        if prefers_state && stream.below(TURNS.into()) > 0 {
+            let untried =
+                (reached.iter()).filter(|name| changes_state(name) && tries(name).is_none());
+            // A random half, or they would be tried in the order of their frequency.
+            let armed = Vec::from_iter(untried.filter(|_| stream.coin()));
+            let is_reachable = |name: &&String| self.is_steady(name);
+            if armed.iter().any(is_reachable) {
+                return armed.iter().map(|name| Point::at_function(name)).collect();
+            }
+        }
         let (mut common, mut armed): (Vec<_>, Vec<_>) =
-            reached.iter().partition(|name| is_steady(name));
+            reached.iter().partition(|name| self.is_steady(name));
         armed.retain(|name| tries(name).unwrap_or(0) <= max_tries);
         if phase == Phase::Steady {
-            common.sort_by_cached_key(|name| {
-                let is_promising =
-                    action.is_crash() && Heuristic::FunctionNames.is_on() && changes_state(name);
-                let turn = u64::from(tries(name).unwrap_or(0)) * TURN + stream.below(TURN);
-                if is_promising {
-                    turn / PROMISING_WEIGHT
-                } else {
-                    turn
-                }
-            });
+            common.sort_by_cached_key(|name| (tries(name), stream.below(u64::MAX)));
             armed.extend(common.into_iter().take(ARMED_STEADY_FUNCTIONS));
         }
         armed
             .into_iter()
             .map(|name| Point::at_function(name))
             .collect()
+    }
+
+    fn is_steady(&self, name: &str) -> bool {
+        self.steady.iter().any(|steady| steady.contains(name))
     }
 
     /// Returns whether a steady function that changes state has had no kill. Some are never reached again, so this ends after
