@@ -1,41 +1,14 @@
 """Reproduces a defect of NATS' stream backups, on one server and without any fault. ../defects/ explains it."""
 
-import json
 import os
-import socket
-from typing import Any
 
+from nats_client import Connection
 from sandbox import Defect, Run, Server, main, wait_for
 
 # Together more than the 8 MiB that the server sends ahead of the acknowledgements.
 KEYS, VALUE_BYTES = 1000, 32 << 10
-OVERWRITTEN = f"$KV.b.{KEYS - 1}"
-
-
-class Connection:
-    """A connection with one subscription."""
-
-    def __init__(self, inbox: str) -> None:
-        self.inbox, self.socket = inbox, socket.create_connection(("127.0.0.1", 4222), timeout=30)
-        self.input = self.socket.makefile("rb")
-        self.socket.sendall(b'CONNECT {"verbose": false}\r\nSUB %s 1\r\n' % inbox.encode())
-
-    def publish(self, subject: str, body: bytes = b"", reply: str = "") -> None:
-        self.socket.sendall(f"PUB {subject} {reply} {len(body)}\r\n".encode() + body + b"\r\n")
-
-    def receive(self) -> tuple[str, bytes]:
-        """Returns the reply subject and the body of the next message."""
-        for words in map(bytes.split, self.input):
-            if words[0] == b"MSG":
-                return b"".join(words[3:-1]).decode(), self.input.read(int(words[-1]) + 2)[:-2]
-        raise ConnectionError("the server closed the connection")
-
-    def request(self, subject: str, body: object = b"") -> Any:
-        self.publish(subject, body if isinstance(body, bytes) else json.dumps(body).encode(), self.inbox)
-        response = json.loads(self.receive()[1] or "{}")
-        if "error" in response:
-            raise RuntimeError(f"{subject}: {response['error']['description']}")
-        return response
+# Beyond those 8 MiB, and not in the last block, to which the new value is appended.
+OVERWRITTEN = "$KV.b.700"
 
 
 def overwritten_key(run: Run) -> None:
