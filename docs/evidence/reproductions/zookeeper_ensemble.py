@@ -85,13 +85,12 @@ def temporary_snapshot(run: Run) -> None:
 
 
 def empty_epoch(run: Run) -> None:
-    """A follower is killed before it renames its epoch file, and again while it repairs that. In the control, one call later."""
+    """A follower is killed after it has created its temporary epoch file, and before it writes to it. In the control, one call later."""
     n1, n2, follower = start_and_stop_follower(run, run.directory)
     n1.kill()
     n2.kill()
     serve(n1, n2)
     connect(n1.address).create("/in-the-next-epoch")
-    follower.kill_during_start("/^rename", "currentEpoch.tmp")
     follower.kill_during_start("fsync" if run.control else "write", "currentEpoch.tmp")
     follower.expect_start()
 
