@@ -1,5 +1,6 @@
-"""Reproduces a defect of PySyncObj, with the example server. ../defects/ explains it."""
+"""Reproduces two defects of PySyncObj, with the example server. ../defects/ explains them."""
 
+import signal
 import sys
 import time
 from typing import Any
@@ -8,6 +9,7 @@ from sandbox import EXAMPLES, Defect, ExampleServer, Run, find_leader, main, wai
 
 ADDRESSES = {"n1": "127.0.0.1", "n2": "127.0.0.2", "n3": "127.0.0.3"}
 ENTRIES_BETWEEN_DUMPS = 50
+CONNECTION_TIMEOUT_S = 3.5  # The default of `connectionTimeout`.
 
 
 def create_server(run: Run, name: str) -> ExampleServer:
@@ -20,11 +22,16 @@ def create_server(run: Run, name: str) -> ExampleServer:
     return server
 
 
-def cleared_journal(run: Run) -> None:
-    """A follower is killed after it has renamed a dump, and before it trims its journal. The control lets it trim the journal."""
+def start_cluster(run: Run) -> list[ExampleServer]:
     servers = [create_server(run, name) for name in ADDRESSES]
     for server in servers:
         server.start()
+    return servers
+
+
+def cleared_journal(run: Run) -> None:
+    """A follower is killed after it has renamed a dump, and before it trims its journal. The control lets it trim the journal."""
+    servers = start_cluster(run)
     leader = find_leader(servers)
     follower, absent = (server for server in servers if server is not leader)
     wait_for("both followers", lambda: min(follower.status("applied"), absent.status("applied")) > 1)
@@ -40,7 +47,48 @@ def cleared_journal(run: Run) -> None:
     if run.control:
         follower.resume()
         wait_for("the follower to trim its journal", lambda: follower.status("first") > 1)
+    fail_over(leader, follower, absent, acknowledged)
 
+
+def overwritten_dump(run: Run) -> None:
+    """A follower's own dump is completed after it has installed the leader's. In the control, it is completed before."""
+    servers = start_cluster(run)
+    leader = find_leader(servers)
+    follower, absent = (server for server in servers if server is not leader)
+    wait_for("both followers", lambda: min(follower.status("applied"), absent.status("applied")) > 1)
+    own_dump = run.directory / follower.name / "dump.tmp"
+    follower.stall("/^rename", path=own_dump)
+    follower.post("/snapshot")
+    wait_for("the follower's own dump", lambda: "rename" in follower.trace.read_text())
+
+    def complete_own_dump() -> None:
+        follower.resume()
+        wait_for("the rename", lambda: not own_dump.exists())
+
+    if run.control:
+        complete_own_dump()
+    follower.send(signal.SIGSTOP)
+    time.sleep(CONNECTION_TIMEOUT_S + 2)  # Until then, the leader would queue its entries in the socket.
+    acknowledged = [str(value) for value in range(20)]
+    for value in acknowledged[:10]:
+        leader.post("/append/list", value)
+    for server in (leader, absent):
+        server.post("/snapshot")
+    wait_for("the compactions", lambda: min(leader.status("first"), absent.status("first")) > 1)
+    follower.send(signal.SIGCONT)
+    wait_for("the leader's dump", lambda: follower.status("received") > 0)
+    complete_own_dump()
+
+    if find_leader([leader, absent]) is absent:  # The follower may have caused an election.
+        leader, absent = absent, leader
+    absent.kill()
+    for value in acknowledged[10:]:
+        leader.post("/append/list", value)
+    fail_over(leader, follower, absent, acknowledged)
+
+
+def fail_over(leader: ExampleServer, follower: ExampleServer, absent: ExampleServer, acknowledged: list[str]) -> None:
+    """Restarts the follower, lets it form a majority with the server that was down, and checks the list."""
     print(f"{follower.name} is killed with the entries {follower.status('first')} to {follower.status('last')} in its journal")
     leader.kill()
     follower.kill()
@@ -51,7 +99,7 @@ def cleared_journal(run: Run) -> None:
     find_leader([follower, absent])
     leader.start()
     wait_for("the old leader to rejoin", leader.accepts_writes)
-    values = find_leader(servers).post("/list/list")
+    values = find_leader([leader, follower, absent]).post("/list/list")
     if values != acknowledged:
         raise Defect(f"with all three servers up, the list has {len(values)} of {len(acknowledged)} acknowledged values")
 
@@ -96,4 +144,5 @@ def clean_stop(run: Run) -> None:
 
 
 if __name__ == "__main__":
-    main({"cleared-journal": cleared_journal, "clean-stop": clean_stop}, "the directory that PySyncObj is installed in")
+    scenarios = {"cleared-journal": cleared_journal, "clean-stop": clean_stop, "overwritten-dump": overwritten_dump}
+    main(scenarios, "the directory that PySyncObj is installed in")
