@@ -184,14 +184,14 @@ def back_up(address: str, job: str, backup: str, base: str | None = None) -> Non
     """Takes a savepoint, or a checkpoint as an increment to `base`, and adds the output up to its position."""
     files = Path(backup, "shared")
     acknowledged = set(OUTPUT.look(time.monotonic()))
-    if base:
-        previous = json.loads(Path(base, "manifest.json").read_text())
+    previous = json.loads(Path(base, "manifest.json").read_text()) if base else {"position": 0}
+    start = previous["position"]
+    if base and (SHARED / "checkpoints").exists():
         run_operation(address, f"/jobs/{job}/checkpoints", {})
         snapshot, shared_files = copy_checkpoint(job, files, previous["shared-files"])
-        start = previous["position"]
     else:
         savepoint = run_operation(address, f"/jobs/{job}/savepoints", {"target-directory": f"file://{files}"})
-        snapshot, shared_files, start = files / Path(savepoint["location"]).name, [], 0
+        snapshot, shared_files = files / Path(savepoint["location"]).name, []
     position = source_position(snapshot)
     # Unless the output is exactly-once, it is ahead of a job that has just restarted.
     if position < start or acknowledged & requests_between(position, os.path.getsize(INPUT)).keys():

@@ -1,5 +1,5 @@
 # Each node has a job manager, a task manager, and a member of the ZooKeeper that elects the leading job manager.
-# Checkpoints and output are in {shared}. The input stands for a queue in front of Flink, so no fault hits it.
+# The output is in {shared}, and by default the checkpoints too. The input stands for a queue in front of Flink, so no fault hits it.
 system: flink
 about: a stream processor; its job keeps registers and lists, and its output counts exactly once
 written-for: "2.3"
@@ -15,6 +15,10 @@ settings:
     one-of: [exactly-once, at-least-once, at-most-once]
     help: "at-least-once: output is written at once, not with a checkpoint; at-most-once: in addition, the input is not replayed after a failure"
   checkpoint.seconds: {default: 1, from: 1, to: 3600, means: interval-seconds, help: time between two checkpoints; exactly-once output waits for the next one}
+  checkpoint.storage:
+    default: directory
+    one-of: [directory, bucket]
+    help: "where checkpoints are kept; bucket needs Flink's opt/flink-s3-fs-presto-*.jar"
   backend: {default: hashmap, one-of: [hashmap, rocksdb], try: [rocksdb], help: where the state is kept}
   incremental: {default: false, one-of: [false, true], help: checkpoints of rocksdb hold only new files}
   heartbeat.ms: {default: 1000, from: 100, to: 10000, help: "time between two heartbeats; Flink's own default is 10000"}
@@ -87,10 +91,20 @@ server:
       restart-strategy.fixed-delay.delay: 1s
       restart-strategy.fixed-delay.attempts: 1000000
       state.backend.type: {set.backend}
-      execution.checkpointing.dir: "file://{shared}/checkpoints"
       execution.checkpointing.interval: {set.checkpoint.seconds}s
       execution.checkpointing.incremental: {set.incremental}
       execution.checkpointing.timeout: 30s
+    directory.yaml: |
+      execution.checkpointing.dir: "file://{shared}/checkpoints"
+    bucket.yaml: |
+      execution.checkpointing.dir: "s3://{bucket.name}/checkpoints"
+      # Otherwise small state is part of the metadata, and only the job manager writes.
+      execution.checkpointing.data-inline-threshold: 0
+      s3.endpoint: "{bucket.url}"
+      s3.access-key: "{bucket.access-key}"
+      s3.secret-key: "{bucket.secret-key}"
+      s3.path-style-access: true
+      s3.use-instance-credentials: false
   lists:
     members: {each: "server.{peer.number}={peer:2888}:3888", join: "\n"}
     quorum: {each: "{peer:2181}"}
@@ -98,6 +112,8 @@ server:
     CLASSPATH: "{set.home}/lib/*:{dir}/job"
   prepare:
     - [mkdir, -p, tmp, "{data}/zookeeper", "{shared}/output"]
+    - [sh, -c, 'grep -q checkpointing.dir conf/config.yaml || cat "$0.yaml" >> conf/config.yaml', "{set.checkpoint.storage}"]
+    - [sh, -c, 'test -z "$0" || (mkdir -p plugins/s3 && ls "$1"/opt/flink-s3-fs-presto-*.jar && ln -sf "$1"/opt/flink-s3-fs-presto-*.jar plugins/s3)', "{bucket.url}", "{set.home}"]
     - [javac, "-J-XX:TieredStopAtLevel=1", "-J-XX:-UsePerfData", "-proc:none", -nowarn, -d, job, FlinkJob.java]
   start:
     - java
@@ -118,7 +134,11 @@ server:
   startup-timeout: 5m
   slow-response-threshold: 4s
 
-# A full backup is a savepoint. An increment is a copy of a checkpoint, without the shared files that earlier backups have.
+# ZooKeeper's data names the newest checkpoint.
+bucket: {when: {checkpoint.storage: bucket}, needs-disks: true}
+
+# A full backup is a savepoint. An increment is a copy of a checkpoint, without the shared files that earlier backups have, or
+# another savepoint if the checkpoints are in the bucket.
 # A restore replaces {shared} and empties the input queue, since a replay would rebuild the state even from a useless backup.
 backup:
   full:

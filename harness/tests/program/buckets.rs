@@ -60,6 +60,16 @@ fn what_s3_cannot_do_and_what_the_description_does_not_allow_is_refused() {
             fault("kind: disk-full, when: {file: before PUT log}"),
             "never full",
         ),
+        (
+            "{when: {storage: s3}}",
+            String::new(),
+            "no setting `storage`",
+        ),
+        (
+            "{when: {bucket.short-pages: true}}",
+            "nodes: 1\nnemesis: [request-error]".into(),
+            "has no `bucket`",
+        ),
         ("{}", "nodes: 2".into(), "runs on one node"),
         (
             "{needs-disks: true}",

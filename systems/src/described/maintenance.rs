@@ -48,7 +48,7 @@ pub(crate) struct Task {
     /// The interval between runs of the task. If unset, only faults and scenarios run it.
     pub every: Option<DurationField>,
     /// The task exists only if each of these settings has one of these values.
-    when: BTreeMap<String, Values>,
+    when: When,
     /// The server that the task is about, which is `{target}`.
     pub target: Option<TaskTarget>,
     /// The servers on which the task runs.
@@ -92,7 +92,7 @@ pub(crate) enum Scope {
 pub(crate) struct Traffic {
     /// It is sent only if each of these settings has one of these values.
     #[serde(default)]
-    when: BTreeMap<String, Values>,
+    when: When,
     /// Placeholders whose values are drawn each time.
     #[serde(default)]
     draw: BTreeMap<String, Values>,
@@ -151,6 +151,39 @@ impl From<Task> for MaintenanceTask {
     }
 }
 
+/// A condition on the settings: each must have one of its values.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(transparent)]
+pub(super) struct When(BTreeMap<String, Values>);
+
+impl When {
+    pub fn holds(&self, settings: &BTreeMap<String, String>) -> bool {
+        let holds = |(key, values): (&String, &Values)| {
+            settings
+                .get(key)
+                .is_some_and(|value| values.contains(value))
+        };
+        self.0.iter().all(holds)
+    }
+
+    pub fn check(&self, settings: &BTreeMap<String, Setting>) -> Result<(), String> {
+        for (key, values) in &self.0 {
+            let Some(setting) = settings.get(key) else {
+                let hint = text::similar::hint(key, settings.keys().map(String::as_str));
+                return Err(format!("`when`: there is no setting `{key}`{hint}"));
+            };
+            let checked = values.resolve().and_then(|values| match values {
+                Argument::OneOf(values) => {
+                    values.iter().try_for_each(|value| setting.accept(value))
+                }
+                Argument::Between(..) => Ok(()),
+            });
+            checked.map_err(|problem| format!("`when`: `{key}`: {problem}"))?;
+        }
+        Ok(())
+    }
+}
+
 impl From<Traffic> for Task {
     fn from(traffic: Traffic) -> Self {
         Self {
@@ -189,12 +222,7 @@ impl Task {
     }
 
     pub fn applies(&self, settings: &BTreeMap<String, String>) -> bool {
-        let holds = |(key, values): (&String, &Values)| {
-            settings
-                .get(key)
-                .is_some_and(|value| values.contains(value))
-        };
-        self.when.iter().all(holds)
+        self.when.holds(settings)
     }
 
     pub fn summary(&self, name: &'static str) -> internal::Task {
@@ -252,19 +280,7 @@ impl Task {
         if let Some((_, problem)) = mistakes.into_iter().find(|(applies, _)| *applies) {
             return Err(problem.into());
         }
-        for (key, values) in &self.when {
-            let Some(setting) = settings.get(key) else {
-                let hint = text::similar::hint(key, settings.keys().map(String::as_str));
-                return Err(format!("`when`: there is no setting `{key}`{hint}"));
-            };
-            let checked = values.resolve().and_then(|values| match values {
-                Argument::OneOf(values) => {
-                    values.iter().try_for_each(|value| setting.accept(value))
-                }
-                Argument::Between(..) => Ok(()),
-            });
-            checked.map_err(|problem| format!("`when`: `{key}`: {problem}"))?;
-        }
+        self.when.check(settings)?;
         for (name, values) in &self.draw {
             let placeholder: Placeholder = name.parse()?;
             if known(&placeholder).is_ok() || name == "value" || placeholder.name != *name {

@@ -1,6 +1,7 @@
 //! The section `bucket` of a description: its settings, its placeholders, and the successors of a library.
 
 use super::description::{Description, Setting};
+use super::maintenance::When;
 use super::{Described, NodeContext};
 use crate::durability::Storage;
 use crate::internal::{BucketUse, Writers, time_unit};
@@ -28,6 +29,8 @@ const SHORT_PAGES: &str = "bucket.short-pages";
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 #[schemars(rename = "Bucket")]
 pub(crate) struct Section {
+    /// The bucket exists only if each of these settings has one of these values. Otherwise its placeholders are empty.
+    when: When,
     /// What happens if a second process of a library opens the same data.
     writers: Writers,
     /// Whether the servers need their disks too. Otherwise they restore themselves when they start without data.
@@ -88,6 +91,7 @@ impl Section {
     }
 
     pub fn check(&self, description: &Description) -> std::result::Result<(), String> {
+        self.when.check(&description.settings)?;
         if self.writers != Writers::One && (!description.is_library() || self.needs_disks) {
             return Err("`writers` is for a `library` that needs nothing but the bucket".into());
         }
@@ -122,8 +126,13 @@ impl Described {
         self.deployment.settings.lock().get(setting)?.parse().ok()
     }
 
+    fn bucket_section(&self) -> Option<&Section> {
+        let settings = self.deployment.settings.lock();
+        (self.extensions.bucket.as_ref()).filter(|section| section.when.holds(&settings))
+    }
+
     pub(super) fn described_bucket_use(&self) -> Option<BucketUse> {
-        let section = self.extensions.bucket.as_ref()?;
+        let section = self.bucket_section()?;
         let shortened = section
             .retention
             .iter()
@@ -146,7 +155,7 @@ impl Described {
 
     /// Starts an empty bucket, if the description has one.
     pub(super) async fn serve_bucket(&self, env: &dyn Environment) -> Result<()> {
-        if self.extensions.bucket.is_some() {
+        if self.bucket_section().is_some() {
             let has_short_pages = self.deployment.settings.lock()[SHORT_PAGES] == "true";
             let [latency_ms, bytes_per_second, capacity_bytes] =
                 [LATENCY, BANDWIDTH, CAPACITY].map(|name| self.number(name).unwrap_or(0));
@@ -167,7 +176,9 @@ impl Described {
 impl NodeContext {
     pub(super) fn bucket_placeholder(&self, name: &str) -> Option<String> {
         let index = PLACEHOLDERS.iter().position(|known| *known == name)?;
-        let served = self.deployment.state.lock().bucket.clone()?;
+        let Some(served) = self.deployment.state.lock().bucket.clone() else {
+            return Some(String::new());
+        };
         let values = [
             &served.url(),
             bucket::NAME,
