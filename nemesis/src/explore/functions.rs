@@ -14,6 +14,8 @@ use testbed::tracer::Catalog;
 
 /// If all were armed, the functions of a request would be tried in their order, and the deepest ones last.
 const ARMED_STEADY_FUNCTIONS: usize = 4;
+/// The same for the functions that change state. One is too few, since each round has only some kinds of traffic.
+const ARMED_STATE_FUNCTIONS: usize = 2;
 /// A crash only matters while state is changed or stored. Functions whose names suggest that get the first crashes.
 const STATE_WORDS: [&str; 8] = [
     "appl", "commit", "persist", "save", "write", "flush", "snapshot", "compact",
@@ -52,13 +54,16 @@ impl Functions {
             && max_tries < MAX_ATTEMPTS
             && Heuristic::FunctionNames.is_on();
         if prefers_state && stream.below(TURNS.into()) > 0 {
-            let untried =
-                (reached.iter()).filter(|name| changes_state(name) && tries(name).is_none());
-            // A random half, or they would be tried in the order of their frequency.
-            let armed = Vec::from_iter(untried.filter(|_| stream.coin()));
-            let is_reachable = |name: &&String| self.is_steady(name);
-            if armed.iter().any(is_reachable) {
-                return armed.iter().map(|name| Point::at_function(name)).collect();
+            let steady = self.steady.iter().flatten();
+            let mut untried =
+                Vec::from_iter(steady.filter(|name| changes_state(name) && tries(name).is_none()));
+            stream.shuffle(&mut untried);
+            untried.truncate(ARMED_STATE_FUNCTIONS);
+            if !untried.is_empty() {
+                return untried
+                    .iter()
+                    .map(|name| Point::at_function(name))
+                    .collect();
             }
         }
         let (mut common, mut armed): (Vec<_>, Vec<_>) =
