@@ -441,9 +441,13 @@ def perform(connection, request):
             held = dict(connection.own_copy(request["node"], "KV_b")).get(f"$KV.b.{key}")
         else:
             held, _ = connection.get(key)
-        return [int(word) for word in held.split()] if f == "list" and held else held
+        return [int(word) for word in held.split()] if f == "list" and held else held or None
     if f == "watch":
         return connection.watch(key, value)
+    if f == "delete":
+        # As in a key-value bucket, an empty message marks the deletion.
+        connection.put(key, "")
+        return None
     if f in ("write", "publish"):
         connection.put(key if f == "write" else f"{key}.{value}", value)
         return None

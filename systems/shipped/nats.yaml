@@ -138,5 +138,5 @@ durability:
 
 client:
   program: [python3, -S, nats.py, "{set.reads}", "{set.lists}", "{set.replicas}", "{set.retention}", "{set.compression}"]
-  operations: [read, write, cas, append, list, publish, watch]
+  operations: [read, write, cas, delete, append, list, publish, watch]
   local-reads: [read, list]

@@ -10,6 +10,8 @@ defaults: {rate: 40, clients: 8, prefill: 16KiB, status_every: 250ms, min_ops: 5
 settings:
   flush.ms: {default: 5, from: 1, to: 10000, help: "time between two uploads of the log; SlateDB's own default is 100"}
   memtable.bytes: {default: 65536, from: 1024, to: 10000000000, means: interval-bytes, help: "size at which the memtable is uploaded; SlateDB's own default is 64 MiB"}
+  table.bytes: {default: 268435456, from: 1024, to: 10000000000, draw: [1024], help: maximum size of a compacted table}
+  lib: {default: "", variable: PYTHONPATH, help: "the directory that SlateDB is installed in; PYTHONPATH if that is set"}
   min-age.seconds: {default: 0, from: 0, to: 86400, help: age from which the collector deletes obsolete logs and manifests}
 
 bucket:
@@ -17,13 +19,24 @@ bucket:
   retention: {setting: min-age.seconds, store-default: 300}
 
 library:
-  program: [python3, "{dir}/slatedb_store.py", "{set.flush.ms}", "{set.memtable.bytes}", "{set.min-age.seconds}"]
+  program: [python3, "{dir}/slatedb_store.py", "{set.flush.ms}", "{set.memtable.bytes}", "{set.min-age.seconds}", "{set.table.bytes}"]
   operations: [read, write, cas, append, list, txn]
 
 server:
-  version: [python3, -c, "import importlib.metadata as m; print('SlateDB', m.version('slatedb'))"]
-  environment: {CLOUD_PROVIDER: aws, SLATEDB_UNIFFI_RUNTIME_THREADS: "2"}
+  version: [python3, -c, "import importlib.metadata as m, sys; sys.path[:1] = sys.argv[1].split(':'); print('SlateDB', m.version('slatedb'))", "{set.lib}"]
+  environment: {PYTHONPATH: "{set.lib}", CLOUD_PROVIDER: aws, SLATEDB_UNIFFI_RUNTIME_THREADS: "2"}
   slow-response-threshold: 500ms
 
 maintenance:
   flush: {requests: {client: [flush]}}
+
+traffic:
+  clone:
+    draw: {open-as: [writer, reader]}
+    requests: {client: [clone, "{open-as}"]}
+  clone-range:
+    # The range begins at this percentile of the keys, and has that many of them.
+    draw: {start: {from: 0, to: 99}, keys: [0, 20]}
+    requests: {client: [clone, writer, "{start}", "{keys}"]}
+
+logs: {forbid: ["wrong clone:"]}

@@ -1,4 +1,4 @@
-"""SlateDB as a store. Arguments: the settings `flush.ms`, `memtable.bytes` and `min-age.seconds`."""
+"""SlateDB as a store. Arguments: the settings `flush.ms`, `memtable.bytes`, `min-age.seconds` and `table.bytes`."""
 
 from __future__ import annotations
 
@@ -8,42 +8,54 @@ import sys
 import time
 from collections.abc import Callable
 
-from engine import Engine, serve
+from engine import Engine, Refused, serve
 from slatedb import uniffi as slatedb
 
 # The background work runs this often instead of every few seconds or minutes, so that a test meets it.
 PERIOD = "500ms"
+CLONE_PAUSE_SECONDS = 0.5
 
 wait = asyncio.new_event_loop().run_until_complete
 
 
-def settings(flush_ms: str, memtable_bytes: str, min_age_seconds: str) -> str:
+def settings(flush_ms: str, memtable_bytes: str, min_age_seconds: str, table_bytes: str) -> str:
     values = json.loads(slatedb.Settings.default().to_json_string())
     values |= {"flush_interval": f"{flush_ms}ms", "l0_sst_size_bytes": int(memtable_bytes), "manifest_poll_interval": PERIOD}
     compactor = values["compactor_options"]
     for options in (compactor, compactor.get("worker") or {}):
         options |= {name: PERIOD for name in options if name.endswith(("poll_interval", "commit_compacted_interval"))}
+        if "max_sst_size" in options:
+            options["max_sst_size"] = int(table_bytes)
     for name in ("wal_options", "manifest_options"):
         values["garbage_collector_options"][name] = {"interval": PERIOD, "min_age": f"{min_age_seconds}s"}
     return json.dumps(values)
 
 
+def key_range(start: bytes | None = None, end: bytes | None = None) -> slatedb.KeyRange:
+    return slatedb.KeyRange(start=start, start_inclusive=True, end=end, end_inclusive=False)
+
+
+def scan(db: slatedb.Db | slatedb.DbReader, keys: slatedb.KeyRange) -> list[slatedb.KeyValue]:
+    rows, found = wait(db.scan(keys)), []
+    while row := wait(rows.next()):
+        found.append(row)
+    return found
+
+
 class SlateDb(Engine):
     def __init__(self) -> None:
-        builder = slatedb.DbBuilder("db", slatedb.ObjectStore.from_env(None))
+        self.bucket = slatedb.ObjectStore.from_env(None)
+        builder = slatedb.DbBuilder("db", self.bucket)
         builder.with_settings(slatedb.Settings.from_json_string(settings(*sys.argv[1:])))
         self.db = wait(builder.build())
+        self.next_clone = time.monotonic() + CLONE_PAUSE_SECONDS
 
     def get(self, key: int) -> str | None:
         value = wait(self.db.get(b"register/%d" % key))
         return None if value is None else value.decode()
 
     def elements(self, key: int) -> list[int]:
-        keys = slatedb.KeyRange(start=b"list/%d/" % key, start_inclusive=True, end=b"list/%d0" % key, end_inclusive=False)
-        rows, elements = wait(self.db.scan(keys)), []
-        while row := wait(rows.next()):
-            elements.append(int(row.value))
-        return elements
+        return [int(row.value) for row in scan(self.db, key_range(b"list/%d/" % key, b"list/%d0" % key))]
 
     def commit(self, writes: dict[int, str], appends: list[tuple[int, int]]) -> None:
         batch = slatedb.WriteBatch()
@@ -56,9 +68,40 @@ class SlateDb(Engine):
         if hasattr(written, "await_durable"):
             wait(written.await_durable())
 
+    def clone(self, open_as: str, *position: str) -> None:
+        """Clones the database or a range of it, and logs it if the clone is damaged or has other keys."""
+        if not hasattr(slatedb, "CloneSourceSpec"):
+            raise Refused("unsupported: this release cannot clone")
+        # A clone blocks all other requests, and each one makes the manifest longer.
+        if time.monotonic() < self.next_clone:
+            raise Refused("busy: a clone has just been made")
+        keys = self.range_at(*map(int, position)) if position else None
+        path, source = f"clone-{time.monotonic_ns()}", slatedb.CloneSourceSpec(path="db", checkpoint=None, projection_range=keys)
+        is_created = False
+        try:
+            wait(slatedb.AdminBuilder(path, self.bucket).build().create_clone_builder_from_source(source).build())
+            is_created = True
+            clone = wait((slatedb.DbReaderBuilder if open_as == "reader" else slatedb.DbBuilder)(path, self.bucket).build())
+            rows = scan(clone, key_range())
+            wait(clone.shutdown())
+        except (slatedb.Error, slatedb.InternalError) as error:
+            # No fault of the bucket hides an object.
+            if is_created and isinstance(error, slatedb.Error.Data) and "not found" in str(error):
+                print(f"wrong clone: the {open_as} does not find one of its objects\n  {error}", file=sys.stderr, flush=True)
+            raise Refused(f"cannot clone: {error}") from error
+        finally:
+            self.next_clone = time.monotonic() + CLONE_PAUSE_SECONDS
+        if keys and (others := [row.key for row in rows if not keys.start <= row.key < keys.end]):
+            print(f"wrong clone: a key is outside its range\n  {others[0]!r}, {keys}", file=sys.stderr, flush=True)
+
+    def range_at(self, percentile: int, count: int) -> slatedb.KeyRange:
+        keys = [b"", *(row.key for row in scan(self.db, key_range())), b"\xff"]
+        before = (len(keys) - 1) * percentile // 100
+        return key_range(keys[before] + b"\0", keys[min(before + 1 + count, len(keys) - 1)])
+
     def procedures(self) -> dict[str, Callable[..., object]]:
         memtable = slatedb.FlushOptions(flush_type=slatedb.FlushType.MEM_TABLE)
-        return {"flush": lambda: wait(self.db.flush_with_options(memtable))}
+        return {"flush": lambda: wait(self.db.flush_with_options(memtable)), "clone": self.clone}
 
 
 serve(SlateDb, (slatedb.Error,))

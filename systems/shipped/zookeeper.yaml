@@ -12,6 +12,7 @@ settings:
   log-limit.kib: {default: "-1", draw: [128, "-1"], help: "txnLogSizeLimitInKb: the size at which a new log file begins; -1: none"}
   snapshot.size-factor: {default: "0.33", draw: ["0.33", "10"], help: "snapshotSizeFactor: a follower gets entries from the leader's files, up to this multiple of a snapshot's size"}
   async-sending: {default: false, one-of: [false, true], draw: [false, true], help: "learner.asyncSending: a follower sends from a thread of its own"}
+  admin-server: {default: false, one-of: [false, true], help: "admin.enableServer, for the task `snapshot` (3.9 and newer); it slows each start"}
   heap.mib: {default: 256, from: 64, to: 1000000, help: heap size of each server}
   jit.tier: {default: 1, one-of: [1, 4], help: "highest tier of Java's compiler: 1 takes the least CPU time for each restart, and 4, Java's default, suits measurements"}
   home: {default: /usr/share/java, help: "where Debian's package puts zookeeper.jar, or the directory of a release on this machine, with its lib/"}
@@ -26,7 +27,10 @@ server:
       dataDir={data}
       clientPort=2181
       clientPortAddress={addr}
-      admin.enableServer=false
+      admin.enableServer={set.admin-server}
+      admin.serverAddress={addr}
+      admin.snapshot.enabled=true
+      admin.rateLimiterIntervalInMS=0
       4lw.commands.whitelist=*
       maxClientCnxns=0
       reconfigEnabled=true
@@ -172,6 +176,11 @@ maintenance:
     target: any
     servers: target
     command: [java, -XX:TieredStopAtLevel=1, -XX:-UsePerfData, -cp, "{set.home}/zookeeper.jar:{set.home}/lib/*", org.apache.zookeeper.server.PurgeTxnLog, "{data}", -n, 3]
+  snapshot:
+    when: {admin-server: true}
+    target: any
+    servers: target
+    requests: {port: 8080, get: "/commands/snapshot?streaming=false", headers: {authorization: "digest super:shakedown"}}
 
 # Its nodes are below /traffic.
 traffic:

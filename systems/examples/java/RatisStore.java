@@ -103,6 +103,9 @@ public class RatisStore extends BaseStateMachine {
       return reply.isSuccess() ? "null" : KeyValue.REFUSED;
     }
     if (!request.isRead() && !division.getInfo().isLeader()) return KeyValue.REFUSED;
+    // With Netty, a follower cannot ask its leader for a read index.
+    boolean isFollowing = division.getInfo().isFollower() && division.getInfo().getLeaderId() != null;
+    if (isFollowing && server.getRpcType().name().equals("NETTY")) return KeyValue.REFUSED;
     var reply = server.submitClientRequestAsync(RaftClientRequest.newBuilder()
         .setClientId(CLIENT).setServerId(server.getId()).setGroupId(GROUP).setCallId(calls.incrementAndGet())
         .setMessage(Message.valueOf(ByteString.copyFrom(request.encode())))

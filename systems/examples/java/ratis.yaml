@@ -9,6 +9,7 @@ defaults: {nodes: 3, rate: 100, clients: 10, min_ops: 300, fault_time_scale: 2, 
 settings:
   lib: {default: "{here}/lib/ratis", help: the directory with Ratis' archives and the compiled wrapper}
   snapshot.entries: {default: 100, from: 2, to: 1000000, means: interval-entries, help: entries between two snapshots}
+  transport: {default: GRPC, one-of: [GRPC, NETTY], help: the protocol between servers}
   chunk: {default: 16MB, one-of: [16MB, 16KB], help: maximum size of one request of a snapshot transfer}
 
 server:
@@ -28,6 +29,9 @@ server:
     - "{addr}"
     - "{data}"
     - "{peers}"
+    - raft.rpc.type={set.transport}
+    - raft.netty.server.host={addr}
+    - raft.netty.server.port=9000
     - raft.server.read.option=LINEARIZABLE
     - raft.server.rpc.timeout.min=500ms
     - raft.server.rpc.timeout.max=1000ms
@@ -42,7 +46,7 @@ server:
     - raft.server.log.appender.snapshot.chunk.size.max={set.chunk}
   lists:
     peers: {each: "{peer}={peer:9000}"}
-  ready: {post: /read/ready}
+  ready: {post: /read/ready, ok: {status: [200, 409]}}
   status:
     post: /status
     is-leader: {json.leads: true}
