@@ -19,6 +19,7 @@ tests:
     explore: 10m
     without: [disk-error, disk-full, transaction]
     finds: ledger
+    signature: [lost write, member/wal/]
     control: {release: 3.4.23}
   - name: etcd-18810
     bug: an I/O error during a defragmentation ends in a nil pointer dereference
@@ -29,7 +30,7 @@ tests:
     explore: 10m
     without: [transaction]
     finds: log-patterns
-    signature: [nil pointer, maintenance]
+    signature: [nil pointer, maintenance, db.tmp]
     control: {release: 3.5.30}
   - name: etcd-14685
     bug: entries are applied twice after a crash during a defragmentation
@@ -63,20 +64,8 @@ tests:
     explore: 10m
     without: [disk-error, disk-full, transaction]
     finds: recovery
-    signature: [is out of range]
+    signature: [state.commit, is out of range]
     control: {release: 3.4.9}
-  - name: etcd-20418
-    bug: a deposed leader serves a linearizable read with a stale value
-    source: https://github.com/etcd-io/etcd/issues/20418
-    system: etcd
-    release: 3.4.23
-    # etcd's own default. Otherwise only a third of the rounds would draw it.
-    settings: {election.ms: 1000}
-    nemesis: []
-    explore: 10m
-    without: [power-loss, disk-error, disk-full, transaction]
-    finds: linearizable
-    control: {release: 3.5.30}
   - name: zookeeper-2332
     bug: a server that is killed after creating a transaction log never starts again
     source: https://github.com/apache/zookeeper/pull/2141
@@ -100,7 +89,7 @@ tests:
     explore: 10m
     without: [power-loss, disk-error, disk-full, ask-deposed, beside-deposed, late-acknowledgement]
     finds: linearizable
-    signature: [by cas]
+    signature: [by cas, could only have succeeded from]
     control: {release: 2.12.1}
   - name: pysyncobj-202
     bug: a server forgets its term and its vote at a restart
@@ -147,7 +136,7 @@ tests:
     explore: 10m
     without: [disk-error, disk-full]
     finds: ledger
-    signature: [lost write]
+    signature: [lost write, aof.manifest]
     control: {release: 7.0.4}
   - name: duckdb-8592
     bug: a torn last entry makes the recovery discard the whole WAL

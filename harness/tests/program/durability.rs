@@ -71,7 +71,8 @@ fn assert_found(bug: &str, bound: &str, expected: &str) {
 }
 
 #[test]
-fn a_hole_in_the_log_is_found() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_hole_in_the_log_is_found() {
     assert_found("skips-damage", "1m", "hole in the surviving writes");
 }
 

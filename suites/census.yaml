@@ -1,0 +1,111 @@
+# Bugs that nobody selected: every second one of the ten latest recovery fixes of nine projects. docs/evidence/census.md has
+# the results, and the bugs that have no test here.
+#
+# `signature` only recognizes the bug among the findings; the search does not see it. `without` leaves out the triggers of a release's
+# other bugs. The suite fails, because some of these bugs are not found. A bug without a symptom that a check could report has no test.
+name: census
+only_installed: true
+reruns: 0
+corpus: 0
+shrink: 0s
+
+tests:
+  - name: etcd-21432
+    bug: a transaction that also reads a compacted revision is applied on some members only
+    source: https://github.com/etcd-io/etcd/pull/21432
+    system: etcd
+    release: 3.5.5
+    explore: 5m
+    finds: digest
+    signature: [Digests differ]
+    control: {release: 3.7.4, explore: 10m}
+  - name: etcd-21417
+    bug: a deposed leader serves a stale read, because a read index request is reused
+    source: https://github.com/etcd-io/etcd/pull/21417
+    system: etcd
+    release: 3.5.5
+    explore: 5m
+    without: [transaction]
+    finds: linearizable
+    signature: [Stale read]
+    control: {release: 3.7.4, explore: 10m}
+  - name: nats-8475
+    bug: a compacted block is not synced, although every write should be
+    source: https://github.com/nats-io/nats-server/pull/8475
+    system: nats
+    release: 2.14.4
+    settings: {sync: always, retention: limits, compression: none}
+    explore: 5m
+    without: [move, scale, disk-error, disk-full]
+    finds: ledger
+    signature: [lost write, power-loss]
+    control: {release: 2.14.6, explore: 10m}
+  - name: openraft-cecb5de8
+    bug: old acknowledgements after a follower has lost its log cause a panic
+    source: https://github.com/databendlabs/openraft/commit/cecb5de8
+    system: ../systems/examples/openraft/openraft.yaml
+    release: 0.10.0-alpha.27
+    explore: 5m
+    finds: log-patterns
+    signature: [no inflight data]
+    control: {release: 0.10.0-alpha.34, explore: 10m}
+  - name: zookeeper-4872
+    bug: a snapshot on request applies logged transactions to the live state
+    source: https://github.com/apache/zookeeper/pull/2210
+    system: zookeeper
+    release: 3.9.2
+    settings: {admin-server: true}
+    explore: 5m
+    without: [power-loss, disk-error, disk-full]
+    finds: ledger
+    signature: [stale reads]
+    control: {release: 3.9.4, explore: 10m}
+  - name: ratis-2499
+    bug: replication to a follower is not restarted after an exception
+    source: https://github.com/apache/ratis/pull/1425
+    system: ../systems/examples/java/ratis.yaml
+    release: 3.2.2
+    explore: 5m
+    without: [power-loss]
+    finds: recovery
+    signature: [while the others commit, Leader is unknown]
+    control: {release: 3.3.0, explore: 10m}
+  - name: ratis-2605
+    bug: the response to a heartbeat counts a divergent tail as matching
+    source: https://github.com/apache/ratis/pull/1519
+    system: ../systems/examples/java/ratis.yaml
+    release: 3.2.1
+    settings: {transport: NETTY}
+    explore: 5m
+    without: [power-loss]
+    finds: ledger
+    signature: [lost write]
+    control: {release: 3.3.0, explore: 10m}
+  - name: slatedb-1984
+    bug: a clone of a key range also gets other keys from the log
+    source: https://github.com/slatedb/slatedb/pull/1984
+    system: slatedb
+    release: 0.14.1
+    explore: 5m
+    finds: log-patterns
+    signature: [outside its range]
+    control: {release: 0.16.0, explore: 10m}
+  - name: slatedb-1907
+    bug: a reader cannot read a clone
+    source: https://github.com/slatedb/slatedb/pull/1907
+    system: slatedb
+    release: 0.14.1
+    explore: 5m
+    finds: log-patterns
+    signature: [the reader does not find]
+    control: {release: 0.16.0, explore: 10m}
+  - name: slatedb-1887
+    bug: cloning a key range that falls between two tables panics
+    source: https://github.com/slatedb/slatedb/pull/1887
+    system: slatedb
+    release: 0.14.1
+    explore: 5m
+    without: [clone]
+    finds: log-patterns
+    signature: [panicked at slatedb/src/db_state.rs]
+    control: {release: 0.16.0, explore: 10m}
