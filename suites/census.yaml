@@ -18,7 +18,7 @@ tests:
     explore: 5m
     finds: digest
     signature: [Digests differ]
-    control: {release: 3.7.4, explore: 10m}
+    control: {release: 3.7.4}
   - name: etcd-21417
     bug: a deposed leader serves a stale read, because a read index request is reused
     source: https://github.com/etcd-io/etcd/pull/21417
@@ -28,7 +28,7 @@ tests:
     without: [transaction]
     finds: linearizable
     signature: [Stale read]
-    control: {release: 3.7.4, explore: 10m}
+    control: {release: 3.7.4}
   - name: nats-8475
     bug: a compacted block is not synced, although every write should be
     source: https://github.com/nats-io/nats-server/pull/8475
@@ -39,7 +39,7 @@ tests:
     without: [move, scale, disk-error, disk-full]
     finds: ledger
     signature: [lost write, power-loss]
-    control: {release: 2.14.6, explore: 10m}
+    control: {release: 2.14.6}
   - name: openraft-cecb5de8
     bug: old acknowledgements after a follower has lost its log cause a panic
     source: https://github.com/databendlabs/openraft/commit/cecb5de8
@@ -48,7 +48,7 @@ tests:
     explore: 5m
     finds: log-patterns
     signature: [no inflight data]
-    control: {release: 0.10.0-alpha.34, explore: 10m}
+    control: {release: 0.10.0-alpha.34}
   - name: zookeeper-4872
     bug: a snapshot on request applies logged transactions to the live state
     source: https://github.com/apache/zookeeper/pull/2210
@@ -59,7 +59,7 @@ tests:
     without: [power-loss, disk-error, disk-full]
     finds: ledger
     signature: [stale reads]
-    control: {release: 3.9.4, explore: 10m}
+    control: {release: 3.9.4}
   - name: ratis-2499
     bug: replication to a follower is not restarted after an exception
     source: https://github.com/apache/ratis/pull/1425
@@ -69,7 +69,7 @@ tests:
     without: [power-loss]
     finds: recovery
     signature: [while the others commit, Leader is unknown]
-    control: {release: 3.3.0, explore: 10m}
+    control: {release: 3.3.0}
   - name: ratis-2605
     bug: the response to a heartbeat counts a divergent tail as matching
     source: https://github.com/apache/ratis/pull/1519
@@ -80,7 +80,7 @@ tests:
     without: [power-loss]
     finds: ledger
     signature: [lost write]
-    control: {release: 3.3.0, explore: 10m}
+    control: {release: 3.3.0}
   - name: slatedb-1984
     bug: a clone of a key range also gets other keys from the log
     source: https://github.com/slatedb/slatedb/pull/1984
@@ -89,7 +89,7 @@ tests:
     explore: 5m
     finds: log-patterns
     signature: [outside its range]
-    control: {release: 0.16.0, explore: 10m}
+    control: {release: 0.16.0}
   - name: slatedb-1907
     bug: a reader cannot read a clone
     source: https://github.com/slatedb/slatedb/pull/1907
@@ -98,7 +98,7 @@ tests:
     explore: 5m
     finds: log-patterns
     signature: [the reader does not find]
-    control: {release: 0.16.0, explore: 10m}
+    control: {release: 0.16.0}
   - name: slatedb-1887
     bug: cloning a key range that falls between two tables panics
     source: https://github.com/slatedb/slatedb/pull/1887
@@ -108,4 +108,4 @@ tests:
     without: [clone]
     finds: log-patterns
     signature: [panicked at slatedb/src/db_state.rs]
-    control: {release: 0.16.0, explore: 10m}
+    control: {release: 0.16.0}

@@ -25,6 +25,7 @@ impl Sandbox {
             .env("DOCKER_CONFIG", self.dir.path())
             .env("NO_COLOR", "1");
         command
+            .env_remove("PYTHONPATH")
             .env_remove("SHAKEDOWN_RUNS")
             .env_remove("STRATA_BIN");
         command

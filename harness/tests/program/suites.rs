@@ -74,7 +74,11 @@ fn every_shipped_suite_passes_its_own_checks() {
             file.file_name().unwrap().display()
         );
         if only_installed && code == 254 && stderr.contains("tests: there are no tests to run") {
-            skip(&too_few_stores);
+            if file.ends_with("census.yaml") {
+                crate::tools::skip_unavailable("census.yaml needs releases that no package has");
+            } else {
+                skip(&too_few_stores);
+            }
             continue;
         }
         assert_eq!(code, 0, "{path}: {stderr}");

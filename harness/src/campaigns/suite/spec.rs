@@ -205,7 +205,7 @@ impl TestCase {
             .chain(self.spec.compare_replicas.then_some("replicas"))
             .chain([recovery::CHECK, recovery::STATUS_CHECK])
             .chain(
-                ["crashes", "log-patterns"]
+                ["crashes", "log-patterns", "digest"]
                     .into_iter()
                     .filter(|_| self.is_exploration()),
             )
