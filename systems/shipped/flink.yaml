@@ -98,8 +98,8 @@ server:
       execution.checkpointing.dir: "file://{shared}/checkpoints"
     bucket.yaml: |
       execution.checkpointing.dir: "s3://{bucket.name}/checkpoints"
-      # Otherwise small state is part of the metadata, and only the job manager writes.
-      execution.checkpointing.data-inline-threshold: 0
+      # Smaller state is part of the metadata, where a backup reads the position of the source.
+      execution.checkpointing.data-inline-threshold: 1kb
       s3.endpoint: "{bucket.url}"
       s3.access-key: "{bucket.access-key}"
       s3.secret-key: "{bucket.secret-key}"

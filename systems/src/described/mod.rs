@@ -377,11 +377,13 @@ impl System for Described {
                 node.make_folder(&crate::shared_dir(node.as_ref())).await?;
             }
             let commands = || self.description.server.prepare.iter().flatten();
-            for (name, text) in self.description.files {
-                if self.description.is_library()
-                    || commands()
-                        .any(|word| word.fill(&description::EmptyResolver).as_deref() == Ok(name))
-                {
+            let files = self.description.files;
+            let is_prepared = |name: &str| {
+                commands().any(|word| word.fill(&description::EmptyResolver).as_deref() == Ok(name))
+            };
+            // A node that needs one of the files gets all, because its other commands may use them.
+            if self.description.is_library() || files.iter().any(|(name, _)| is_prepared(name)) {
+                for (name, text) in files {
                     node.write(&node.dir().join(name), text.as_bytes()).await?;
                 }
             }
