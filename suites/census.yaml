@@ -2,7 +2,7 @@
 # the results, and the bugs that have no test here.
 #
 # `signature` only recognizes the bug among the findings; the search does not see it. `without` leaves out the triggers of a release's
-# other bugs. The suite fails, because some of these bugs are not found. A bug without a symptom that a check could report has no test.
+# other bugs. The suite fails, because some of these bugs are not found. Most bugs that the descriptions cannot reach have no test.
 name: census
 only_installed: true
 reruns: 0

@@ -48,7 +48,7 @@ impl Functions {
     ) -> Vec<Point> {
         let max_tries = self.max_tries.get(&(phase, action)).copied().unwrap_or(0);
         let tries = |name: &str| self.tries.get(&action)?.get(name).copied();
-        // They are armed by themselves, because the first function that is entered wins, and most are of no interest.
+        // Functions that change state are armed without the others, because the first one that is entered gets the crash.
         let prefers_state = phase == Phase::Steady
             && action.is_crash()
             && max_tries < MAX_ATTEMPTS
