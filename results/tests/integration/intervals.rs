@@ -1,0 +1,71 @@
+//! Tests measuring an interval of the synthetic run as if it were a separate run.
+
+use crate::specimen;
+use results::{RunInterval, measure};
+
+#[test]
+fn a_fault_is_measured_in_its_interval_as_in_the_whole_run() {
+    let recorded = specimen::recorded();
+    let whole = measure(&recorded);
+    let mut from = whole.marks.load_start;
+    for (at, fault) in whole.faults.iter().enumerate() {
+        let next = whole.faults.get(at + 1).and_then(|next| next.effective_ms);
+        let interval = RunInterval {
+            from,
+            to: next.map_or(whole.marks.load_end, |ms| (ms * 1e6) as u64),
+            faults: Some((fault.id, fault.id)),
+        };
+        let part = interval.extract(&recorded);
+        let alone = interval.measure(&part, &whole);
+        assert_eq!(alone.faults.len(), 1);
+        let (alone, whole) = (&alone.faults[0].rto, &fault.rto);
+        let measures = |rto: &Option<results::measure::Rto>| {
+            rto.as_ref().map(|rto| {
+                let recovery = rto.recovery.clone();
+                (rto.first_success_ms, rto.rejoin_ms, rto.detect_ms, recovery)
+            })
+        };
+        assert_eq!(measures(alone), measures(whole), "fault {}", fault.id);
+        from = fault.healed_ms.map_or(from, |ms| (ms * 1e6) as u64);
+    }
+}
+
+#[test]
+fn an_interval_counts_only_its_own_events_and_keeps_the_verdict_of_the_run() {
+    let recorded = specimen::recorded();
+    let whole = measure(&recorded);
+    let middle = (whole.marks.load_start + whole.marks.load_end) / 2;
+    let half = |from, to| {
+        let interval = RunInterval {
+            from,
+            to,
+            faults: None,
+        };
+        interval.measure(&interval.extract(&recorded), &whole)
+    };
+    let halves = [
+        half(whole.marks.load_start, middle),
+        half(middle, whole.marks.load_end),
+    ];
+    let operations = |results: &results::Results| results.latency.operations["all"].n;
+    let both: u64 = halves.iter().map(operations).sum();
+    // Operations that were in flight at the midpoint complete outside their interval.
+    assert!(both <= operations(&whole) && both + 50 > operations(&whole));
+    let bytes = |results: &results::Results| results.checkpoints.all.bytes_written;
+    assert!(
+        halves
+            .iter()
+            .all(|half| half.valid == whole.valid && half.faults.is_empty())
+    );
+    assert!(halves.iter().map(bytes).sum::<u64>() <= bytes(&whole));
+    assert!(
+        halves
+            .iter()
+            .map(bytes)
+            .all(|bytes| bytes < checkpoint_bytes(&whole))
+    );
+}
+
+fn checkpoint_bytes(results: &results::Results) -> u64 {
+    results.checkpoints.all.bytes_written
+}

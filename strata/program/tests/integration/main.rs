@@ -1,0 +1,18 @@
+//! Tests of the `strata` program, with real servers on loopback.
+
+mod api;
+mod archive;
+mod bench;
+mod data_dir;
+mod old_data_dirs;
+mod shards;
+mod soak;
+mod stopping;
+
+// What the tests share.
+mod hdfs;
+mod ports;
+mod servers;
+mod support;
+#[path = "../../../../harness/tests/tools/mod.rs"]
+mod tools;
