@@ -120,7 +120,7 @@ pub fn unavailable() -> Option<String> {
 /// Calls [`Disk::finish_setup`] on every simulated disk of an environment. Call it once the cluster is ready.
 pub async fn finish_setup(environment: &dyn Environment) -> Result<()> {
     let disks = disks(environment);
-    tokio::task::spawn_blocking(move || disks.iter().try_for_each(|disk| disk.finish_setup()))
+    crate::blocking::spawn(move || disks.iter().try_for_each(|disk| disk.finish_setup()))
         .await
         .map_err(|error| Error::Failed(format!("write back the disks: {error}")))?
 }
@@ -134,7 +134,7 @@ pub async fn set_filesystem(
     let mut disks = (0..).zip(disks(environment));
     let set =
         move || disks.try_for_each(|(index, disk)| disk.set_filesystem(filesystem, seed ^ index));
-    tokio::task::spawn_blocking(set)
+    crate::blocking::spawn(set)
         .await
         .map_err(|error| Error::Failed(format!("set the file system of the disks: {error}")))?
 }
@@ -142,7 +142,7 @@ pub async fn set_filesystem(
 /// Calls [`Disk::add_syncs`] on every simulated disk of an environment.
 pub async fn add_syncs(environment: &dyn Environment, points: Vec<Point>) -> Result<()> {
     let disks = disks(environment);
-    tokio::task::spawn_blocking(move || disks.iter().try_for_each(|disk| disk.add_syncs(&points)))
+    crate::blocking::spawn(move || disks.iter().try_for_each(|disk| disk.add_syncs(&points)))
         .await
         .map_err(|error| Error::Failed(format!("add syncs to the disks: {error}")))?
 }

@@ -19,6 +19,8 @@
 //! | [`doctor`] | detection of this machine's capabilities, and the choice of an environment |
 
 #[doc(hidden)]
+pub mod blocking;
+#[doc(hidden)]
 mod compat;
 pub mod container;
 pub mod content;
@@ -299,7 +301,7 @@ pub trait Node: Send + Sync {
         // A disk that is frozen at a crash point may hold the lock of a directory. Listing it on the runtime would block the
         // task that has to resume the disk.
         let path = path.to_owned();
-        let measured = tokio::task::spawn_blocking(move || files::bytes(&path)).await;
+        let measured = crate::blocking::spawn(move || files::bytes(&path)).await;
         measured.map_err(|error| Error::Failed(format!("cannot measure a directory: {error}")))?
     }
     /// Returns the resident memory of a process in bytes, or 0 if it has exited.

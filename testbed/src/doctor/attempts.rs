@@ -2,22 +2,16 @@
 //! calls.
 
 use super::child::{attempt, in_grandchild};
+use crate::netns::netlink::{Peer, Request};
 use crate::netns::open_packet_socket;
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, open};
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
-use nix::sys::socket::{
-    AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, recv, send, socket,
-};
 use nix::sys::stat::Mode;
 use nix::unistd::{getegid, geteuid, write};
-use rtnetlink::LinkVeth;
-use rtnetlink::packet_core::{NLM_F_ACK, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST, NetlinkMessage};
-use rtnetlink::packet_route::RouteNetlinkMessage;
 use std::ffi::CStr;
 use std::io;
-use std::os::fd::AsRawFd;
 
 /// The uid and gid maps that make the caller root in a new user namespace.
 struct Maps {
@@ -80,10 +74,15 @@ pub(super) fn packet_socket() -> io::Result<()> {
 
 pub(super) fn veth() -> io::Result<()> {
     let maps = Maps::for_caller();
-    let request = veth_request();
+    let peer = Peer {
+        name: "probe1",
+        mac: [2, 0, 0, 0, 0, 1],
+        namespace: None,
+    };
+    let request = Request::add_veth("probe0", &peer);
     attempt(move || {
         maps.enter(CloneFlags::CLONE_NEWNET)?;
-        netlink_request(&request)
+        request.send()
     })
 }
 
@@ -99,40 +98,6 @@ pub(super) fn proc_mount() -> io::Result<()> {
             mount(Some(c"proc"), c"/proc", Some(c"proc"), flags, none)
         })
     })
-}
-
-/// Returns the netlink message that creates a veth pair.
-fn veth_request() -> Vec<u8> {
-    let link = LinkVeth::new("probe0", "probe1").build();
-    let mut message = NetlinkMessage::from(RouteNetlinkMessage::NewLink(link));
-    message.header.flags = NLM_F_REQUEST | NLM_F_ACK | NLM_F_CREATE | NLM_F_EXCL;
-    message.finalize();
-    let mut bytes = vec![0; message.buffer_len()];
-    message.serialize(&mut bytes);
-    bytes
-}
-
-/// Sends a netlink request that asks for an acknowledgement, and returns the result.
-fn netlink_request(request: &[u8]) -> nix::Result<()> {
-    let kernel = socket(
-        AddressFamily::Netlink,
-        SockType::Raw,
-        SockFlag::SOCK_CLOEXEC,
-        SockProtocol::NetlinkRoute,
-    )?;
-    send(kernel.as_raw_fd(), request, MsgFlags::empty())?;
-    let mut response = [0; 4096];
-    let length = recv(kernel.as_raw_fd(), &mut response, MsgFlags::empty())?;
-    // The 16-byte header is followed by a negative error code, or zero.
-    let code = response[..length].get(16..20);
-    match code
-        .and_then(|code| code.try_into().ok())
-        .map(i32::from_ne_bytes)
-    {
-        Some(0) => Ok(()),
-        Some(code) => Err(Errno::from_raw(-code)),
-        None => Err(Errno::EBADMSG),
-    }
 }
 
 fn write_file(path: &CStr, text: &str) -> nix::Result<()> {

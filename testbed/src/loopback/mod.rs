@@ -18,6 +18,7 @@ use crate::{
     Environment, Error, LinkCounters, Network, Node, NodeId, Process, Program, Result, Signal,
 };
 use async_trait::async_trait;
+use futures::FutureExt;
 use link::Link;
 use probe::{Probe, Tokens};
 use std::collections::HashMap;
@@ -254,7 +255,7 @@ impl Fabric {
     /// Runs a task until the environment is torn down.
     fn run(&self, task: impl Future<Output = ()> + Send + 'static) {
         if let Some(runtime) = &*lock(&self.runtime) {
-            runtime.spawn(task);
+            runtime.spawn(task.boxed());
         }
     }
 

@@ -6,6 +6,7 @@
 
 use crate::process::lock;
 use crate::{Error, Result};
+use futures::FutureExt;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -101,10 +102,11 @@ pub(super) async fn sink(listener: std::net::TcpListener, tokens: Arc<Tokens>) {
     let mut connections = JoinSet::new();
     while let Ok((mut stream, _)) = listener.accept().await {
         let tokens = tokens.clone();
-        connections.spawn(async move {
+        let work = async move {
             while let Ok(token) = stream.read_u64().await {
                 tokens.arrived(token);
             }
-        });
+        };
+        connections.spawn(work.boxed());
     }
 }

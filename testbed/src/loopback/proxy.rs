@@ -10,6 +10,7 @@
 //! back. While a link is cut it listens again, since a partitioned network refuses nothing.
 
 use super::link::Link;
+use futures::FutureExt;
 use nix::errno::Errno;
 use nix::sys::socket::{setsockopt, sockopt};
 use std::io;
@@ -76,7 +77,7 @@ async fn accept(
         tokio::select! {
             accepted = listener.accept() => match accepted {
                 Ok((client, _)) => {
-                    connections.spawn(connection(route.clone(), client));
+                    connections.spawn(connection(route.clone(), client).boxed());
                 }
                 // File descriptors have run out, or the client has already disconnected. Retry after a pause.
                 Err(_) => tokio::time::sleep(RETRY_INTERVAL).await,

@@ -18,6 +18,7 @@ pub mod clock;
 mod enter;
 mod link_state;
 mod links;
+pub(crate) mod netlink;
 mod packet;
 mod probe;
 mod request_hold;
@@ -233,7 +234,7 @@ impl Environment for Netns {
         let kill_result = self.spawner.kill_all(TEARDOWN_TIMEOUT).await;
         let disks: Vec<_> = self.disks.iter().map(|disk| lock(disk).take()).collect();
         // Unmounting blocks.
-        let unmounted = tokio::task::spawn_blocking(move || drop(disks)).await;
+        let unmounted = crate::blocking::spawn(move || drop(disks)).await;
         unmounted.map_err(|error| Error::Failed(format!("unmount the disks: {error}")))?;
         self.fabric.switch.stop();
         self.namespaces.disconnect_controller()?;

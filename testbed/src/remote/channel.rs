@@ -11,6 +11,7 @@ use crate::process::lock;
 use crate::tree::Tree;
 use crate::{ConnectionOutage, Error, NodeId, Result, Signal};
 use async_trait::async_trait;
+use futures::FutureExt;
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -133,12 +134,9 @@ impl Channel {
         let (established, facts) = handshake(stream, &shared)
             .await
             .map_err(|why| Error::Failed(format!("{node}: its agent failed to start: {why}")))?;
-        let connection_task = tokio::spawn(maintain_connection(
-            node.clone(),
-            host,
-            established,
-            shared.clone(),
-        ));
+        let connection_task = tokio::spawn(
+            maintain_connection(node.clone(), host, established, shared.clone()).boxed(),
+        );
         Ok(Self {
             node,
             facts,

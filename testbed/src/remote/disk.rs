@@ -8,6 +8,7 @@ use crate::disk::{
 };
 use crate::process::lock;
 use crate::{Error, Result, files};
+use futures::future::{BoxFuture, FutureExt};
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
 use serde::de::DeserializeOwned;
@@ -258,9 +259,12 @@ impl RemoteDisk {
         )
     }
 
+    fn wait<T>(&self, response: BoxFuture<'_, T>) -> T {
+        tokio::task::block_in_place(|| self.runtime.block_on(response))
+    }
+
     fn order<T: DeserializeOwned>(&self, order: DiskCommand) -> Result<T> {
-        let response =
-            tokio::task::block_in_place(|| self.runtime.block_on(self.send_command(order)))?;
+        let response = self.wait(self.send_command(order).boxed())?;
         serde_json::from_value(response).map_err(|_| self.channel.unexpected_response())
     }
 
@@ -273,7 +277,7 @@ impl RemoteDisk {
             },
             TIMEOUT,
         );
-        match tokio::task::block_in_place(|| self.runtime.block_on(response))? {
+        match self.wait(response.boxed())? {
             AgentResponse::Disk(value) => serde_json::from_value(value).ok(),
             _ => None,
         }

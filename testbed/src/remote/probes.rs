@@ -2,6 +2,7 @@
 
 use super::protocol;
 use crate::{Error, NodeId, Result};
+use futures::FutureExt;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -56,7 +57,7 @@ impl Probes {
         };
         let (socket, port) = open().map_err(Error::io("listen for probes"))?;
         let received = watch::Sender::new(Received::default());
-        let listening = tokio::spawn(listen(socket.clone(), received.clone()));
+        let listening = tokio::spawn(listen(socket.clone(), received.clone()).boxed());
         Ok(Self {
             own,
             socket,
