@@ -31,13 +31,11 @@ impl Round<'_, '_> {
         // The last victim has most likely just written the file that matters.
         nodes.sort_by_key(|node| !self.run.last_hit.lock().contains(node));
         for node in nodes {
-            let disk = disks::for_node(self.run.ctx, &node)?;
-            let Ok(Ok(files)) = disks::run_blocking(&disk, |disk| disk.unsynced_files()).await
-            else {
-                continue;
-            };
-            let closed = files.into_iter().filter(|(_, is_open)| !is_open);
-            let mut paths = closed.map(|(path, _)| path).peekable();
+            let mut paths = self
+                .closed_unsynced_files(&node)
+                .await?
+                .into_iter()
+                .peekable();
             if is_replay && paths.peek().is_some()
                 || Heuristic::UnsyncedFiles.is_on()
                     && self.explorer.state().sites.is_worth_losing(paths)
@@ -46,6 +44,34 @@ impl Round<'_, '_> {
             }
         }
         Ok(None)
+    }
+
+    /// Chooses the power loss for the unsynced files of a node. The other nodes would repair its loss, so if they have all
+    /// left one of the same files unsynced, half of the power losses hit them too.
+    pub(super) async fn choose_power_loss(&self, node: &NodeId) -> Result<Action> {
+        if !self.actions.contains(&Action::PowerLossAll) || self.caught_up.lock().is_some() {
+            return Ok(Action::PowerLoss);
+        }
+        let mut shared = self.closed_unsynced_files(node).await?;
+        for other in self.run.ctx.node_ids() {
+            let files = self.closed_unsynced_files(&other).await?;
+            shared.retain(|path| files.contains(path));
+        }
+        let hits_all = !shared.is_empty() && self.stream.lock().coin();
+        Ok(if hits_all {
+            Action::PowerLossAll
+        } else {
+            Action::PowerLoss
+        })
+    }
+
+    async fn closed_unsynced_files(&self, node: &NodeId) -> Result<Vec<String>> {
+        let disk = disks::for_node(self.run.ctx, node)?;
+        let Ok(Ok(files)) = disks::run_blocking(&disk, |disk| disk.unsynced_files()).await else {
+            return Ok(Vec::new());
+        };
+        let closed = files.into_iter().filter(|(_, is_open)| !is_open);
+        Ok(closed.map(|(path, _)| path).collect())
     }
 
     /// Crashes a server at its next file operation.

@@ -273,8 +273,9 @@ class ScenarioCluster(TracedCluster):
         nodes = [node for node in nodes if self.disks[node].unsynced]
         if "hit" in step and nodes:
             self.named[step["as"]] = [random.choice(nodes)]
-            self.step_fault({"kind": "power-loss", "target": step["as"]})
-            self.step_heal(step["as"])
+            target = "all" if step["hit"]["action"] == "power-loss-all" else step["as"]
+            self.step_fault({"kind": "power-loss", "target": target})
+            self.step_heal(target)
 
     def step_load(self, load: str) -> None:
         self.is_load_paused = load == "pause"

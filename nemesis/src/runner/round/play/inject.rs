@@ -169,10 +169,10 @@ impl Play<'_, '_, '_> {
             .names
             .get(&step.victim)
             .is_some_and(|victim| victim.contains(&node));
-        let action = step
-            .hit
-            .as_ref()
-            .map_or(Action::PowerLoss, |hit| hit.action);
+        let action = match &step.hit {
+            Some(hit) => hit.action,
+            None => round.choose_power_loss(&node).await?,
+        };
         let chained = round
             .crash_at_next_point(&node, action, is_victim, &self.view)
             .await?;
