@@ -37,6 +37,8 @@ use systems::internal::TradeOff;
 /// `LOAD_PER_OVERHEAD` times as long as deploying and checking a round.
 const ROUND_TIME: Duration = Duration::from_secs(20);
 const LOAD_PER_OVERHEAD: u32 = 12;
+/// A round has one draw of settings, so a slow deployment lengthens it only as far as this many still fit into the search.
+const MIN_DRAWS: u32 = 5;
 /// No round begins with less time than this left.
 const MIN_ROUND_TIME: Duration = Duration::from_secs(3);
 /// Once the time is over, a round is stopped if one step has taken this long, or three times a server's startup timeout. That
@@ -372,8 +374,9 @@ impl<'a> Search<'a> {
             variation::round_seed(&self.header, index),
             self.launcher.binary.clone(),
         );
-        let time = (ROUND_TIME * self.spec.fault_time_scale.unwrap_or(1))
-            .max(self.overhead.unwrap_or_default() * LOAD_PER_OVERHEAD);
+        let time = (self.overhead.unwrap_or_default() * LOAD_PER_OVERHEAD)
+            .min(Duration::from_secs_f64(self.header.time_s) / MIN_DRAWS)
+            .max(ROUND_TIME * self.spec.fault_time_scale.unwrap_or(1));
         let environment = session.environment();
         let avoided = avoidance::for_round(&avoidance::triggers(&self.summary), index);
         nemesis::internal::avoid(&explorer, avoided.faults);
