@@ -1,6 +1,7 @@
 //! Handles Ctrl-C. The first one stops the load, after which the run is healed, saved and checked. The second exits at
 //! once.
 
+use futures::FutureExt;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
@@ -20,7 +21,7 @@ impl Interrupt {
         let mut interrupts = signal(SignalKind::interrupt())?;
         let mut terminations = signal(SignalKind::terminate())?;
         let (sender, receiver) = watch::channel(false);
-        tokio::spawn(async move {
+        let work = async move {
             let mut first: Option<Instant> = None;
             loop {
                 tokio::select! {
@@ -42,7 +43,8 @@ impl Interrupt {
                     Some(_) => {}
                 }
             }
-        });
+        };
+        tokio::spawn(work.boxed());
         Ok(Self { receiver })
     }
 
@@ -50,12 +52,13 @@ impl Interrupt {
     pub(crate) fn with_trigger(&self) -> (Self, watch::Sender<bool>) {
         let (trigger, receiver) = watch::channel(self.happened());
         let (parent, sender) = (self.clone(), trigger.clone());
-        tokio::spawn(async move {
+        let work = async move {
             tokio::select! {
                 () = parent.wait() => drop(sender.send_replace(true)),
                 () = sender.closed() => {}
             }
-        });
+        };
+        tokio::spawn(work.boxed());
         (Self { receiver }, trigger)
     }
 

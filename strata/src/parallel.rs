@@ -1,5 +1,6 @@
 //! A parallel map over a slice.
 
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Applies `act` to each item on up to `threads` threads. Returns the results in item order, or an error.
@@ -13,27 +14,26 @@ pub fn in_parallel<T: Sync, R: Send, E: Send>(
         return items.iter().map(&act).collect();
     }
     let next = AtomicUsize::new(0);
-    let work = || {
-        let mut done = Vec::new();
+    let results = Vec::from_iter(items.iter().map(|_| Mutex::new(None)));
+    on_threads(threads, &|| {
         loop {
             let at = next.fetch_add(1, Ordering::Relaxed);
-            let Some(item) = items.get(at) else {
-                return done;
-            };
+            let Some(item) = items.get(at) else { return };
             let result = act(item);
             if result.is_err() {
                 // Stop the other workers from starting another item.
                 next.store(items.len(), Ordering::Relaxed);
             }
-            done.push((at, result));
+            *results[at].lock() = Some(result);
         }
-    };
-    let mut results = std::thread::scope(|scope| {
-        let workers: Vec<_> = (0..threads).map(|_| scope.spawn(work)).collect();
-        let done = workers.into_iter().map(|worker| worker.join());
-        done.flat_map(|done| done.expect("a worker does not panic"))
-            .collect::<Vec<_>>()
     });
-    results.sort_unstable_by_key(|(at, _)| *at);
-    results.into_iter().map(|(_, result)| result).collect()
+    results.into_iter().filter_map(Mutex::into_inner).collect()
+}
+
+fn on_threads(threads: usize, work: &(dyn Fn() + Sync)) {
+    std::thread::scope(|scope| {
+        for _ in 0..threads {
+            scope.spawn(work);
+        }
+    });
 }

@@ -3,6 +3,7 @@
 use super::Clock;
 use crate::exit::{Failure, Result};
 use checker::{Op, Outcome};
+use futures::FutureExt;
 use std::time::Duration;
 use systems::Client;
 use tokio::sync::mpsc;
@@ -44,7 +45,7 @@ pub fn spawn(
     completions: mpsc::UnboundedSender<Completion>,
 ) -> Handle {
     let (jobs, mut queue) = mpsc::unbounded_channel::<Op>();
-    tokio::spawn(async move {
+    let work = async move {
         while let Some(op) = queue.recv().await {
             let outcome = client.invoke(&op, deadline).await;
             let time = clock.now();
@@ -75,6 +76,7 @@ pub fn spawn(
                 }
             }
         }
-    });
+    };
+    tokio::spawn(work.boxed());
     Handle { jobs }
 }

@@ -7,6 +7,7 @@ use super::recovering::Recovering;
 use crate::spec::load::RECOVERING;
 use crate::spec::{Background, Size};
 use checker::{Key, Op, Outcome, Value};
+use futures::FutureExt;
 use nemesis::scenario::LoadControl;
 use rand::RngExt;
 use std::sync::Arc;
@@ -41,7 +42,7 @@ pub(super) fn start(prepared: &PreparedRun, recovering: &Recovering) -> JoinSet<
                 bytes: background.value.0 as usize,
                 seed: workloads::seed::derive(prepared.seed, &format!("background {number}")),
             };
-            tasks.spawn(writer.run());
+            tasks.spawn(writer.run().boxed());
         }
     }
     tasks

@@ -84,7 +84,7 @@ pub async fn save(prepared: &PreparedRun, directory: &RunDir) {
     let mut points: BTreeMap<Point, BTreeMap<NodeId, u64>> = BTreeMap::new();
     for node in prepared.environment.iter().flat_map(|env| env.nodes()) {
         let Some(disk) = node.disk() else { continue };
-        match tokio::task::spawn_blocking(move || disk.points()).await {
+        match testbed::blocking::spawn(move || disk.points()).await {
             Ok(Ok(passed)) => {
                 let requests = bucket(prepared.system.as_ref())
                     .map(|bucket| bucket.gate(node.id().as_str()).totals());

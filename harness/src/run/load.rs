@@ -21,6 +21,7 @@ use crate::watch::recent::Recent;
 use checker::history::Header;
 use checker::history::faults::FaultRecord;
 use checker::{Validity, Verdict};
+use futures::FutureExt;
 use itertools::Itertools;
 use results::RunDir;
 use std::sync::Arc;
@@ -225,23 +226,23 @@ impl<'a> RunState<'a> {
         // stop early on an interrupt, on a violation, or when the history can no longer be written.
         let (stop_load, stop_faults) = (watch::Sender::new(false), watch::Sender::new(false));
         let mut background_tasks = tokio::task::JoinSet::new();
-        background_tasks.spawn(self.show(active.clone()));
-        background_tasks.spawn(forward_flag(self.interrupt.watch(), stop_faults.clone()));
-        background_tasks.spawn(forward_flag(
-            self.control.failed.subscribe(),
-            stop_faults.clone(),
-        ));
+        background_tasks.spawn(self.show(active.clone()).boxed());
+        background_tasks.spawn(forward_flag(self.interrupt.watch(), stop_faults.clone()).boxed());
+        background_tasks
+            .spawn(forward_flag(self.control.failed.subscribe(), stop_faults.clone()).boxed());
         if spec.fail_fast {
-            background_tasks.spawn(forward_flag(self.violation.clone(), stop_faults.clone()));
+            background_tasks
+                .spawn(forward_flag(self.violation.clone(), stop_faults.clone()).boxed());
         }
         if let Some(explorer) = self.prepared.explorer.clone().filter(|_| spec.fail_fast) {
             // A server may recover from a panic, but the episodes after a violation can no longer be decided.
             let logged =
                 await_logged_violation(self.directory.clone(), self.stored.run.clone(), clock);
-            background_tasks.spawn(async move {
+            let work = async move {
                 logged.await;
                 explorer.end_round();
-            });
+            };
+            background_tasks.spawn(work.boxed());
         }
         self.stored.marks.load_start = clock.now();
         self.stored.save(self.directory).await?;
@@ -427,14 +428,15 @@ impl<'a> RunState<'a> {
             FINAL_READS_TIMEOUT
         };
         let interrupt = self.interrupt.clone();
-        let timeout_task = tokio::spawn(async move {
+        let work = async move {
             let interrupted = async {
                 interrupt.wait().await;
                 tokio::time::sleep(INTERRUPTED_FINAL_READS_TIMEOUT).await;
             };
             let _ = tokio::time::timeout(limit, interrupted).await;
             stop.send_replace(true);
-        });
+        };
+        let timeout_task = tokio::spawn(work.boxed());
         let (prepared, spec) = (self.prepared, &self.prepared.spec);
         let mut nodes = prepared.nodes();
         if prepared.system.servers().is_none() {
@@ -509,7 +511,7 @@ impl<'a> RunState<'a> {
             }
         }
         if let Some(online) = self.online {
-            let verdicts = tokio::task::spawn_blocking(|| online.finish()).await;
+            let verdicts = testbed::blocking::spawn(|| online.finish()).await;
             self.remarks.extend(online_checker_remarks(verdicts));
         }
         if self.stored.run.unprobed {

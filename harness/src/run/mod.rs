@@ -150,7 +150,7 @@ pub(crate) async fn execute(
 
     // Checking is CPU-bound and must not block the runtime's threads.
     let progress = progress.clone();
-    tokio::task::spawn_blocking(move || evaluation::evaluate(directory, &spec, &progress))
+    testbed::blocking::spawn(move || evaluation::evaluate(directory, &spec, &progress))
         .await
         .map_err(|error| Failure::harness(format!("checking was aborted: {error}")))?
 }

@@ -190,7 +190,7 @@ pub async fn await_logged_violation(directory: RunDir, run: Run, clock: Clock) {
     loop {
         tokio::time::sleep(pause).await;
         let (inputs, began) = (inputs.clone(), Instant::now());
-        let search = tokio::task::spawn_blocking(move || {
+        let search = testbed::blocking::spawn(move || {
             let (directory, run) = &*inputs;
             let windows = FaultWindow::from_records(&directory.read_faults().ok()?.items);
             let logs = ServerLogs::new(directory, clock.now());

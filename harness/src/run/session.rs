@@ -9,6 +9,7 @@ use crate::exit::{At as _, Failure, Result};
 use crate::interrupt::Interrupt;
 use crate::progress::Progress;
 use crate::spec::TestSpec;
+use futures::FutureExt;
 use nemesis::explore::Explorer;
 use results::RunDir;
 use results::dir_lock::DirLock;
@@ -58,12 +59,13 @@ pub(crate) fn with_session(
         EnvironmentEntry::Here(choice) => choice,
         EnvironmentEntry::Done(code) => return Ok(code),
     };
-    runtime()?.block_on(async {
+    let in_session = async {
         let session = Session::begin(choice, quiet)?;
         let result = work(&session).await;
         session.progress.finish();
         result
-    })
+    };
+    runtime()?.block_on(in_session.boxed_local())
 }
 
 pub enum EnvironmentEntry {

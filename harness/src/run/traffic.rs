@@ -4,6 +4,7 @@ use super::prepare::PreparedRun;
 use super::recovering::Recovering;
 use crate::exit::{Failure, Result};
 use crate::spec::TestSpec;
+use futures::FutureExt;
 use itertools::Itertools;
 use rand::RngExt;
 use std::time::Duration;
@@ -46,19 +47,26 @@ pub(super) fn start(prepared: &PreparedRun, recovering: &Recovering, tasks: &mut
         let (system, kinds, nodes) = (prepared.system.clone(), kinds.clone(), prepared.nodes());
         let gate = super::background::Gate::new(prepared, recovering);
         let mut rng = workloads::seed::stream(prepared.seed, &format!("traffic {number}"));
-        tasks.spawn(async move {
+        let work = async move {
             while let Some(operator) = system.operator() {
                 tokio::time::sleep(PAUSE).await;
-                let Some(_writing) = gate.enter() else { continue };
+                let Some(_writing) = gate.enter() else {
+                    continue;
+                };
                 let kind = &kinds[rng.random_range(0..kinds.len())];
                 let call = Call {
                     name: kind.name.to_owned(),
                     target: Some(nodes[rng.random_range(0..nodes.len())].clone()),
                     arguments: kind.draw(|bound| rng.random_range(0..bound)),
                 };
-                let error = operator.send_traffic(&call).await.err().map(|error| error.to_string());
+                let error = operator
+                    .send_traffic(&call)
+                    .await
+                    .err()
+                    .map(|error| error.to_string());
                 tracing::info!(traffic = call.name, node = ?call.target, arguments = ?call.arguments, error, "traffic");
             }
-        });
+        };
+        tasks.spawn(work.boxed());
     }
 }

@@ -6,6 +6,7 @@ use super::server_logs;
 use crate::exit::{Failure, Result};
 use crate::interpreter::Clock;
 use crate::watch::{Observation, probes::Prober, recent::Recent, status};
+use futures::FutureExt;
 use results::RunDir;
 use results::lines::Lines;
 use results::observe::{Probe, Sample};
@@ -37,29 +38,33 @@ impl Watchers {
             };
             let control = prepared.load_control();
             let is_paused = move || control.as_ref().is_some_and(|control| control.is_silent());
-            tasks.spawn(prober.run_unless(Arc::new(is_paused), stopped.clone()));
+            tasks.spawn(
+                prober
+                    .run_unless(Arc::new(is_paused), stopped.clone())
+                    .boxed(),
+            );
         }
         if let Some(environment) = &prepared.environment {
             let offsets = Arc::new(server_logs::create_offsets(directory)?);
             for node in environment.nodes() {
                 let (system, node, offsets) = (system.clone(), node.clone(), offsets.clone());
-                tasks.spawn(server_logs::record_offsets(
-                    system,
-                    node,
-                    clock,
-                    offsets,
-                    stopped.clone(),
-                ));
+                tasks.spawn(
+                    server_logs::record_offsets(system, node, clock, offsets, stopped.clone())
+                        .boxed(),
+                );
             }
             let every = prepared.spec.status_every.0;
-            tasks.spawn(status::run(
-                system,
-                environment.nodes().to_vec(),
-                clock,
-                every,
-                observations,
-                stopped,
-            ));
+            tasks.spawn(
+                status::run(
+                    system,
+                    environment.nodes().to_vec(),
+                    clock,
+                    every,
+                    observations,
+                    stopped,
+                )
+                .boxed(),
+            );
         }
         let recent = Recent::late_after(prepared.system.late_after());
         let (probes, status) = (directory.append_probes()?, directory.append_status()?);

@@ -46,7 +46,7 @@ fn chunks(file: File, length: u64) -> impl stream::Stream<Item = std::io::Result
         if remaining == 0 {
             return Ok(None);
         }
-        let read = tokio::task::spawn_blocking(move || {
+        let read = testbed::blocking::spawn(move || {
             let mut chunk =
                 vec![0; CHUNK_BYTES.min(usize::try_from(remaining).unwrap_or(CHUNK_BYTES))];
             let bytes = file.read(&mut chunk)?;

@@ -102,7 +102,7 @@ where
 }
 
 async fn render_blocking(make: impl FnOnce() -> PageResult + Send + 'static) -> PageResult {
-    tokio::task::spawn_blocking(make).await.map_err(|error| {
+    testbed::blocking::spawn(make).await.map_err(|error| {
         let why = format!("The page could not be rendered: {error}");
         Refusal(StatusCode::INTERNAL_SERVER_ERROR, why)
     })?

@@ -56,7 +56,7 @@ impl SavedSpec {
     /// not delayed.
     pub async fn save(&self, directory: &RunDir) -> Result<()> {
         let (directory, text) = (directory.clone(), self.yaml()?);
-        let written = tokio::task::spawn_blocking(move || directory.write_spec(&text)).await;
+        let written = testbed::blocking::spawn(move || directory.write_spec(&text)).await;
         Ok(written.map_err(|error| Failure::harness(format!("spec.yaml: {error}")))??)
     }
 }

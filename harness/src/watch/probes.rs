@@ -12,6 +12,7 @@
 use super::{Observation, requests::Requests};
 use crate::interpreter::Clock;
 use checker::{Op, Outcome};
+use futures::FutureExt;
 use results::observe::{Connection, Probe};
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,10 +51,11 @@ impl Prober {
         for position in 0..self.nodes.len() {
             tasks.spawn(
                 self.clone()
-                    .probe_persistent(position, is_paused.clone(), stop.clone()),
+                    .probe_persistent(position, is_paused.clone(), stop.clone())
+                    .boxed(),
             );
         }
-        tasks.spawn(self.clone().probe_new(is_paused, stop));
+        tasks.spawn(self.clone().probe_new(is_paused, stop).boxed());
         while tasks.join_next().await.is_some() {}
     }
 
@@ -101,14 +103,15 @@ impl Prober {
                 .op(self.nodes.len() + position, count / self.nodes.len() as u64);
             let node = self.nodes[position].clone();
             let prober = self.clone();
-            in_flight.spawn(async move {
+            let work = async move {
                 let Ok(mut client) = prober.system.connect(&node).await else {
                     return;
                 };
                 prober
                     .probe(client.as_mut(), &node, &op, intended, Connection::New)
                     .await;
-            });
+            };
+            in_flight.spawn(work.boxed());
             while in_flight.try_join_next().is_some() {}
             intended += self.every.as_nanos() as u64;
             count += 1;

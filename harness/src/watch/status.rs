@@ -2,6 +2,7 @@
 
 use super::Observation;
 use crate::interpreter::Clock;
+use futures::FutureExt;
 use results::observe::Sample;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +28,7 @@ pub async fn run(
     let mut tasks = tokio::task::JoinSet::new();
     for node in nodes {
         let (system, observations, stop) = (system.clone(), observations.clone(), stop.clone());
-        tasks.spawn(async move {
+        let work = async move {
             let mut ticks = tokio::time::interval(every);
             ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
             while !*stop.borrow() {
@@ -57,7 +58,8 @@ pub async fn run(
                     return;
                 }
             }
-        });
+        };
+        tasks.spawn(work.boxed());
     }
     while tasks.join_next().await.is_some() {}
 }

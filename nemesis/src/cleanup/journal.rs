@@ -54,7 +54,7 @@ impl FaultJournal {
     pub async fn append(&self, record: &FaultRecord) -> Result<()> {
         let (lines, record) = (Arc::clone(&self.0), record.clone());
         // A sync takes milliseconds, during which the clients must not be blocked.
-        let written = tokio::task::spawn_blocking(move || lines.append(&record, true));
+        let written = testbed::blocking::spawn(move || lines.append(&record, true));
         written
             .await
             .unwrap_or_else(|panic| Err(Error::Failed(format!("fault journal: {panic}"))))

@@ -145,7 +145,7 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
         return Ok(operation(disk.as_ref()));
     }
     let disk = Arc::clone(disk);
-    tokio::task::spawn_blocking(move || operation(disk.as_ref()))
+    testbed::blocking::spawn(move || operation(disk.as_ref()))
         .await
         .map_err(|error| Error::Failed(format!("a disk operation failed: {error}")))
 }

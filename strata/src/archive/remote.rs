@@ -3,6 +3,7 @@
 use super::objects::Listed;
 use super::{ArchiveError, Objects, Result};
 use bytes::Bytes;
+use futures::FutureExt;
 use futures::TryStreamExt;
 use object_store::aws::{AmazonS3Builder, S3ConditionalPut};
 use object_store::local::LocalFileSystem;
@@ -99,7 +100,10 @@ impl Requests {
 
     pub fn wait<T>(&self, request: impl Future<Output = T>) -> T {
         let runtime = self.0.as_ref().expect("the runtime is only taken on drop");
-        runtime.block_on(request)
+        // With one type of future, the runtime's code is compiled only once.
+        let mut output = None;
+        runtime.block_on(async { output = Some(request.await) }.boxed_local());
+        output.expect("the request has completed")
     }
 }
 

@@ -11,6 +11,7 @@ use super::open_files::ConnectionLimits;
 use crate::api::ApiError;
 use axum::extract::connect_info::Connected;
 use axum::serve::{IncomingStream, Listener};
+use futures::FutureExt;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
@@ -148,11 +149,12 @@ impl ClientListener {
         self.slots.refused.fetch_add(1, Ordering::Relaxed);
         let message = format!("all {} client connections are in use", self.slots.limit);
         let permit = self.refusals.clone().acquire_owned().await;
-        tokio::spawn(async move {
+        let work = async move {
             // The client may disconnect before reading the whole response.
             let _ = timeout(REJECTION_TIMEOUT, send_overloaded(stream, message)).await;
             drop(permit);
-        });
+        };
+        tokio::spawn(work.boxed());
     }
 }
 

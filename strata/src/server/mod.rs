@@ -39,6 +39,7 @@ use crate::raft::InvariantViolation;
 use crate::replica::Replica;
 use crate::store;
 use crate::types::ShardId;
+use futures::FutureExt;
 use jobs::Jobs;
 use shared::Shared;
 use std::net::SocketAddr;
@@ -78,6 +79,7 @@ impl ServerError {
 
 /// Spawns a named, detached thread.
 fn thread(name: &str, run: impl FnOnce() + Send + 'static) -> Result<(), ServerError> {
+    let run: Box<dyn FnOnce() + Send> = Box::new(run);
     let thread = std::thread::Builder::new().name(name.to_owned()).spawn(run);
     thread
         .map(drop)
@@ -109,12 +111,15 @@ pub fn run(config: Config) -> Result<(), ServerError> {
         &connection_limits,
         clients::Timeouts::default(),
     );
-    runtime.spawn(http::serve(
-        port,
-        shared.clone(),
-        jobs.clone(),
-        Arc::new(config.layout.clone()),
-    ));
+    runtime.spawn(
+        http::serve(
+            port,
+            shared.clone(),
+            jobs.clone(),
+            Arc::new(config.layout.clone()),
+        )
+        .boxed(),
+    );
 
     let archive = archive::start(&config, &shared, &jobs)?;
     let RecoveredParts {
@@ -150,11 +155,7 @@ pub fn run(config: Config) -> Result<(), ServerError> {
     loading::start(loaders, config.threads, &shared)?;
     if config.layout.shards() > 1 && config.archive_to.is_some() {
         let every = config.snapshot_every;
-        runtime.spawn(snapshots::take_periodically(
-            every,
-            shared.clone(),
-            jobs.clone(),
-        ));
+        runtime.spawn(snapshots::take_periodically(every, shared.clone(), jobs.clone()).boxed());
     }
 
     stop_on_signals(&runtime, config.exit_with_stdin, fatal);
@@ -287,7 +288,7 @@ fn stop_on_signals(
 ) {
     use tokio::signal::unix::{SignalKind, signal};
     let signals = stop.clone();
-    runtime.spawn(async move {
+    let work = async move {
         let (Ok(mut term), Ok(mut int)) = (
             signal(SignalKind::terminate()),
             signal(SignalKind::interrupt()),
@@ -300,7 +301,8 @@ fn stop_on_signals(
         }
         // This fails only if the server is already shutting down.
         let _ = signals.send(Ok(()));
-    });
+    };
+    runtime.spawn(work.boxed());
     if with_stdin {
         std::thread::spawn(move || {
             let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());

@@ -29,6 +29,7 @@ use super::wire::{self, Frame, Hello};
 use crate::raft::Message;
 use crate::replica::{Input, SenderInfo};
 use crate::types::{ClusterId, NO_SERVER, ServerId, ShardId};
+use futures::FutureExt;
 use parking_lot::Mutex;
 use socket2::TcpKeepalive;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -194,13 +195,16 @@ impl Links {
                 address: self.own_address.clone(),
                 layout: self.local.layout,
             };
-            self.runtime.spawn(dial(
-                hello,
-                self.local.clone(),
-                addr.clone(),
-                queue,
-                reports_crashes,
-            ));
+            self.runtime.spawn(
+                dial(
+                    hello,
+                    self.local.clone(),
+                    addr.clone(),
+                    queue,
+                    reports_crashes,
+                )
+                .boxed(),
+            );
             sender
         };
         // Only one of the two connections reports crashes.
@@ -226,7 +230,7 @@ pub fn start(
         peer_connected: Notify::new(),
         jobs,
     });
-    runtime.spawn(accept(listener, max_connections, local.clone()));
+    runtime.spawn(accept(listener, max_connections, local.clone()).boxed());
     Peers(Arc::new(Mutex::new(Links {
         local,
         own_address: config.own_address().unwrap_or_default(),
@@ -391,13 +395,14 @@ async fn accept(listener: TcpListener, max_connections: usize, local: Arc<Local>
         match listener.accept().await {
             Ok((stream, from)) => {
                 let local = local.clone();
-                tokio::spawn(async move {
+                let work = async move {
                     if let Err(error) = local.receive(stream).await {
                         tracing::debug!(%from, %error, "peer connection ended");
                     }
                     local.closed.notify_waiters();
                     drop(slot);
-                });
+                };
+                tokio::spawn(work.boxed());
             }
             Err(error) => {
                 tracing::warn!(%error, "failed to accept a peer connection");

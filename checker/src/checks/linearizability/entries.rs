@@ -95,8 +95,9 @@ impl<'a, M: Model> Entries<'a, M> {
         } else {
             None
         };
-        let values =
-            footprints.and_then(|footprints| Some(prepared.number_values(footprints, &[])?.0));
+        let values = footprints.and_then(|footprints| {
+            Some(number_values(prepared.initial.value()?, footprints, Vec::new())?.0)
+        });
         let values = values.map(|mut values| {
             match look_ahead::apply(&mut prepared.entries, &mut values) {
                 Some(Ok(order)) => prepared.outcome = Some(SearchOutcome::Linearizable(order)),
@@ -124,7 +125,10 @@ impl<'a, M: Model> Entries<'a, M> {
         let mut entries = Self::collect(operations, NO_DEADLINE, initial.clone());
         let (values, numbers) = entries
             .footprints_alone()
-            .and_then(|footprints| entries.number_values(footprints, states))
+            .and_then(|footprints| {
+                let states = states.iter().map(M::value).collect();
+                number_values(entries.initial.value()?, footprints, states)
+            })
             .unzip();
         entries.schedule = Schedule::arrange(&entries.entries, entries.classes.len(), values);
         Segment {
@@ -192,43 +196,43 @@ impl<'a, M: Model> Entries<'a, M> {
             .collect()
     }
 
-    /// Interns the values, if the model's state is a single value. Also returns the ids of `states`.
-    fn number_values(
-        &self,
-        footprints: Vec<Footprint>,
-        states: &[M],
-    ) -> Option<(Values, Vec<u32>)> {
-        let mut numbers: FxHashMap<Value, u32> = FxHashMap::default();
-        numbers.reserve(footprints.len().min(super::MAX_PREALLOCATED));
-        let mut number = |value: Value| {
-            let next = position(numbers.len());
-            *numbers.entry(value).or_insert(next)
-        };
-        let initial = number(self.initial.value()?);
-        let effects = footprints
-            .into_iter()
-            .map(|Footprint { observes, installs }| Effect {
-                observes: observes.map(&mut number),
-                installs: installs.map(&mut number),
-            })
-            .collect();
-        let states = states
-            .iter()
-            .map(|state| state.value().map(&mut number))
-            .collect::<Option<Vec<u32>>>()?;
-        let values = Values {
-            count: position(numbers.len()),
-            initial,
-            effects,
-            overwrite_rules: Vec::new(),
-        };
-        Some((values, states))
-    }
-
     /// Returns the approximate memory use in bytes.
     pub fn memory(&self) -> usize {
         self.entries.capacity() * size_of::<Entry<'_>>()
             + self.classes.capacity() * (size_of::<Class<'_>>() + size_of::<Effect>())
             + self.schedule.memory()
     }
+}
+
+/// Interns the values. Also returns the ids of `states`, each of which must be a single value.
+fn number_values(
+    initial: Value,
+    footprints: Vec<Footprint>,
+    states: Vec<Option<Value>>,
+) -> Option<(Values, Vec<u32>)> {
+    let mut numbers: FxHashMap<Value, u32> = FxHashMap::default();
+    numbers.reserve(footprints.len().min(super::MAX_PREALLOCATED));
+    let mut number = |value: Value| {
+        let next = position(numbers.len());
+        *numbers.entry(value).or_insert(next)
+    };
+    let initial = number(initial);
+    let effects = footprints
+        .into_iter()
+        .map(|Footprint { observes, installs }| Effect {
+            observes: observes.map(&mut number),
+            installs: installs.map(&mut number),
+        })
+        .collect();
+    let states = states
+        .into_iter()
+        .map(|state| state.map(&mut number))
+        .collect::<Option<Vec<u32>>>()?;
+    let values = Values {
+        count: position(numbers.len()),
+        initial,
+        effects,
+        overwrite_rules: Vec::new(),
+    };
+    Some((values, states))
 }

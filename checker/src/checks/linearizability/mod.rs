@@ -197,19 +197,7 @@ impl<M: Model> Linearizable<M> {
         results: &mut [Option<SearchResult>],
         round: Round,
     ) {
-        let open = results
-            .iter_mut()
-            .zip(objects)
-            .filter_map(|(found, object)| {
-                let found = found.as_mut()?;
-                let is_undecided = found.outcome == SearchOutcome::OutOf(Limit::Configurations);
-                let limits = round.limits(object.operations.len());
-                let is_expensive = limits.configurations >= MIN_CONFIGURATIONS_FOR_COUNTEREXAMPLE;
-                (is_undecided && is_expensive).then_some((found, object))
-            });
-        let mut open: Vec<(&mut SearchResult, &Object<'_>)> = open.collect();
-        open.sort_by_key(|(_, object)| object.operations.len());
-        for (found, object) in open {
+        for (found, object) in expensive_objects(objects, results, round) {
             let [stuck] = found.near[..] else { continue };
             let traces = Traces::under::<M>(&object.operations);
             let limits = round.limits(object.operations.len());
@@ -239,25 +227,7 @@ impl<M: Model> Linearizable<M> {
                 found.unwrap_or_else(|| self.check_object(operations, NO_DEADLINE, limits)),
             )
         };
-        if threads == 1 {
-            return undecided.iter().map(|at| checked(*at)).collect();
-        }
-        let next = AtomicUsize::new(0);
-        let results = Mutex::new(Vec::with_capacity(undecided.len()));
-        std::thread::scope(|scope| {
-            for _ in 0..threads {
-                scope.spawn(|| {
-                    while let Some(at) = undecided.get(next.fetch_add(1, Ordering::Relaxed)) {
-                        let found = checked(*at);
-                        results
-                            .lock()
-                            .unwrap_or_else(PoisonError::into_inner)
-                            .push(found);
-                    }
-                });
-            }
-        });
-        results.into_inner().unwrap_or_else(PoisonError::into_inner)
+        in_parallel(undecided, threads, &checked)
     }
 
     /// Makes one short attempt at an object. Returns a linearization, or some operations near the violation, or `None`
@@ -383,6 +353,54 @@ impl<M: Model + 'static> Linearizable<M> {
     }
 }
 
+/// Returns the undecided objects for which a search for a counterexample pays off, shortest first.
+fn expensive_objects<'a, 'b>(
+    objects: &'a [Object<'b>],
+    results: &'a mut [Option<SearchResult>],
+    round: Round,
+) -> Vec<(&'a mut SearchResult, &'a Object<'b>)> {
+    let open = results
+        .iter_mut()
+        .zip(objects)
+        .filter_map(|(found, object)| {
+            let found = found.as_mut()?;
+            let is_undecided = found.outcome == SearchOutcome::OutOf(Limit::Configurations);
+            let limits = round.limits(object.operations.len());
+            let is_expensive = limits.configurations >= MIN_CONFIGURATIONS_FOR_COUNTEREXAMPLE;
+            (is_undecided && is_expensive).then_some((found, object))
+        });
+    let mut open: Vec<(&mut SearchResult, &Object<'_>)> = open.collect();
+    open.sort_by_key(|(_, object)| object.operations.len());
+    open
+}
+
+/// Checks the objects with these indices. The results are in any order.
+fn in_parallel(
+    undecided: &[usize],
+    threads: usize,
+    checked: &(dyn Fn(usize) -> (usize, SearchResult) + Sync),
+) -> Vec<(usize, SearchResult)> {
+    if threads == 1 {
+        return undecided.iter().map(|at| checked(*at)).collect();
+    }
+    let next = AtomicUsize::new(0);
+    let results = Mutex::new(Vec::with_capacity(undecided.len()));
+    std::thread::scope(|scope| {
+        for _ in 0..threads {
+            scope.spawn(|| {
+                while let Some(at) = undecided.get(next.fetch_add(1, Ordering::Relaxed)) {
+                    let found = checked(*at);
+                    results
+                        .lock()
+                        .unwrap_or_else(PoisonError::into_inner)
+                        .push(found);
+                }
+            });
+        }
+    });
+    results.into_inner().unwrap_or_else(PoisonError::into_inner)
+}
+
 /// Partitions operations by object. The objects are sorted by key, and their operations stay in invocation order.
 pub(crate) fn objects<'a, M: Model>(
     operations: &[Operation<'a>],
@@ -414,7 +432,10 @@ pub(crate) fn objects<'a, M: Model>(
         }
         objects[slot].operations.push(*operation);
     }
-    objects.sort_unstable_by(|a, b| a.key.cmp(&b.key));
+    fn by_key(a: &Object<'_>, b: &Object<'_>) -> std::cmp::Ordering {
+        a.key.cmp(&b.key)
+    }
+    objects.sort_unstable_by(by_key);
     objects
 }
 

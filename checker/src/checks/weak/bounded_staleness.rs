@@ -29,45 +29,6 @@ impl<M: Model> BoundedStaleness<M> {
             inner: Linearizable::new(initial, owns),
         }
     }
-
-    /// Moves the invocations of reads back by the bound, and sorts the operations by their new invocations.
-    fn widen<'a>(&self, history: &History, operations: Vec<Operation<'a>>) -> Vec<Operation<'a>> {
-        let bound = u64::try_from(self.bound.as_nanos()).unwrap_or(u64::MAX);
-        // Make the timestamps monotonic.
-        let mut times: Vec<u64> = history.events.iter().map(|event| event.time).collect();
-        for at in 1..times.len() {
-            times[at] = times[at].max(times[at - 1]);
-        }
-        // A moved invocation goes before the event at its new position. Ties keep their original order.
-        let sort_key = |operation: &Operation<'_>| {
-            if operation.op().is_read_only() {
-                let time = times[operation.invoked_at].saturating_sub(bound);
-                let before = times.partition_point(|other| *other < time);
-                (before, 0, operation.invoked_at)
-            } else {
-                (operation.invoked_at, 1, 0)
-            }
-        };
-        let invocations = operations.iter().enumerate();
-        let mut reordered: Vec<((usize, u8, usize), usize, bool)> = invocations
-            .map(|(at, operation)| (sort_key(operation), at, true))
-            .collect();
-        reordered.extend(operations.iter().enumerate().filter_map(|(at, operation)| {
-            let completed_at = operation.completed_at?;
-            Some(((completed_at, 1, 0), at, false))
-        }));
-        reordered.sort_unstable();
-        let mut widened = operations;
-        for (position, (_, at, is_invocation)) in reordered.into_iter().enumerate() {
-            if is_invocation {
-                widened[at].invoked_at = position
-            } else {
-                widened[at].completed_at = Some(position)
-            }
-        }
-        widened.sort_unstable_by_key(|operation| operation.invoked_at);
-        widened
-    }
 }
 
 impl<M: Model + 'static> Checker for BoundedStaleness<M> {
@@ -84,7 +45,7 @@ impl<M: Model + 'static> Checker for BoundedStaleness<M> {
             Ok(operations) => operations,
             Err(error) => return Verdict::unknown(format!("not a history: {error}")),
         };
-        let widened = self.widen(history, operations);
+        let widened = widen(self.bound, history, operations);
         let mut verdict = self.inner.check_operations(&widened, budget);
         let bound = self.bound;
         if verdict.valid == crate::Validity::Invalid {
@@ -92,4 +53,47 @@ impl<M: Model + 'static> Checker for BoundedStaleness<M> {
         }
         verdict.with("bound_ms", bound.as_secs_f64() * 1e3)
     }
+}
+
+/// Moves the invocations of reads back by the bound, and sorts the operations by their new invocations.
+fn widen<'a>(
+    bound: Duration,
+    history: &History,
+    operations: Vec<Operation<'a>>,
+) -> Vec<Operation<'a>> {
+    let bound = u64::try_from(bound.as_nanos()).unwrap_or(u64::MAX);
+    // Make the timestamps monotonic.
+    let mut times: Vec<u64> = history.events.iter().map(|event| event.time).collect();
+    for at in 1..times.len() {
+        times[at] = times[at].max(times[at - 1]);
+    }
+    // A moved invocation goes before the event at its new position. Ties keep their original order.
+    let sort_key = |operation: &Operation<'_>| {
+        if operation.op().is_read_only() {
+            let time = times[operation.invoked_at].saturating_sub(bound);
+            let before = times.partition_point(|other| *other < time);
+            (before, 0, operation.invoked_at)
+        } else {
+            (operation.invoked_at, 1, 0)
+        }
+    };
+    let invocations = operations.iter().enumerate();
+    let mut reordered: Vec<((usize, u8, usize), usize, bool)> = invocations
+        .map(|(at, operation)| (sort_key(operation), at, true))
+        .collect();
+    reordered.extend(operations.iter().enumerate().filter_map(|(at, operation)| {
+        let completed_at = operation.completed_at?;
+        Some(((completed_at, 1, 0), at, false))
+    }));
+    reordered.sort_unstable();
+    let mut widened = operations;
+    for (position, (_, at, is_invocation)) in reordered.into_iter().enumerate() {
+        if is_invocation {
+            widened[at].invoked_at = position
+        } else {
+            widened[at].completed_at = Some(position)
+        }
+    }
+    widened.sort_unstable_by_key(|operation| operation.invoked_at);
+    widened
 }

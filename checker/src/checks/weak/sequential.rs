@@ -263,7 +263,8 @@ impl<'a> OrderSearch<'a> {
                 heads.push((completed_at, process));
             }
         }
-        heads.sort_unstable_by(|a, b| b.cmp(a));
+        heads.sort_unstable();
+        heads.reverse();
         let mut next: Vec<usize> = Vec::new();
         let mut ops: HashSet<&Op> = HashSet::new();
         for (number, (process, step)) in self.optional.iter().enumerate() {
@@ -305,6 +306,10 @@ impl<'a> OrderSearch<'a> {
         let (ordered, Some((cursors, state))) = best else {
             return Verdict::invalid("no order explains the results");
         };
+        self.stuck_at(*ordered, cursors, &state.describe())
+    }
+
+    fn stuck_at(&self, ordered: usize, cursors: &[u32], state: &str) -> Verdict {
         let stuck = (0..self.processes.len()).filter_map(|process| self.head(cursors, process));
         let stuck: Vec<&Operation<'_>> = stuck.take(MAX_NAMED).collect();
         let named: Vec<String> = stuck
@@ -320,8 +325,7 @@ impl<'a> OrderSearch<'a> {
             .collect();
         let indexes: Vec<u64> = stuck.iter().map(|step| step.invocation.index).collect();
         Verdict::invalid(format!(
-            "no order that respects process order explains all results; the longest valid prefix has length {ordered} and ends in state {}, after which none of these can follow: {}",
-            state.describe(),
+            "no order that respects process order explains all results; the longest valid prefix has length {ordered} and ends in state {state}, after which none of these can follow: {}",
             named.join(", ")
         ))
         .with("operations", indexes)

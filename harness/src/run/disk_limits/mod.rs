@@ -100,7 +100,7 @@ pub(super) async fn save(
             .shared_disk()
             .map(|disk| (SHARED.to_owned(), disk)),
     );
-    let query = |(node, disk)| tokio::task::spawn_blocking(move || query(node, disk, clock));
+    let query = |(node, disk)| testbed::blocking::spawn(move || query(node, disk, clock));
     let reports = join_all(disks.map(query)).await;
     if reports.is_empty() {
         return Ok(());

@@ -197,7 +197,11 @@ impl Section {
     }
 
     /// Adds blocks, each with a flag for whether the terminal shows it. Empty lists and tables are skipped.
-    pub fn blocks(mut self, blocks: impl IntoIterator<Item = (bool, Block)>) -> Self {
+    pub fn blocks(self, blocks: impl IntoIterator<Item = (bool, Block)>) -> Self {
+        self.extended(&mut blocks.into_iter())
+    }
+
+    fn extended(mut self, blocks: &mut dyn Iterator<Item = (bool, Block)>) -> Self {
         let has_content = |block: &Block| match block {
             Block::List(items) => !items.is_empty(),
             Block::Facts(facts) => !facts.0.is_empty(),
@@ -205,7 +209,7 @@ impl Section {
             _ => true,
         };
         self.blocks
-            .extend(blocks.into_iter().filter(|(_, block)| has_content(block)));
+            .extend(blocks.filter(|(_, block)| has_content(block)));
         self
     }
 

@@ -1,6 +1,7 @@
 //! One process of a client program: writes requests to it, and routes each response to the waiting caller.
 
 use crate::request::Failure;
+use futures::FutureExt;
 use parking_lot::Mutex;
 use serde_json::Value as Json;
 use std::collections::{HashMap, HashSet};
@@ -75,7 +76,7 @@ impl ClientProcess {
             exited: false,
         }));
         stats.running.fetch_add(1, Ordering::Relaxed);
-        tokio::spawn(listen(output, inbox.clone(), stats.clone()));
+        tokio::spawn(listen(output, inbox.clone(), stats.clone()).boxed());
         Ok(Self {
             child: child.into(),
             input: input.into(),

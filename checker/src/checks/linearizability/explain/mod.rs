@@ -92,7 +92,7 @@ impl<M: Model> Linearizable<M> {
         let part = part.or_else(|| self.neighbourhood(object, &traces, &near, limits));
         let verdict =
             part.and_then(|part| self.explain_part(object, &part, Some(&traces), None, limits));
-        verdict.unwrap_or_else(|| self.name_suspects(object, &near))
+        verdict.unwrap_or_else(|| name_suspects(object, &near))
     }
 
     /// Explains a non-linearizable part of an object, or the whole object if `traces` is `None`. Returns `None` if a
@@ -137,31 +137,6 @@ impl<M: Model> Linearizable<M> {
         } else {
             verdict.with("states", possible.states)
         })
-    }
-
-    /// Builds a verdict that only names the conflicting operations, for when a full explanation would take too long.
-    fn name_suspects(&self, object: &Object<'_>, near: &[u32]) -> Verdict {
-        let near = near.iter().map(|at| &object.operations[*at as usize]);
-        let mut near: Vec<&Operation<'_>> = near.collect();
-        near.sort_by_key(|operation| operation.succeeded_at());
-        let Some(culprit) = near.pop().filter(|operation| operation.is_ok()) else {
-            return Verdict::invalid(format!(
-                "{} is not linearizable; the search for a minimal counterexample ran out of time",
-                object.name()
-            ))
-            .with("key", json!(object.key));
-        };
-        let mut involved = involved(object, culprit, None);
-        let known: Vec<usize> = involved
-            .operations
-            .iter()
-            .map(|operation| operation.invoked_at)
-            .collect();
-        near.retain(|operation| {
-            operation.invoked_at != culprit.invoked_at && !known.contains(&operation.invoked_at)
-        });
-        involved.operations.extend(near);
-        refuted(object, culprit, &Possible::default(), &involved)
     }
 
     /// Returns the validity without an explanation, for callers that check many histories, such as shrinking.
@@ -316,4 +291,29 @@ fn operation_json(operation: &Operation<'_>) -> Json {
         "completed_ms": operation.completion.map(|event| ms(event.time)),
         "index": operation.completion.map(|event| event.index),
     })
+}
+
+/// Builds a verdict that only names the conflicting operations, for when a full explanation would take too long.
+fn name_suspects(object: &Object<'_>, near: &[u32]) -> Verdict {
+    let near = near.iter().map(|at| &object.operations[*at as usize]);
+    let mut near: Vec<&Operation<'_>> = near.collect();
+    near.sort_by_key(|operation| operation.succeeded_at());
+    let Some(culprit) = near.pop().filter(|operation| operation.is_ok()) else {
+        return Verdict::invalid(format!(
+            "{} is not linearizable; the search for a minimal counterexample ran out of time",
+            object.name()
+        ))
+        .with("key", json!(object.key));
+    };
+    let mut involved = involved(object, culprit, None);
+    let known: Vec<usize> = involved
+        .operations
+        .iter()
+        .map(|operation| operation.invoked_at)
+        .collect();
+    near.retain(|operation| {
+        operation.invoked_at != culprit.invoked_at && !known.contains(&operation.invoked_at)
+    });
+    involved.operations.extend(near);
+    refuted(object, culprit, &Possible::default(), &involved)
 }

@@ -4,9 +4,10 @@ use crate::history::Operation;
 use crate::linearizability::breadth::Breadth;
 use crate::linearizability::entries::{Entries, NO_DEADLINE, Segment, Values};
 use crate::linearizability::moves::{Configuration, Moves};
+use crate::linearizability::schedule::Schedule;
 use crate::linearizability::search::{Limit, Limiter, Limits};
 use crate::linearizability::slots::{Mask, Slots, Span};
-use crate::linearizability::states::States;
+use crate::linearizability::states::{States, Transitions};
 use crate::model::Model;
 use crate::verdict::{Budget, Verdict};
 use crate::{Event, Phase, Value};
@@ -66,6 +67,10 @@ pub struct Culprit(Box<BufferedOp>);
 impl BufferedOp {
     /// Approximate size of a buffered operation. Events are small unless they contain strings or lists.
     pub const BYTES: usize = size_of::<Self>() + 64;
+
+    fn invoked_at(&self) -> u64 {
+        self.invoked_at
+    }
 
     pub fn new(invocation: &Event, invoked_at: u64) -> Self {
         Self {
@@ -207,7 +212,7 @@ impl<M: Model> Stream<M> {
             self.unchecked.shrink_to_fit();
         }
         self.unpark(&mut segment);
-        segment.sort_unstable_by_key(|buffered| buffered.invoked_at);
+        segment.sort_unstable_by_key(BufferedOp::invoked_at);
         let outcome = match self.search_segment(&segment, until, budget, configurations) {
             Ok(outcome) => outcome,
             Err(Limit::Memory) => return self.abandon("memory ran out", &segment),
@@ -323,10 +328,10 @@ impl<M: Model> Stream<M> {
             .collect();
         let prepared = Entries::prepare_segment(&operations, &states);
         let schedule = &prepared.entries.schedule;
-        let search_segment = match schedule.width.max(schedule.optional_width) {
-            0..=64 => Self::search_segment_with::<Mask<1>>,
-            65..=256 => Self::search_segment_with::<Mask<4>>,
-            _ => Self::search_segment_with::<Span>,
+        let search = match schedule.width.max(schedule.optional_width) {
+            0..=64 => search_from::<Mask<1>>,
+            65..=256 => search_from::<Mask<4>>,
+            _ => search_from::<Span>,
         };
         let limits = Limits {
             deadline: budget.deadline(Instant::now()),
@@ -336,104 +341,118 @@ impl<M: Model> Stream<M> {
         };
         let mut limiter = Limiter::new(limits, prepared.entries.memory());
         let until = until.saturating_sub(self.checked_until) + 1;
-        let outcome = search_segment(self, segment, &prepared, until, &mut limiter);
-        *configurations += limiter.configurations();
-        outcome
-    }
-
-    fn search_segment_with<S: Slots>(
-        &self,
-        segment: &[BufferedOp],
-        prepared: &Segment<'_, M>,
-        until: u64,
-        limiter: &mut Limiter,
-    ) -> Result<SegmentOutcome<M>, Limit> {
-        let schedule = &prepared.entries.schedule;
-        let mut states = States::new(&prepared.entries.classes);
-        let numbers = match schedule.values {
-            Some(_) => prepared.values.clone(),
-            None => self
-                .frontier
-                .iter()
-                .map(|saved| states.number(saved.state.clone()))
-                .collect(),
-        };
-        // Every operation of the segment is an entry, since the ignorable ones were filtered out.
-        debug_assert_eq!(segment.len(), schedule.items.len());
-        let roots = self.frontier.iter().zip(&numbers).map(|(saved, state)| {
-            let mut root = Configuration::<S>::first(*state);
-            for invoked_at in &saved.done {
-                let entry = segment.partition_point(|buffered| buffered.invoked_at < *invoked_at);
-                let item = &schedule.items[entry];
-                match item.deadline {
-                    NO_DEADLINE => root.used.insert(item.slot),
-                    _ => root.done.insert(item.slot),
-                }
-            }
-            root
-        });
-        let roots: Vec<Configuration<S>> = roots.collect();
-        let end = schedule
-            .order
-            .partition_point(|entry| u64::from(schedule.item(*entry).deadline) < until)
-            as u32;
-        let mut moves = Moves::new(schedule, &mut states, false);
-        let mut breadth = Breadth::new(&mut moves, roots, false, MAX_ALTERNATIVES, limiter);
-        if !breadth.advance(end)? {
-            if self.discarded || breadth.discarded() {
-                return Ok(SegmentOutcome::Inconclusive);
-            }
-            let culprit = schedule.order[breadth.reached() as usize];
-            return Ok(SegmentOutcome::Refuted(culprit as usize));
+        let mut numbered = States::new(&prepared.entries.classes);
+        let mut frontier = Vec::new();
+        for (at, saved) in self.frontier.iter().enumerate() {
+            let state = match schedule.values {
+                Some(_) => prepared.values[at],
+                None => numbered.number(saved.state.clone()),
+            };
+            frontier.push((state, saved.done.as_slice()));
         }
-        let discarded = breadth.discarded();
-        let configurations = breadth.into_configurations();
-        let reached: Vec<M> = match &schedule.values {
-            Some(values) => reconstruct_states(
-                self.frontier.iter().map(|saved| &saved.state),
-                prepared,
-                values,
-                &configurations,
-            ),
-            None => configurations
+        let outcome = search(
+            &frontier,
+            segment,
+            schedule,
+            &mut numbered,
+            until,
+            &mut limiter,
+        );
+        *configurations += limiter.configurations();
+        let (reached, discarded) = match outcome? {
+            SegmentOutcome::To(reached, discarded) => (reached, discarded),
+            SegmentOutcome::Refuted(culprit) if !self.discarded => {
+                return Ok(SegmentOutcome::Refuted(culprit));
+            }
+            _ => return Ok(SegmentOutcome::Inconclusive),
+        };
+        let states: Vec<M> = match &schedule.values {
+            Some(values) => reconstruct_states(&states, &prepared, values, &reached),
+            None => reached
                 .iter()
-                .map(|configuration| states.get(configuration.state).clone())
+                .map(|saved| numbered.get(saved.state).clone())
                 .collect(),
         };
-        let frontier = configurations
-            .iter()
-            .zip(reached)
-            .map(|(configuration, state)| {
-                let mut done: Vec<u64> = Vec::new();
-                for (rank, entry) in (end..).zip(&schedule.order[end as usize..]) {
-                    if rank < configuration.rank
-                        || configuration.done.contains(schedule.item(*entry).slot)
-                    {
-                        done.push(segment[*entry as usize].invoked_at);
-                    }
-                }
-                for (slot, entry) in (0..).zip(&schedule.optional) {
-                    if configuration.used.contains(slot) {
-                        done.push(segment[*entry as usize].invoked_at);
-                    }
-                }
-                done.sort_unstable();
-                SavedConfiguration { state, done }
-            });
+        let frontier = (reached.into_iter().zip(states))
+            .map(|(SavedConfiguration { done, .. }, state)| SavedConfiguration { state, done });
         Ok(SegmentOutcome::To(frontier.collect(), discarded))
     }
 }
 
+/// Searches a segment from the configurations of `frontier`. It sees states only as numbers, so all models share its code.
+fn search_from<S: Slots>(
+    frontier: &[(u32, &[u64])],
+    segment: &[BufferedOp],
+    schedule: &Schedule,
+    states: &mut dyn Transitions,
+    until: u64,
+    limiter: &mut Limiter,
+) -> Result<SegmentOutcome<u32>, Limit> {
+    // Every operation of the segment is an entry, since the ignorable ones were filtered out.
+    debug_assert_eq!(segment.len(), schedule.items.len());
+    let roots = frontier.iter().map(|(state, done)| {
+        let mut root = Configuration::<S>::first(*state);
+        for invoked_at in *done {
+            let entry = segment.partition_point(|buffered| buffered.invoked_at < *invoked_at);
+            let item = &schedule.items[entry];
+            match item.deadline {
+                NO_DEADLINE => root.used.insert(item.slot),
+                _ => root.done.insert(item.slot),
+            }
+        }
+        root
+    });
+    let roots: Vec<Configuration<S>> = roots.collect();
+    let end = schedule
+        .order
+        .partition_point(|entry| u64::from(schedule.item(*entry).deadline) < until)
+        as u32;
+    let mut moves = Moves::new(schedule, states, false);
+    let mut breadth = Breadth::new(&mut moves, roots, false, MAX_ALTERNATIVES, limiter);
+    if !breadth.advance(end)? {
+        if breadth.discarded() {
+            return Ok(SegmentOutcome::Inconclusive);
+        }
+        let culprit = schedule.order[breadth.reached() as usize];
+        return Ok(SegmentOutcome::Refuted(culprit as usize));
+    }
+    let discarded = breadth.discarded();
+    let reached = breadth
+        .into_configurations()
+        .into_iter()
+        .map(|configuration| {
+            let mut done: Vec<u64> = Vec::new();
+            for (rank, entry) in (end..).zip(&schedule.order[end as usize..]) {
+                if rank < configuration.rank
+                    || configuration.done.contains(schedule.item(*entry).slot)
+                {
+                    done.push(segment[*entry as usize].invoked_at);
+                }
+            }
+            for (slot, entry) in (0..).zip(&schedule.optional) {
+                if configuration.used.contains(slot) {
+                    done.push(segment[*entry as usize].invoked_at);
+                }
+            }
+            done.sort_unstable();
+            SavedConfiguration {
+                state: configuration.state,
+                done,
+            }
+        });
+    Ok(SegmentOutcome::To(reached.collect(), discarded))
+}
+
 /// Reconstructs the model state of each configuration of a single-value object, from the previous states and the
 /// operations of the segment.
-fn reconstruct_states<'m, M: Model + 'm, S>(
-    before: impl Iterator<Item = &'m M>,
+fn reconstruct_states<M: Model>(
+    before: &[M],
     prepared: &Segment<'_, M>,
     values: &Values,
-    configurations: &[Configuration<S>],
+    configurations: &[SavedConfiguration<u32>],
 ) -> Vec<M> {
     let mut known: Vec<Option<M>> = vec![None; values.count as usize];
-    for (state, number) in before.zip(&prepared.values) {
+    for (state, number) in before.iter().zip(&prepared.values) {
         known[*number as usize] = Some(state.clone());
     }
     let is_known = |known: &[Option<M>]| {

@@ -52,9 +52,17 @@ pub fn accesses<M: Model>(initial: &Value, operations: &[Operation<'_>]) -> Acce
             None => M::footprint(operation.op(), operation.ret()),
         })
         .collect();
+    from_footprints(initial, operations, &footprints)
+}
+
+fn from_footprints(
+    initial: &Value,
+    operations: &[Operation<'_>],
+    footprints: &[Option<Footprint>],
+) -> Accesses {
     let mut uses: HashMap<&Value, Uses> = HashMap::new();
     uses.entry(initial).or_default().writers = 1;
-    for (operation, footprint) in operations.iter().zip(&footprints) {
+    for (operation, footprint) in operations.iter().zip(footprints) {
         let Some(footprint) = footprint else { continue };
         if let Some(value) = &footprint.installs {
             uses.entry(value).or_default().writers += 1;
@@ -83,7 +91,7 @@ pub fn accesses<M: Model>(initial: &Value, operations: &[Operation<'_>]) -> Acce
             });
         }
     }
-    for (at, (operation, footprint)) in operations.iter().zip(&footprints).enumerate() {
+    for (at, (operation, footprint)) in operations.iter().zip(footprints).enumerate() {
         let Some(footprint) = footprint else { continue };
         let uses_of = |value: &Option<Value>| value.as_ref().and_then(|value| uses.get(value));
         let (observed, installed) = (uses_of(&footprint.observes), uses_of(&footprint.installs));

@@ -148,7 +148,7 @@ impl Monitor<'_> {
             }
         }
         let disk = node.disk()?;
-        let error = tokio::task::spawn_blocking(move || disk.probe())
+        let error = testbed::blocking::spawn(move || disk.probe())
             .await
             .ok()?
             .err()?;
