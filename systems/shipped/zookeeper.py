@@ -147,6 +147,12 @@ def send_traffic(connection: Connection, kind: str, name: str, *arguments: str) 
         connection.attempt(MULTI, b"".join(struct.pack("!i?i", kind, kind == -1, -1) + data for kind, data in steps))
 
 
+def check_serving(node: str, request: dict) -> None:
+    """Fails unless the server accepts a session, which it does only once it has caught up with the leader."""
+    host, port = request["addresses"][node].rsplit(":", 1)
+    Connection(host, int(port), request["deadline_ms"] / 1000).close()
+
+
 def perform(connection, request):
     if request["f"] in ("create", "delete-node", "set-acl", "multi"):
         return send_traffic(connection, request["f"], *request["value"])
@@ -156,11 +162,13 @@ def perform(connection, request):
         return connection.members()
     if request["f"] == "remove-member":
         return connection.reconfigure(leaving=request["value"][0])
+    if request["f"] == "set-member":
+        return connection.reconfigure(joining=request["value"][0])
+    if request["f"] == "check-serving":
+        return check_serving(request["value"][0], request)
     if request["f"] == "add-member":
         node, specification = request["value"]
-        # A server accepts sessions only once it has caught up with the leader.
-        host, port = request["addresses"][node].rsplit(":", 1)
-        Connection(host, int(port), request["deadline_ms"] / 1000).close()
+        check_serving(node, request)
         return connection.reconfigure(joining=specification)
     f, path, value = request["f"], f"/{request['key']}", request["value"]
     if f in ("read", "list"):

@@ -13,6 +13,8 @@ settings:
   snapshot.size-factor: {default: "0.33", draw: ["0.33", "10"], help: "snapshotSizeFactor: a follower gets entries from the leader's files, up to this multiple of a snapshot's size"}
   async-sending: {default: false, one-of: [false, true], draw: [false, true], help: "learner.asyncSending: a follower sends from a thread of its own"}
   admin-server: {default: false, one-of: [false, true], help: "admin.enableServer, for the task `snapshot` (3.9 and newer); it slows each start"}
+  quorum-sasl: {default: false, one-of: [false, true], help: "quorum.auth.enableSasl: servers must authenticate to each other, with DIGEST-MD5"}
+  observers: {default: false, one-of: [false, true], help: "enables the task `demote`, which makes a voter an observer for a while"}
   heap.mib: {default: 256, from: 64, to: 1000000, help: heap size of each server}
   jit.tier: {default: 1, one-of: [1, 4], help: "highest tier of Java's compiler: 1 takes the least CPU time for each restart, and 4, Java's default, suits measurements"}
   home: {default: /usr/share/java, help: "where Debian's package puts zookeeper.jar, or the directory of a release on this machine, with its lib/"}
@@ -35,7 +37,13 @@ server:
       maxClientCnxns=0
       reconfigEnabled=true
       standaloneEnabled=false
+      quorum.auth.enableSasl={set.quorum-sasl}
+      quorum.auth.learnerRequireSasl={set.quorum-sasl}
+      quorum.auth.serverRequireSasl={set.quorum-sasl}
       {servers}
+    jaas.conf: |
+      QuorumServer {{ org.apache.zookeeper.server.auth.DigestLoginModule required user_peer="shakedown"; }};
+      QuorumLearner {{ org.apache.zookeeper.server.auth.DigestLoginModule required username="peer" password="shakedown"; }};
     data/myid: "{number}"
     log-entries.py: |
       """Prints the number of transactions after the newest snapshot. Arguments: address, directory."""
@@ -134,6 +142,9 @@ server:
     - -Dzookeeper.learner.asyncSending={set.async-sending}
     # Only the superuser may change the members. This is the digest of super:shakedown.
     - -Dzookeeper.DigestAuthenticationProvider.superDigest=super:4/EpCOdKu1inxoGl9KAGwIyywd8=
+    # For `quorum-sasl`. Newer releases refuse DIGEST-MD5 in FIPS mode, which is their default.
+    - -Djava.security.auth.login.config={dir}/jaas.conf
+    - -Dzookeeper.fips-mode=false
     # Without a binding for SLF4J, the server logs nothing, not even why it cannot start.
     - -Dorg.slf4j.simpleLogger.defaultLogLevel=warn
     # Otherwise a starting server spends its time on a stack trace for each client that it turns away.
@@ -146,10 +157,10 @@ server:
     - "/etc/zookeeper/conf:/usr/share/java/slf4j-simple.jar:{set.home}/zookeeper.jar:{set.home}/lib/*"
     - org.apache.zookeeper.server.quorum.QuorumPeerMain
     - "{dir}/zoo.cfg"
-  ready: {tcp: srvr, ok: {field.Mode: [leader, follower]}}
+  ready: {tcp: srvr, ok: {field.Mode: [leader, follower, observer]}}
   status:
     - tcp: srvr
-      ok: {field.Mode: [leader, follower]}
+      ok: {field.Mode: [leader, follower, observer]}
       is-leader: {field.Mode: leader}
   startup-timeout: 30s
 
@@ -181,6 +192,13 @@ maintenance:
     target: any
     servers: target
     requests: {port: 8080, get: "/commands/snapshot?streaming=false", headers: {authorization: "digest super:shakedown"}}
+  demote:
+    when: {observers: true}
+    target: follower
+    requests: {client: [set-member, "server.{target.number}={target:2888}:3888:observer;{target:2181}"]}
+    settled: {client: [check-serving, "{target}"]}
+    within: 30s
+    undo: {client: [set-member, "server.{target.number}={target:2888}:3888:participant;{target:2181}"]}
 
 # Its nodes are below /traffic.
 traffic:
