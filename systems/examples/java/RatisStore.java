@@ -24,6 +24,8 @@ import org.apache.ratis.util.MD5FileUtil;
 public class RatisStore extends BaseStateMachine {
   static final RaftGroupId GROUP = RaftGroupId.valueOf(new UUID(1, 1));
   static final ClientId CLIENT = ClientId.randomId();
+  /** Whether snapshots are written under their final name, as in Ratis' own examples. Only the MD5 file then marks one as complete. */
+  static final boolean IN_PLACE = Boolean.getBoolean("snapshot.in-place");
 
   final KeyValue state = new KeyValue();
   final SimpleStateMachineStorage files = new SimpleStateMachineStorage();
@@ -60,8 +62,8 @@ public class RatisStore extends BaseStateMachine {
   @Override public synchronized long takeSnapshot() throws IOException {
     TermIndex applied = getLastAppliedTermIndex();
     File file = files.getSnapshotFile(applied.getTerm(), applied.getIndex()), part = new File(file.getParentFile(), "part");
-    state.save(part);
-    Files.move(part.toPath(), file.toPath(), StandardCopyOption.ATOMIC_MOVE);
+    state.save(IN_PLACE ? file : part);
+    if (!IN_PLACE) Files.move(part.toPath(), file.toPath(), StandardCopyOption.ATOMIC_MOVE);
     var digest = MD5FileUtil.computeAndSaveMd5ForFile(file);
     try (var directory = FileChannel.open(file.getParentFile().toPath())) { directory.force(true); }
     files.updateLatestSnapshot(new SingleFileSnapshotInfo(new FileInfo(file.toPath(), digest), applied));

@@ -9,6 +9,7 @@ defaults: {nodes: 3, rate: 100, clients: 10, min_ops: 300, fault_time_scale: 2, 
 settings:
   lib: {default: "{here}/lib/ratis", help: the directory with Ratis' archives and the compiled wrapper}
   snapshot.entries: {default: 100, from: 2, to: 1000000, means: interval-entries, help: entries between two snapshots}
+  snapshot.in-place: {default: false, one-of: [false, true], help: "write snapshots under their final name, as Ratis' own examples do"}
   transport: {default: GRPC, one-of: [GRPC, NETTY], help: the protocol between servers}
   chunk: {default: 16MB, one-of: [16MB, 16KB], help: maximum size of one request of a snapshot transfer}
 
@@ -24,6 +25,7 @@ server:
     - -Dsun.net.httpserver.nodelay=true
     - -Dorg.slf4j.simpleLogger.showDateTime=true
     - -Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS
+    - -Dsnapshot.in-place={set.snapshot.in-place}
     - RatisStore
     - "{node}"
     - "{addr}"
