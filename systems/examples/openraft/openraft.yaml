@@ -7,11 +7,13 @@ defaults: {nodes: 3, rate: 300}
 
 settings:
   snapshot.entries: {default: 100, from: 2, to: 1000000, means: interval-entries, help: entries between two snapshots}
+  election.ms: {default: 300, from: 12, to: 10000, help: "minimum election timeout, which is six heartbeats"}
+  pre-vote: {default: false, one-of: [false, true], draw: [false, true], help: "enable_pre_vote: a server asks whether it could win before it campaigns"}
 
 server:
   paths: ["{here}/target/release"]
   addresses: shared
-  start: [openraft-store, "{number}", "{addr}", "{data}", "{peers}", "{set.snapshot.entries}"]
+  start: [openraft-store, "{number}", "{addr}", "{data}", "{peers}", "{set.snapshot.entries}", "{set.election.ms}", "{set.pre-vote}"]
   lists:
     peers: {each: "{peer:9000}"}
   ready: {post: /status, ok: {json.knows_leader: true}}
@@ -27,6 +29,8 @@ maintenance:
 
 digest:
   state: {post: /own-digest, value: json}
+  # An idle server has written every snapshot that its policy demands, so this is false on all of them.
+  snapshot-due: {post: /snapshot-due, value: json}
 limits: {value-size: 256KiB}
 cluster: {quorum: majority}
 

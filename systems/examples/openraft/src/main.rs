@@ -29,17 +29,31 @@ type Raft = openraft::Raft<Types, Machine>;
 
 #[tokio::main]
 async fn main() -> Result<()> {
-    let [_, id, address, data, peers, snapshot_entries] = &Vec::from_iter(std::env::args())[..]
+    let [
+        _,
+        id,
+        address,
+        data,
+        peers,
+        snapshot_entries,
+        election_ms,
+        pre_vote,
+    ] = &Vec::from_iter(std::env::args())[..]
     else {
-        bail!("usage: openraft-store ID ADDRESS DATA_DIRECTORY PEERS SNAPSHOT_ENTRIES");
+        bail!(
+            "usage: openraft-store ID ADDRESS DATA_DIRECTORY PEERS SNAPSHOT_ENTRIES ELECTION_MS PRE_VOTE"
+        );
     };
     std::env::set_current_dir(data)?;
+    let election_ms = election_ms.parse()?;
     let config = Config {
-        election_timeout_min: 300,
-        election_timeout_max: 600,
+        heartbeat_interval: election_ms / 6,
+        election_timeout_min: election_ms,
+        election_timeout_max: 2 * election_ms,
         install_snapshot_timeout: 3_000,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(snapshot_entries.parse()?),
         max_in_snapshot_log_to_keep: 20,
+        enable_pre_vote: Some(pre_vote.parse()?),
         ..Config::default()
     };
     let network = network::Network(reqwest::Client::builder().no_proxy().build()?);
@@ -107,6 +121,14 @@ async fn execute(raft: &Raft, machine: &Machine, path: &str, value: &str) -> Res
         })),
         ("own-read" | "own-list", _) => machine.state.lock().execute(&request),
         ("own-digest", _) => Some(machine.state.lock().digest()),
+        ("snapshot-due", _) => {
+            let applied = metrics.last_applied.next_index();
+            let saved = metrics.snapshot.next_index();
+            Some(json!(matches!(
+                raft.config().snapshot_policy,
+                SnapshotPolicy::LogsSinceLast(entries) if applied >= saved + entries
+            )))
+        }
         ("snapshot", _) => {
             raft.trigger().snapshot().await?;
             Some(Value::Null)
