@@ -29,6 +29,9 @@ MAX_REPLICAS = 5
 SILENCE_SECONDS = 3
 POLL_SECONDS = 0.1
 CHUNK_BYTES = 128 << 10
+LARGE_MESSAGE_BYTES = 512 << 10
+DELIVERY_SECONDS = 1
+HEARTBEAT_NANOSECONDS = 100_000_000
 
 
 class Connection:
@@ -382,6 +385,66 @@ def consume(connection: Connection, name: str, ack_policy: str, max_deliver: str
         connection.ask(acknowledge_to, reply.encode())
 
 
+def publish_large(connection: Connection, subject: str) -> None:
+    """Publishes a large message. Like NATS' own clients, it tries again while the stream elects a leader."""
+    deadline = time.monotonic() + SILENCE_SECONDS
+    while True:
+        try:
+            connection.put(f"t.large.{subject}", os.urandom(LARGE_MESSAGE_BYTES // 2).hex())
+            return
+        except Refused:
+            if time.monotonic() > deadline:
+                raise
+            time.sleep(POLL_SECONDS)
+
+
+def push(connection: Connection, count: int) -> bool:
+    """Publishes large messages, and returns whether a durable push consumer with flow control delivers them."""
+    config = {
+        "durable_name": "push",
+        "filter_subject": "$KV.b.t.large.pushed",
+        "deliver_subject": "pushed",
+        "ack_policy": "none",
+        "flow_control": True,
+        "idle_heartbeat": HEARTBEAT_NANOSECONDS,
+    }
+    if "push" not in (call(connection, "CONSUMER.NAMES.KV_b")["consumers"] or []):
+        call(connection, "CONSUMER.DURABLE.CREATE.KV_b.push", {"stream_name": "KV_b", "config": config})
+    with closing(Connection(*connection.socket.getpeername(), SILENCE_SECONDS)) as subscriber:
+        subscriber.socket.sendall(b"SUB pushed 2\r\n")
+        for _ in range(count):
+            publish_large(connection, "pushed")
+            # After a permitted loss, the consumer may be ahead of the stream. It then has nothing pending.
+            if not await_push(subscriber) and call(connection, "CONSUMER.INFO.KV_b.push")["num_pending"]:
+                return False
+    return True
+
+
+def step_down_consumer(connection: Connection, messages: str) -> None:
+    """Changes the push consumer's leader after a batch. A stalled one is left to `check_push`, since another leader would hide that."""
+    if push(connection, int(messages)):
+        call(connection, "CONSUMER.LEADER.STEPDOWN.KV_b.push")
+
+
+def check_push(connection: Connection) -> None:
+    if not push(connection, 1):
+        raise RuntimeError("the push consumer sends heartbeats, but not its pending messages")
+
+
+def await_push(subscriber: Connection) -> bool:
+    """Responds to flow control until a message arrives. Returns False if there are only heartbeats."""
+    deadline = time.monotonic() + DELIVERY_SECONDS
+    while time.monotonic() < deadline:
+        _, reply, headers, body = subscriber.receive()
+        if body:
+            return True
+        # A heartbeat repeats a request that has had no response.
+        for subject in (reply, *headers.split()):
+            if subject.startswith("$JS.FC."):
+                subscriber.socket.sendall(f"PUB {subject} 0\r\n\r\n".encode())
+    return False
+
+
 def delete_message(connection: Connection, subject: str, how: str) -> None:
     if sequence := connection.get(f"t.{subject}")[1]:
         connection.ask("$JS.API.STREAM.MSG.DELETE.KV_b", json.dumps({"seq": sequence, "no_erase": how != "erase"}).encode())
@@ -407,6 +470,9 @@ PROCEDURES = {
     "set-replicas": lambda connection, count: edit_stream(connection, num_replicas=int(count)),
     "check-stream": check_stream,
     "publish-once": publish_once,
+    "publish-large": publish_large,
+    "step-down-consumer": step_down_consumer,
+    "check-push": check_push,
     "purge": lambda connection, subject: call(connection, "STREAM.PURGE.KV_b", {"filter": f"$KV.b.t.{subject}"}),
     "delete-message": delete_message,
     "inspect": inspect,

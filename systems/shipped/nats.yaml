@@ -11,6 +11,7 @@ settings:
   replicas: {default: all, one-of: [all, 1, 2, 3], draw: [1, 2], help: "servers that hold the stream; all: each server, up to five"}
   retention: {default: limits, one-of: [limits, interest], draw: [interest], help: "interest: a message is kept until every consumer has acknowledged it, which one consumer never does"}
   compression: {default: none, one-of: [none, s2], draw: [none, s2], help: how full blocks of messages are compressed (NATS 2.10 and newer)}
+  push-consumer: {default: false, one-of: [false, true], help: "adds a slow task for a push consumer with flow control, which stalls in NATS 2.9.10 and 2.14.4"}
   encryption: {default: none, one-of: [none, chacha], draw: [none, chacha], help: how the files are encrypted}
 
 server:
@@ -76,6 +77,14 @@ maintenance:
     draw: {group: [stream, metadata]}
     requests: {client: [step-down, "{group}"]}
     may: [failover]
+  # A subscriber of each server receives a batch of large messages, and the consumer changes its leader after each batch.
+  step-down-consumer:
+    when: {push-consumer: true, replicas: [all, 2, 3]}
+    servers: each
+    draw: {messages: [1, 10, 20]}
+    requests: {client: [step-down-consumer, "{messages}"]}
+    settled: {client: [check-push]}
+    within: 30s
   move:
     when: {replicas: [1, 2]}
     target: leader
@@ -92,6 +101,10 @@ traffic:
   publish:
     draw: {subject: {from: 1, to: 20}, id: {from: 1, to: 200}}
     requests: {client: [publish-once, "{subject}", "{id}"]}
+  publish-large:
+    # Each replaces an earlier one, so blocks of 4 MiB fill up and are compacted.
+    draw: {subject: {from: 1, to: 3}}
+    requests: {client: [publish-large, "{subject}"]}
   purge:
     draw: {subject: {from: 1, to: 20}}
     requests: {client: [purge, "{subject}"]}
