@@ -10,12 +10,16 @@ settings:
     default: uploaded
     one-of: [uploaded, local]
     help: "uploaded: each response waits for the bucket, as `litestream sync -wait` does; local: it only waits for SQLite"
+  replica:
+    default: s3
+    one-of: [s3, nats]
+    help: "nats: the object store of a `nats-server` (2.10 or newer, in PATH) that runs on the same node and disk"
   upload.ms: {default: 100, from: 50, to: 3600000, help: "time between two uploads of the log; Litestream's own default is 1000"}
   snapshot.seconds: {default: 86400, from: 1, to: 86400, means: interval-seconds, help: time between two snapshots}
   compaction.seconds: {default: 30, from: 1, to: 299, draw: [1, 30], help: time between two compactions of level 0}
 
 # Nothing fences a second writer.
-bucket: {upload-interval: upload.ms}
+bucket: {when: {replica: s3}, upload-interval: upload.ms}
 
 library:
   program: [python3, -S, "{dir}/litestream_store.py", "{data}/db", synchronous=full, journal_mode=wal]
@@ -24,24 +28,25 @@ library:
 server:
   version: [litestream, version]
   needs: [litestream]
-  environment: {ACKNOWLEDGE: "{set.acknowledge}", SYNC_AT_START: "true"}
+  environment: {ACKNOWLEDGE: "{set.acknowledge}", REPLICA: "{set.replica}", ADDRESS: "{addr}", SYNC_AT_START: "true"}
   files:
     litestream.yml: |
       socket: {{enabled: true, path: litestream.sock}}
       levels: [{{interval: {set.compaction.seconds}s}}, {{interval: 5m}}]
       snapshot: {{interval: {set.snapshot.seconds}s}}
+      x-replicas:
+        - &s3 {{type: s3, endpoint: "{bucket.url}", region: "{bucket.region}", bucket: "{bucket.name}", path: db, force-path-style: true}}
+        - &nats {{type: nats, url: "nats://{addr}:4222/db"}}
       dbs:
         - path: "{data}/db"
           # Each check of the database makes one file, which is then uploaded at once.
           monitor-interval: {set.upload.ms}ms
           replica:
-            type: s3
-            endpoint: "{bucket.url}"
-            region: {bucket.region}
-            bucket: {bucket.name}
-            path: db
-            force-path-style: true
+            <<: *{set.replica}
             sync-interval: 50ms
+    nats.conf: |
+      listen: "{addr}:4222"
+      jetstream {{ store_dir: "{data}/nats", max_file: 1G, sync_interval: always }}
 
 durability:
   may-lose:

@@ -19,6 +19,7 @@ from sqlite_store import Sqlite
 DATABASE = sys.argv[1]
 CONFIG = ["-config", "litestream.yml"]
 SOCKET = "litestream.sock"
+NATS_PORT = 4222
 RETRY_SECONDS = 0.05
 
 unconfirmed: queue.SimpleQueue[dict[str, object]] = queue.SimpleQueue()
@@ -52,7 +53,29 @@ def litestream(*arguments: str) -> int:
     return subprocess.call(["litestream", *arguments], stdin=subprocess.DEVNULL, stdout=sys.stderr)
 
 
+def start_nats() -> None:
+    """Starts NATS and waits until it accepts clients. A new installation also creates the bucket, as `nats object add` does."""
+    command = ["nats-server", "-c", "nats.conf"]
+    threading.Thread(target=lambda: stop(f"nats-server exited with {subprocess.call(command, stdin=subprocess.DEVNULL)}"), daemon=True).start()
+    while True:
+        with contextlib.suppress(ConnectionRefusedError), socket.create_connection((os.environ["ADDRESS"], NATS_PORT)) as server:
+            if not os.path.exists(DATABASE):
+                create_bucket(server)
+            return
+        time.sleep(RETRY_SECONDS)
+
+
+def create_bucket(server: socket.socket) -> None:
+    stream = json.dumps({"name": "OBJ_db", "subjects": ["$O.db.C.>", "$O.db.M.>"], "discard": "new", "allow_rollup_hdrs": True, "allow_direct": True})
+    server.sendall(f"CONNECT {{}}\r\nSUB created 1\r\nPUB $JS.API.STREAM.CREATE.OBJ_db created {len(stream)}\r\n{stream}\r\n".encode())
+    response = next((json.loads(line) for line in server.makefile() if line.startswith("{")), {"error": "no response"})
+    if "error" in response:
+        stop(f"cannot create the bucket: {response['error']}")
+
+
 def open_store() -> Sqlite:
+    if os.environ["REPLICA"] == "nats":
+        start_nats()
     if not os.path.exists(DATABASE) and litestream("restore", *CONFIG, "-if-replica-exists", DATABASE):
         stop("litestream restore failed")
     with contextlib.suppress(FileNotFoundError):
