@@ -15,6 +15,7 @@ settings:
   admin-server: {default: false, one-of: [false, true], help: "admin.enableServer, for the task `snapshot` (3.9 and newer); it slows each start"}
   quorum-sasl: {default: false, one-of: [false, true], help: "quorum.auth.enableSasl: servers must authenticate to each other, with DIGEST-MD5"}
   observers: {default: false, one-of: [false, true], help: "enables the task `demote`, which makes a voter an observer for a while"}
+  null-pointers: {default: allowed, one-of: [allowed, forbidden], help: "whether a server may log a NullPointerException that it has caught, as 3.8.0 does"}
   heap.mib: {default: 256, from: 64, to: 1000000, help: heap size of each server}
   jit.tier: {default: 1, one-of: [1, 4], help: "highest tier of Java's compiler: 1 takes the least CPU time for each restart, and 4, Java's default, suits measurements"}
   home: {default: /usr/share/java, help: "where Debian's package puts zookeeper.jar, or the directory of a release on this machine, with its lib/"}
@@ -163,6 +164,8 @@ server:
       ok: {field.Mode: [leader, follower, observer]}
       is-leader: {field.Mode: leader}
   startup-timeout: 30s
+
+logs: {forbid: [java.lang.NullPointerException], when: {null-pointers: forbidden}}
 
 snapshots:
   installed: ["Getting a snapshot from leader"]

@@ -12,6 +12,7 @@ use super::suspect::{Evidence, Fault};
 use super::{backups, client_errors, episodes, failed_steps, recovery, replicas};
 use crate::exit::Result;
 use crate::interpreter::Clock;
+use crate::spec::stored::SavedSpec;
 use checker::availability::{Attempt, Availability};
 use checker::crashes::{self, Exit};
 use checker::fault_windows::FaultWindow;
@@ -27,7 +28,7 @@ use std::io::BufReader;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use systems::described::description::Extensions;
+use systems::described::description::LogRules;
 use testbed::ProcessState;
 
 /// The checks of every run that has servers, by their names under `checks` in `results.json`.
@@ -324,7 +325,12 @@ fn log_patterns(directory: &RunDir) -> systems::Result<LogPatterns> {
     let Ok(description) = fs::read_to_string(directory.path().join("system.yaml")) else {
         return Ok(LogPatterns::standard());
     };
-    let rules = Extensions::parse(&description, "system.yaml")?.logs;
+    let rules = LogRules::for_run(&description, "system.yaml", || {
+        let saved = SavedSpec::read(directory)
+            .map_err(|error| systems::Error::Setting(error.to_string()))?;
+        let settings = saved.spec.settings.into_iter();
+        Ok(settings.map(|(name, value)| (name, value.0)).collect())
+    })?;
     let patterns = rules
         .forbid
         .iter()

@@ -54,6 +54,7 @@ mod subscription;
 pub mod template;
 mod trade_offs;
 mod tuning;
+mod when;
 
 pub use description::Description;
 pub use helpers::HELPER_EXITS;

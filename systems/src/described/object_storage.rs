@@ -1,7 +1,7 @@
 //! The section `bucket` of a description: its settings, its placeholders, and the successors of a library.
 
 use super::description::{Description, Setting};
-use super::maintenance::When;
+use super::when::When;
 use super::{Described, NodeContext};
 use crate::durability::Storage;
 use crate::internal::{BucketUse, Writers, time_unit};

@@ -49,6 +49,24 @@ fn whatever_a_library_prints_beside_its_responses_is_searched_as_its_log() {
 }
 
 #[test]
+fn a_line_is_forbidden_only_under_the_settings_of_its_rule() {
+    for (default, flag, verdict) in [
+        ("lax", "", "valid"),
+        ("strict", "", "invalid"),
+        ("lax", " --set logs=strict", "invalid"),
+    ] {
+        let description = format!(
+            "library: {{program: [sh, store.sh, 'torn page\\n'], operations: [append, list]}}\n\
+             settings: {{logs: {{default: {default}, help: strictness}}}}\n\
+             logs: {{forbid: [torn page], when: {{logs: strict}}}}"
+        );
+        let command = "test --system store.yaml --nemesis none --time 1s --rate 50 --prefill 0 --workload ledger --json";
+        let checks = checks(&description, &format!("{command}{flag}"));
+        assert_eq!(checks["log-patterns"]["valid"], verdict, "{checks}");
+    }
+}
+
+#[test]
 fn a_library_starts_with_helpers_and_as_an_unprivileged_user() {
     for server in ["helpers: {endpoint: [sleep, 600]}", "user: unprivileged"] {
         if server.starts_with("user") && !crate::faults::can_inject("hold") {

@@ -140,6 +140,9 @@ impl Description {
     pub(super) fn check_extensions(&self, extensions: &Extensions) -> Checked {
         self.check_nodes(&extensions.nodes)?;
         self.check_operator(extensions)?;
+        if let Some(when) = &extensions.logs.when {
+            at_path("logs", when.check(&self.settings))?;
+        }
         if let Some(bucket) = &extensions.bucket {
             at_path("bucket", bucket.check(self))?;
         }

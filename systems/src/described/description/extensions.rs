@@ -3,8 +3,9 @@
 //! `Description` is a released struct with public fields, so a new field would break its literals. Newer sections are
 //! therefore read from the same text into [`Extensions`], and hidden from the deserializer of `Description`.
 
-use super::Description;
+use super::{Description, EmptyResolver};
 use crate::described::request::{OneOrMany, Request};
+use crate::described::when::When;
 use crate::described::{
     backups, durability, library, maintenance, members, nodes, object_storage, operator, snapshots,
     trade_offs, tuning,
@@ -105,6 +106,32 @@ pub struct LogRules {
     /// A line that contains one of these is harmless, whatever else it contains.
     #[schemars(inner(length(min = 1)))]
     pub allow: Vec<String>,
+    /// The settings under which `forbid` applies.
+    pub(super) when: Option<When>,
+}
+
+impl LogRules {
+    /// Returns the rules of a description for a run with these settings, which need not include the defaults.
+    #[doc(hidden)]
+    pub fn for_run(
+        text: &str,
+        origin: &str,
+        settings: impl FnOnce() -> Result<BTreeMap<String, String>>,
+    ) -> Result<Self> {
+        let mut rules = Extensions::parse(text, origin)?.logs;
+        if let Some(when) = &rules.when {
+            let mut settings = settings()?;
+            for (name, setting) in Description::parse(text, origin)?.settings {
+                if let Ok(default) = setting.default.fill(&EmptyResolver) {
+                    settings.entry(name).or_insert(default);
+                }
+            }
+            if !when.holds(&settings) {
+                rules.forbid.clear();
+            }
+        }
+        Ok(rules)
+    }
 }
 
 impl Extensions {
@@ -114,7 +141,7 @@ impl Extensions {
         let document = Document::new(text, origin).map_err(refuse)?;
         let document = document.with_renamed(super::renamed::RENAMED);
         let extensions: Self = document.read().map_err(refuse)?;
-        let LogRules { forbid, allow } = &extensions.logs;
+        let LogRules { forbid, allow, .. } = &extensions.logs;
         for (path, patterns) in [("logs.forbid", forbid), ("logs.allow", allow)] {
             let is_unusable =
                 |pattern: &String| pattern.trim().is_empty() || pattern.contains('\n');
