@@ -90,6 +90,16 @@ fn a_task_that_does_not_settle_in_time_fails() {
 }
 
 #[test]
+fn a_server_that_does_not_serve_after_its_restart_does_not_excuse_a_task() {
+    assert_fails(
+        "task-prevents-start",
+        "--scenario task",
+        "recovery",
+        "has not finished the task `rebalance` in 5s",
+    );
+}
+
+#[test]
 fn a_healthy_majority_that_does_not_serve_fails() {
     assert_fails(
         "election-needs-all",

@@ -12,6 +12,7 @@ idle-leader-sends-nothing sends its entries only after a new one
 shutdown-hangs            never exits at SIGTERM
 shutdown-not-atomic       rewrites its snapshot in place at SIGTERM
 task-never-settles        never finishes a rebalancing that was aimed at a server it could not reach
+task-prevents-start       serves nothing after a restart, if a rebalancing was aimed at it
 format-not-detected       reads its snapshot in the configured FORMAT, not in the one that it was written in
 half-is-a-majority        commits with half of an even number of servers
 election-needs-all        wins an election only with the votes of all servers
@@ -69,6 +70,7 @@ class Raft(toykv.Raft):
 
     def __init__(self, *arguments):
         super().__init__(*arguments)
+        self.is_dormant = os.path.exists("rebalanced")
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, self.shut_down)
 
     def shut_down(self):
@@ -109,11 +111,15 @@ class Raft(toykv.Raft):
         return response
 
     async def respond(self, path, request):
+        if self.is_dormant:
+            return 503, {}
         if path == "/digest":
             text = json.dumps({**self.state, "format": None}, sort_keys=True)
             return toykv.OK, {"hash": hashlib.sha256(text.encode()).hexdigest()[:16]}
         if path == "/rebalance":
             status, _ = await toykv.post(request["to"], "/status", {})
+            if MISTAKE == "task-prevents-start" and request["to"] == sys.argv[1]:
+                toykv.write_records("rebalanced", [])
             is_stuck = MISTAKE == "task-never-settles" and status != toykv.OK
             self.rebalanced_at = max(self.rebalanced_at, time.monotonic() + (3600 if is_stuck else int(request["ms"]) / 1000))
             return toykv.OK, {}

@@ -9,7 +9,7 @@ settings:
   mistake:
     default: none
     one-of: [none, deleted-key-survives, large-value-dropped, counters-not-saved, idle-leader-sends-nothing, shutdown-hangs,
-             shutdown-not-atomic, task-never-settles, format-not-detected, half-is-a-majority, election-needs-all]
+             shutdown-not-atomic, task-never-settles, task-prevents-start, format-not-detected, half-is-a-majority, election-needs-all]
     help: the mistake that the servers make
 
 server:

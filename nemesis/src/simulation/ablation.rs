@@ -84,6 +84,19 @@ fn an_installed_snapshot_is_proved_although_a_crash_has_reset_the_counter() {
 }
 
 #[test]
+fn a_file_that_no_node_has_synced_is_lost_on_one_node_and_on_all() {
+    let steps = "[{load: resume}, {lose-unsynced-files: {as: victim}}]";
+    let mut actions = BTreeSet::new();
+    for seed in 0..3 {
+        let explorer = Explorer::repeating(crate::scenario::tests::parse(steps));
+        for (_, episode) in search(explorer, FAST, seed, 1, Duration::from_secs(5)).episodes {
+            actions.extend(episode.hits.iter().map(|hit| hit.action.to_string()));
+        }
+    }
+    assert_eq!(Vec::from_iter(actions), ["power-loss", "power-loss-all"]);
+}
+
+#[test]
 fn the_classic_crash_bugs_and_the_race_are_found_in_the_first_two_minutes() {
     let outcome = search(
         Explorer::new(|_| true),

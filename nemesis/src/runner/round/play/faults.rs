@@ -323,7 +323,7 @@ impl Play<'_, '_, '_> {
     pub(super) async fn heal_one(&mut self, active: Active) -> Result<()> {
         let run = self.round.run;
         self.is_view_current = false;
-        self.prepare_end_of_task(&active).await?;
+        let must_settle = self.prepare_end_of_task(&active).await?;
         let Active {
             injection,
             settings,
@@ -332,7 +332,7 @@ impl Play<'_, '_, '_> {
         run.announce_healing(&injection).await?;
         if !kills(&injection) {
             // If a crashed server has not returned, there is no majority that could add a member.
-            let limit = (!run.unhealed.lock().is_empty()).then_some(RETRY_TIMEOUT);
+            let limit = (!must_settle && !run.unhealed.lock().is_empty()).then_some(RETRY_TIMEOUT);
             let exiting = if injection.may_exit {
                 injection.target.nodes.clone()
             } else {

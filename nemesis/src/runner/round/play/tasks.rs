@@ -168,22 +168,31 @@ impl Play<'_, '_, '_> {
         Ok(())
     }
 
-    /// Decides whether a task that is about to be healed must settle, and waits for the servers that it may need.
-    pub(super) async fn prepare_end_of_task(&mut self, task: &Active) -> crate::Result<()> {
+    /// Returns whether a task that is about to be healed must settle, and waits for the servers that it may need.
+    pub(super) async fn prepare_end_of_task(&mut self, task: &Active) -> crate::Result<bool> {
         let (round, is_task) = (self.round, |active: &Active| {
             active.injection.fault.kind == Kind::Maintenance
         });
         if !is_task(task) {
-            return Ok(());
+            return Ok(false);
         }
         round.need_load(true);
         if self.active.iter().all(is_task) {
             self.finish_restarts().await?;
         }
-        let must_settle = self.active.iter().all(is_task) && round.is_undamaged();
+        // A server that runs again but does not serve is no excuse. One that cannot start has a finding of its own.
+        let has_restarted = |unhealed: &Injection| {
+            let is_running = |node| round.run.ctx.process(node).is_some();
+            unhealed.fault.kind == Kind::Kill
+                && unhealed.target.nodes.iter().all(is_running)
+                && !round.has_crash_loop()
+        };
+        let must_settle = self.active.iter().all(is_task)
+            && round.processes_with_errors().next().is_none()
+            && round.run.unhealed.lock().iter().all(has_restarted);
         for state in &self.tasks {
             state.must_settle.store(must_settle, Ordering::Relaxed);
         }
-        Ok(())
+        Ok(must_settle)
     }
 }
