@@ -23,23 +23,54 @@ tests:
     bug: a deposed leader serves a stale read, because a read index request is reused
     source: https://github.com/etcd-io/etcd/pull/21417
     system: etcd
-    release: 3.5.5
+    release: 3.4.23
     explore: 5m
     without: [transaction]
     finds: linearizable
-    signature: [Stale read]
+    signature: [could only have read]
     control: {release: 3.7.4}
+  - name: nats-8488
+    bug: a push consumer stalls after a change of leader, because of old flow control state
+    source: https://github.com/nats-io/nats-server/pull/8488
+    system: nats
+    release: 2.14.4
+    settings: {push-consumer: true, sync: always, replicas: all, retention: limits, compression: none}
+    explore: 5m
+    without: [disk-error, disk-full]
+    finds: recovery
+    signature: [but not its pending messages]
+    control: {release: 2.14.6}
   - name: nats-8475
     bug: a compacted block is not synced, although every write should be
     source: https://github.com/nats-io/nats-server/pull/8475
     system: nats
     release: 2.14.4
-    settings: {sync: always, retention: limits, compression: none}
+    settings: {sync: always, replicas: 1, retention: limits, compression: none}
     explore: 5m
     without: [move, scale, disk-error, disk-full]
-    finds: ledger
-    signature: [lost write, power-loss]
+    finds: linearizable
+    signature: [read nil]
     control: {release: 2.14.6}
+  - name: openraft-511f33c7
+    bug: a late pre-vote makes a new leader campaign again
+    source: https://github.com/databendlabs/openraft/commit/511f33c7
+    system: ../systems/examples/openraft/openraft.yaml
+    release: 0.10.0-alpha.30
+    settings: {pre-vote: true, election.ms: 30}
+    explore: 5m
+    finds: crashes
+    signature: [requires leadership to be relinquished]
+    control: {release: 0.10.0-alpha.34}
+  - name: openraft-d0e245a2
+    bug: a snapshot that falls due during another is never written
+    source: https://github.com/databendlabs/openraft/commit/d0e245a2
+    system: ../systems/examples/openraft/openraft.yaml
+    release: 0.10.0-alpha.27
+    settings: {snapshot.entries: 2}
+    explore: 5m
+    finds: digest
+    signature: [snapshot-due]
+    control: {release: 0.10.0-alpha.30}
   - name: openraft-cecb5de8
     bug: old acknowledgements after a follower has lost its log cause a panic
     source: https://github.com/databendlabs/openraft/commit/cecb5de8
@@ -49,6 +80,17 @@ tests:
     finds: log-patterns
     signature: [no inflight data]
     control: {release: 0.10.0-alpha.34}
+  - name: zookeeper-4886
+    bug: an observer with a low id cannot join an authenticated quorum
+    source: https://github.com/apache/zookeeper/pull/2211
+    system: zookeeper
+    release: 3.9.2
+    settings: {quorum-sasl: true, observers: true}
+    explore: 5m
+    without: [power-loss, disk-error, disk-full]
+    finds: recovery
+    signature: [demote, Failed to authenticate]
+    control: {release: 3.9.4}
   - name: zookeeper-4872
     bug: a snapshot on request applies logged transactions to the live state
     source: https://github.com/apache/zookeeper/pull/2210
@@ -60,6 +102,29 @@ tests:
     finds: ledger
     signature: [stale reads]
     control: {release: 3.9.4}
+  - name: zookeeper-4394
+    bug: a commit during synchronization causes an exception in the follower
+    source: https://github.com/apache/zookeeper/pull/2152
+    system: zookeeper
+    release: 3.9.2
+    settings: {null-pointers: forbidden}
+    explore: 5m
+    without: [power-loss, disk-error, disk-full]
+    finds: log-patterns
+    signature: ['"pif" is null']
+    control: {release: 3.9.4}
+  - name: ratis-244
+    bug: a snapshot without its checksum file is loaded
+    source: https://github.com/apache/ratis/pull/1320
+    system: ../systems/examples/java/ratis.yaml
+    release: 3.2.2
+    nodes: 1
+    settings: {snapshot.in-place: true}
+    explore: 5m
+    without: [power-loss]
+    finds: recovery
+    signature: [exits at every start, EOFException]
+    control: {release: 3.3.0}
   - name: ratis-2499
     bug: replication to a follower is not restarted after an exception
     source: https://github.com/apache/ratis/pull/1425
@@ -109,3 +174,13 @@ tests:
     finds: log-patterns
     signature: [panicked at slatedb/src/db_state.rs]
     control: {release: 0.16.0}
+  - name: litestream-1361
+    bug: after a failed first connection, the NATS back end is used uninitialized
+    source: https://github.com/benbjohnson/litestream/pull/1361
+    system: litestream
+    release: 0.5.10
+    settings: {replica: nats}
+    explore: 5m
+    finds: log-patterns
+    signature: [nil pointer dereference]
+    control: {release: 0.5.16}

@@ -40,9 +40,17 @@ impl Signature {
             .filter(|round| round.valid == Some(Validity::Invalid));
         invalid.find_map(|round| {
             let run = RunDir::open(&directory.join(&round.run)).ok()?;
-            let verdict = run.read_results().ok()?.checks.remove(&self.check)?;
-            self.matches(&verdict, round).then_some(verdict)
+            let checks = run.read_results().ok()?.checks.into_iter();
+            let mut verdicts = checks.filter(|(name, _)| self.is_check(name));
+            verdicts.find_map(|(_, verdict)| self.matches(&verdict, round).then_some(verdict))
         })
+    }
+
+    /// A round may add a workload with the same check, whose verdict is then named like `linearizable-2`.
+    fn is_check(&self, name: &str) -> bool {
+        let is_repetition =
+            |(check, number): (&str, &str)| check == self.check && number.parse::<u32>().is_ok();
+        name == self.check || name.rsplit_once('-').is_some_and(is_repetition)
     }
 
     fn matches(&self, verdict: &Verdict, round: &Round) -> bool {
@@ -215,6 +223,21 @@ mod tests {
         round.injections = vec![injection("kill", Outcome::Survived); survived];
         round.injections.push(injection("eio", Outcome::Failed));
         round
+    }
+
+    #[test]
+    fn a_check_is_recognized_for_every_workload_that_has_it() {
+        let signature = Signature::from_check("linearizable".into());
+        let names = [
+            "linearizable",
+            "linearizable-2",
+            "linearizable-bank",
+            "ledger-2",
+        ];
+        assert_eq!(
+            names.map(|name| signature.is_check(name)),
+            [true, true, false, false]
+        );
     }
 
     #[test]
