@@ -106,7 +106,7 @@ fn demangle(symbol: &str) -> Option<(String, bool)> {
     if let Ok(name) = rustc_demangle::try_demangle(symbol)
         && format!("{name:#}") != format!("{name}")
     {
-        return Some((format!("{name:#}"), true));
+        return Some((without_brackets(format!("{name:#}")), true));
     }
     // The compiler marks a specialized copy with a suffix.
     let symbol = symbol.split('.').next()?;
@@ -120,6 +120,17 @@ fn demangle(symbol: &str) -> Option<(String, bool)> {
             .ok()
     });
     Some((cpp.flatten().unwrap_or_else(|| symbol.to_owned()), false))
+}
+
+/// Turns `<a::B>::c` of Rust's newer mangling into `a::B::c`, so that a point keeps its name with another compiler.
+fn without_brackets(name: String) -> String {
+    match name
+        .strip_prefix('<')
+        .and_then(|rest| rest.split_once(">::"))
+    {
+        Some((owner, method)) if !owner.contains(['<', ' ']) => format!("{owner}::{method}"),
+        _ => name,
+    }
 }
 
 /// Returns the segments of a function's path. Those of `<a::B as c::D>::e` are `a` and `B`.
@@ -175,6 +186,12 @@ mod tests {
                 "rocksdb::DBImpl::Flush",
                 false,
                 "rocksdb::DBImpl",
+            ),
+            (
+                "_RNvMNtCs1_5store3walNtB2_3Log6append",
+                "store::wal::Log::append",
+                true,
+                "store::wal",
             ),
             ("_ZN2db4openE", "db::open", false, "db"),
             ("rdbSave.isra.0", "rdbSave", false, ""),
