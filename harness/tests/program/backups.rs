@@ -84,7 +84,8 @@ fn backups_that_report_success_and_are_torn_or_half_written_are_invalid() {
 }
 
 #[test]
-fn a_sweep_over_the_backup_interval_recommends_the_longest_that_meets_the_rpo() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_sweep_over_the_backup_interval_recommends_the_longest_that_meets_the_rpo() {
     let Some(sandbox) = sandbox("") else { return };
     let _permit = cluster_permit();
     let base = "{system: shipper.yaml, nodes: 3, rate: 40, clients: 3, min_ops: 10, prefill: 0B, probe_every: 100ms, \

@@ -34,7 +34,8 @@ fn a_lost_response_exposes_a_blind_retry() {
 }
 
 #[test]
-fn a_takeover_exposes_a_write_without_a_condition() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_takeover_exposes_a_write_without_a_condition() {
     assert_exposes("{include: takeover}", "overwrites", "ledger: invalid");
 }
 

@@ -77,7 +77,8 @@ fn slow_a_hole_in_the_log_is_found() {
 }
 
 #[test]
-fn a_lost_write_that_returns_is_found() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_lost_write_that_returns_is_found() {
     assert_found("hides-tail", "1m", "lost write has returned");
 }
 

@@ -191,7 +191,8 @@ fn with_suite(mistake: &str) -> Option<Sandbox> {
 }
 
 #[test]
-fn a_suite_run_continues_the_coverage_of_the_previous_one() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_suite_run_continues_the_coverage_of_the_previous_one() {
     let Some(sandbox) = with_suite("none") else {
         return;
     };

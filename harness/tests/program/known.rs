@@ -53,7 +53,8 @@ fn states(summary: &Value) -> Vec<&str> {
 }
 
 #[test]
-fn an_accepted_finding_passes_in_another_checkout_until_it_returns_after_its_fix() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_an_accepted_finding_passes_in_another_checkout_until_it_returns_after_its_fix() {
     if !has(&["python3"]) || !can_inject("power-loss") {
         return;
     }

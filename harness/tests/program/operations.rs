@@ -90,7 +90,8 @@ fn a_task_that_does_not_settle_in_time_fails() {
 }
 
 #[test]
-fn a_server_that_does_not_serve_after_its_restart_does_not_excuse_a_task() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_server_that_does_not_serve_after_its_restart_does_not_excuse_a_task() {
     assert_fails(
         "task-prevents-start",
         "--scenario task",
@@ -100,7 +101,8 @@ fn a_server_that_does_not_serve_after_its_restart_does_not_excuse_a_task() {
 }
 
 #[test]
-fn a_healthy_majority_that_does_not_serve_fails() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_healthy_majority_that_does_not_serve_fails() {
     assert_fails(
         "election-needs-all",
         "--scenario election",
@@ -130,7 +132,8 @@ fn replicas_that_converge_only_under_load_fail() {
 }
 
 #[test]
-fn a_restart_with_another_setting_is_tried() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_restart_with_another_setting_is_tried() {
     assert_fails(
         "format-not-detected",
         "--scenario reconfigure",
@@ -151,7 +154,8 @@ fn state_that_only_traffic_writes_is_compared_and_the_finding_names_that_traffic
 }
 
 #[test]
-fn an_exploration_deletes_keys() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_an_exploration_deletes_keys() {
     let Some(sandbox) = sandbox() else { return };
     let command = "explore --only idle-catch-up --without traffic --for 3m --jobs 1 --seed 1 --fail-fast --no-shrink";
     let summary = run(&sandbox, "deleted-key-survives", command, INVALID);

@@ -109,7 +109,8 @@ fn can_run() -> bool {
 }
 
 #[test]
-fn the_script_crashes_a_server_at_its_point() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_the_script_crashes_a_server_at_its_point() {
     if can_run() {
         let _permit = cluster_permit();
         let pack = crash_point("ack-before-sync", "power-loss", "before sync wal/*.log");
@@ -162,7 +163,8 @@ fn slow_the_script_shows_crash_loops_and_hand_overs_only_with_the_mistake() {
 }
 
 #[test]
-fn the_script_holds_a_thread_at_a_function() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_the_script_holds_a_thread_at_a_function() {
     let sandbox = has(&["python3", "nm"]).then(crate::functions::sandbox);
     let Some(sandbox) = sandbox.flatten() else {
         return;

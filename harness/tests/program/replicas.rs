@@ -54,8 +54,8 @@ fn replicas_are_found_diverged_stale_or_equal_although_the_history_is_valid() {
 }
 
 #[test]
-#[cfg_attr(not(debug_assertions), ignore = "release builds carry no planted bugs")]
-fn a_server_of_strata_that_skips_entries_has_diverged() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_server_of_strata_that_skips_entries_has_diverged() {
     let _permit = cluster_permit();
     let sandbox = Sandbox::new();
     run_expecting(

@@ -98,7 +98,8 @@ fn a_short_run_with_every_kind_of_fault_is_valid_and_leaves_its_files() {
 }
 
 #[test]
-fn servers_transfer_leadership_leave_and_join_under_load() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_servers_transfer_leadership_leave_and_join_under_load() {
     let _permit = cluster_permit();
     let sandbox = Sandbox::new();
     let args = [

@@ -107,7 +107,8 @@ fn a_selected_scenario_that_reaches_no_situation_is_unknown() {
 }
 
 #[test]
-fn a_task_that_runs_during_a_hold_exposes_a_race_and_one_that_is_blocked_is_no_violation() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_task_that_runs_during_a_hold_exposes_a_race_and_one_that_is_blocked_is_no_violation() {
     let Some(sandbox) = sandbox() else { return };
     let steps = "
 steps:

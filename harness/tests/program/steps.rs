@@ -94,7 +94,8 @@ fn assert_is_named(step: &str, command: &[&str], schedule: &str) {
 }
 
 #[test]
-fn a_failed_repair_is_not_a_stalled_server() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_failed_repair_is_not_a_stalled_server() {
     assert_is_named("snapshots.stranded.repair", FAILS, LAG);
 }
 

@@ -74,20 +74,13 @@ fn every_shipped_suite_passes_its_own_checks() {
             file.file_name().unwrap().display()
         );
         if only_installed && code == 254 && stderr.contains("tests: there are no tests to run") {
-            if file.ends_with("census.yaml") {
-                crate::tools::skip_unavailable("census.yaml needs releases that no package has");
-            } else {
-                skip(&too_few_stores);
-            }
+            skip(&too_few_stores);
             continue;
         }
         assert_eq!(code, 0, "{path}: {stderr}");
         let plan: Value = serde_json::from_str(&plan).unwrap();
         let tests = plan["tests"].as_array().unwrap();
-        if tests.len() < 3 {
-            assert!(only_installed, "{path}");
-            skip(&too_few_stores);
-        }
+        assert!(only_installed || tests.len() >= 3, "{path}");
         let seconds: f64 = tests
             .iter()
             .map(|test| {

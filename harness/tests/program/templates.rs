@@ -90,7 +90,8 @@ fn a_cluster_that_cannot_carry_the_load_is_reported_before_the_load() {
 }
 
 #[test]
-fn a_copy_of_a_shipped_description_has_its_procedures_tried() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_copy_of_a_shipped_description_has_its_procedures_tried() {
     let sandbox = Sandbox::new();
     assert_eq!(
         run(&sandbox, "system show etcd", 0),

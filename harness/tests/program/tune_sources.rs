@@ -88,7 +88,8 @@ fn data_that_redis_does_not_load_are_refused_before_anything_is_measured() {
 }
 
 #[test]
-fn postgresql_starts_on_a_directory_as_initdb_creates_it() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_postgresql_starts_on_a_directory_as_initdb_creates_it() {
     let versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten();
     let programs = versions
         .flatten()
@@ -132,7 +133,8 @@ fn postgresql_starts_on_a_directory_as_initdb_creates_it() {
 }
 
 #[test]
-fn no_maintenance_changes_the_users_data() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_no_maintenance_changes_the_users_data() {
     if !has(&["python3"]) || !can_inject("kill") {
         return;
     }

@@ -272,7 +272,8 @@ fn the_github_workflow_merges_its_parts_keeps_to_its_branch_and_survives_an_evic
 }
 
 #[test]
-fn a_finding_of_a_spread_exploration_is_repeated_from_the_artifact_alone() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_finding_of_a_spread_exploration_is_repeated_from_the_artifact_alone() {
     if !crate::tools::has(&["python3"]) || !can_inject("power-loss") {
         return;
     }

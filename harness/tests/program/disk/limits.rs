@@ -99,7 +99,8 @@ fn a_power_loss_proves_nothing_about_data_behind_a_link_that_leaves_the_disk() {
 }
 
 #[test]
-fn an_exploration_ends_at_a_limit_of_the_disk_and_names_it() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_an_exploration_ends_at_a_limit_of_the_disk_and_names_it() {
     if !can_run() {
         return;
     }

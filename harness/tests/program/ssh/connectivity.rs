@@ -116,7 +116,8 @@ fn slow() {
 }
 
 #[test]
-fn runs_over_ssh_are_compared_with_runs_in_namespaces() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_runs_over_ssh_are_compared_with_runs_in_namespaces() {
     in_lab(3, "ssh::connectivity::compared");
 }
 

@@ -264,7 +264,8 @@ fn vagrant_machines() {
 }
 
 #[test]
-fn a_controller_that_is_killed_leaves_nothing_within_a_minute() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_controller_that_is_killed_leaves_nothing_within_a_minute() {
     in_lab(3, "ssh::killed_controller");
 }
 
@@ -373,7 +374,8 @@ fn cut_connection() {
 }
 
 #[test]
-fn unmet_requirements_are_reported_before_any_machine_is_changed() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_unmet_requirements_are_reported_before_any_machine_is_changed() {
     in_lab(3, "ssh::lacking");
 }
 

@@ -11,14 +11,16 @@ use crate::systems::store;
 use crate::tools::has;
 
 #[test]
-fn described_stores_run_on_machines_and_leave_nothing_there() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_described_stores_run_on_machines_and_leave_nothing_there() {
     if has(&["python3"]) {
         in_lab(3, "ssh::stores::described_stores");
     }
 }
 
 #[test]
-fn disks_on_machines_give_the_same_verdicts() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_disks_on_machines_give_the_same_verdicts() {
     if has(&["python3"]) && can_inject("power-loss") {
         in_lab(1, "ssh::stores::disk_verdicts");
     }
@@ -37,7 +39,8 @@ fn disk_verdicts() {
 }
 
 #[test]
-fn disks_on_machines_report_their_limits() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_disks_on_machines_report_their_limits() {
     if has(&["python3"]) && can_inject("power-loss") {
         in_lab(1, "ssh::stores::disk_limit_verdicts");
     }

@@ -143,7 +143,8 @@ fn a_suite_explores_the_scenarios_that_it_names() {
 }
 
 #[test]
-fn a_server_that_cannot_restart_is_quoted_with_what_its_first_start_did_not_print() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_server_that_cannot_restart_is_quoted_with_what_its_first_start_did_not_print() {
     let start = "[ -e used ] && echo WARN bad snapshot; echo WARN no password; [ -e used ] && exit 1; touch used; exec sh $0";
     let library =
         format!("library: {{program: [sh, -c, '{start}', store.sh], operations: [append, list]}}");

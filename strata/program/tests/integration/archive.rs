@@ -257,7 +257,8 @@ fn lose_with_hdfs(rounds: usize) {
 }
 
 #[test]
-fn it_comes_back_twice_from_hdfs_that_loses_a_data_node_and_fails_over() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_it_comes_back_twice_from_hdfs_that_loses_a_data_node_and_fails_over() {
     lose_with_hdfs(2);
 }
 

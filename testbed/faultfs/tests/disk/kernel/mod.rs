@@ -25,13 +25,13 @@ const MAX_POWER_LOSSES: u64 = 10_000;
 
 #[test]
 fn the_model_and_the_kernel_leave_the_same_states() {
-    compare(0..30, sequence::known());
+    compare(0..8, sequence::known());
 }
 
 #[test]
 #[ignore = "takes several minutes; `.ci/nightly kernel` runs it"]
 fn the_model_and_the_kernel_agree_on_1000_sequences() {
-    compare(30..1030, Vec::new());
+    compare(8..1008, Vec::new());
 }
 
 fn compare(seeds: Range<u64>, known: Vec<Sequence>) {
