@@ -13,6 +13,18 @@ use std::fs::File;
 use std::io;
 
 impl DiskState {
+    /// Performs the sync that was added after a file's writes, if any. A file may be written under a temporary name, so this waits
+    /// until its data could be lost: at a power loss, or in a sync that fails.
+    pub(super) fn add_sync_of_writes(&self, number: u64) {
+        if self.added_syncs.read().is_empty() {
+            return;
+        }
+        let write = self.operation(OperationKind::Write, &[Subject::File(INodeNo(number))]);
+        if write.is_some_and(|write| self.has_added_sync(&write)) {
+            self.add_sync(&[SyncTarget::File(number)]);
+        }
+    }
+
     /// Discards unsynced data, and returns the numbers of lost and surviving bytes in the files that have a name.
     pub fn lose_unsynced(&self, tear: Option<TornWrite>) -> io::Result<(u64, u64)> {
         let (mut lost, mut surviving) = (0, 0);
@@ -21,11 +33,7 @@ impl DiskState {
             let (Ok(path), Some(content)) = (self.path(number), content) else {
                 continue;
             };
-            // A file may have been written under a temporary name, so its added sync goes by the name that it has now.
-            let write = self.operation(OperationKind::Write, &[Subject::File(INodeNo(number))]);
-            if write.is_some_and(|write| self.has_added_sync(&write)) {
-                self.add_sync(&[SyncTarget::File(number)]);
-            }
+            self.add_sync_of_writes(number);
             let mut state = self.state(&content);
             state.blocks.forget_holes();
             let is_synced = state.unsynced.is_synced();

@@ -3,14 +3,14 @@
 use super::calls::xattr;
 use super::disk;
 use super::model::{Model, Snapshot};
-use faultfs::Filesystem;
+use faultfs::{DiskFault, Filesystem};
 use nix::fcntl::{AT_FDCWD, RenameFlags, renameat2};
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
 use std::collections::BTreeSet;
 use std::fs::{self, File, Permissions};
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
+use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -151,6 +151,32 @@ fn only_at_posix_can_a_removal_survive_an_earlier_rename() {
         }
         assert_eq!(losses > 0, filesystem == Filesystem::Posix);
     }
+}
+
+#[test]
+fn a_failed_sync_drops_no_write_that_has_an_added_sync() {
+    let names = ["log", "other"];
+    let Some((dir, disk)) = disk(|root| {
+        for name in names {
+            fs::write(root.join(name), "old").unwrap();
+        }
+    }) else {
+        return;
+    };
+    disk.add_syncs(&["after write log".parse().unwrap()]);
+    let paths = names.map(|name| dir.path().join(name));
+    for path in &paths {
+        let file = File::options().write(true).open(path).unwrap();
+        file.write_all_at(b"new", 0).unwrap();
+        disk.set_fault(DiskFault::Errors);
+        file.sync_data().unwrap_err();
+        disk.set_fault(DiskFault::None);
+    }
+    disk.lose_power().unwrap();
+    assert_eq!(
+        paths.map(|path| fs::read_to_string(path).unwrap()),
+        ["new", "old"]
+    );
 }
 
 #[test]
