@@ -235,7 +235,7 @@ fn make_read_stale(history: &mut History, random: &mut impl RngExt) -> Option<Ra
 #[test]
 fn neither_a_declaration_nor_a_harmless_fault_hides_a_violation() {
     let (workloads, mut tried) = ("register+ledger+batches", 0);
-    for seed in 0..12 {
+    for seed in 0..50 {
         let mut random = workloads::seed::stream(seed, "violation");
         let (mut history, crashes) = simulate(workloads, seed, false);
         let Some(stale) = make_read_stale(&mut history, &mut random) else {
@@ -264,7 +264,7 @@ fn neither_a_declaration_nor_a_harmless_fault_hides_a_violation() {
             }
         }
     }
-    assert!(tried > 3, "{tried}");
+    assert!(tried > 15, "{tried}");
 }
 
 #[test]
