@@ -10,6 +10,9 @@ use crate::findings::registers::written;
 use crate::history::Operation;
 use crate::violation::{Anomaly, Violation};
 use crate::{Key, Op, Ret, Value};
+
+/// Maximum length of a value in a headline, so that the times and the fault after it stay in view.
+const MAX_VALUE_CHARS: usize = 48;
 use std::collections::HashSet;
 use std::time::Instant;
 
@@ -78,7 +81,8 @@ fn register(
         };
         let at = completed(read, 2);
         return Some(anomaly.seen(format!(
-            "key {key} returned {value} at {at}, although {why}"
+            "key {key} returned {} at {at}, although {why}",
+            brief(value)
         )));
     }
 
@@ -98,12 +102,12 @@ fn register(
         .max_by_key(|(operation, _, is_write)| (*is_write, operation.completed_at))?;
     let event = match evidence.op() {
         Op::Delete { .. } => "its deletion had been acknowledged".to_owned(),
-        _ if is_write => format!("{newer} had been acknowledged"),
-        _ => format!("{newer} had already been read"),
+        _ if is_write => format!("{} had been acknowledged", brief(newer)),
+        _ => format!("{} had already been read", brief(newer)),
     };
     Some(stale(
         read,
-        &format!("key {key} returned {value}"),
+        &format!("key {key} returned {}", brief(value)),
         evidence,
         &event,
     ))
@@ -163,4 +167,8 @@ fn is_initial(object: &dyn Sequential, read: &Operation<'_>) -> bool {
         configurations: 1,
     };
     !matches!(object.refute(&[*read], limits), Refutation::Proven(_))
+}
+
+fn brief(value: &Value) -> String {
+    shakedown_text::shown::abbreviate(&value.to_string(), MAX_VALUE_CHARS).into_owned()
 }

@@ -85,6 +85,20 @@ fn stale_read() -> [Step; 3] {
 }
 
 #[test]
+fn a_long_value_is_abbreviated() {
+    let mut steps = stale_read();
+    let (key, value) = (Key::Int(0), Value::from("x".repeat(5_000).as_str()));
+    steps[1].0 = Op::Write { key, value };
+    let verdict = violation("register", &history(&steps, &[]));
+    let headline = verdict.first_line();
+    assert!(headline.len() < 200, "{headline}");
+    assert!(
+        headline.contains("x\" had been acknowledged at 4.52 s"),
+        "{headline}"
+    );
+}
+
+#[test]
 fn a_stale_read_is_named_with_its_node_and_the_fault_in_force() {
     let verdict = violation("register", &history(&stale_read(), &[(4_000, 5_000)]));
     assert_eq!(
