@@ -119,7 +119,10 @@ impl Conditions {
                 needs_majority: true,
                 ..Promises::default()
             },
-            tasks: vec![Task::default()],
+            tasks: vec![Task {
+                has_undo: true,
+                ..Task::default()
+            }],
             changeable: vec![Default::default()],
             options: Vec::new(),
             bucket: Some(BucketUse {
@@ -266,6 +269,9 @@ impl Conditions {
                 "the description does not state `cluster.quorum`"
             }
             (Need::Bucket, _) if self.bucket.is_none() => "the store has no `bucket`",
+            (Need::ReversibleTask, _) if !self.tasks.iter().any(|task| task.has_undo) => {
+                "no task has an `undo`"
+            }
             (Need::OneNode, _) if self.nodes > 1 => "it is for a single node",
             (Need::ThreeNodes | Need::OddNodes, _) if self.nodes < 3 => "it needs at least 3 nodes",
             (Need::OddNodes, _) if self.nodes.is_multiple_of(2) => {

@@ -82,6 +82,8 @@ pub(crate) enum Need {
     MajorityQuorum,
     /// The store uses the run's bucket.
     Bucket,
+    /// A task of the round has an `undo`.
+    ReversibleTask,
 }
 
 /// One name or a list of names, of servers or of faults.

@@ -31,6 +31,20 @@ fn every_built_in_scenario_is_valid_and_survives_being_written_and_read() {
 }
 
 #[test]
+fn only_tasks_that_are_undone_cost_a_second_restart() {
+    for has_undo in [false, true] {
+        let mut conditions = Conditions::permissive();
+        conditions.tasks[0].has_undo = has_undo;
+        let steps = draw(&mut Choices::default(), built_in("task"), &conditions).to_yaml();
+        assert_eq!(
+            steps.matches("target: all").count(),
+            1 + usize::from(has_undo),
+            "{steps}"
+        );
+    }
+}
+
+#[test]
 fn every_part_is_included_by_a_scenario() {
     let steps = Vec::from_iter(Scenario::built_in().flat_map(Scenario::all_steps));
     for part in BUILT_IN.iter().filter(|file| file.weight == 0) {
