@@ -211,6 +211,10 @@ fn missing(need: Need, capabilities: &Capabilities, system: &dyn System) -> Opti
             ),
         ),
         Need::CompactedLog => return missing_snapshot_proof(system, is_netns),
+        Need::Rejoin | Need::Members if systems::internal::promises(system).is_partial => (
+            false,
+            format!("with these settings, a server of {name} may hold the only copy of some data"),
+        ),
         Need::Rejoin => (
             system.servers().is_some_and(Servers::rejoins_empty) || system.admin().is_some_and(Admin::changes_members),
             format!(

@@ -29,7 +29,9 @@ pub(super) fn sentences(spec: &TestSpec, system: &dyn System) -> Vec<String> {
             "leadership transfers (`server.transfer`)",
         ),
         (
-            is_cluster && !admin(|admin| admin.changes_members()),
+            is_cluster
+                && !internal::promises(system).is_partial
+                && !admin(|admin| admin.changes_members()),
             "a cluster that grows and shrinks (`members`)",
         ),
         (
