@@ -17,6 +17,7 @@ settings:
   upload.ms: {default: 100, from: 50, to: 3600000, help: "time between two uploads of the log; Litestream's own default is 1000"}
   snapshot.seconds: {default: 86400, from: 1, to: 86400, means: interval-seconds, help: time between two snapshots}
   compaction.seconds: {default: 30, from: 1, to: 299, draw: [1, 30], help: time between two compactions of level 0}
+  executable: {default: litestream, help: "Litestream's executable: a name in PATH, or an absolute path"}
 
 # Nothing fences a second writer.
 bucket: {when: {replica: s3}, upload-interval: upload.ms}
@@ -26,9 +27,8 @@ library:
   operations: [read, write, cas, append, list, txn]
 
 server:
-  version: [litestream, version]
-  needs: [litestream]
-  environment: {ACKNOWLEDGE: "{set.acknowledge}", REPLICA: "{set.replica}", ADDRESS: "{addr}", SYNC_AT_START: "true"}
+  version: ["{set.executable}", version]
+  environment: {EXECUTABLE: "{set.executable}", ACKNOWLEDGE: "{set.acknowledge}", REPLICA: "{set.replica}", ADDRESS: "{addr}", SYNC_AT_START: "true"}
   files:
     litestream.yml: |
       socket: {{enabled: true, path: litestream.sock}}

@@ -56,6 +56,9 @@ fn replicas_are_found_diverged_stale_or_equal_although_the_history_is_valid() {
 #[test]
 #[ignore = "slow: CONTRIBUTING.md"]
 fn slow_a_server_of_strata_that_skips_entries_has_diverged() {
+    if !cfg!(any(debug_assertions, feature = "bugs")) {
+        return crate::tools::skip_unavailable("only a debug build has planted bugs");
+    }
     let _permit = cluster_permit();
     let sandbox = Sandbox::new();
     run_expecting(

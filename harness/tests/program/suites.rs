@@ -80,7 +80,10 @@ fn every_shipped_suite_passes_its_own_checks() {
         assert_eq!(code, 0, "{path}: {stderr}");
         let plan: Value = serde_json::from_str(&plan).unwrap();
         let tests = plan["tests"].as_array().unwrap();
-        assert!(only_installed || tests.len() >= 3, "{path}");
+        if tests.len() < 3 {
+            assert!(only_installed, "{path}");
+            crate::tools::skip_unavailable(&too_few_stores);
+        }
         let seconds: f64 = tests
             .iter()
             .map(|test| {
@@ -94,6 +97,40 @@ fn every_shipped_suite_passes_its_own_checks() {
         names.push(name);
     }
     assert!(names.contains(&"smoke".to_owned()), "{names:?}");
+}
+
+#[test]
+fn a_release_is_found_for_a_store_that_a_wrapper_starts() {
+    use std::os::unix::fs::PermissionsExt;
+    let sandbox = Sandbox::new();
+    sandbox.write(
+        "wrapped.yaml",
+        "system: wrapped
+settings: {executable: {default: wrapped}}
+library: {program: [sh], operations: [read, write, cas]}
+server: {version: ['{set.executable}']}
+",
+    );
+    let releases = sandbox.dir.path().join("releases");
+    for (release, reported) in [("1.1", "1.1"), ("1.2", "1.0")] {
+        let executable = releases.join(format!("wrapped-{release}/bin/wrapped"));
+        fs::create_dir_all(executable.parent().unwrap()).unwrap();
+        fs::write(&executable, format!("#!/bin/sh\necho {reported}\n")).unwrap();
+        fs::set_permissions(&executable, fs::Permissions::from_mode(0o755)).unwrap();
+    }
+    for (release, is_found) in [("1.1", true), ("1.2", false), ("1.3", false)] {
+        let test = format!("{{name: a, system: wrapped.yaml, release: '{release}'}}");
+        let suite = sandbox.write("suite.yaml", &format!("name: s\ntests: [{test}]"));
+        let (code, _, stderr) = sandbox.run(&[
+            "suite",
+            suite.to_str().unwrap(),
+            "--plan",
+            "--releases",
+            releases.to_str().unwrap(),
+        ]);
+        assert_eq!(code == 0, is_found, "{release}: {stderr}");
+        assert_eq!(stderr.contains("is not installed"), !is_found, "{stderr}");
+    }
 }
 
 #[test]

@@ -157,7 +157,8 @@ impl Described {
             None if elsewhere => programs::remote_program(description, &settings)?,
             // A built-in description is known to need every program that it mentions, so check them all.
             None if description.folder.as_os_str().is_empty() => {
-                programs::installed(description).and(programs::program(description, &settings))?
+                programs::installed(description, &settings)
+                    .and(programs::program(description, &settings))?
             }
             None => programs::program(description, &settings)?,
         };

@@ -204,12 +204,27 @@ fn constant_args(
 
 /// Checks that all programs and JAR files of a description are installed, and returns the store's own: its JAR file if
 /// it has one, since `java` does not identify the store.
-pub fn installed(description: &Description) -> Result<PathBuf> {
+pub fn installed(
+    description: &Description,
+    settings: &BTreeMap<String, String>,
+) -> Result<PathBuf> {
     let mut store = program(
         description,
         &description.resolve_settings(&BTreeMap::new())?,
     )?;
-    for (is_program, word) in constant_args(description, &BTreeMap::new(), &[]) {
+    let mut words = constant_args(description, &BTreeMap::new(), &[]);
+    // If a wrapper starts the store, only the version command names it, possibly through a setting.
+    let versioned = description
+        .server
+        .version
+        .first()
+        .map(|word| outline(word, settings));
+    words.extend(
+        versioned
+            .filter(|word| is_installed(word))
+            .map(|word| (true, word)),
+    );
+    for (is_program, word) in words {
         for part in word
             .split(':')
             .filter(|part| is_program || part.ends_with(".jar"))

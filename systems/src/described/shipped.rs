@@ -85,11 +85,9 @@ pub fn installed() -> Vec<(&'static str, Result<PathBuf>)> {
 }
 
 fn store(description: &Description) -> Result<PathBuf> {
-    let program = super::programs::installed(description)?;
-    let jar = super::jar::find(
-        description,
-        &description.resolve_settings(&Default::default())?,
-    )?;
+    let defaults = description.resolve_settings(&Default::default())?;
+    let program = super::programs::installed(description, &defaults)?;
+    let jar = super::jar::find(description, &defaults)?;
     Ok(jar.unwrap_or(program))
 }
 

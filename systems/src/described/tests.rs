@@ -133,7 +133,10 @@ fn a_missing_source_file_is_reported_with_its_directory() {
 fn a_store_counts_as_installed_only_if_all_its_programs_are() {
     let installed = |server: &str| {
         let text = format!("{HEAD}operations: {{read: {{get: /}}}}").replace("start: [a]", server);
-        programs::installed(&Description::parse(&text, "my.yaml").unwrap())
+        programs::installed(
+            &Description::parse(&text, "my.yaml").unwrap(),
+            &Default::default(),
+        )
     };
     installed("start: [sh]").unwrap();
     for (server, missing) in [

@@ -25,6 +25,8 @@ pub fn matches_release(version: &str, release: &str) -> bool {
 
 /// The setting that holds the installation directory of a store that runs from a Java archive.
 const HOME: &str = "home";
+/// The setting that holds the executable of a store that a wrapper starts.
+const EXECUTABLE: &str = "executable";
 /// The settings that may hold the directory of a library that the store's program loads.
 const LIBRARY_SETTINGS: [&str; 2] = ["lib", "library"];
 
@@ -43,21 +45,30 @@ pub fn select(test: &mut TestCase, release: &str, releases: &Path) -> Result<(),
     } else {
         match (
             find(system, release, releases),
-            LIBRARY_SETTINGS.into_iter().find(has_setting),
+            LIBRARY_SETTINGS
+                .into_iter()
+                .chain([EXECUTABLE])
+                .find(has_setting),
         ) {
             (Err(_), Some(setting)) => setting,
             (binary, _) => return binary.map(|binary| test.binary = binary),
         }
     };
-    let (mut options, path) = (Options::default(), directory.display().to_string());
-    if directory.is_dir() {
+    let found = if setting == EXECUTABLE {
+        find_largest(&directory, &store.system, MAX_DEPTH).map(|(_, path)| path)
+    } else {
+        directory.is_dir().then(|| directory.clone())
+    };
+    let found = found.map(|path| path.display().to_string());
+    let mut options = Options::default();
+    if let Some(path) = &found {
         options.settings.insert(setting.into(), path.clone());
     }
     let is_release = registry::by_name(system, options).is_ok_and(|system| {
         let versions = system.versions();
         // Without a way to query the version, the name of the directory is trusted.
         let is_trusted =
-            directory.is_dir() && store.server.version.is_empty() && store.server.jar.is_empty();
+            found.is_some() && store.server.version.is_empty() && store.server.jar.is_empty();
         is_trusted
             || versions
                 .iter()
@@ -65,22 +76,24 @@ pub fn select(test: &mut TestCase, release: &str, releases: &Path) -> Result<(),
     });
     if !is_release {
         return Err(format!(
-            "{} {release} is not installed, and is not below {path}",
-            store.system
+            "{} {release} is not installed, and is not below {}",
+            store.system,
+            directory.display()
         ));
     }
-    if directory.is_dir() {
+    if let Some(path) = found {
         test.spec.settings.insert(setting.into(), Setting(path));
     }
     Ok(())
 }
 
-/// Removes the directory that [`select`] has set, which differs between machines.
+/// Removes the path that [`select`] has set, which differs between machines.
 pub fn remove_directory(spec: &mut TestSpec, release: &str) {
     spec.settings.retain(|name, value| {
         let is_library =
             LIBRARY_SETTINGS.contains(&name.as_str()) && value.0.ends_with(&format!("-{release}"));
-        name != HOME && !is_library
+        let is_executable = name == EXECUTABLE && value.0.contains(&format!("-{release}/"));
+        name != HOME && !is_library && !is_executable
     });
 }
 
