@@ -1,7 +1,7 @@
 # Bugs that nobody selected: every second one of the ten latest recovery fixes of nine projects. docs/evidence/census.md has
 # the results, and the bugs that have no test here.
 #
-# `signature` only recognizes the bug among the findings; the search does not see it. `without` leaves out the triggers of a release's
+# `signature` and `logged` only recognize the bug among the findings; the search does not see them. `without` leaves out the triggers of a release's
 # other bugs. The suite fails, because some of these bugs are not found. Most bugs that the descriptions cannot reach have no test.
 name: census
 only_installed: true
@@ -100,7 +100,7 @@ tests:
     explore: 5m
     without: [power-loss, disk-error, disk-full]
     finds: ledger
-    signature: [stale reads]
+    logged: [First digest mismatch on txn]
     control: {release: 3.9.4}
   - name: zookeeper-4394
     bug: a commit during synchronization causes an exception in the follower
@@ -133,7 +133,8 @@ tests:
     explore: 5m
     without: [power-loss]
     finds: recovery
-    signature: [while the others commit, Leader is unknown]
+    signature: [while the others commit]
+    logged: ["is not running: skipping restart"]
     control: {release: 3.3.0}
   - name: ratis-2605
     bug: the response to a heartbeat counts a divergent tail as matching
@@ -183,4 +184,5 @@ tests:
     explore: 5m
     finds: log-patterns
     signature: [nil pointer dereference]
+    logged: [failed to initialize object store]
     control: {release: 0.5.16}

@@ -65,10 +65,11 @@ pub fn control_of(test: &str) -> String {
 /// faults and the signature.
 fn comparable(
     mut planned: serde_json::Value,
-) -> Option<(TestSpec, Option<[serde_json::Value; 2]>)> {
+) -> Option<(TestSpec, Option<[serde_json::Value; 3]>)> {
     let fields = planned.as_object_mut()?;
     fields.remove("env");
-    let options = ["without", "signature"].map(|field| fields.remove(field).unwrap_or_default());
+    let options =
+        ["without", "signature", "logged"].map(|field| fields.remove(field).unwrap_or_default());
     let options = fields.remove("explore").map(|_| options);
     Some((serde_json::from_value(planned).ok()?, options))
 }

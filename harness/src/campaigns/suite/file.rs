@@ -76,6 +76,7 @@ struct Extras {
     spread: bool,
     finds: Option<String>,
     signature: Vec<String>,
+    logged: Vec<String>,
     #[serde(skip)]
     is_control: bool,
     from: Option<String>,
@@ -97,7 +98,11 @@ impl Extras {
 
     fn signature(&self) -> Option<Signature> {
         let (check, texts) = (self.finds.clone()?, self.signature.clone());
-        (!texts.is_empty()).then_some(Signature { check, texts })
+        (!texts.is_empty() || !self.logged.is_empty()).then_some(Signature {
+            check,
+            texts,
+            logged: self.logged.clone(),
+        })
     }
 
     fn known(&self) -> Option<KnownViolation> {
@@ -113,7 +118,7 @@ impl Extras {
 }
 
 /// The field names of [`Extras`].
-const EXTRAS: [&str; 22] = [
+const EXTRAS: [&str; 23] = [
     "name",
     "repeats",
     "seeds",
@@ -127,6 +132,7 @@ const EXTRAS: [&str; 22] = [
     "spread",
     "finds",
     "signature",
+    "logged",
     "from",
     "vary",
     "matrix",
@@ -251,9 +257,12 @@ impl File<'_> {
             {
                 return Err(self.refuse(&entry, format!("{field}: requires `explore`")));
             }
-            if !extras.signature.is_empty() && (extras.explore.is_none() || extras.finds.is_none())
-            {
-                return Err(self.refuse(&entry, "signature: requires `explore` and `finds`"));
+            for (field, texts) in [("signature", &extras.signature), ("logged", &extras.logged)] {
+                if !texts.is_empty() && (extras.explore.is_none() || extras.finds.is_none()) {
+                    return Err(
+                        self.refuse(&entry, format!("{field}: requires `explore` and `finds`"))
+                    );
+                }
             }
             if extras.spread && extras.finds.is_some() {
                 return Err(self.refuse(&entry, "spread: cannot be combined with `finds`"));

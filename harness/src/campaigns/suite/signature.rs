@@ -4,6 +4,7 @@
 //! Without a signature, a test could pass by the wrong bug, and its control could never pass.
 
 use crate::exit::Result;
+use crate::run::server_logs::ServerLogs;
 use checker::{Validity, Verdict};
 use results::RunDir;
 use results::amounts::pluralize;
@@ -24,13 +25,18 @@ pub(crate) struct Signature {
     pub check: String,
     /// Each of these must occur in the message of the check, or in `ACTION at POINT` of an injection that failed.
     pub texts: Vec<String>,
+    /// Each of these must occur in the log of any server of the round.
+    pub logged: Vec<String>,
 }
 
 impl Signature {
     /// Returns the signature that matches every violation of a check.
     pub fn from_check(check: String) -> Self {
-        let texts = Vec::new();
-        Self { check, texts }
+        Self {
+            check,
+            texts: Vec::new(),
+            logged: Vec::new(),
+        }
     }
 
     /// Returns the verdict of the first round that shows the bug, of the exploration in `directory`.
@@ -42,8 +48,25 @@ impl Signature {
             let run = RunDir::open(&directory.join(&round.run)).ok()?;
             let checks = run.read_results().ok()?.checks.into_iter();
             let mut verdicts = checks.filter(|(name, _)| self.is_check(name));
-            verdicts.find_map(|(_, verdict)| self.matches(&verdict, round).then_some(verdict))
+            verdicts
+                .find_map(|(_, verdict)| self.matches(&verdict, round).then_some(verdict))
+                .filter(|_| self.is_logged(&run))
         })
+    }
+
+    fn is_logged(&self, run: &RunDir) -> bool {
+        let mut missing = Vec::from_iter(&self.logged);
+        let logs = ServerLogs::new(run, 0);
+        let nodes = run.path().join("nodes").read_dir().into_iter().flatten();
+        for node in nodes.flatten() {
+            if missing.is_empty() {
+                break;
+            }
+            logs.read_all(&node.file_name().to_string_lossy(), |line| {
+                missing.retain(|text| !line.text.contains(*text));
+            });
+        }
+        missing.is_empty()
     }
 
     /// A round may add a workload with the same check, whose verdict is then named like `linearizable-2`.
@@ -170,7 +193,7 @@ impl Expectation<'_> {
             );
             return None;
         }
-        let subject = if self.bug.texts.is_empty() {
+        let subject = if self.bug.texts.is_empty() && self.bug.logged.is_empty() {
             format!("`{check}` found no violation")
         } else {
             format!("no violation of `{check}` matches the signature")
@@ -259,6 +282,24 @@ mod tests {
                 "{texts:?}"
             );
             assert!(!bug.matches(&Verdict::unknown("n1 exits: bad epoch"), &round(1)));
+        }
+    }
+
+    #[test]
+    fn every_logged_text_must_be_in_the_log_of_some_server() {
+        let directory = tempfile::tempdir().unwrap();
+        let run = RunDir::create(directory.path(), "round", 1).unwrap();
+        for (node, log) in [("n1", "started\n"), ("n2", "started\nsender gave up\n")] {
+            std::fs::write(run.node(node).unwrap().join("server.log"), log).unwrap();
+        }
+        for (texts, expected) in [
+            (&[][..], true),
+            (&["started", "gave up"], true),
+            (&["started", "bad epoch"], false),
+        ] {
+            let mut bug = Signature::from_check("recovery".into());
+            bug.logged.extend(texts.iter().map(ToString::to_string));
+            assert_eq!(bug.is_logged(&run), expected, "{texts:?}");
         }
     }
 

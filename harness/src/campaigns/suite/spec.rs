@@ -189,6 +189,9 @@ impl TestCase {
         }
         if let Some(signature) = &options.signature {
             fields["signature"] = signature.texts.clone().into();
+            if !signature.logged.is_empty() {
+                fields["logged"] = signature.logged.clone().into();
+            }
         }
         Ok(fields)
     }

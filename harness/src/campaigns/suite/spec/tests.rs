@@ -245,6 +245,7 @@ fn fields_that_an_exploration_cannot_have_are_refused() {
         ("scenarios: [mine.yaml]", "scenarios: requires `explore`"),
         ("explore: 0s", "explore: 0 is outside"),
         ("explore: 1m, signature: [epoch]", "signature: requires"),
+        ("finds: ledger, logged: [epoch]", "logged: requires"),
         ("finds: ledger, signature: [epoch]", "signature: requires"),
     ] {
         let refusal = refusal(&format!("{{name: s, tests: [{{name: a, {fields}}}]}}"));
