@@ -106,7 +106,7 @@ fn a_release_is_found_for_a_store_that_a_wrapper_starts() {
     sandbox.write(
         "wrapped.yaml",
         "system: wrapped
-settings: {executable: {default: wrapped}}
+settings: {executable: {default: wrapped, help: the store}}
 library: {program: [sh], operations: [read, write, cas]}
 server: {version: ['{set.executable}']}
 ",
