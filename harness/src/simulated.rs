@@ -263,12 +263,17 @@ mod tests {
     fn every_workload_is_valid_and_deterministic_in_the_simulation() {
         // Strata has no subscriptions.
         let supported = workloads::ALL.iter().filter(|known| known.name != "watch");
-        for (number, known) in supported.enumerate() {
-            let seed = number as u64;
-            let report = simulate(known.name, seed);
-            assert_eq!(report.violation, None, "{} --seed {seed}", known.name);
-            assert!(report.acknowledged > 50, "{}: {report:?}", known.name);
-            assert_eq!(report, simulate(known.name, seed), "{}", known.name);
-        }
+        // This is the longest test, and one of the last to start, so it uses all cores.
+        std::thread::scope(|scope| {
+            for (number, known) in supported.enumerate() {
+                scope.spawn(move || {
+                    let seed = number as u64;
+                    let report = simulate(known.name, seed);
+                    assert_eq!(report.violation, None, "{} --seed {seed}", known.name);
+                    assert!(report.acknowledged > 50, "{}: {report:?}", known.name);
+                    assert_eq!(report, simulate(known.name, seed), "{}", known.name);
+                });
+            }
+        });
     }
 }

@@ -12,6 +12,9 @@ const STOPPED: Duration = Duration::from_secs(9);
 
 #[test]
 fn an_outage_a_panic_and_a_crash_without_a_fault_are_found() {
+    if !crate::tools::runs_long_tests() {
+        return;
+    }
     let _permit = cluster_permit();
     let sandbox = Sandbox::new();
     let args = [

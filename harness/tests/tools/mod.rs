@@ -45,10 +45,22 @@ pub fn skip(reason: &str) {
 /// Like [`skip`], for a test program with its own `main`. `test` is the filter that selects the skipped tests.
 pub fn skip_named(test: &str, reason: &str) {
     assert!(
-        std::env::var("SHAKEDOWN_TEST_TOOLS").as_deref() != Ok("all"),
+        !runs_all(),
         "{test} cannot be skipped with SHAKEDOWN_TEST_TOOLS=all: {reason}"
     );
     report_skipped(test, reason);
+}
+
+/// Returns whether a test that occupies a cluster for long should run, as it does in CI. Otherwise reports it as skipped.
+pub fn runs_long_tests() -> bool {
+    if !runs_all() {
+        skip("it takes long; set SHAKEDOWN_TEST_TOOLS=all to run it");
+    }
+    runs_all()
+}
+
+fn runs_all() -> bool {
+    std::env::var("SHAKEDOWN_TEST_TOOLS").as_deref() == Ok("all")
 }
 
 /// Like [`skip`], but never fails. For what `.ci/packages` cannot install: shared data, privileges, kernel features.
