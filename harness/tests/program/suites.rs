@@ -107,7 +107,7 @@ fn a_release_is_found_for_a_store_that_a_wrapper_starts() {
         "wrapped.yaml",
         "system: wrapped
 settings: {executable: {default: wrapped, help: the store}}
-library: {program: [sh], operations: [read, write, cas]}
+library: {program: [sh], operations: [read, write, cas, append, list]}
 server: {version: ['{set.executable}']}
 ",
     );
@@ -119,7 +119,7 @@ server: {version: ['{set.executable}']}
         fs::set_permissions(&executable, fs::Permissions::from_mode(0o755)).unwrap();
     }
     for (release, is_found) in [("1.1", true), ("1.2", false), ("1.3", false)] {
-        let test = format!("{{name: a, system: wrapped.yaml, release: '{release}'}}");
+        let test = format!("{{name: a, system: wrapped.yaml, nodes: 1, release: '{release}'}}");
         let suite = sandbox.write("suite.yaml", &format!("name: s\ntests: [{test}]"));
         let (code, _, stderr) = sandbox.run(&[
             "suite",
