@@ -50,7 +50,7 @@ def confirm() -> None:
 
 
 def litestream(*arguments: str) -> int:
-    return subprocess.call([os.environ["EXECUTABLE"], *arguments], stdin=subprocess.DEVNULL, stdout=sys.stderr)
+    return subprocess.call([os.environ.get("EXECUTABLE", "litestream"), *arguments], stdin=subprocess.DEVNULL, stdout=sys.stderr)
 
 
 def start_nats() -> None:
