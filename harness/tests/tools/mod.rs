@@ -1,4 +1,4 @@
-//! Skips tests whose optional programs are missing. The tests of every crate include this file with `#[path]`.
+//! Skips tests whose optional programs are missing, and a few long ones. The tests of every crate include this file with `#[path]`.
 //!
 //! Rust's test runner cannot skip a test at run time: a test that returns early counts as passed. So each skip prints
 //! `SKIPPED <test>: <reason>` to the ordinary output of `cargo test`. `.ci/rerun-skipped` reads these lines and runs the
