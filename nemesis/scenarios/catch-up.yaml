@@ -1,5 +1,5 @@
 about: a follower is left behind, and reaches a crash point while it catches up
-weight: 16
+weight: 24
 steps:
   - needs: [three-nodes, frequent-snapshots]
   - name: {as: absent, from: followers}

@@ -1,6 +1,7 @@
-about: a server reaches a crash point during a maintenance task
-weight: 3
+about: a chain of crashes and errors at the file operations of maintenance tasks
+weight: 16
 steps:
   - needs: [frequent-snapshots]
-  - inject: {phase: maintenance, as: victim, survivor: survivor}
+  - load: bursts
+  - repeat: {times: 5, steps: [{inject: {phase: maintenance, as: victim, survivor: survivor}}]}
   - include: expose-or-hand-over

@@ -1,12 +1,12 @@
-about: one thread of a server under load is held at a function, and then released or killed
+about: a chain of kills, each after one thread of the server was held at a function; some threads are released instead
 weight: 48
 steps:
-  - load: resume
+  - load: bursts
   - repeat:
       times: 3
       steps:
         - inject: {phase: steady, functions: true, actions: [delay]}
-        - inject: {phase: steady, functions: true, actions: [kill]}
-  - verify
+        - repeat: {times: 5, steps: [{inject: {phase: steady, functions: true, actions: [kill]}}]}
   # Later writes hide a skipped one from the clients, but not from a digest.
   - converge
+  - verify

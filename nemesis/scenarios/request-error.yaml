@@ -1,8 +1,8 @@
-about: requests to the bucket fail, or take effect although they seem to fail
+about: a chain of requests to the bucket that fail, or take effect although they seem to fail
 weight: 24
 steps:
   - needs: [bucket]
-  - load: resume
+  - load: bursts
   - repeat:
       times: 6
       steps:

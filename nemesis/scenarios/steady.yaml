@@ -1,6 +1,6 @@
-about: a server reaches a crash point under load
-weight: 20
+about: a chain of crashes and errors at the file operations of the servers, and at those of their recoveries
+weight: 32
 steps:
-  - needs: [frequent-snapshots]
-  - inject: {phase: steady, as: victim, survivor: survivor}
+  - load: bursts
+  - repeat: {times: 8, steps: [{inject: {phase: steady, as: victim, survivor: survivor}}]}
   - include: expose

@@ -6,7 +6,7 @@ pub use crate::explore::scheduler::RoundNeeds;
 pub use crate::faults::task::{TRANSFER_TASK, TaskResult};
 
 use crate::Kind;
-use crate::explore::{Action, Episode, Explorer, Hit, Site};
+use crate::explore::{Action, Explorer, Hit, Site};
 use crate::scenario::Scenario;
 use crate::scenario::draw::SnapshotRate;
 use std::sync::Arc;
@@ -42,6 +42,9 @@ pub struct Avoided {
     pub syncs: Vec<Point>,
     pub injections: Vec<(Kind, Point)>,
     pub kinds: Vec<Kind>,
+    /// The kinds that are only left out at crash points. A store may fail whenever a write is torn, and yet survive the power
+    /// losses of an idle server that a scenario needs.
+    pub kinds_at_points: Vec<Kind>,
     pub tasks: Vec<String>,
     pub scenarios: Vec<String>,
     /// The scenarios that lead to these are left out too.
@@ -149,7 +152,7 @@ pub fn leave_alone(explorer: &Explorer, names: impl IntoIterator<Item = String>)
     explorer.state().untouchable.extend(names);
 }
 
-/// Declares that an explorer's round has a node more than the others.
+/// Declares that an explorer's round has a node more than the others. Its snapshots are then not rare.
 pub fn mark_as_enlarged(explorer: &Explorer) {
     explorer.round().is_enlarged = true;
 }
@@ -157,6 +160,26 @@ pub fn mark_as_enlarged(explorer: &Explorer) {
 /// Returns the variants of a scenario that lack one task, or one fault beside a task or a hold.
 pub fn with_fewer_side_steps(scenario: &Scenario) -> Vec<crate::scenario::Variant> {
     scenario.with_fewer_side_steps()
+}
+
+/// Returns a variant for each link of a chain, without the others.
+pub fn with_one_link(scenario: &Scenario) -> Vec<crate::scenario::Variant> {
+    scenario.with_one_link()
+}
+
+/// Returns the injection that most likely led to a failure of these steps.
+pub fn leading_hit(scenario: &Scenario) -> Option<(Site, Action)> {
+    scenario.leading_hit().map(|hit| (hit.site(), hit.action))
+}
+
+pub fn is_chain(scenario: &Scenario) -> bool {
+    scenario.is_chain()
+}
+
+/// Makes the round of an explorer skip the remaining steps of its episode, verify the servers and end.
+pub fn cut_round(explorer: &Explorer) {
+    explorer.round().is_overdue = true;
+    explorer.end_round();
 }
 
 /// Returns what an explorer needs of its round. `can_vary_snapshots` is whether the caller can set their interval,
@@ -168,9 +191,8 @@ pub fn plan_round(
     other_faults: &[Kind],
 ) -> RoundNeeds {
     let state = explorer.state();
-    let mut needs =
-        (state.scheduler).round_needs(&state.sites, other_faults, &explorer.round().avoided);
-    needs.has_rare_snapshots &= can_vary_snapshots;
+    let mut needs = (state.scheduler).round_needs(other_faults, &explorer.round().avoided);
+    needs.has_rare_snapshots &= can_vary_snapshots && !explorer.round().is_enlarged;
     explorer.round().is_quiet = is_quiet;
     explorer.round().snapshots = match (can_vary_snapshots, needs.has_rare_snapshots) {
         (false, _) => SnapshotRate::Fixed,
@@ -178,28 +200,6 @@ pub fn plan_round(
         (true, true) => SnapshotRate::Rare,
     };
     needs
-}
-
-/// Records a line that a server has logged during a round with these episodes. `kind` is its text without the parts that vary,
-/// and `time` is in nanoseconds since the start of the run.
-pub fn record_log_line(explorer: &Explorer, episodes: &[Episode], time: u64, kind: &str) {
-    let has_begun = |episode: &&Episode| {
-        (episode.schedule.first()).is_some_and(|fault| fault.start_ms <= time / 1_000_000)
-    };
-    let scenario = episodes
-        .iter()
-        .rfind(has_begun)
-        .and_then(|episode| episode.scenario.as_ref());
-    (explorer.state().scheduler).record_log_line(kind, scenario.map(Scenario::name));
-}
-
-/// Records a situation that an earlier search has reached.
-pub fn remember_situation(explorer: &Explorer, name: &str) {
-    explorer
-        .state()
-        .scheduler
-        .situations
-        .insert(name.to_owned());
 }
 
 /// Stops counting an injection as a try, because it got no verdict.

@@ -17,7 +17,6 @@
 //! | `scenario` | reads, checks and varies scenarios |
 //! | `explore` | decides what a search tries next |
 //! | `cleanup` | the journals, and the cleanup after a harness that was killed |
-//! | `simulation` | runs whole searches on the fake cluster of `fakes`, in tests |
 
 mod cleanup;
 mod cluster;
@@ -36,8 +35,6 @@ pub mod stream;
 
 #[cfg(test)]
 mod fakes;
-#[cfg(test)]
-mod simulation;
 
 pub use capability::{
     Capabilities, available, check, check_at, check_faults, need_archive, need_archive_disk,

@@ -48,7 +48,7 @@ const TURN_POLL_INTERVAL: Duration = Duration::from_millis(2);
 const SUPERVISION_INTERVAL: Duration = Duration::from_millis(200);
 /// Timeout for retrying a failed healing between faults.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
-/// Timeout for retrying a failed healing at the end of a run in which a server is known not to recover.
+/// Timeout for a healing that needs a server which has been waited for in vain.
 const ABANDONED_RETRY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Part of the error message of a fault that failed halfway and may still be active.
@@ -391,9 +391,13 @@ impl<'a> Run<'a> {
     /// Retries the healing of earlier faults, and returns those that are still not healed. Fails only if the journal
     /// cannot be written.
     async fn retry(&self, limit: Option<Duration>) -> Result<Vec<(Injection, Error)>> {
-        let mut still_unhealed = Vec::new();
+        let mut still_unhealed = Vec::<(Injection, Error)>::new();
         let unhealed = std::mem::take(&mut *self.unhealed.lock());
         for active in unhealed {
+            let has_waited = (still_unhealed.iter()).any(|(other, _)| {
+                (other.fault.kind, &other.target.nodes) == (active.fault.kind, &active.target.nodes)
+            });
+            let limit = has_waited.then_some(ABANDONED_RETRY_TIMEOUT).or(limit);
             still_unhealed.extend(self.heal(active, limit).await?);
         }
         Ok(still_unhealed)

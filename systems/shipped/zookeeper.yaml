@@ -155,7 +155,8 @@ server:
     - -Dorg.slf4j.simpleLogger.showDateTime=true
     - -Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS
     - -cp
-    - "/etc/zookeeper/conf:/usr/share/java/slf4j-simple.jar:{set.home}/zookeeper.jar:{set.home}/lib/*"
+    # The directory comes last, because a class-data archive cannot hold the classes that follow one.
+    - "/usr/share/java/slf4j-simple.jar:{set.home}/zookeeper.jar:{set.home}/lib/*:/etc/zookeeper/conf"
     - org.apache.zookeeper.server.quorum.QuorumPeerMain
     - "{dir}/zoo.cfg"
   ready: {tcp: srvr, ok: {field.Mode: [leader, follower, observer]}}

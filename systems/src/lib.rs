@@ -336,6 +336,11 @@ pub trait Servers: Send + Sync {
 pub trait Monitor: Send + Sync {
     /// Queries the status of one server over the client network. Fails if it does not respond within `limit`.
     async fn status(&self, node: &NodeId, limit: Duration) -> Result<ServerStatus>;
+    /// Like [`Self::status`], but may leave out the counters if they cost another request.
+    #[doc(hidden)]
+    async fn brief_status(&self, node: &NodeId, limit: Duration) -> Result<ServerStatus> {
+        self.status(node, limit).await
+    }
     /// Returns an error that says why one server is not ready to serve. By default a server is ready when it reports its
     /// status.
     async fn check_ready(&self, node: &NodeId, limit: Duration) -> Result<()> {
@@ -343,7 +348,9 @@ pub trait Monitor: Send + Sync {
     }
     /// Returns the last applied index of each of the server's logs. Empty if the server does not report it.
     async fn applied(&self, node: &NodeId, limit: Duration) -> Result<Vec<u64>> {
-        Ok(Vec::from_iter(self.status(node, limit).await?.applied))
+        Ok(Vec::from_iter(
+            self.brief_status(node, limit).await?.applied,
+        ))
     }
     /// Returns whether servers compact their log and report its first index, so that a follower can deliberately be
     /// left behind.

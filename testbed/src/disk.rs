@@ -93,6 +93,9 @@ pub trait Disk: Send + Sync {
     fn add_syncs(&self, _points: &[Point]) -> Result<()> {
         Err(Error::Unsupported("this disk cannot add syncs".into()))
     }
+    /// Stops passing syncs on to the real disk, unless that is on another machine, which may really be reset.
+    #[doc(hidden)]
+    fn skip_real_syncs(&self) {}
     /// Makes all name operations so far durable.
     fn write_back_names(&self) -> Result<()> {
         Ok(())
@@ -271,6 +274,10 @@ impl Disk for faultfs::Disk {
     fn add_syncs(&self, points: &[Point]) -> Result<()> {
         self.add_syncs(points);
         Ok(())
+    }
+
+    fn skip_real_syncs(&self) {
+        self.skip_real_syncs();
     }
 
     fn write_back_names(&self) -> Result<()> {

@@ -30,7 +30,7 @@ pub struct Explore {
     pub spec: Option<PathBuf>,
     #[command(flatten)]
     resume: crate::flags::Resume,
-    /// How long to search, after which the current round is checked and its findings are reduced [default: 10m]
+    /// How long to search. Up to a quarter of it goes to reducing findings [default: 10m]
     #[arg(long = "for", value_name = "TIME")]
     pub time: Option<Span>,
     /// Search until every action was tried at every crash point, or until --for is over if that is given

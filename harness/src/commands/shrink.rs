@@ -1,19 +1,21 @@
-//! `shakedown shrink`: reduces an invalid run to a smaller spec that still fails.
+//! `shakedown shrink`: reduces an invalid run to a smaller spec that still fails, or the findings that an exploration has left.
 
 use crate::campaigns::shrink::attempts::Rule;
 use crate::campaigns::shrink::search::{invalid_checks, summarize_size};
 use crate::campaigns::shrink::{SearchLimits, ShrinkOutcome, ShrinkSearch, StopReason, storage};
-use crate::exit::{At as _, Failure, INVALID, Result, UNKNOWN};
-use crate::flags::{Output, RunsDir, heading};
-use crate::run::session;
+use crate::campaigns::{explore, lock, same_program};
+use crate::exit::{At as _, Failure, INVALID, Result, UNKNOWN, code_of};
+use crate::flags::{Output, ReportFiles, RunsDir, heading};
+use crate::run::{prepare, session};
 use crate::spec::{Span, TestSpec};
 use clap::Args;
 use results::RunDir;
+use results::explore::Store;
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, Args)]
 pub struct Shrink {
-    /// Directory of an invalid run; shrinking it again resumes the search
+    /// Directory of an invalid run, or of an exploration with findings; shrinking it again resumes the search
     pub run: PathBuf,
     /// Maximum number of runs per candidate; default: derived from the failure rate, or 3 with --min-failures
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=100))]
@@ -37,6 +39,9 @@ pub struct Shrink {
 }
 
 pub fn run(args: &Shrink) -> Result<u8> {
+    if Store::exists_at(&args.run) {
+        return reduce_findings(args);
+    }
     let rule = match (args.repeats, args.least) {
         (None, None) => Rule::BY_FREQUENCY,
         (repeats, min_failures) => Rule {
@@ -82,6 +87,36 @@ pub fn run(args: &Shrink) -> Result<u8> {
             0 => UNKNOWN,
             _ => INVALID,
         })
+    })
+}
+
+fn reduce_findings(args: &Shrink) -> Result<u8> {
+    if args.repeats.is_some() || args.least.is_some() || args.out.is_some() {
+        let why = "--repeats, --min-failures and --out are for a single run. An exploration takes only --for and --binary";
+        return Err(why).usage_at(&args.run);
+    }
+    let store = Store::at(&args.run.canonicalize().usage_at(&args.run)?);
+    if store.summary()?.findings.is_empty() {
+        return Err("this exploration has no findings, so there is nothing to shrink")
+            .usage_at(&args.run);
+    }
+    let spec = TestSpec::read(&Store::spec(store.path()))?;
+    let checked = prepare::check_explorable(spec, args.binary.clone())?;
+    session::with_session(&checked, args.output.quiet, async |session| {
+        let _lock = lock(store.path())?;
+        let advice = "the findings are of the earlier one";
+        same_program(
+            store.path(),
+            &store.header()?.program,
+            &checked.program()?,
+            advice,
+        )?;
+        let reduced = explore::reduce_remaining(&store, args.binary.clone(), session, args.time.0);
+        let (summary, document) = reduced.await?;
+        session.progress().finish();
+        let output = (args.output, &ReportFiles::default());
+        super::print_result(&document, &summary, output, Some(&store.report()))?;
+        Ok(code_of(summary.valid))
     })
 }
 

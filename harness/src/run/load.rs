@@ -76,6 +76,11 @@ pub async fn run(
             .await
             .inspect(|advice| progress.note(advice));
         maintenance.once().await;
+        if let Some(operator) = prepared.system.operator()
+            && let Err(error) = operator.fill_start_cache().await
+        {
+            tracing::warn!(%error, "the servers start more slowly than they could");
+        }
         Ok::<_, Failure>(())
     };
     tokio::select! {

@@ -211,6 +211,12 @@ async fn provision(
             node.mount_disk(&data).await
         });
         try_join_all(mounting).await?;
+        // Scenarios look for bugs, and do not measure the disk.
+        if explorer.is_some() {
+            for disk in nodes.iter().filter_map(|node| node.disk()) {
+                disk.skip_real_syncs();
+            }
+        }
         if system.shares_folder() {
             let directory = systems::shared_dir(nodes[0].as_ref());
             environment.mount_shared_disk(&directory).await?;

@@ -21,6 +21,8 @@ use workloads::{Context, Generator, Next};
 const SECOND: u64 = 1_000_000_000;
 /// Polling interval in nanoseconds, since roles and faults change without any client event.
 const POLL_INTERVAL: u64 = 2_000_000;
+/// The same between two bursts of a chain.
+const RESTING_POLL_INTERVAL: u64 = 10_000_000;
 /// After this many consecutive operations of the wrong kind, the client backs off. Some clients only read or only
 /// write.
 const MAX_DRAWS: usize = 64;
@@ -37,6 +39,8 @@ pub struct ServerLoad {
     nodes: Vec<NodeId>,
     /// For each server, when it was last sent a request.
     last_request: Vec<Option<u64>>,
+    /// The mean time between two requests at the spec's rate, in nanoseconds.
+    mean_gap: u64,
     /// For each client, when its backoff ends.
     backoff_until: Vec<u64>,
     active: ActiveFaults,
@@ -75,6 +79,7 @@ impl ServerLoad {
             control,
             nodes: prepared.nodes(),
             last_request: vec![None; spec.nodes],
+            mean_gap: SECOND / spec.rate.max(1),
             backoff_until: vec![0; spec.clients],
             active: active.clone(),
             recent: recent.clone(),
@@ -150,13 +155,21 @@ fn request_kind(is_read: bool) -> RequestKind {
 impl Generator for ServerLoad {
     fn next(&mut self, ctx: &Context<'_>) -> Next {
         let control = self.control.clone();
+        // The rate would otherwise make up for the silence, and send many times what a burst needs.
+        let last_request = self.last_request.iter().flatten().max();
+        let is_early = last_request.is_some_and(|last| ctx.time < last + self.mean_gap);
+        let must_wait = is_early
+            && control
+                .as_ref()
+                .is_some_and(|control| control.is_in_bursts());
         for &process in ctx.free {
             let client = ctx.thread(process) as usize;
             let server = client % self.nodes.len();
             let ordered = control
                 .as_ref()
                 .and_then(|control| control.wanted(&self.nodes[server]));
-            let is_paused = control.as_ref().is_some_and(|control| control.is_paused());
+            let is_paused =
+                must_wait || control.as_ref().is_some_and(|control| control.is_paused());
             let rule = self.rule(self.nodes[server].as_str());
             let (rate, percent) = rule.map_or((None, None), |rule| (rule.rate, rule.read_percent));
             let is_due = rate.is_none_or(|rate| {
@@ -178,8 +191,15 @@ impl Generator for ServerLoad {
                 return next;
             }
         }
+        let is_resting =
+            control.is_some_and(|control| control.is_in_bursts() && control.is_paused());
+        let interval = if is_resting {
+            RESTING_POLL_INTERVAL
+        } else {
+            POLL_INTERVAL
+        };
         Next::Pending {
-            until: Some(ctx.time + POLL_INTERVAL),
+            until: Some(ctx.time + interval),
         }
     }
 

@@ -31,6 +31,8 @@ pub struct Session {
     interrupt: Interrupt,
     /// The number of runs at once; `None` leaves it to the machine.
     jobs: Option<usize>,
+    /// Where the servers may keep files that shorten their starts. Runs that measure recovery times have none.
+    start_cache: Option<PathBuf>,
 }
 
 /// Chooses the environment for `checked`, and rejects one that is unavailable on this machine. `--plan` calls this too,
@@ -107,6 +109,7 @@ impl Session {
             progress,
             interrupt,
             jobs: Some(1),
+            start_cache: None,
         })
     }
 
@@ -123,6 +126,13 @@ impl Session {
             jobs,
             ..self.clone()
         })
+    }
+
+    pub(crate) fn with_start_cache(&self, directory: PathBuf) -> Self {
+        Self {
+            start_cache: Some(directory),
+            ..self.clone()
+        }
     }
 
     pub(crate) fn jobs(&self) -> Option<usize> {
@@ -215,6 +225,9 @@ impl Session {
         checked.explorer = explorer.or(checked.explorer);
         if let Some((explorer, rate)) = checked.explorer.as_ref().zip(checked.spec.failure_rate) {
             nemesis::internal::limit_repetitions(explorer, super::reproducer::repetitions(rate));
+        }
+        if let (Some(operator), Some(_)) = (checked.system.operator(), &checked.explorer) {
+            operator.shorten_starts(self.start_cache.as_deref());
         }
         let directory = RunDir::create(runs, &checked.spec.name, seed)?;
         // Keep `gc` from removing the directory until the run has been checked.

@@ -55,7 +55,8 @@ impl Watchers {
             }
             let every = prepared.spec.status_every.0;
             tasks.spawn(
-                status::run(
+                status::run_beside(
+                    prepared.load_control().unwrap_or_default(),
                     system,
                     environment.nodes().to_vec(),
                     clock,

@@ -3,6 +3,7 @@
 use super::Observation;
 use crate::interpreter::Clock;
 use futures::FutureExt;
+use nemesis::scenario::LoadControl;
 use results::observe::Sample;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,8 +17,33 @@ pub use crate::compat::watch_status::*;
 /// Timeout of a status request. A slower server is recorded as down.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// In a chain of crashes, only one sample in this many is taken.
+const TICKS_PER_SAMPLE_IN_CHAIN: u64 = 4;
+
 /// Samples every node at the interval `every` until `stop`.
 pub async fn run(
+    system: Arc<dyn System>,
+    nodes: Vec<Arc<dyn Node>>,
+    clock: Clock,
+    every: Duration,
+    observations: mpsc::UnboundedSender<Observation>,
+    stop: watch::Receiver<bool>,
+) {
+    run_beside(
+        Arc::default(),
+        system,
+        nodes,
+        clock,
+        every,
+        observations,
+        stop,
+    )
+    .await;
+}
+
+/// Like [`run`], but observes less while a scenario keeps the cluster silent.
+pub(crate) async fn run_beside(
+    load: Arc<LoadControl>,
     system: Arc<dyn System>,
     nodes: Vec<Arc<dyn Node>>,
     clock: Clock,
@@ -28,13 +54,22 @@ pub async fn run(
     let mut tasks = tokio::task::JoinSet::new();
     for node in nodes {
         let (system, observations, stop) = (system.clone(), observations.clone(), stop.clone());
+        let load = load.clone();
         let work = async move {
             let mut ticks = tokio::time::interval(every);
             ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+            let mut count = 0u64;
             while !*stop.borrow() {
                 ticks.tick().await;
+                count += 1;
+                if load.is_in_bursts() && !count.is_multiple_of(TICKS_PER_SAMPLE_IN_CHAIN) {
+                    continue;
+                }
                 let time = clock.now();
                 let status = match system.monitor() {
+                    Some(monitor) if load.is_silent() => {
+                        monitor.brief_status(node.id(), STATUS_TIMEOUT).await.ok()
+                    }
                     Some(monitor) => monitor.status(node.id(), STATUS_TIMEOUT).await.ok(),
                     None => None,
                 };

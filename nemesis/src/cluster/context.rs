@@ -113,6 +113,14 @@ impl Context {
         Ok(monitor.status(id, limit).await?)
     }
 
+    /// Like [`Self::status`], but counters may be missing.
+    pub(crate) async fn brief_status(&self, id: &NodeId, limit: Duration) -> Result<ServerStatus> {
+        match self.system.monitor() {
+            Some(monitor) => Ok(monitor.brief_status(id, limit).await?),
+            None => self.status(id, limit).await,
+        }
+    }
+
     /// Returns the server process of a node, if one was started and its exit has not been observed.
     pub fn process(&self, id: &NodeId) -> Option<Process> {
         self.system.servers()?.processes().get(id)

@@ -105,7 +105,7 @@ pub(crate) async fn await_response(ctx: &Context, node: &NodeId) -> Result<Durat
     let start = Instant::now();
     let limit = ctx.servers()?.answers_within();
     loop {
-        let error = match ctx.status(node, STATUS_TIMEOUT).await {
+        let error = match ctx.brief_status(node, STATUS_TIMEOUT).await {
             Ok(_) => return Ok(start.elapsed()),
             Err(error) => error,
         };

@@ -45,6 +45,17 @@ pub struct CrashLoop {
     pub first_error: String,
     /// Whether any of the exits was caused by the loss of the host, and not by the server itself.
     pub host_lost: bool,
+    /// The number of the last exits that had the same error, and left as many bytes in the data directory.
+    #[doc(hidden)]
+    pub identical_exits: usize,
+}
+
+/// What tells one failed start from another.
+#[derive(PartialEq)]
+struct ExitSignature {
+    /// The error without its digits, which hold times and process IDs.
+    error: String,
+    data_bytes: u64,
 }
 
 #[derive(Default)]
@@ -59,6 +70,7 @@ struct Supervised {
     /// Whether the loop is in the journal. A fault on the node resets this, because it may explain some exits but not
     /// others.
     journaled: bool,
+    last_signature: Option<ExitSignature>,
 }
 
 impl Supervised {
@@ -80,6 +92,15 @@ impl Supervised {
         self.crash_loop.host_lost |= exit.with_host;
         self.restart_at = exit.time + nanos(backoff);
         self.exited = Some(process);
+    }
+
+    /// Counts the exit that was just recorded. Without a signature, it is like no other.
+    fn record_signature(&mut self, signature: Option<ExitSignature>) {
+        if signature.is_none() || signature != self.last_signature {
+            self.crash_loop.identical_exits = 0;
+        }
+        self.crash_loop.identical_exits += 1;
+        self.last_signature = signature;
     }
 
     fn is_stable(&self, now: u64) -> bool {
@@ -183,9 +204,11 @@ impl Supervisor {
             .map_or(systems::DEFAULT_STARTUP_TIMEOUT, |servers| {
                 servers.answers_within()
             });
+        let signature = exit_signature(ctx, &exit).await;
         let mut servers = self.servers.lock();
         let server = servers.entry(exit.node.clone()).or_default();
         server.record_exit(process, &exit, start_timeout);
+        server.record_signature(signature);
         (!std::mem::replace(&mut server.journaled, true)).then_some(exit)
     }
 
@@ -241,6 +264,18 @@ async fn describe_exit(ctx: &Context, process: &Process) -> UnexpectedExit {
         error,
         with_host: host_lost.is_some(),
     }
+}
+
+/// Returns `None` if the server has logged nothing, or its data directory cannot be inspected.
+async fn exit_signature(ctx: &Context, exit: &UnexpectedExit) -> Option<ExitSignature> {
+    // The first line only says that the process has exited.
+    let (_, logged) = exit.error.split_once('\n')?;
+    let mut error = systems::log_excerpt::cause(logged);
+    error.retain(|letter| !letter.is_ascii_digit());
+    let node = ctx.node(&exit.node).ok()?;
+    let data = systems::data_dir(node.as_ref());
+    let data_bytes = timeout(STATE_TIMEOUT, node.bytes(&data)).await.ok()?.ok()?;
+    Some(ExitSignature { error, data_bytes })
 }
 
 fn nanos(duration: Duration) -> u64 {

@@ -22,11 +22,24 @@ impl View {
 
     /// Queries every server except those that are known to be down.
     pub(crate) async fn without(ctx: &Context, down: &[NodeId]) -> Self {
+        Self::query(ctx, down, false).await
+    }
+
+    /// Like [`Self::without`], but counters may be missing.
+    pub(crate) async fn brief(ctx: &Context, down: &[NodeId]) -> Self {
+        Self::query(ctx, down, true).await
+    }
+
+    async fn query(ctx: &Context, down: &[NodeId], is_brief: bool) -> Self {
         let queries = ctx.env.nodes().iter().map(|node| async {
             if down.contains(node.id()) {
                 return (node.id().clone(), Err("a fault keeps it down".to_owned()));
             }
-            let response = ctx.status(node.id(), STATUS_TIMEOUT).await;
+            let response = if is_brief {
+                ctx.brief_status(node.id(), STATUS_TIMEOUT).await
+            } else {
+                ctx.status(node.id(), STATUS_TIMEOUT).await
+            };
             (
                 node.id().clone(),
                 response.map_err(|error| error.to_string()),

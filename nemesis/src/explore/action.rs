@@ -189,9 +189,6 @@ impl Action {
         let is_kill = self.base() == Self::Kill;
         if is_one_of(&site.point, self.row().promising) {
             u32::from(!is_kill)
-        } else if is_kill && matches!(site.phase, Phase::CatchUp | Phase::Join) {
-            // A transfer begins again after each kill, so one chain can take all these sites in their order.
-            1
         } else {
             2 + u32::from(!is_kill)
         }

@@ -2,7 +2,8 @@
 //!
 //! A *site* is a crash point in one phase and role. An *episode* is one execution of a [`Scenario`]. It begins with a
 //! healthy cluster, may inject an [`Action`] at one site or at several in a row, and ends when the servers have recovered and
-//! their data have been checked. A *round* is one run full of episodes.
+//! their data have been checked. A *chain* is an episode of many crashes in a cluster that is silent between them. A *round*
+//! is one run full of episodes.
 //!
 //! This module makes the decisions and does no I/O. [`runner::explore`](crate::runner::explore) carries them out.
 //!
@@ -13,25 +14,19 @@
 //! | `functions` | which functions of a traced server to arm |
 //! | `action` | the table of the actions |
 //! | `pace` | how long the steps wait, by how long the store takes to start, to elect a leader and to compact its log |
-//! | `masking` | which faults fail so often that most rounds leave them out |
-//! | `heuristics` | the switches with which each heuristic is measured |
 
 mod action;
 mod functions;
-pub(crate) mod heuristics;
-mod masking;
 pub(crate) mod pace;
 pub(crate) mod scheduler;
 pub(crate) mod sites;
 
 pub use action::Action;
-pub(crate) use masking::Omitted;
 
 use crate::names::named;
 use crate::scenario::draw::SnapshotRate;
 use crate::scenario::{LoadControl, Scenario};
 use crate::{Kind, ScheduledFault};
-use masking::Masking;
 use pace::Pace;
 use parking_lot::{Mutex, MutexGuard};
 use scheduler::Scheduler;
@@ -42,6 +37,11 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 use testbed::disk::Point;
+
+/// How often something that may be impossible is attempted: a shortcut, a campaign, the loss of a file.
+pub(crate) const MAX_ATTEMPTS: u32 = 4;
+/// A variant that is costly or that hides other bugs, but that must not be left out, gets one turn in this many.
+pub(crate) const TURNS: u32 = 4;
 
 named! {
     /// What a server is doing when it passes a crash point.
@@ -170,7 +170,8 @@ pub(crate) struct State {
     pub pace: Pace,
     /// Whether it only repeats one scenario, as a test does.
     pub is_repeating: bool,
-    pub masking: Masking,
+    /// The kinds of fault that every round leaves out.
+    pub excluded: Vec<Kind>,
     /// The maintenance tasks that have been performed, each with whether it has sites of its own.
     pub tasks: BTreeMap<String, bool>,
     /// How often each scenario has started each task.
@@ -199,6 +200,8 @@ pub(crate) struct RoundState {
     pub is_proving_failure: bool,
     /// Whether the current episode is its last.
     pub is_ending: bool,
+    /// Whether the time of the search is so long over that the current episode skips its remaining steps.
+    pub is_overdue: bool,
     pub max_repetitions: Option<usize>,
     pub avoided: crate::internal::Avoided,
 }
@@ -212,7 +215,7 @@ impl Explorer {
             scheduler: Scheduler::new(Scenario::built_in().cloned()),
             pace: Pace::default(),
             is_repeating: false,
-            masking: Masking::default(),
+            excluded: Vec::new(),
             tasks: BTreeMap::new(),
             task_tries: BTreeMap::new(),
             is_upgrade_rehearsed: false,
@@ -283,11 +286,12 @@ impl Explorer {
         self.state().scheduler = Scheduler::new(scenarios);
     }
 
-    /// Adds the time that an earlier search has spent on each scenario, and the number of its episodes. The time is shared
-    /// anew.
+    /// Adds the number of episodes that an earlier search has had of each scenario. The time is shared anew.
     pub fn remember_scenarios<'n>(&self, used: impl Iterator<Item = (&'n str, Duration, u32)>) {
         let scheduler = &mut self.state().scheduler;
-        used.for_each(|(name, _, episodes)| scheduler.remember(name, episodes));
+        for (name, ..) in used.filter(|(.., episodes)| *episodes > 0) {
+            scheduler.remember(name);
+        }
     }
 
     /// Returns the state through which the scenarios steer the clients.
@@ -317,7 +321,7 @@ impl Explorer {
 
     /// Keeps the search from injecting faults of this kind, which is one of [`Self::EXCLUDABLE`].
     pub fn exclude(&self, kind: Kind) {
-        self.state().masking.excluded.push(kind);
+        self.state().excluded.push(kind);
     }
 
     /// Adds a site from an earlier search, with the number of tries of each action. Sites must be added in order.

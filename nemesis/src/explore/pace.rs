@@ -1,14 +1,14 @@
 //! How long the steps of a scenario wait. An election takes half a second in one store and twelve in another, so `Pace` learns
 //! how long a store takes to start, to elect a leader and to compact its log.
 
-use super::heuristics::{Heuristic, MAX_ATTEMPTS, TURNS};
+use super::{MAX_ATTEMPTS, TURNS};
 use std::time::Duration;
 
 /// Interval at which a step checks its condition. A new leader must be noticed before its first request has crossed a
 /// delayed link.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(8);
 /// The same for conditions that are not urgent. Each poll costs the servers a connection.
-pub(crate) const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(25);
+pub(crate) const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(40);
 /// Time for servers to finish what they have just begun or reported: to replicate an entry, or to clean up after a phase.
 pub(crate) const SETTLING_TIME: Duration = Duration::from_millis(40);
 /// Maximum time for something that a healthy cluster does at once, unless a fault blocks it or the machine is slow.
@@ -32,6 +32,8 @@ pub(crate) struct Pace {
     start: Option<Duration>,
     fastest_start: Option<Duration>,
     election: Option<Duration>,
+    /// Whether the last wait for a leader was in vain. The cause may be a dead server, so that is no election time.
+    pub has_missed_election: bool,
     /// Whether the last wait for a started server was in vain. Some stores do not respond without a quorum.
     pub is_silent_alone: bool,
     /// How much longer than `SNAPSHOT_TIME` the next follower stays away.
@@ -51,9 +53,10 @@ impl Pace {
         self.fastest_start = Some(self.fastest_start.unwrap_or(took).min(took));
     }
 
-    /// Records the time from the loss of a leader to the election of the next, or a wait for one that was in vain.
+    /// Records the time from the loss of a leader to the election of the next.
     pub fn record_election(&mut self, took: Duration) {
         self.election = Some(slow_average(self.election, took));
+        self.has_missed_election = false;
     }
 
     /// Returns how long to wait for a started server. If it only responds with a quorum, its slower starts have included a
@@ -79,9 +82,12 @@ impl Pace {
 
     /// Returns how long to wait for a leader.
     pub fn timeout(&self) -> Duration {
-        self.election.map_or(MAX_TIMEOUT, |election| {
-            (5 * election + 2 * self.start.unwrap_or(ASSUMED_TIME)).clamp(MIN_TIMEOUT, MAX_TIMEOUT)
-        })
+        let Some(election) = self.election else {
+            return MAX_TIMEOUT;
+        };
+        let usual = (5 * election + 2 * self.start.unwrap_or(ASSUMED_TIME)).max(MIN_TIMEOUT);
+        let factor = if self.has_missed_election { 2 } else { 1 };
+        (usual * factor).min(MAX_TIMEOUT)
     }
 
     /// Returns the downtime of the next follower, unless the store reports when it has fallen far enough behind.
@@ -95,7 +101,7 @@ impl Pace {
         self.restart_chances += 1;
         let works =
             self.restart_successes > 0 && self.restart_failures <= 2 * self.restart_successes;
-        let is_due = !self.restart_chances.is_multiple_of(TURNS) && Heuristic::Restarts.is_on();
+        let is_due = !self.restart_chances.is_multiple_of(TURNS);
         (works || self.restart_chances <= MAX_ATTEMPTS) && is_due
     }
 
@@ -145,13 +151,16 @@ mod tests {
     }
 
     #[test]
-    fn the_timeout_is_generous_until_an_election_was_timed_and_grows_when_it_expires() {
+    fn the_timeout_is_generous_until_an_election_was_timed_and_its_expiry_is_no_election_time() {
         let mut pace = Pace::default();
         assert_eq!(pace.timeout(), MAX_TIMEOUT);
         pace.record_start(Duration::from_millis(200));
         pace.record_election(Duration::from_millis(600));
         assert_eq!(pace.timeout(), MIN_TIMEOUT);
-        pace.record_election(pace.timeout());
-        assert!(pace.timeout() > 2 * MIN_TIMEOUT);
+        pace.has_missed_election = true;
+        assert_eq!(pace.timeout(), 2 * MIN_TIMEOUT);
+        assert_eq!(pace.election(), Duration::from_millis(600));
+        pace.record_election(Duration::from_millis(600));
+        assert_eq!(pace.timeout(), MIN_TIMEOUT);
     }
 }

@@ -1,28 +1,18 @@
 //! Chooses the scenario of each episode, in the same way for one round as for many side by side.
 //!
-//! A round begins with what needs its even size, and with the tasks that have not run under each of its options, unless those
-//! have had half of the time. Then scenarios with an *open goal* come first: one that has never run to its end, that has a
-//! situation which was never reached, or that can fail an operation on a kind of file which has had no error. So has one that kills
-//! at functions while a promising one has had no kill, for at most a third of the time. Within that class and within the rest, the time is shared by
-//! weight (stride scheduling; Waldspurger and Weihl, 1995). An episode is charged less, the faster it has produced new
-//! things: points, injections, situations and kinds of log line. So a scenario gets more turns for as long as it does that.
+//! Chains of crashes get at least half of the time, and the other scenarios the rest. Within each group, a scenario that has
+//! never started comes first, and then the time is shared by weight (stride scheduling; Waldspurger and Weihl, 1995).
 
-use super::heuristics::{Heuristic, MAX_ATTEMPTS};
-use super::sites::Sites;
-use super::{Action, Episode, Situation};
+use super::{Action, Episode};
 use crate::internal::Avoided;
 use crate::scenario::Scenario;
 use crate::scenario::draw::{Choices, Conditions, SnapshotRate};
-use crate::scenario::step::Inject;
 use crate::{Kind, Stream};
 use std::collections::{BTreeMap, BTreeSet};
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::time::Duration;
 
-/// The time that is expected for an episode with an open goal. It makes the heaviest scenarios start first.
+/// The time that is assumed for an episode until one of its scenario has ended.
 const EXPECTED_TIME: Duration = Duration::from_secs(2);
-/// A scenario that produces one new thing in this time gets twice its share.
-const NOVELTY_TIME: Duration = Duration::from_secs(10);
 
 pub(crate) struct Scheduler {
     entries: Vec<Entry>,
@@ -30,41 +20,50 @@ pub(crate) struct Scheduler {
     pub conditions: Conditions,
     /// The actions that the cluster allows.
     pub actions: Vec<Action>,
-    /// The situations that have been reached.
-    pub situations: BTreeSet<String>,
-    /// Whether a function that changes state still awaits its first kill.
-    pub lacks_kills_at_functions: bool,
     /// For each task that has been started, the options of those rounds.
     task_options: BTreeMap<&'static str, BTreeSet<String>>,
-    /// The hashes of the kinds of log line. They are short, so that lines which never repeat cannot fill the memory.
-    log_lines: BTreeSet<u16>,
 }
 
 struct Entry {
     scenario: Scenario,
     choices: Choices,
-    /// The time of its episodes, the sum of their charges, and the last of those.
-    spent: Duration,
-    charged: Duration,
-    last_charge: Duration,
-    /// The episodes that have begun in any round, those of them that have not ended, and those that were abandoned.
-    episodes: u32,
+    /// Whether it has started in this search, or in an earlier one that this continues.
+    has_started: bool,
+    /// The number of its episodes that are running, and that have ended.
     running: u32,
-    abandoned: u32,
-    /// The time that it had without an open goal, as in a round that did not allow the goal. That time does not delay a goal.
-    spent_without_goal: Duration,
-    /// Whether its last episode began with an open goal.
-    had_open_goal: bool,
-    /// The episodes that could have reached any of its situations, since it last reached a new one.
-    attempts: u32,
-    /// The new things that were noticed after its last episode was charged.
-    credit: u32,
+    ended: u32,
+    /// The time of the episodes that have ended.
+    spent: Duration,
+    /// Whether its last episode was a chain that found no point to inject at.
+    is_futile: bool,
+}
+
+/// The order of the scenarios within a group. The least comes next.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    has_started: bool,
+    /// Few rounds have an even size, so they begin with the scenarios that need it.
+    can_wait: bool,
+    /// Its time after one more episode, for each unit of its weight.
+    pass: Duration,
 }
 
 impl Entry {
-    /// Returns the time of its episodes, with an estimate for those that are running.
+    fn episode_time(&self) -> Duration {
+        self.spent.checked_div(self.ended).unwrap_or(EXPECTED_TIME)
+    }
+
+    /// Returns the time of its episodes. The running ones count too, or all rounds would choose the same scenario.
     fn time(&self) -> Duration {
-        self.spent + EXPECTED_TIME * self.running
+        self.spent + self.episode_time() * self.running
+    }
+
+    fn rank(&self) -> Rank {
+        Rank {
+            has_started: self.has_started,
+            can_wait: self.has_started || !self.scenario.needs_even_nodes(),
+            pass: (self.time() + self.episode_time()) / self.scenario.weight,
+        }
     }
 }
 
@@ -72,18 +71,8 @@ impl Entry {
 #[non_exhaustive]
 pub struct RoundNeeds {
     pub has_rare_snapshots: bool,
-    /// The kinds of fault of the scenarios with an open goal.
+    /// The kinds of fault of the scenarios that have never started.
     pub kinds: BTreeSet<Kind>,
-}
-
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Class {
-    /// It has a goal that few rounds allow.
-    Urgent,
-    OpenGoal,
-    Ordinary,
-    /// It needs points, and the store has shown none, as one that only changes mapped memory.
-    Futile,
 }
 
 impl Scheduler {
@@ -91,25 +80,17 @@ impl Scheduler {
         let entries = scenarios.into_iter().map(|scenario| Entry {
             scenario,
             choices: Choices::default(),
-            spent: Duration::ZERO,
-            charged: Duration::ZERO,
-            last_charge: EXPECTED_TIME,
-            episodes: 0,
+            has_started: false,
             running: 0,
-            abandoned: 0,
-            spent_without_goal: Duration::ZERO,
-            had_open_goal: false,
-            attempts: 0,
-            credit: 0,
+            ended: 0,
+            spent: Duration::ZERO,
+            is_futile: false,
         });
         Self {
             entries: entries.collect(),
             conditions: Conditions::permissive(),
             actions: Vec::new(),
-            situations: BTreeSet::new(),
-            lacks_kills_at_functions: false,
             task_options: BTreeMap::new(),
-            log_lines: BTreeSet::new(),
         }
     }
 
@@ -117,27 +98,17 @@ impl Scheduler {
         self.entries.iter().map(|entry| &entry.scenario)
     }
 
-    /// Adds the episodes of an earlier search.
-    pub fn remember(&mut self, name: &str, episodes: u32) {
+    /// Records that an earlier search has started a scenario.
+    pub fn remember(&mut self, name: &str) {
         if let Some(entry) = self.entry(name) {
-            entry.episodes += episodes;
-            entry.attempts += episodes;
+            entry.has_started = true;
         }
     }
 
     /// Returns what the next round should allow, if it can draw these other faults. Its snapshots are rare if the first scenario
     /// that cares needs that.
-    pub fn round_needs(
-        &self,
-        sites: &Sites,
-        other_faults: &[Kind],
-        avoided: &Avoided,
-    ) -> RoundNeeds {
-        let entries = || {
-            self.entries
-                .iter()
-                .filter(|entry| !avoided.has(&entry.scenario))
-        };
+    pub fn round_needs(&self, other_faults: &[Kind], avoided: &Avoided) -> RoundNeeds {
+        let entries = || (self.entries.iter()).filter(|entry| !avoided.has(&entry.scenario));
         let allows = |snapshots, entry: &Entry| {
             let conditions = self.conditions.in_round(snapshots, other_faults);
             conditions.why_not(&entry.scenario.steps).is_none()
@@ -145,53 +116,66 @@ impl Scheduler {
         let cares = |entry: &&Entry| {
             allows(SnapshotRate::Rare, entry) != allows(SnapshotRate::Frequent, entry)
         };
-        let first =
-            (entries().filter(cares)).min_by_key(|entry| self.key(entry, &self.conditions, sites));
-        let open =
-            entries().filter(|entry| self.class(entry, &self.conditions, sites) <= Class::OpenGoal);
+        let first = entries().filter(cares).min_by_key(|entry| entry.rank());
+        let unstarted = entries().filter(|entry| !entry.has_started);
         RoundNeeds {
             has_rare_snapshots: first.is_some_and(|entry| allows(SnapshotRate::Rare, entry)),
-            kinds: open.flat_map(|entry| entry.scenario.kinds()).collect(),
+            kinds: unstarted.flat_map(|entry| entry.scenario.kinds()).collect(),
         }
     }
 
-    /// Returns the first scenario that a round allows, with its alternatives chosen. One that it avoids comes last.
+    /// Returns the next scenario that a round allows, with its alternatives chosen.
     pub fn next(
         &mut self,
-        (round, avoided): (&Conditions, &Avoided),
-        sites: &Sites,
+        round: &Conditions,
+        avoided: &Avoided,
         stream: &mut Stream,
     ) -> Option<Scenario> {
-        let entries = self.entries.iter().enumerate();
-        let possible = entries.filter(|(_, entry)| round.why_not(&entry.scenario.steps).is_none());
-        let (index, _) = possible.min_by_key(|(_, entry)| {
-            (avoided.has(&entry.scenario), self.key(entry, round, sites))
+        let wants_chain = self.is_chain_due();
+        let possible = (self.entries.iter_mut())
+            .filter(|entry| round.why_not(&entry.scenario.steps).is_none());
+        // A round that has nothing better to do runs what is avoided, futile or not due.
+        let entry = possible.min_by_key(|entry| {
+            let is_last_resort = avoided.has(&entry.scenario) || entry.is_futile;
+            let is_due = entry.scenario.is_chain() == wants_chain;
+            (is_last_resort, !is_due, entry.rank())
         })?;
-        let class = self.class(&self.entries[index], round, sites);
-        let entry = &mut self.entries[index];
-        entry.had_open_goal = class <= Class::OpenGoal;
-        entry.episodes += 1;
+        entry.has_started = true;
         entry.running += 1;
-        entry.attempts += u32::from(round.allows_every_branch(&entry.scenario));
         let steps = entry.choices.draw(&entry.scenario.steps, round, stream);
         Some(entry.scenario.with_steps(steps))
     }
 
-    /// Charges an episode that has produced this many new things, besides its situations.
-    pub fn charge(&mut self, name: &str, episode: &Episode, mut novelties: u32) {
-        let is_new = |situation: &&Situation| self.situations.insert(situation.name.clone());
-        let new_situations = episode.situations.iter().filter(is_new).count() as u32;
-        if let Some(entry) = self.entry(name) {
-            entry.abandoned += u32::from(episode.abandoned.is_some());
-            entry.attempts *= u32::from(new_situations == 0);
-            novelties += new_situations + std::mem::take(&mut entry.credit);
-            let rate = f64::from(Heuristic::Novelty.weigh(novelties))
-                * NOVELTY_TIME.div_duration_f64(episode.took.max(EXPECTED_TIME));
-            entry.last_charge = episode.took.div_f64(1.0 + rate);
-            entry.charged += entry.last_charge;
-            entry.spent += episode.took;
-            entry.spent_without_goal += episode.took * u32::from(!entry.had_open_goal);
-            entry.running = entry.running.saturating_sub(1);
+    /// Returns whether the chains have had less than their share. That is half, or more if their weights outweigh those of the
+    /// other scenarios that the cluster allows, as on a single server.
+    fn is_chain_due(&self) -> bool {
+        let totals = |is_chain: bool| {
+            let (mut time, mut weight) = (Duration::ZERO, 0);
+            for entry in &self.entries {
+                let is_possible = self.conditions.why_not(&entry.scenario.steps).is_none();
+                if entry.scenario.is_chain() == is_chain && is_possible {
+                    time += entry.time();
+                    weight += entry.scenario.weight;
+                }
+            }
+            (time, weight)
+        };
+        let (chain_time, chain_weight) = totals(true);
+        let (other_time, other_weight) = totals(false);
+        chain_time * other_weight <= other_time * chain_weight.max(other_weight)
+    }
+
+    /// Records an episode that has ended. `has_points` is whether the store has shown any, which one that only changes mapped memory
+    /// does not.
+    pub fn charge(&mut self, name: &str, episode: &Episode, has_points: bool) {
+        for entry in &mut self.entries {
+            if entry.scenario.name() == name {
+                entry.spent += episode.took;
+                entry.ended += 1;
+                entry.running = entry.running.saturating_sub(1);
+                entry.is_futile = entry.scenario.is_chain() && episode.hits.is_empty();
+            }
+            entry.is_futile &= !has_points;
         }
     }
 
@@ -204,69 +188,6 @@ impl Scheduler {
     pub fn record_task(&mut self, name: &'static str, round: &Conditions) {
         let tried = self.task_options.entry(name).or_default();
         tried.extend(round.options.iter().cloned());
-    }
-
-    /// Records a kind of log line. A new one is credited to the scenario during which it was written, once for each charge.
-    pub fn record_log_line(&mut self, kind: &str, scenario: Option<&str>) {
-        let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(kind);
-        let is_new = self.log_lines.insert(hash as u16) && Heuristic::LogLines.is_on();
-        if let Some(entry) = scenario
-            .filter(|_| is_new)
-            .and_then(|name| self.entry(name))
-        {
-            entry.credit = 1;
-        }
-    }
-
-    /// Returns the rank of a scenario: its class, and then its charges for each unit of weight after one more episode. The
-    /// running episodes count too, or all rounds would choose the same one.
-    fn key(&self, entry: &Entry, round: &Conditions, sites: &Sites) -> (Class, Duration) {
-        let weight = if Heuristic::Weights.is_on() {
-            entry.scenario.weight
-        } else {
-            1
-        };
-        let (class, episodes) = (self.class(entry, round, sites), entry.running + 1);
-        let time = match class {
-            // At first everything is new, and the cheapest scenarios would keep the others waiting.
-            Class::OpenGoal => entry.time() - entry.spent_without_goal + EXPECTED_TIME,
-            _ => entry.charged + entry.last_charge * episodes,
-        };
-        (class, time / weight)
-    }
-
-    fn class(&self, entry: &Entry, round: &Conditions, sites: &Sites) -> Class {
-        let (scenario, inject) = (&entry.scenario, entry.scenario.own_injection());
-        let is_unreached = |name: &&str| !self.situations.contains(*name);
-        let can_fail = |inject: &&Inject| {
-            inject.is_open()
-                && inject.allows(Action::IoError)
-                && self.actions.contains(&Action::IoError)
-        };
-        let total_time = self.entries.iter().map(Entry::time).sum::<Duration>();
-        let has_open_goal = entry.episodes == entry.abandoned && entry.episodes < MAX_ATTEMPTS
-            || self.lacks_kills_at_functions
-                && entry.time() <= total_time / 3
-                && scenario.kills_at_steady_functions()
-            || entry.attempts < MAX_ATTEMPTS
-                && round.allows_every_branch(scenario)
-                && scenario.situations().iter().any(is_unreached)
-            || (inject.filter(can_fail))
-                .is_some_and(|inject| sites.lacks_errors(inject.phase, entry.episodes));
-        let has_new_task = scenario.begins_with_any_task()
-            && entry.abandoned < MAX_ATTEMPTS
-            && entry.time() <= total_time / 2
-            && (round.tasks.iter()).any(|task| self.is_new_task(task.name, round));
-        let is_urgent = has_new_task || has_open_goal && scenario.needs_even_nodes();
-        if is_urgent && Heuristic::Breadth.is_on() {
-            Class::Urgent
-        } else if has_open_goal && Heuristic::Breadth.is_on() {
-            Class::OpenGoal
-        } else if inject.is_some() && entry.episodes > 0 && sites.coverage().1 == 0 {
-            Class::Futile
-        } else {
-            Class::Ordinary
-        }
     }
 
     fn entry(&mut self, name: &str) -> Option<&mut Entry> {

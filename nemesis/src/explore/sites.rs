@@ -4,8 +4,7 @@ mod choice;
 
 pub(crate) use choice::{Choice, Scope};
 
-use super::heuristics::MAX_ATTEMPTS;
-use super::{Action, Phase, Role, Site};
+use super::{Action, MAX_ATTEMPTS, Phase, Role, Site};
 use crate::Kind;
 use crate::points::subject;
 use std::collections::{BTreeMap, BTreeSet};
@@ -102,18 +101,17 @@ impl Sites {
         Site { phase, role, point }
     }
 
-    /// Records the points that one server has passed, in order, and returns how many are new. A new site is inserted after
-    /// its predecessor.
-    pub fn observe(&mut self, phase: Phase, role: Role, passed: &[(Point, u64)]) -> u32 {
+    /// Records the points that one server has passed, in order. A new site is inserted after its predecessor.
+    pub fn observe(&mut self, phase: Phase, role: Role, passed: &[(Point, u64)]) {
         // A task that changes no file does what the kernel's writeback may do at any time. Each file would add a site.
         let is_no_change = |(point, _): &(Point, u64)| {
             point.operation().starts_with("sync")
                 || self.site(phase, role, point).phase == Phase::Steady
         };
         if phase == Phase::Maintenance && passed.iter().all(is_no_change) {
-            return 0;
+            return;
         }
-        let (mut position, known_before) = (None, self.order.len());
+        let mut position = None;
         // A site that the first pass through its phase lacked is rare, and not worth waiting for.
         let is_late = self
             .in_phase(phase)
@@ -134,20 +132,17 @@ impl Sites {
             known.passes += count;
             known.max_passes = known.max_passes.max(*count);
         }
-        (self.order.len() - known_before) as u32
     }
 
-    /// Counts a try, and returns whether it is the first of this action there.
-    pub fn record_try(&mut self, site: &Site, action: Action) -> bool {
+    pub fn record_try(&mut self, site: &Site, action: Action) {
         let is_first_error = action.is_error() && self.lacks_error(site);
         let Some(known) = self.known.get_mut(site) else {
-            return false;
+            return;
         };
-        self.failed_files
-            .extend(is_first_error.then(|| (site.phase, subject(&site.point))));
-        let tries = known.tries.entry(action).or_default();
-        *tries += 1;
-        *tries == 1
+        *known.tries.entry(action).or_default() += 1;
+        if is_first_error {
+            self.failed_files.insert((site.phase, subject(&site.point)));
+        }
     }
 
     pub fn retract_try(&mut self, site: &Site, action: Action) {
@@ -155,15 +150,6 @@ impl Sites {
         if let Some(tries) = known.and_then(|known| known.tries.get_mut(&action)) {
             *tries = tries.saturating_sub(1);
         }
-    }
-
-    /// Returns whether a phase has a kind of file that has had no error, and that one more episode may reach. No more episodes
-    /// are spent on that than the phase has sites.
-    pub fn lacks_errors(&self, phase: Phase, episodes: u32) -> bool {
-        let lacks_error = |(site, known): (&Site, &SiteStats)| {
-            known.misses == 0 && (self.is_own)(site) && self.lacks_error(site)
-        };
-        (episodes as usize) < self.in_phase(phase).count() && self.in_phase(phase).any(lacks_error)
     }
 
     /// Returns whether a kind of file has had no error, and should get it at this site. A file that is synced gets it there:
@@ -193,13 +179,21 @@ impl Sites {
     }
 
     /// Returns all sites in their order. The first start of a cluster includes some ordinary writes, whose points are left to
-    /// the steady phase.
+    /// the steady phase. Likewise, a point may have been seen before the phase that it belongs to.
     pub fn in_order(&self) -> Vec<Site> {
-        let mut sites = self.order.clone();
-        sites.retain(|site| {
-            site.phase != Phase::Start || !self.is_known_in(Phase::Steady, &site.point)
-        });
-        sites
+        let is_misplaced = |site: &Site| match site.phase {
+            Phase::Start => self.is_known_in(Phase::Steady, &site.point),
+            phase => {
+                let is_own_phase = self.site(phase, site.role, &site.point).phase == phase;
+                !is_own_phase && self.known[site].tries.is_empty()
+            }
+        };
+        Vec::from_iter(
+            self.order
+                .iter()
+                .filter(|site| !is_misplaced(site))
+                .cloned(),
+        )
     }
 
     pub fn coverage(&self) -> (usize, usize) {

@@ -75,10 +75,7 @@ impl Disk for FakeDisk {
     }
 
     fn lose_power(&self) -> testbed::Result<u64> {
-        let mut state = self.record_action("lose power");
-        if (state.replica(&self.id)).is_some_and(|replica| replica.has_received_snapshot) {
-            state.store.as_mut().unwrap().log("snap/origin is empty");
-        }
+        drop(self.record_action("lose power"));
         Ok(4096)
     }
 

@@ -1,7 +1,6 @@
 //! Makes the fake cluster behave like a Raft store under load, so that a whole search can run on it in virtual time.
 //!
-//! Its servers take time to start and to elect a leader, and pass the points of the scripts below. They hold no data. A
-//! simulated bug is a condition on what the search has done to them (`simulation::bugs`).
+//! Its servers take time to start and to elect a leader, and pass the points of the scripts below. They hold no data.
 
 use super::points::{ScriptedPoints, Thread};
 use super::{FakeCluster, State};
@@ -89,8 +88,6 @@ pub(super) struct Store {
     ticks: u64,
     leaderless_since: Option<Instant>,
     replicas: BTreeMap<NodeId, Replica>,
-    /// The lines that the servers have logged, each with its time in the run.
-    log: Vec<(u64, String)>,
 }
 
 #[derive(Default)]
@@ -139,7 +136,6 @@ impl FakeCluster {
             ticks: 0,
             leaderless_since: None,
             replicas,
-            log: Vec::new(),
         });
         async {
             loop {
@@ -160,20 +156,11 @@ impl FakeCluster {
         let is_current = |node: &NodeId| store.replicas[node].installing.is_none();
         followers.filter(is_current).count() == state.servers.len()
     }
-
-    /// Returns the lines that the servers have logged, each with its time in nanoseconds since the start of the run.
-    pub(crate) fn log(&self) -> Vec<(u64, String)> {
-        self.lock().store.as_ref().unwrap().log.clone()
-    }
 }
 
 impl Store {
     pub fn replica(&mut self, node: &NodeId) -> &mut Replica {
         self.replicas.get_mut(node).unwrap()
-    }
-
-    pub fn log(&mut self, line: impl Into<String>) {
-        self.log.push((self.clock.now(), line.into()));
     }
 
     /// Begins the recovery of a server that has been started.
@@ -187,14 +174,13 @@ impl Store {
         (replica.installing, replica.led_term) = (None, None);
         (replica.is_recovering, replica.uptime_ticks) = (true, 0);
         replica.points.block(Thread::Main, ready);
-        for (is_needed, script, line) in [
-            (is_torn, &REPAIR, "discarding a torn record"),
-            (has_leftovers, &CLEANUP, "removing a temporary file"),
-            (true, &RECOVERY, "recovering"),
+        for (is_needed, script) in [
+            (is_torn, &REPAIR),
+            (has_leftovers, &CLEANUP),
+            (true, &RECOVERY),
         ] {
             if is_needed {
                 self.replica(node).points.enqueue(Thread::Main, script);
-                self.log(line);
             }
         }
     }
@@ -209,11 +195,8 @@ impl Store {
     /// Applies an action at a point. Returns `None` if it has affected no operation, or else whether the server exits, as it
     /// does after an error on its main thread.
     pub fn act(&mut self, node: &NodeId, action: PointAction) -> Option<bool> {
-        let (point, thread) = self.replica(node).points.act(action)?;
+        let (_, thread) = self.replica(node).points.act(action)?;
         let is_error = !matches!(action, PointAction::Delay(_));
-        if is_error {
-            self.log(format!("cannot {}", point.operation()));
-        }
         Some(is_error && thread == Thread::Main)
     }
 
@@ -280,7 +263,6 @@ impl Store {
         if let Some(leader) = &state.leader {
             state.term += 1;
             self.replica(leader).tail = 0;
-            self.log("elected");
             for voter in self.peers(state, leader) {
                 self.replica(&voter).points.enqueue(Thread::Main, &VOTE);
             }
@@ -341,11 +323,11 @@ impl Store {
             replica.has_received_snapshot = true;
         } else if std::mem::take(&mut replica.tail) > 0 {
             replica.points.enqueue(Thread::Main, &TRUNCATION);
-            return self.log("discarding conflicting entries");
+            return;
         } else if server.last_index < leader_first_index {
             replica.points.enqueue(Thread::Main, &INSTALLATION);
             replica.installing = Some(state.commit);
-            return self.log("installing a snapshot");
+            return;
         } else if server.last_index < state.commit {
             replica.points.enqueue(Thread::Main, &APPEND);
             server.last_index = state.commit;

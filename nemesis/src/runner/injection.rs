@@ -1,6 +1,6 @@
 //! Takes one fault from the intent to inject it through to its healing, and records each step.
 
-use super::{Group, NOT_UNDONE, Run, Stage, stopped, targeting};
+use super::{ABANDONED_RETRY_TIMEOUT, Group, NOT_UNDONE, Run, Stage, stopped, targeting};
 use crate::definition::Lifetime;
 use crate::internal::FROM_BUCKET;
 use crate::{Effect, Error, FaultTarget, Kind, Nemesis, Result, ScheduledFault};
@@ -176,6 +176,11 @@ impl Run<'_> {
         mut active: Injection,
         limit: Option<Duration>,
     ) -> Result<Option<(Injection, Error)>> {
+        let limit = if self.awaits_dead_server(&active) {
+            Some(ABANDONED_RETRY_TIMEOUT)
+        } else {
+            limit
+        };
         let healed = self.undo(active.nemesis.as_mut(), limit).await;
         self.report_breach(&mut active);
         let effect = match healed {
@@ -186,6 +191,16 @@ impl Run<'_> {
         self.record_step(&active.record(Step::Healed, effect))
             .await?;
         Ok(None)
+    }
+
+    /// Returns whether healing a crash would only wait for servers that have failed to return from another crash.
+    fn awaits_dead_server(&self, active: &Injection) -> bool {
+        let is_crash = |fault: &Injection| matches!(fault.fault.kind, Kind::Kill | Kind::PowerLoss);
+        let unhealed = self.unhealed.lock();
+        let is_dead = |node: &NodeId| {
+            (unhealed.iter()).any(|other| is_crash(other) && other.target.nodes.contains(node))
+        };
+        is_crash(active) && active.target.nodes.iter().all(is_dead)
     }
 
     fn report_breach(&self, active: &mut Injection) {

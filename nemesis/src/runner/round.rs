@@ -2,17 +2,17 @@
 //! one scenario is a round too.
 //!
 //! `play` executes the steps of an episode's scenario. Where a step injects at crash points, `chain` does so and
-//! `window` waits for them. A site is a crash point together with a phase and a role.
+//! `window` waits for them. `bursts` has the few requests that a silent cluster gets meanwhile. A site is a crash point together with a phase and a role.
 
+mod bursts;
 mod chain;
 mod play;
 mod unsynced;
 mod window;
 
 use super::{Flow, Run};
-use crate::explore::heuristics::{Heuristic, MAX_ATTEMPTS};
 use crate::explore::pace::{GRACE_TIME, POINT_TIMEOUT, SETTLING_TIME, SLOW_POLL_INTERVAL, WARM_UP};
-use crate::explore::{Action, Episode, Explorer, Omitted, Phase, Role};
+use crate::explore::{Action, Episode, Explorer, MAX_ATTEMPTS, Phase, Role};
 use crate::internal::FUNCTIONS;
 use crate::scenario::draw::Conditions;
 use crate::scenario::{LoadControl, Scenario};
@@ -30,6 +30,12 @@ use unsynced::CaughtUp;
 /// The round ends if an episode has no verdict within this time, in addition to a server's startup time.
 const VERIFICATION_TIMEOUT: Duration = Duration::from_secs(90);
 
+/// The kinds of fault that a round leaves out.
+struct Omitted {
+    at_points: Vec<Kind>,
+    in_steps: Vec<Kind>,
+}
+
 pub(super) struct Round<'r, 'a> {
     run: &'r Run<'a>,
     explorer: &'r Explorer,
@@ -44,9 +50,6 @@ pub(super) struct Round<'r, 'a> {
     /// Number of the plan's own faults that have been used.
     other_faults_used: Mutex<usize>,
     episode: Mutex<Episode>,
-    episode_began: Mutex<Instant>,
-    /// The number of its new points, and of its injections that were never made before.
-    novelties: Mutex<u32>,
     /// The nodes that have received an I/O error, after which a server is allowed to exit.
     nodes_with_errors: Mutex<Vec<NodeId>>,
     /// The processes that have received those errors.
@@ -86,7 +89,7 @@ impl<'r, 'a> Round<'r, 'a> {
         let is_possible = |action: &Action| {
             capabilities.nodes >= action.min_nodes()
                 && !conditions.unavailable.contains_key(&action.kind())
-                && !state.masking.excluded.contains(&action.kind())
+                && !state.excluded.contains(&action.kind())
                 && (conditions.bucket.is_some() || !action.needs_bucket())
                 && (hands_over || !action.is_on_witness())
                 && (*action != Action::PowerLossAll || conditions.restart != Restart::Operator)
@@ -95,13 +98,16 @@ impl<'r, 'a> Round<'r, 'a> {
         if actions.len() > state.scheduler.actions.len() {
             state.scheduler.actions.clone_from(&actions);
         }
-        let mut omitted = state.masking.begin_round();
-        omitted.at_points.extend(&avoided.kinds);
-        omitted.in_steps.extend(&avoided.kinds);
+        let in_steps = [&state.excluded[..], &avoided.kinds].concat();
+        let at_points = [&in_steps[..], &avoided.kinds_at_points].concat();
+        let omitted = Omitted {
+            at_points,
+            in_steps,
+        };
         actions.retain(|action| !omitted.at_points.contains(&action.kind()));
         explorer.round().is_ending = false;
         let load = explorer.load();
-        load.reset();
+        load.reset(explorer.round().is_quiet);
         Self {
             run,
             explorer,
@@ -112,8 +118,6 @@ impl<'r, 'a> Round<'r, 'a> {
             omitted,
             other_faults_used: Mutex::default(),
             episode: Mutex::default(),
-            episode_began: Mutex::new(Instant::now()),
-            novelties: Mutex::default(),
             nodes_with_errors: Mutex::default(),
             failed_processes: Mutex::default(),
             installations: Mutex::default(),
@@ -133,28 +137,26 @@ impl<'r, 'a> Round<'r, 'a> {
         if self.explorer.state().is_repeating {
             run.wait(run.ctx.clock.at(WARM_UP), None).await?;
         }
-        let end = (run.ctx.clock).at(Duration::from_millis(run.plan.duration_ms));
         loop {
             self.explorer.set_activity("await a healthy cluster");
-            self.need_load(false);
+            self.load.set_needed(false);
             let any_leader = ScheduledFault::new(Kind::Kill, Target::Leader, 0);
             let Some(view) = run.await_turn(&any_leader).await? else {
                 break;
             };
             let Some(scenario) = self.next_scenario(&view) else {
-                run.wait(end, None).await?;
+                run.wait(self.end(), None).await?;
                 break;
             };
             let began = Instant::now();
-            *self.episode_began.lock() = began;
             let played = Play::new(self, view).run(&scenario).await;
             self.load.set_load(None);
             // An exit that no injected error explains is a violation, which later episodes would only obscure.
             let is_verified = played? && !self.has_unexplained_exit();
             self.finish_episode(scenario.name(), began.elapsed(), is_verified);
             // An episode begins with the old release.
-            let is_ending = self.explorer.round().is_ending || !self.upgraded.lock().is_empty();
-            if !is_verified || Instant::now() >= end || is_ending || self.has_repeated_enough() {
+            let has_upgraded = !self.upgraded.lock().is_empty();
+            if !is_verified || has_upgraded || self.is_over() || self.has_repeated_enough() {
                 break;
             }
             // A scenario without faults must not spin.
@@ -162,6 +164,15 @@ impl<'r, 'a> Round<'r, 'a> {
         }
         self.explorer.set_activity("final checks");
         run.wait_after_last_fault(Instant::now()).await
+    }
+
+    fn end(&self) -> Instant {
+        (self.run.ctx.clock).at(Duration::from_millis(self.run.plan.duration_ms))
+    }
+
+    /// Returns whether no further episode begins.
+    fn is_over(&self) -> bool {
+        Instant::now() >= self.end() || self.explorer.round().is_ending
     }
 
     fn has_repeated_enough(&self) -> bool {
@@ -185,7 +196,6 @@ impl<'r, 'a> Round<'r, 'a> {
         let (ctx, nodes) = (self.run.ctx, self.run.ctx.node_ids());
         let starting = Vec::from_iter(nodes.iter().map(|node| (node.clone(), Role::Server)));
         self.record_passes(Phase::Start, &starting).await;
-        *self.novelties.lock() = 0;
         disks::usage::await_first_write(ctx, &nodes).await;
         if let Err(bypass @ crate::Error::NoEffect(_)) = disks::usage::check(ctx, &nodes).await {
             self.explorer.round().log.bypass = Some(bypass.to_string());
@@ -225,17 +235,7 @@ impl<'r, 'a> Round<'r, 'a> {
             conditions = conditions.in_round(self.explorer.round().snapshots, &other_faults);
         }
         let avoided = &self.explorer.round().avoided;
-        (state.scheduler).next(
-            (&conditions, avoided),
-            &state.sites,
-            &mut self.stream.lock(),
-        )
-    }
-
-    /// Suspends or resumes the load of a quiet round. The load is most of the CPU time that a cluster uses.
-    fn need_load(&self, is_needed: bool) {
-        let may_rest = self.explorer.round().is_quiet && Heuristic::Rest.is_on();
-        self.load.set_resting(may_rest && !is_needed);
+        (state.scheduler).next(&conditions, avoided, &mut self.stream.lock())
     }
 
     /// Returns whether every earlier fault is healed, and no server has got an I/O error, after which it may stop working.
@@ -282,7 +282,7 @@ impl<'r, 'a> Round<'r, 'a> {
         }
         let timeout = VERIFICATION_TIMEOUT + 2 * run.ctx.servers()?.answers_within();
         self.explorer.set_activity("verify");
-        self.need_load(false);
+        self.load.set_needed(false);
         loop {
             self.explorer.round().is_proving_failure = self.has_crash_loop();
             let is_verified = run.observer.lock().has_verified();
@@ -341,13 +341,8 @@ impl<'r, 'a> Round<'r, 'a> {
         summary.planned += episode.schedule.len();
         summary.replay.extend(episode.schedule.iter().cloned());
         let state = &mut *self.explorer.state();
-        state
-            .masking
-            .record_episode(&episode.schedule, !is_verified);
-        let novelties =
-            std::mem::take(&mut *self.novelties.lock()) + u32::from(state.functions.has_news());
-        state.scheduler.lacks_kills_at_functions = state.functions.lacks_kills();
-        (state.scheduler).charge(scenario, &episode, novelties);
+        let has_points = state.sites.coverage().1 > 0;
+        state.scheduler.charge(scenario, &episode, has_points);
         // An episode without faults has shown nothing, unless its scenario is meant to leave the cluster alone.
         let inject = episode.scenario.as_ref().and_then(Scenario::own_injection);
         let is_idle = inject.is_some_and(|inject| inject.observe_ms.is_some());

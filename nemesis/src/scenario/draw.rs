@@ -1,6 +1,5 @@
 //! Decides whether a cluster allows a scenario, and flattens one into the steps of an episode.
 
-use super::Scenario;
 use super::step::{Need, NewSettings, Release, Step, Values, Wait};
 use crate::explore::Phase;
 use crate::{Capabilities, Kind, Stream};
@@ -236,14 +235,6 @@ impl Conditions {
             .keys()
             .find(|argument| !task.arguments.contains_key(*argument));
         unknown.map(|argument| format!("the task `{name}` draws no `{argument}`"))
-    }
-
-    /// Returns whether the needs of all alternatives of a scenario are met.
-    pub fn allows_every_branch(&self, scenario: &Scenario) -> bool {
-        let mut needs = scenario
-            .all_steps()
-            .filter(|step| matches!(step, Step::Needs(_)));
-        needs.all(|step| self.why_not(std::slice::from_ref(step)).is_none())
     }
 
     /// Returns whether a majority may be unable to serve until all servers are back. A server that has lost writes, as its store

@@ -108,6 +108,8 @@ fn describe(step: &Step) -> Vec<String> {
         }
         Step::Load(Load::Pause) => "pause the load".into(),
         Step::Load(Load::Resume) => "resume the load".into(),
+        // Requests around a fault go without saying.
+        Step::Load(Load::Bursts) => return Vec::new(),
         Step::Write(write) => format!(
             "{} acknowledged by {}",
             counted(write.count, "write"),

@@ -32,8 +32,10 @@ pub struct LoadControl(Mutex<State>);
 struct State {
     /// `None` leaves the load to the spec.
     load: Option<Load>,
-    /// Whether the spec's load is suspended to save CPU time. The probes go on.
-    is_resting: bool,
+    /// How many more requests the steps need of the spec's load; `None` is no limit. It rests after those, to save CPU time.
+    needed: Option<u64>,
+    /// Whether it may rest outside of a chain too. The probes then go on.
+    is_quiet: bool,
     order: Option<Order>,
     /// Number of orders so far, which identifies the current one.
     orders: u64,
@@ -75,18 +77,30 @@ impl LoadControl {
     /// Returns whether the clients may send nothing but ordered requests.
     pub fn is_paused(&self) -> bool {
         let state = self.0.lock();
-        let is_resting = state.is_resting && state.acknowledged.len() >= MIN_WRITES_BEFORE_REST;
-        (state.load).map_or(is_resting, |load| load == Load::Pause)
+        let is_needless =
+            state.needed == Some(0) && state.acknowledged.len() >= MIN_WRITES_BEFORE_REST;
+        match state.load {
+            Some(Load::Pause) => true,
+            Some(Load::Resume) => false,
+            Some(Load::Bursts) => is_needless,
+            None => is_needless && state.is_quiet,
+        }
     }
 
     /// Returns whether not even probes may be sent.
     pub fn is_silent(&self) -> bool {
-        self.0.lock().load == Some(Load::Pause)
+        matches!(self.0.lock().load, Some(Load::Pause | Load::Bursts))
+    }
+
+    /// Returns whether a chain of crashes is running.
+    #[doc(hidden)]
+    pub fn is_in_bursts(&self) -> bool {
+        self.0.lock().load == Some(Load::Bursts)
     }
 
     /// Returns whether the load runs even during recoveries.
     pub fn is_forced(&self) -> bool {
-        self.0.lock().load == Some(Load::Resume)
+        matches!(self.0.lock().load, Some(Load::Resume | Load::Bursts))
     }
 
     /// Returns the kind of request that a step has ordered from the clients of this node.
@@ -111,6 +125,9 @@ impl LoadControl {
             order.tally.sent += 1;
             state.orders
         });
+        if !is_ordered {
+            state.needed = state.needed.map(|count| count.saturating_sub(1));
+        }
         let open = Open {
             kind,
             invoked_at: time,
@@ -138,21 +155,35 @@ impl LoadControl {
     }
 
     /// Forgets the previous run.
-    pub(crate) fn reset(&self) {
-        *self.0.lock() = State::default();
+    pub(crate) fn reset(&self, is_quiet: bool) {
+        *self.0.lock() = State {
+            is_quiet,
+            ..State::default()
+        };
     }
 
     pub(crate) fn set_load(&self, load: Option<Load>) {
         self.0.lock().load = load;
     }
 
-    /// Ends a pause. A load that was resumed stays so.
+    /// Ends a pause, or the bursts. A load that was resumed stays so.
     pub(crate) fn end_pause(&self) {
-        self.0.lock().load.take_if(|load| *load == Load::Pause);
+        self.0.lock().load.take_if(|load| *load != Load::Resume);
     }
 
-    pub(crate) fn set_resting(&self, is_resting: bool) {
-        self.0.lock().is_resting = is_resting;
+    /// Sets whether the steps need the spec's load.
+    pub(crate) fn set_needed(&self, is_needed: bool) {
+        self.0.lock().needed = if is_needed { None } else { Some(0) };
+    }
+
+    /// Lets the load rest after this many more requests.
+    pub(crate) fn burst(&self, requests: u64) {
+        self.0.lock().needed = Some(requests);
+    }
+
+    /// Returns whether the load has sent all that the steps need.
+    pub(crate) fn is_spent(&self) -> bool {
+        self.0.lock().needed == Some(0)
     }
 
     /// Replaces the current order.
@@ -192,6 +223,29 @@ impl LoadControl {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn in_bursts_the_load_sends_as_many_requests_as_are_needed_and_the_probes_none() {
+        let control = LoadControl::default();
+        let send = || {
+            control.record_invocation(0, RequestKind::Write, false, 0);
+            control.record_completion(0, true);
+        };
+        control.set_load(Some(Load::Bursts));
+        control.set_needed(false);
+        let count_until_pause = || {
+            (0..1_000)
+                .take_while(|_| !control.is_paused())
+                .map(|_| send())
+                .count()
+        };
+        assert_eq!(count_until_pause(), MIN_WRITES_BEFORE_REST);
+        control.burst(3);
+        assert_eq!(count_until_pause(), 3);
+        assert!(control.is_silent());
+        control.end_pause();
+        assert!(!control.is_paused() && !control.is_silent());
+    }
 
     #[test]
     fn an_order_counts_only_its_own_requests_and_ends_at_its_goal() {

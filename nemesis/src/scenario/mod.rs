@@ -80,25 +80,14 @@ impl Scenario {
         })
     }
 
-    /// Returns whether it lets the search kill a server at one of the functions that the load runs.
-    pub(crate) fn kills_at_steady_functions(&self) -> bool {
-        use crate::explore::{Action, Phase};
-        self.all_steps().any(|step| {
-            matches!(step, Step::Inject(inject) if inject.functions && inject.phase == Phase::Steady && inject.allows(Action::Kill))
-        })
+    /// Returns whether it is a chain of crashes, which silences the cluster but for bursts of requests.
+    pub(crate) fn is_chain(&self) -> bool {
+        self.steps.contains(&Step::Load(step::Load::Bursts))
     }
 
     pub(crate) fn needs_even_nodes(&self) -> bool {
         let needs_them = |step: &Step| matches!(step, Step::Needs(needs) if needs.contains(&step::Need::EvenNodes));
         self.all_steps().any(needs_them)
-    }
-
-    /// Returns whether it first lets the search choose a task, and waits for that on the healthy cluster.
-    pub(crate) fn begins_with_any_task(&self) -> bool {
-        let is_action =
-            |step: &&Step| !matches!(step, Step::Needs(_) | Step::Name(_) | Step::Load(_));
-        let first = self.steps.iter().find(is_action);
-        matches!(first, Some(Step::Task(task)) if task.name.is_none() && !task.background)
     }
 
     /// Parses and validates a user's scenario. `origin` names its file in errors.

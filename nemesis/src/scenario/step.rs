@@ -315,6 +315,8 @@ pub(crate) enum Load {
     Pause,
     /// The load runs, even during recoveries.
     Resume,
+    /// The probes are silent, and the load only runs in a burst around each injection, and while another step needs it.
+    Bursts,
 }
 
 /// Writes to these servers until `count` writes are acknowledged.
@@ -487,12 +489,13 @@ impl Inject {
             .any(|action| action.is_hold())
     }
 
-    /// Returns whether it leaves the choice of the point and of the action entirely to the search.
-    pub fn is_open(&self) -> bool {
-        self.hits.is_none()
-            && self.actions.is_empty()
-            && self.observe_ms.is_none()
-            && !self.functions
+    /// Returns whether it injects into a healthy cluster and leaves that whole, so that it can be one link of a chain.
+    pub fn is_link(&self) -> bool {
+        let needs_other_steps =
+            self.stay_down || self.witness || self.holds() || !self.healing.is_empty();
+        matches!(self.phase, Phase::Steady | Phase::Maintenance)
+            && self.on.is_all()
+            && !needs_other_steps
     }
 
     /// Returns whether it stops a thread at a function.

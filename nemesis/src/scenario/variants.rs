@@ -5,6 +5,7 @@ use super::Scenario;
 use super::step::{Count, FOLLOWERS, Fault, Inject, LEADER, Names, Naming, PlannedHit, Step, Wait};
 use crate::explore::{Action, Phase, Role};
 use crate::{Kind, Variant as FaultVariant};
+use itertools::Itertools;
 use std::ops::Range;
 
 /// A scenario that differs from another in one respect.
@@ -68,42 +69,49 @@ impl Scenario {
             let position = variants.partition_point(|other| other.scenario.hits().len() <= last);
             variants.insert(position, self.variant(change, steps));
         }
-        [self.with_one_injection(), variants].concat()
+        variants
     }
 
-    /// Returns a variant for each of several independent injections at functions or requests, without the others. Crashes come first, and
-    /// then the later ones, since a violation usually ends its episode.
-    fn with_one_injection(&self) -> Vec<Variant> {
-        let independent = self.steps.iter().enumerate().filter_map(|(index, step)| {
-            let (Step::Inject(inject), [hit]) = (step, step.hits()) else {
-                return None;
-            };
-            let is_independent = inject.phase == Phase::Steady
-                && inject.victim.is_none()
-                && inject.survivor.is_none()
-                && !inject.stay_down;
-            Some((index, hit.action, &hit.at)).filter(|_| is_independent && !hit.at.is_at_file())
-        });
-        let mut independent = Vec::from_iter(independent.rev());
-        if independent.len() < 2 {
+    /// Returns the positions of the links of a chain: the steps that inject into a healthy cluster, and leave it whole.
+    fn links(&self) -> Vec<usize> {
+        let is_link = |step: &Step| match step {
+            Step::Inject(inject) => inject.is_link() && !step.hits().is_empty(),
+            _ => false,
+        };
+        self.steps.iter().positions(is_link).collect()
+    }
+
+    /// Returns the injection that most likely led to a failure: the first of the last link of a chain, or else the first of all.
+    pub(crate) fn leading_hit(&self) -> Option<&PlannedHit> {
+        let first_step = self.links().last().copied().unwrap_or(0);
+        self.steps[first_step..].iter().flat_map(Step::hits).next()
+    }
+
+    /// Returns a variant for each link of a chain, without the others. The later ones come first, since a violation usually ends
+    /// its chain, and delays come last.
+    pub(crate) fn with_one_link(&self) -> Vec<Variant> {
+        let mut links = self.links();
+        if links.len() < 2 {
             return Vec::new();
         }
-        independent.sort_by_key(|(_, action, _)| !action.is_crash());
-        let variants = independent.iter().map(|(kept, action, point)| {
-            let is_dropped =
-                |index| index != *kept && independent.iter().any(|other| other.0 == index);
-            let steps = self
-                .steps
-                .iter()
-                .enumerate()
-                .filter(|(index, _)| !is_dropped(*index));
-            let function = point.function().and_then(|name| name.rsplit('/').next());
-            let name = function.map_or_else(|| point.to_string(), str::to_owned);
-            let mut steps = Vec::from_iter(steps.map(|(_, step)| step.clone()));
+        let first_hit = |link: usize| &self.steps[link].hits()[0];
+        links.reverse();
+        links.sort_by_key(|link| first_hit(*link).action == Action::Delay);
+        let variants = links.iter().map(|&kept| {
+            let mut steps = Vec::new();
+            for (index, step) in self.steps.iter().enumerate() {
+                if index == kept || !links.contains(&index) {
+                    steps.push(step.clone());
+                }
+            }
             steps.dedup_by(|step, previous| matches!(step, Step::Load(_)) && step == previous);
+            let PlannedHit { action, at, .. } = first_hit(kept);
+            let function = at.function().and_then(|name| name.rsplit('/').next());
+            let name = function.map_or_else(|| at.to_string(), str::to_owned);
             self.variant(format!("only the {action} at `{name}`"), steps)
         });
-        variants.collect()
+        // A later step may need a name that only a dropped link has defined.
+        Vec::from_iter(variants.filter(|variant| variant.scenario.is_valid()))
     }
 
     /// Returns a variant without each task, and without each labelled fault that runs beside a hold or a task.

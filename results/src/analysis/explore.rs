@@ -531,7 +531,12 @@ fn move_blame(round: &mut Round, finding: &Finding) {
 /// it, which happens when a site of the first start is later seen in another phase.
 fn add_sites(sites: &mut Vec<SiteCoverage>, known: &[(Site, Vec<String>)]) {
     sites.retain(|site| {
-        !site.actions.is_empty() || known.iter().any(|(other, _)| *other == site.site)
+        let is_listed = known.iter().any(|(other, _)| *other == site.site);
+        // The search may have learned that the point belongs to another phase.
+        let has_moved = site.actions.values().all(|tally| tally.tried == 0)
+            && (known.iter())
+                .any(|(other, _)| other.point == site.site.point && other.phase != site.site.phase);
+        is_listed || !site.actions.is_empty() && !has_moved
     });
     let mut position = None;
     for (site, actions) in known {

@@ -235,6 +235,9 @@ pub struct Round {
     /// The directory of the round whose last episodes it repeats.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repeats: Option<String>,
+    /// The triggers that it has left out, because they had ended every round before it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub avoided: Vec<String>,
     /// Present if it runs the reproducer of a known finding.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reproduces: Option<Reproduction>,
@@ -360,7 +363,7 @@ pub struct Finding {
     /// The verdict's reason in `run`.
     pub reason: String,
     /// The site of the last injection that is needed to reproduce the violation, or `None` if there was no injection. Unless
-    /// `is_reproduced` is set, it is that of the first injection in the last episode, and is not known to be a cause.
+    /// `is_reproduced` is set, it is that of an injection in the last episode, and is not known to be a cause.
     pub site: Option<Site>,
     pub action: Option<String>,
     /// The scenario that leads to it, and the situations that it reached in `run`.
@@ -381,6 +384,9 @@ pub struct Finding {
     /// The runs of the reduction, and their total duration.
     pub attempts: Vec<Attempt>,
     pub reduction_s: f64,
+    /// Whether the time of the search has ended its reduction.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_reduction_unfinished: bool,
     /// The reduction's share of the exploration's duration, which is less than `reduction_s` if rounds ran beside it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub share_s: Option<f64>,
@@ -439,6 +445,12 @@ pub struct Attempt {
 }
 
 impl Finding {
+    /// Returns whether `shakedown shrink` has anything left to try.
+    #[doc(hidden)]
+    pub fn awaits_reduction(&self) -> bool {
+        self.is_reduction_unfinished || self.attempts.is_empty() && !self.is_reproduced
+    }
+
     /// Returns whether both findings have the same symptom at the same crash point. A finding that does not depend on
     /// its point matches any point. Two that have no point must have the same scenario or responder.
     pub fn is_like(&self, other: &Self) -> bool {

@@ -2,7 +2,7 @@
 
 use super::request::{Connections, Request};
 use super::response::ServerResponse;
-use super::status::{ReportedStatus, StatusField};
+use super::status::{Detail, ReportedStatus, StatusField, only_counts};
 use super::template::Resolver;
 use super::{Described, NodeContext, description, lines, members};
 use crate::internal::Operator;
@@ -97,6 +97,7 @@ impl Described {
         &self,
         id: &NodeId,
         limit: Duration,
+        detail: Detail,
     ) -> std::result::Result<ReportedStatus, String> {
         let context = self.deployment.on(id).map_err(|error| error.to_string())?;
         let mut reported = ReportedStatus::default();
@@ -107,6 +108,7 @@ impl Described {
             // server, so they are cached.
             let response = match context.cached_status(i).filter(|_| i > 0) {
                 Some(response) => response,
+                None if i > 0 && detail == Detail::Brief && only_counts(request) => continue,
                 None => context.cache_status(i, self.send_checked(request, &context, limit).await?),
             };
             if (request.fail.0.iter()).any(|fail| fail.hold(&response, &context)) {
@@ -138,10 +140,39 @@ impl Described {
         Ok(reported)
     }
 
+    async fn query_status(
+        &self,
+        id: &NodeId,
+        limit: Duration,
+        detail: Detail,
+    ) -> Result<ServerStatus> {
+        let status = self.fetch_status(id, limit, detail).await;
+        if !self.description.server.status.0.is_empty() {
+            let failure = |why| Error::Failed(format!("server.status has never succeeded: {why}"));
+            let result = status.as_ref().map(drop).map_err(failure);
+            let _ = self.failed_steps.record_optional("server.status", result);
+        }
+        match status {
+            Ok(reported) => {
+                let mut status = self.deployment.translate(id, reported);
+                // A server that holds no replica need not know the leader.
+                if status.leader.is_none() && self.promises().is_partial {
+                    status.leader = self.deployment.last_leader();
+                }
+                Ok(status)
+            }
+            Err(error) => Err(self.processes.no_status(id, error).await),
+        }
+    }
+
     /// Waits until the relay of a killed library has exited. Its open port would be mistaken for a response of the next process.
     pub(super) async fn await_closed_relay(&self, id: &NodeId) {
         let closed = async {
-            while self.fetch_status(id, POLL_TIMEOUT).await.is_ok() {
+            while self
+                .fetch_status(id, POLL_TIMEOUT, Detail::Brief)
+                .await
+                .is_ok()
+            {
                 tokio::time::sleep(POLL_TIMEOUT / 100).await;
             }
         };
@@ -153,7 +184,7 @@ impl Described {
     async fn probe_ready(&self, id: &NodeId, limit: Duration) -> std::result::Result<(), String> {
         let ready = &self.description.server.ready.0;
         if ready.is_empty() {
-            let status = self.fetch_status(id, limit).await;
+            let status = self.fetch_status(id, limit, Detail::Brief).await;
             return status
                 .map(drop)
                 .map_err(|why| match &self.description.server.status.0[..] {
@@ -172,7 +203,10 @@ impl Described {
     /// Returns the server that claims leadership in the highest term. As a side effect, records the ids of the servers.
     pub(super) async fn leader(&self, env: &dyn Environment) -> Option<NodeId> {
         let leader_claims = env.nodes().iter().map(|node| async move {
-            let reported = self.fetch_status(node.id(), POLL_TIMEOUT).await.ok()?;
+            let reported = self
+                .fetch_status(node.id(), POLL_TIMEOUT, Detail::Brief)
+                .await
+                .ok()?;
             let status = self.deployment.translate(node.id(), reported);
             (status.role == "leader").then(|| (status.term, node.id().clone()))
         });
@@ -196,23 +230,11 @@ impl Described {
 #[async_trait]
 impl Monitor for Described {
     async fn status(&self, id: &NodeId, limit: Duration) -> Result<ServerStatus> {
-        let status = self.fetch_status(id, limit).await;
-        if !self.description.server.status.0.is_empty() {
-            let failure = |why| Error::Failed(format!("server.status has never succeeded: {why}"));
-            let result = status.as_ref().map(drop).map_err(failure);
-            let _ = self.failed_steps.record_optional("server.status", result);
-        }
-        match status {
-            Ok(reported) => {
-                let mut status = self.deployment.translate(id, reported);
-                // A server that holds no replica need not know the leader.
-                if status.leader.is_none() && self.promises().is_partial {
-                    status.leader = self.deployment.last_leader();
-                }
-                Ok(status)
-            }
-            Err(error) => Err(self.processes.no_status(id, error).await),
-        }
+        self.query_status(id, limit, Detail::Full).await
+    }
+
+    async fn brief_status(&self, id: &NodeId, limit: Duration) -> Result<ServerStatus> {
+        self.query_status(id, limit, Detail::Brief).await
     }
 
     async fn check_ready(&self, id: &NodeId, limit: Duration) -> Result<()> {

@@ -20,6 +20,7 @@
 
 mod backups;
 mod body;
+mod class_archive;
 mod client;
 mod command;
 mod control;
@@ -92,12 +93,19 @@ const READY_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Timeout of the request that forms a cluster.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The variable that makes a program in Go collect its garbage less often. That saves a quarter of a start of etcd. A collection
+/// also waits for a thread that is held at a function, and so stops the threads that should overtake it.
+const RARE_COLLECTIONS: (&str, &str) = ("GOGC", "400");
+
 /// The [`System`] adapter for a store that is defined by a [`Description`].
 pub struct Described {
     description: &'static Description,
     extensions: Extensions,
     repertoire: operator::Repertoire,
     catalog: backups::Catalog,
+    class_archive: class_archive::ClassArchive,
+    /// Whether servers get `RARE_COLLECTIONS`.
+    collects_rarely: AtomicBool,
     program: PathBuf,
     /// The file that identifies the tested store in the results.
     tested: Option<PathBuf>,
@@ -221,6 +229,8 @@ impl Described {
             http: crate::request::http(0)?,
             tested: None,
             program: PathBuf::new(),
+            class_archive: Default::default(),
+            collects_rarely: AtomicBool::new(false),
             awaited: Default::default(),
             formed: AtomicBool::new(false),
             exchanges: Default::default(),
@@ -543,7 +553,19 @@ impl Servers for Described {
         let context = self.deployment.on(id)?;
         context.prepare().await?;
         let upgraded = self.releases.on(context.node().as_ref()).await?;
-        let program = context.server_program(upgraded.as_ref().unwrap_or(&self.program))?;
+        let mut program = context.server_program(upgraded.as_ref().unwrap_or(&self.program))?;
+        self.class_archive
+            .add_options(&mut program, context.node().as_ref());
+        let (name, value) = RARE_COLLECTIONS;
+        let is_set =
+            program.env.iter().any(|(other, _)| other == name) || std::env::var_os(name).is_some();
+        if self
+            .collects_rarely
+            .load(std::sync::atomic::Ordering::Relaxed)
+            && !is_set
+        {
+            program.env.push((name.into(), value.into()));
+        }
         self.await_closed_relay(id).await;
         context.clear_cached_responses();
         let now = std::time::Instant::now();

@@ -162,6 +162,20 @@ impl Described {
 
 #[async_trait]
 impl Operator for Described {
+    fn shorten_starts(&self, cache: Option<&std::path::Path>) {
+        self.collects_rarely
+            .store(true, std::sync::atomic::Ordering::Relaxed);
+        let installation = &self.deployment.installation;
+        let is_local = !installation.elsewhere && installation.image.is_none();
+        if is_local && let Some(directory) = cache {
+            self.class_archive.enable(directory);
+        }
+    }
+
+    async fn fill_start_cache(&self) -> Result<()> {
+        self.class_archive.build(&self.deployment).await
+    }
+
     fn promises(&self) -> Promises {
         let (limits, cluster) = (&self.extensions.limits, &self.extensions.cluster);
         let replicas = cluster.replicas.as_ref();

@@ -34,6 +34,26 @@ pub enum StatusField {
     UptimeMs,
 }
 
+/// Which requests of `server.status` are sent.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Detail {
+    Full,
+    /// Not those that only fetch counters. A page of metrics can cost a server more than ten writes.
+    Brief,
+}
+
+/// Returns whether a request of `server.status` yields nothing but counters.
+pub(super) fn only_counts(request: &Request) -> bool {
+    let is_counter = |field: &StatusField| {
+        matches!(
+            field,
+            StatusField::ImagesReceived | StatusField::CheckpointsWritten
+        )
+    };
+    let decides_nothing = request.leads.is_none() && request.fail.0.is_empty();
+    decides_nothing && !request.tells.is_empty() && request.tells.keys().all(is_counter)
+}
+
 /// The status of one server, assembled from its responses.
 #[derive(Clone, Debug, Default)]
 pub struct ReportedStatus {

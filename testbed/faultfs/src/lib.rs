@@ -183,6 +183,12 @@ impl Disk {
         *self.state.added_syncs.write() = points.to_vec();
     }
 
+    /// Stops passing syncs on to the real disk. What a simulated power loss keeps does not depend on them.
+    #[doc(hidden)]
+    pub fn skip_real_syncs(&self) {
+        (self.state.skips_real_syncs).store(true, std::sync::atomic::Ordering::Relaxed);
+    }
+
     /// Makes all name operations so far durable.
     pub fn write_back_names(&self) {
         self.state.with_journal(names::Journal::write_back);

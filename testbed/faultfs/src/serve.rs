@@ -60,6 +60,8 @@ pub struct DiskState {
     /// Whether crash points are ignored, so that operations are neither labeled nor counted. Only a benchmark sets
     /// this.
     pub is_unobserved: AtomicBool,
+    /// Whether a sync only changes what a simulated power loss keeps, and does not wait for the real disk.
+    pub skips_real_syncs: AtomicBool,
     /// `None` if names are durable immediately. Only `writeback_delay` may be locked while this is held.
     journal: Mutex<Option<Journal>>,
     /// Sequence number of the next name operation in the journal.
@@ -119,6 +121,7 @@ impl DiskState {
             gate: Gate::default(),
             throttle: Default::default(),
             is_unobserved: AtomicBool::new(false),
+            skips_real_syncs: AtomicBool::new(false),
             journal: Mutex::default(),
             next_sequence: AtomicU64::new(0),
             added_syncs: RwLock::default(),

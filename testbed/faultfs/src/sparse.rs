@@ -46,6 +46,22 @@ pub fn write_changed(file: &File, data: &[u8], offset: u64) -> io::Result<()> {
     Ok(())
 }
 
+/// Returns the end of the last data in a range, or its start if the range is a hole.
+pub fn data_end(file: &File, range: Range<u64>) -> io::Result<u64> {
+    let mut end = range.start;
+    while end < range.end {
+        let start = match lseek(file, end as i64, Whence::SeekData) {
+            Err(Errno::ENXIO) => break,
+            start => start?,
+        };
+        if start as u64 >= range.end {
+            break;
+        }
+        end = lseek(file, start, Whence::SeekHole)? as u64;
+    }
+    Ok(end.min(range.end))
+}
+
 /// Copies the content of a file into an empty one.
 pub fn copy(mut source: &File, mut copy: &File) -> io::Result<()> {
     let mut end = 0;

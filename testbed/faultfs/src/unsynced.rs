@@ -216,7 +216,13 @@ impl Unsynced {
         if removed > max_bytes {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
-        let mut current = vec![0; removed as usize];
+        // A preallocated log is mostly a hole, which an undo restores by the length alone.
+        let end = range.start + removed;
+        let extents_end = (self.overlapping(range.start, end))
+            .map(|(start, extent)| end.min(start + extent.len))
+            .max();
+        let data_end = crate::sparse::data_end(file, range.start..end)?;
+        let mut current = vec![0; (data_end.max(extents_end.unwrap_or(0)) - range.start) as usize];
         file.read_exact_at(&mut current, range.start)?;
         Ok(Resize {
             disk_len,

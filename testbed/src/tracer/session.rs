@@ -16,7 +16,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 /// While a thread is held, events are polled at this interval, since its release cannot interrupt a wait.
-const POLL_INTERVAL: Duration = Duration::from_micros(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// The traced processes that SIGSTOP has suspended. `/proc` shows them like one that is about to receive a signal.
 static PAUSED: Mutex<BTreeSet<i32>> = Mutex::new(BTreeSet::new());

@@ -65,14 +65,6 @@ impl Activity {
         self.jobs.len()
     }
 
-    /// Returns the number of rounds that only wait for the proof of a failure, and so use little of the machine.
-    pub fn proving(&self) -> usize {
-        let rounds = self.jobs.values().flat_map(|job| &job.round);
-        rounds
-            .filter(|(explorer, _)| explorer.is_proving_failure())
-            .count()
-    }
-
     /// Returns the number of each round's job, its current step and the time that this has taken. A deployment has timeouts of its
     /// own.
     pub fn waits(&self) -> impl Iterator<Item = (usize, &str, Duration)> {
@@ -86,10 +78,6 @@ impl Activity {
     /// Forgets the pressure of the jobs that have ended, which must not excuse one that runs alone.
     pub fn reset_gauge(&mut self) {
         self.gauge = Gauge::new();
-    }
-
-    pub fn is_reducing(&self) -> bool {
-        self.jobs.values().any(|job| job.round.is_none())
     }
 
     /// Charges the time since the last call to what the jobs are doing now, and returns the state of the machine.

@@ -10,7 +10,7 @@ use results::explore::{Finding, Story};
 
 /// Builds the finding for a replay from the run and the episode in which it failed. If `is_mildest` is set, all shorter
 /// and milder variants have passed, so the finding names the last injection, which is necessary. Otherwise it names the
-/// first, which led to the others.
+/// one that led to the last crashes.
 pub(super) fn describe(
     replay: &Replay,
     failed: &CheckedRun,
@@ -24,13 +24,12 @@ pub(super) fn describe(
         .unwrap_or(("", &failed.results.reason));
     (finding.symptom, finding.reason) = (symptom.to_owned(), reason.to_owned());
     (finding.steps, finding.conditions) = (replay.describe(), replay.conditions());
-    let hits = replay.hits();
     let hit = if is_mildest {
-        hits.last()
+        replay.hits().pop()
     } else {
-        hits.first()
+        nemesis::internal::leading_hit(&replay.scenario)
     };
-    finding.site = hit.map(|(site, _)| outcome::site(site));
+    finding.site = hit.as_ref().map(|(site, _)| outcome::site(site));
     finding.action = hit.map(|(_, action)| action.to_string());
     let faults = episode.map_or(&[][..], |episode| &episode.schedule);
     let (Some(episode), Some(first), Some(last)) = (episode, faults.first(), faults.last()) else {

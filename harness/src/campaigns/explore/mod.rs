@@ -13,6 +13,7 @@
 //! | `gaps` | what the description does not let it test |
 //! | `outcome` | the record of a checked round, and the episode that a violation is attributed to |
 //! | `triage` | which violations are known or repeats, and when the others are reduced |
+//! | `fatal` | the triggers that end every round, and are then avoided |
 //! | `cause` | what identifies a finding from one exploration to the next |
 //! | `known` | the findings that a team has accepted, and how the search avoids and recognizes them |
 //! | `replay` | the steps of a finding, the specs that repeat them, and their milder variants |
@@ -23,6 +24,7 @@
 
 mod activity;
 pub(crate) mod cause;
+mod fatal;
 mod finding;
 mod gaps;
 pub(crate) mod known;
@@ -208,6 +210,19 @@ pub(crate) async fn search_until(
     let search_result = search::run(store, binary, session, is_done).await;
     let published = publish_as(search_result.is_ok() && !session.interrupt().happened());
     search_result.and(published)
+}
+
+/// Reduces the findings that the exploration in a locked directory has left, for at most `time`, and writes its reports again.
+pub(crate) async fn reduce_remaining(
+    store: &Store,
+    binary: Option<PathBuf>,
+    session: &Session,
+    time: std::time::Duration,
+) -> Result<(Summary, Document)> {
+    let reduced = search::reduce_remaining(store, binary, session, time).await;
+    let summary = store.summary()?;
+    let document = publish(store, &summary)?;
+    reduced.map(|()| (summary, document))
 }
 
 /// Writes the results and the report of an exploration into its directory, and returns the report.

@@ -43,6 +43,7 @@ const ROUND_SPEC: &str = "finding-round.yaml";
 const ATTEMPT_SCENARIO: &str = "attempt.yaml";
 
 const REDUCTIONS: &[Reduction<Variant>] = &[
+    ("one link", |variant| variant.replay.with_one_link()),
     ("fewer faults", |variant| variant.replay.shorter()),
     ("less traffic", |variant| variant.replay.with_less_traffic()),
     ("fewer side steps", |variant| {
@@ -115,6 +116,8 @@ struct Investigation<'a> {
     /// The kinds of message with which the runs have failed.
     messages: Vec<String>,
     responders: Vec<Responder>,
+    /// Whether a run was left out because of the deadline.
+    is_out_of_time: bool,
 }
 
 /// Runs the control of a match with a known finding. Returns its record if it confirms the match.
@@ -167,7 +170,7 @@ pub(super) async fn reduce(launcher: &Launcher<'_>, violation: Violation) -> Res
         .await?
     {
         finding = investigation.simplify(confirmed).await?;
-    } else if !launcher.session.interrupt().happened() {
+    } else if !launcher.session.interrupt().happened() && !investigation.is_out_of_time {
         let passes = investigation
             .attempts
             .first()
@@ -175,8 +178,10 @@ pub(super) async fn reduce(launcher: &Launcher<'_>, violation: Violation) -> Res
         finding.failure_rate = Some(FailureRate::new(0, passes.unwrap_or_default()));
         finding.spec = launcher.write_round_spec(&finding.round)?;
     }
-    (finding.attempts, finding.reduction_s) =
-        (investigation.attempts, began.elapsed().as_secs_f64());
+    finding.is_reduction_unfinished =
+        investigation.is_out_of_time || launcher.session.interrupt().happened();
+    finding.attempts = [&violation.finding.attempts[..], &investigation.attempts].concat();
+    finding.reduction_s = began.elapsed().as_secs_f64();
     Ok(finding)
 }
 
@@ -234,6 +239,7 @@ impl<'a> Investigation<'a> {
             violation,
             attempts: Vec::new(),
             repetitions_needed: 0,
+            is_out_of_time: false,
             messages: cause
                 .clone()
                 .flat_map(|cause| cause.messages.clone())
@@ -355,7 +361,7 @@ impl<'a> Investigation<'a> {
         variant: Variant,
         (time, repetitions): (Duration, u32),
     ) -> Result<Trial> {
-        let (launcher, session) = (self.launcher, self.launcher.session);
+        let (launcher, session) = (self.launcher, &self.launcher.session);
         let Variant { change, replay } = variant;
         let repetitions = repetitions.max(3 * self.repetitions_needed);
         let mut attempt = Attempt::default();
@@ -364,11 +370,12 @@ impl<'a> Investigation<'a> {
             if session.interrupt().happened() || !attempt.is_undecided {
                 break;
             }
-            if self
+            let end = Instant::now() + replay.time(time, repetitions);
+            self.is_out_of_time |= self
                 .violation
                 .deadline
-                .is_some_and(|deadline| Instant::now() > deadline)
-            {
+                .is_some_and(|deadline| end > deadline);
+            if self.is_out_of_time {
                 return Ok(Trial::Undecided);
             }
             session.progress().phase("reduce", &attempt.change);

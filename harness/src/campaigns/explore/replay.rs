@@ -102,9 +102,13 @@ impl Replay {
         let mut spec = self.spec_without_faults(round);
         spec.nemesis
             .extend((!self.scenario.is_empty()).then(|| file.to_owned()));
-        let needed = WARM_UP + self.duration * min_repetitions;
-        spec.time = Span::whole_seconds(time.max(needed));
+        spec.time = Span::whole_seconds(self.time(time, min_repetitions));
         spec
+    }
+
+    /// Returns the duration of the spec that [`Self::spec`] returns.
+    pub fn time(&self, min_time: Duration, min_repetitions: u32) -> Duration {
+        min_time.max(WARM_UP + self.duration * min_repetitions)
     }
 
     /// Returns a spec whose schedule repeats the faults of an episode by time, or `None` if no schedule can.
@@ -152,6 +156,20 @@ impl Replay {
 
     fn with_steps(&self, steps: nemesis::scenario::Variant) -> Variant {
         self.variant(&steps.change, steps.scenario, self.filesystem)
+    }
+
+    /// Returns a variant for each link of a chain, without the others.
+    pub fn with_one_link(&self) -> Vec<Variant> {
+        let mut variants = Vec::new();
+        let links = nemesis::internal::with_one_link(&self.scenario);
+        let duration =
+            self.duration / (links.len() as u32).max(1) + Duration::from_millis(MIN_PAUSE_MS);
+        for steps in links {
+            let mut variant = self.with_steps(steps);
+            variant.replay.duration = duration;
+            variants.push(variant);
+        }
+        variants
     }
 
     /// Returns the variants with fewer faults, shortest first.

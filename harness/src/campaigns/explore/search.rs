@@ -1,52 +1,62 @@
-//! The loop of an exploration. It starts as many jobs as the machine can carry, and records each when it has ended. A job is a
-//! round, the reduction of a finding, or the control of a match with a known one.
+//! The state of an exploration, and how its rounds begin.
+//!
+//! | module | job |
+//! |---|---|
+//! | `next_job` | decides which job starts next |
+//! | `dispatch` | the loop that starts the jobs, and ends them in time |
+//! | `record` | records a job that has ended |
+//! | `repeat`, `reproduce` | the rounds that repeat an overloaded one, or a known finding |
 
+mod dispatch;
+mod next_job;
 mod record;
 mod repeat;
 mod reproduce;
 
+pub(super) use dispatch::{reduce_remaining, run};
+
 use super::activity::Activity;
+use super::fatal::FatalTriggers;
 use super::known::avoidance;
 use super::known::matching::Match;
 use super::triage::Violation;
-use super::{library, reduce, variation};
+use super::{library, variation};
 use crate::campaigns::ConsecutiveErrors;
 use crate::campaigns::part::Part;
 use crate::exit::{Failure, Result};
 use crate::progress::Progress;
 use crate::run::evaluation::CheckedRun;
-use crate::run::jobs::Jobs;
 use crate::run::session::Session;
 use crate::run::{prepare, servers};
 use crate::spec::{Span, TestSpec};
-use futures::StreamExt;
-use futures::future::LocalBoxFuture;
-use futures::stream::FuturesUnordered;
 use nemesis::explore::{Action, Explorer, Site};
 use results::amounts::pluralize;
 use results::explore::{
     Attempt, Entry, Exploration, Finding, ShortRetention, Store, Summary, Tally,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use systems::internal::TradeOff;
+use tokio::sync::watch;
 
-/// Duration of a round's load, before it is scaled by the spec's `fault_time_scale`. The load also lasts at least
+/// Limits of the duration of a round's load, before they are scaled by the spec's `fault_time_scale`. In between, it lasts as
+/// long as the search has run: short rounds try many settings early, and long ones save deployments. The load also lasts at least
 /// `LOAD_PER_OVERHEAD` times as long as deploying and checking a round.
-const ROUND_TIME: Duration = Duration::from_secs(20);
+const ROUND_TIME: (Duration, Duration) = (Duration::from_secs(20), Duration::from_secs(180));
 const LOAD_PER_OVERHEAD: u32 = 12;
 /// A round has one draw of settings, so a slow deployment lengthens it only as far as this many still fit into the search.
 const MIN_DRAWS: u32 = 5;
 /// No round begins with less time than this left.
 const MIN_ROUND_TIME: Duration = Duration::from_secs(3);
-/// Once the time is over, a round is stopped if one step has taken this long, or three times a server's startup timeout. That
-/// is enough to prove that a server never recovers. Before then, a step may take twice as long.
+/// A round is stopped this long after the time is over, or three times a server's startup timeout. That is enough to prove that
+/// a server never recovers. Before then, one step may take twice as long.
 const MAX_WAIT: Duration = Duration::from_secs(45);
 /// The progress line names a step that has taken this long.
 const SHOWN_WAIT: Duration = Duration::from_secs(15);
-const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
+/// The directory beside the explorations of one name, for the files that shorten the starts of servers.
+const START_CACHE: &str = "start-cache";
 /// A search until all actions are tried gives up after this many rounds in a row without a new one. The others are at points
 /// that the store hardly ever passes.
 const MAX_FRUITLESS_ROUNDS: usize = 30;
@@ -56,12 +66,30 @@ pub(super) struct Launcher<'a> {
     pub store: &'a Store,
     /// The server program; `None` selects the built-in one.
     binary: Option<PathBuf>,
-    pub session: &'a Session,
+    pub session: Session,
     /// The session of the rounds, which are also stopped when the search has its answer.
     rounds: Session,
 }
 
-impl Launcher<'_> {
+impl<'a> Launcher<'a> {
+    /// Returns a launcher, and the sender that stops its rounds.
+    fn new(
+        store: &'a Store,
+        binary: Option<PathBuf>,
+        session: &Session,
+    ) -> (Self, watch::Sender<bool>) {
+        let siblings = store.path().parent().unwrap_or(store.path());
+        let session = session.with_start_cache(siblings.join(START_CACHE));
+        let (rounds, stop_rounds) = session.with_trigger();
+        let launcher = Self {
+            store,
+            binary,
+            session,
+            rounds,
+        };
+        (launcher, stop_rounds)
+    }
+
     /// Executes one run without showing its progress.
     pub async fn run_once(
         &self,
@@ -94,6 +122,7 @@ pub(super) struct Search<'a> {
     pub unidentified: Vec<Violation>,
     pub unreduced: Vec<Violation>,
     pub trade_offs: Vec<TradeOff>,
+    fatal: FatalTriggers,
     /// The snapshot interval, unless the user has set it.
     pub drawn_interval: Option<systems::IntervalSetting>,
     pub short_retention: Option<ShortRetention>,
@@ -121,170 +150,14 @@ struct Begun {
     repeats: Option<String>,
     /// The known finding whose reproducer it runs.
     reproduces: Option<String>,
+    /// The triggers that it leaves out, because they have ended every round.
+    avoided: Vec<String>,
 }
 
 enum Ended {
     Round(Box<(Begun, Result<CheckedRun>)>),
     Reduction(Box<Result<Finding>>),
     Control(Box<(Violation, Match, Result<Option<Attempt>>)>),
-}
-
-/// Runs or resumes the exploration in a directory that the caller has locked, until its time is up or `is_done` holds.
-pub(super) async fn run(
-    store: &Store,
-    binary: Option<PathBuf>,
-    session: &Session,
-    is_done: &(dyn Fn(&Summary) -> bool + Sync),
-) -> Result<()> {
-    let (rounds, stop_rounds) = session.with_trigger();
-    let launcher = Launcher {
-        store,
-        binary,
-        session,
-        rounds,
-    };
-    let mut search = Search::open(&launcher)?;
-    let (mut jobs, mut activity) = (Jobs::new(session.jobs()), Activity::new());
-    let mut running = FuturesUnordered::<LocalBoxFuture<'_, (usize, Ended)>>::new();
-    let (mut result, mut has_answer) = (Ok(()), search.has_answer() || is_done(&search.summary));
-    let (mut triggers, mut reproducers) = (BTreeMap::new(), search.unreproduced());
-    // The jobs on whose results it depends whether a violation is known.
-    let mut deciding = BTreeSet::new();
-    for number in 0.. {
-        if has_answer || result.is_err() {
-            stop_rounds.send_replace(true);
-        }
-        let is_interrupted = session.interrupt().happened();
-        reproducers.retain(|_| !has_answer && !is_interrupted && result.is_ok());
-        let mut control = None;
-        if deciding.is_empty() && reproducers.is_empty() && !activity.is_reducing() {
-            match search.identify() {
-                Ok(doubtful) => control = doubtful,
-                Err(failure) => result = result.and(Err(failure)),
-            }
-        }
-        let is_identified =
-            control.is_none() && deciding.is_empty() && search.unidentified.is_empty();
-        has_answer = has_answer || is_identified && search.has_answer();
-        let is_over = has_answer || search.is_out_of_time() || is_interrupted;
-        let proving = if session.can_isolate() {
-            activity.proving().min(jobs.limit())
-        } else {
-            0
-        };
-        // Once there is a finding, no repeat can change the verdict of a search that is over.
-        let is_settled = is_over && is_identified && !search.summary.findings.is_empty();
-        let repeat = if is_settled || session.interrupt().happened() {
-            None
-        } else {
-            search.next_to_repeat()
-        };
-        let has_room = if repeat.is_some() {
-            running.is_empty()
-        } else {
-            activity.running() < jobs.limit() + proving
-        };
-        // The last reductions have the machine to themselves.
-        let may_reduce = !activity.is_reducing() && (!is_over || running.is_empty());
-        if let Some((violation, mut found)) = control {
-            activity.begin(number, None);
-            deciding.insert(number);
-            let launcher = &launcher;
-            running.push(Box::pin(async move {
-                let control = found
-                    .control
-                    .take()
-                    .expect("a doubtful match has a control");
-                let passed = reduce::run_control(launcher, &violation, control).await;
-                (number, Ended::Control(Box::new((violation, found, passed))))
-            }));
-        } else if result.is_ok()
-            && has_room
-            && may_reduce
-            && repeat.is_none()
-            && search.unidentified.is_empty()
-            && let Some(violation) = search.next_to_reduce(jobs.limit(), is_over)
-        {
-            activity.begin(number, None);
-            let reduction = reduce::reduce(&launcher, violation);
-            running.push(Box::pin(async move {
-                (number, Ended::Reduction(Box::new(reduction.await)))
-            }));
-        } else if result.is_ok()
-            && has_room
-            && (!is_over || repeat.is_some() || !reproducers.is_empty())
-        {
-            let (begun, session) = match repeat {
-                Some(run) => {
-                    activity.reset_gauge();
-                    (search.begin_repeat(run), session)
-                }
-                None => match reproducers.pop() {
-                    Some(known) => {
-                        deciding.insert(number);
-                        (search.begin_reproducer(&known), &launcher.rounds)
-                    }
-                    None => (search.begin_round(), &launcher.rounds),
-                },
-            };
-            match begun {
-                Ok(round) => {
-                    let progress = Progress::new(true);
-                    activity.begin(number, Some((round.explorer.clone(), progress.clone())));
-                    let (spec, explorer) = (round.spec.clone(), Some(round.explorer.clone()));
-                    let (binary, (session, trigger)) =
-                        (launcher.binary.clone(), session.with_trigger());
-                    triggers.insert(number, trigger);
-                    running.push(Box::pin(async move {
-                        let run = session.run_beside(
-                            spec,
-                            round.seed,
-                            binary,
-                            store.runs(),
-                            progress,
-                            explorer,
-                        );
-                        (number, Ended::Round(Box::new((round, run.await))))
-                    }));
-                }
-                Err(failure) => result = Err(failure),
-            }
-        }
-        // A job that has begun must end by itself, so that it cleans up.
-        let ended = tokio::time::timeout(SAMPLE_INTERVAL, running.next()).await;
-        jobs.observe(activity.sample(), activity.running() - proving);
-        // Starved clusters wait out one timeout after the other, which keeps the others starved for minutes.
-        if jobs.is_thrashing()
-            && triggers.len() > jobs.limit() + proving
-            && let Some((_, newest)) = triggers.pop_last()
-        {
-            newest.send_replace(true);
-        }
-        for (number, step, time) in activity.waits() {
-            let limit = search.max_wait * if is_over { 1 } else { 2 };
-            if let Some(trigger) = triggers.get(&number).filter(|_| time > limit)
-                && !trigger.send_replace(true)
-            {
-                let note = format!(
-                    "a round is stopped after {} s in the step `{step}`",
-                    time.as_secs()
-                );
-                session.progress().note(&note);
-            }
-        }
-        search.show_progress(&activity);
-        match ended {
-            Ok(None) if search.unidentified.is_empty() || result.is_err() => break,
-            Ok(Some((number, ended))) => {
-                triggers.remove(&number);
-                deciding.remove(&number);
-                result = result.and(search.finish_job(ended, activity.end(number)));
-                has_answer = has_answer || is_done(&search.summary);
-            }
-            Ok(None) | Err(_) => {}
-        }
-    }
-    result
 }
 
 impl<'a> Search<'a> {
@@ -316,6 +189,7 @@ impl<'a> Search<'a> {
             }),
             max_wait: max_wait * spec.fault_time_scale.unwrap_or(1),
             trade_offs,
+            fatal: FatalTriggers::default(),
             drawn_interval: (system.intervals().first().copied())
                 .filter(|interval| !spec.settings.contains_key(interval.key)),
             unidentified: Vec::new(),
@@ -337,10 +211,15 @@ impl<'a> Search<'a> {
         })
     }
 
+    /// Returns the time that the user has given the search.
+    pub fn limit(&self) -> Duration {
+        Duration::from_secs_f64(self.header.time_s)
+    }
+
     /// Returns the time that is left for the load of another round.
     fn remaining(&self) -> Duration {
-        let limit = Duration::from_secs_f64(self.header.time_s);
-        limit.saturating_sub(self.began.elapsed() + self.overhead.unwrap_or_default())
+        self.limit()
+            .saturating_sub(self.began.elapsed() + self.overhead.unwrap_or_default())
     }
 
     fn is_out_of_time(&self) -> bool {
@@ -364,21 +243,30 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
+    fn round_time(&self) -> Duration {
+        let scale = self.spec.fault_time_scale.unwrap_or(1);
+        let by_age = self
+            .began
+            .elapsed()
+            .clamp(ROUND_TIME.0 * scale, ROUND_TIME.1 * scale);
+        let by_overhead =
+            (self.overhead.unwrap_or_default() * LOAD_PER_OVERHEAD).min(self.limit() / MIN_DRAWS);
+        by_age.max(by_overhead)
+    }
+
     fn begin_round(&mut self) -> Result<Begun> {
         let (index, explorer, session) = (
             self.rounds_begun,
             self.explorer.fork(),
-            self.launcher.session,
+            &self.launcher.session,
         );
         let (seed, binary) = (
             variation::round_seed(&self.header, index),
             self.launcher.binary.clone(),
         );
-        let time = (self.overhead.unwrap_or_default() * LOAD_PER_OVERHEAD)
-            .min(Duration::from_secs_f64(self.header.time_s) / MIN_DRAWS)
-            .max(ROUND_TIME * self.spec.fault_time_scale.unwrap_or(1));
-        let environment = session.environment();
-        let avoided = avoidance::for_round(&avoidance::triggers(&self.summary), index);
+        let (time, environment) = (self.round_time(), session.environment());
+        let mut avoided = avoidance::for_round(&avoidance::triggers(&self.summary), index);
+        (self.fatal).leave_out(&mut avoided.faults, &mut avoided.traffic);
         nemesis::internal::avoid(&explorer, avoided.faults);
         let mut without = avoided.traffic;
         without.extend_from_slice(&self.header.without);
@@ -409,6 +297,7 @@ impl<'a> Search<'a> {
             at: Instant::now(),
             repeats: None,
             reproduces: None,
+            avoided: self.fatal.names(),
         })
     }
 
@@ -460,9 +349,6 @@ fn resume_explorer(store: &Store, header: &Exploration, summary: &Summary) -> Re
         let time = Duration::try_from_secs_f64(known.seconds).unwrap_or_default();
         (known.scenario.name.as_str(), time, known.episodes)
     }));
-    for reached in summary.situations.iter().filter(|known| known.reached > 0) {
-        nemesis::internal::remember_situation(&explorer, &reached.name);
-    }
     for known in &summary.sites {
         // Skip sites that a later release wrote in a format that this one cannot parse.
         let Ok(site) = serde_json::from_value::<Site>(serde_json::json!(known.site)) else {

@@ -1,11 +1,10 @@
 //! Records violations, recognizes known findings and repeats among them, and schedules the reduction of the others.
 //!
-//! A reduction takes several runs, and one bug can appear at many points. During the search, reductions therefore get
-//! only a share of the time. The first finding of a symptom in a phase has priority, and is reduced after the search if
-//! necessary.
+//! A reduction takes several runs, and one bug can appear at many points. Reductions therefore get a quarter of the time
+//! at most, and `shakedown shrink` does the rest later. The first finding of a symptom in a phase has priority.
 
 use super::known::matching::{self, Match};
-use super::known::{self, trade_offs};
+use super::known::{self, avoidance, trade_offs};
 use super::reduce::CONFIRMATION_BUDGET;
 use super::replay::Replay;
 use super::search::Search;
@@ -19,11 +18,10 @@ use results::explore::{Cause, Entry, FailureRate, Finding, FindingState, Round};
 use std::time::{Duration, Instant};
 use testbed::disk::Point;
 
-/// Maximum share of the elapsed time that reductions may take. A finding that resembles a reduced one gets half of it.
-const MAX_SHARE: f64 = 0.35;
-/// Minimum time after the search during which reductions may still start. The limit is half of the search's duration if
-/// that is longer.
-const MIN_OVERTIME: Duration = Duration::from_secs(120);
+/// Reductions get one part in this many of the time, at most.
+const PARTS: u32 = 4;
+/// No reduction begins with less time than this, in which it could not even confirm its finding.
+const MIN_TIME: Duration = Duration::from_secs(20);
 
 /// A finding that has not been reduced.
 pub(super) struct Violation {
@@ -40,7 +38,7 @@ pub(super) struct Violation {
     pub syncs: Vec<Point>,
     /// A longer snapshot interval, if its round has drawn one of the shortest.
     pub longer_interval: Option<(String, Setting)>,
-    /// No further run of its reduction begins after this time.
+    /// No run of its reduction begins that would end after this time.
     pub deadline: Option<Instant>,
     expected_reduction: Duration,
 }
@@ -87,8 +85,8 @@ struct Budget {
     reducing: Duration,
     /// The number of jobs that share the machine.
     jobs: u32,
-    has_reduced: bool,
-    is_search_over: bool,
+    /// Whether the search has ended before its limit, so that reductions take nothing from it.
+    has_answer: bool,
 }
 
 impl Budget {
@@ -105,23 +103,32 @@ impl Budget {
                 .iter()
                 .all(|known| class(known) != class(&violation.finding))
         };
+        let is_allowed =
+            |at: &usize| self.allows(waiting[*at].expected_reduction, is_novel(&waiting[*at]));
         (0..waiting.len())
-            .filter(|at| self.allows(waiting[*at].expected_reduction, is_novel(&waiting[*at])))
+            .filter(is_allowed)
             .min_by_key(|at| !is_novel(&waiting[*at]))
     }
 
-    /// Returns the time at which the reductions after the search end. Only the first of an exploration may take longer.
-    fn end(&self) -> Duration {
-        self.limit + MIN_OVERTIME.max(self.limit / 2)
+    /// Returns how long a reduction that begins now may run.
+    fn available(&self) -> Duration {
+        let remaining = self.limit.saturating_sub(self.elapsed);
+        if self.has_answer {
+            return remaining;
+        }
+        remaining.min((self.limit / PARTS).saturating_sub(self.reducing) * self.jobs)
     }
 
     fn allows(&self, reduction: Duration, is_novel: bool) -> bool {
-        if self.is_search_over {
-            return !self.has_reduced || is_novel && self.elapsed < self.end();
+        if self.available() < MIN_TIME {
+            return false;
         }
-        let share =
-            (self.reducing + reduction / self.jobs).div_duration_f64(self.elapsed + reduction);
-        share <= MAX_SHARE / if is_novel { 1.0 } else { 2.0 }
+        if self.has_answer {
+            return is_novel;
+        }
+        // The search comes first, so a reduction waits until it has earned the time, or until the last part.
+        let is_earned = self.reducing + reduction / self.jobs <= self.elapsed / PARTS;
+        is_earned || self.elapsed >= self.limit - self.limit / PARTS
     }
 }
 
@@ -277,13 +284,9 @@ impl Search<'_> {
         })
     }
 
-    /// Returns the next finding to reduce, if the time allows one.
-    pub(super) fn next_to_reduce(
-        &mut self,
-        jobs: usize,
-        is_search_over: bool,
-    ) -> Option<Violation> {
-        if self.unreduced.is_empty() || self.launcher.session.interrupt().happened() {
+    /// Returns the index of the next violation to reduce and the deadline for that, if the time allows one.
+    pub(super) fn next_to_reduce(&self, jobs: usize, has_answer: bool) -> Option<(usize, Instant)> {
+        if self.unreduced.is_empty() {
             return None;
         }
         let summary = &self.summary;
@@ -293,18 +296,33 @@ impl Search<'_> {
             .map(|round| round.share_s.unwrap_or(round.seconds));
         let budget = Budget {
             elapsed: self.began.elapsed(),
-            limit: Duration::from_secs_f64(self.header.time_s),
+            limit: self.limit(),
             reducing: Duration::from_secs_f64((summary.seconds - shares.sum::<f64>()).max(0.0)),
             jobs: jobs as u32,
-            has_reduced: (summary.findings.iter())
-                .any(|merged| !merged.finding.attempts.is_empty()),
-            is_search_over,
+            has_answer,
         };
         let next = budget.next(&self.unreduced, &self.reduced())?;
-        Some(Violation {
-            deadline: budget.has_reduced.then(|| self.began + budget.end()),
-            ..self.unreduced.remove(next)
-        })
+        Some((next, Instant::now() + budget.available()))
+    }
+
+    /// Returns the findings whose reductions are missing or unfinished, from the specs that repeat them.
+    pub(super) fn stored_violations(&self) -> Result<Vec<Violation>> {
+        let mut violations = Vec::new();
+        let findings = self.summary.findings.iter().map(|merged| &merged.finding);
+        for finding in findings.filter(|finding| finding.awaits_reduction()) {
+            let mut spec = TestSpec::read(&self.launcher.store.path().join(&finding.spec))?;
+            let mut episode = Episode::default();
+            episode.scenario = spec.scenario()?;
+            spec.failure_rate = None;
+            violations.push(Violation {
+                seed: self.header.seed,
+                syncs: avoidance::syncs(&avoidance::triggers(&self.summary)),
+                longer_interval: (self.drawn_interval)
+                    .and_then(|interval| variation::longer_interval(&spec, &interval)),
+                ..Violation::new(finding.clone(), spec, vec![episode])
+            });
+        }
+        Ok(violations)
     }
 
     /// Records the waiting violations that a reduced finding explains, which need no reduction of their own.
@@ -344,35 +362,47 @@ mod tests {
         }
     }
 
+    fn budget(elapsed_s: u64, reducing_s: u64, has_answer: bool) -> Budget {
+        Budget {
+            elapsed: Duration::from_secs(elapsed_s),
+            limit: Duration::from_secs(600),
+            reducing: Duration::from_secs(reducing_s),
+            jobs: 1,
+            has_answer,
+        }
+    }
+
     #[test]
-    fn reductions_get_a_share_of_the_time_and_novel_findings_come_first() {
+    fn the_search_comes_first_and_then_the_novel_findings() {
         let reduced = [violation("crash", "a").finding];
         let waiting = [violation("crash", "b"), violation("wrong-data", "c")];
-        for (elapsed_s, is_search_over, has_reduced, candidates, expected) in [
-            (100, false, true, 2, None),
-            (120, false, true, 2, Some(1)),
-            (120, false, true, 1, None),
-            (400, false, true, 1, Some(0)),
-            (400, false, true, 2, Some(1)),
-            (600, true, true, 1, None),
-            (899, true, true, 2, Some(1)),
-            (900, true, true, 2, None),
-            (2_000, true, false, 1, Some(0)),
+        for (elapsed_s, reducing_s, has_answer, candidates, expected) in [
+            (200, 0, false, 2, None),
+            (240, 0, false, 2, Some(1)),
+            (240, 0, false, 1, Some(0)),
+            (400, 100, false, 2, None),
+            (450, 100, false, 2, Some(1)),
+            (450, 140, false, 2, None),
+            (590, 0, false, 2, None),
+            (10, 0, true, 2, Some(1)),
+            (10, 0, true, 1, None),
         ] {
-            let elapsed = Duration::from_secs(elapsed_s);
-            let budget = Budget {
-                elapsed,
-                limit: Duration::from_secs(600),
-                reducing: Duration::ZERO,
-                jobs: 1,
-                has_reduced,
-                is_search_over,
-            };
-            assert_eq!(
-                budget.next(&waiting[..candidates], &reduced),
-                expected,
-                "{elapsed_s} s"
-            );
+            let next =
+                budget(elapsed_s, reducing_s, has_answer).next(&waiting[..candidates], &reduced);
+            assert_eq!(next, expected, "{elapsed_s} s");
+        }
+    }
+
+    #[test]
+    fn reductions_get_a_quarter_of_the_time_unless_the_search_needs_no_more() {
+        for (elapsed_s, reducing_s, has_answer, expected_s) in [
+            (240, 0, false, 150),
+            (450, 100, false, 50),
+            (580, 0, false, 20),
+            (10, 0, true, 590),
+        ] {
+            let available = budget(elapsed_s, reducing_s, has_answer).available();
+            assert_eq!(available.as_secs(), expected_s);
         }
     }
 

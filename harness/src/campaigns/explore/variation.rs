@@ -40,6 +40,8 @@ const SHORT_AND_LONGER_TENTHS: (u64, u64) = (5, 12);
 const RARE_INTERVAL_TENTHS: u64 = 6_000;
 /// Rounds cycle through these too: whether there are large values, and whether the load goes on during recoveries.
 const LOADS: [(bool, bool); 3] = [(true, false), (true, true), (false, false)];
+/// And through these: the chance of each option to be drawn, in sixths. The first round has the store's defaults.
+const DRAWN_SIXTHS: [u64; 4] = [0, 5, 2, 5];
 const BACKGROUND_KEYS: u64 = 200;
 /// The first round that has an extra node, and the number of rounds after which that repeats.
 const ENLARGED_ROUNDS: (usize, usize) = (2, 6);
@@ -150,20 +152,22 @@ pub(super) fn draw(
         (intervals.first()).is_some_and(|interval| !spec.settings.contains_key(interval.key));
     let (has_large_values, writes_during_recoveries) = LOADS[index % LOADS.len()];
     let is_quiet = spec.nodes >= 3 && !writes_during_recoveries;
+    let is_among = |(first, period)| index % period == first;
+    let is_enlarged = is_among(ENLARGED_ROUNDS)
+        && can_enlarge(&spec, system, environment)
+        && wants_even_nodes(explorer);
+    if is_enlarged {
+        mark_as_enlarged(explorer);
+    }
     let RoundNeeds {
         has_rare_snapshots,
         kinds: mut needed,
         ..
     } = plan_round(explorer, can_vary, is_quiet, &kinds);
 
-    let is_among = |(first, period)| index % period == first;
-    // Few scenarios need rare snapshots or another node, and they would get far more than their share.
-    let is_enlarged = is_among(ENLARGED_ROUNDS)
-        && !has_rare_snapshots
-        && can_enlarge(&spec, system, environment)
-        && wants_even_nodes(explorer);
+    // Few scenarios need rare snapshots or another node, and they would get far more than their share. Bulk is costly.
     spec.time = Span(
-        time / if has_rare_snapshots || is_enlarged {
+        time / if has_rare_snapshots || is_enlarged || is_among(BULK_ROUNDS) {
             2
         } else {
             1
@@ -172,7 +176,6 @@ pub(super) fn draw(
     if is_enlarged {
         spec.nodes += 1;
         needed.insert(Kind::Members);
-        mark_as_enlarged(explorer);
     }
 
     // Without crash points, these faults are all that the search has.
@@ -239,16 +242,16 @@ pub(super) fn draw(
             );
         }
     }
-    let optional_settings = system
-        .recovery_settings()
+    let sixths = DRAWN_SIXTHS[index % DRAWN_SIXTHS.len()];
+    let optional_settings = system.recovery_settings().into_iter();
+    let optional_settings = optional_settings.map(|setting| (setting, sixths / 2));
+    let size_settings = system
+        .small_sizes()
         .into_iter()
-        .map(|setting| (setting, 1));
-    let size_settings = system.small_sizes().into_iter().map(|setting| (setting, 2));
-    for ((key, values), probability_thirds) in optional_settings.chain(size_settings) {
-        if let Some(value) = stream
-            .pick(&values)
-            .filter(|_| stream.below(3) < probability_thirds)
-        {
+        .map(|setting| (setting, sixths));
+    for ((key, values), sixths) in optional_settings.chain(size_settings) {
+        let is_drawn = stream.below(6) < sixths;
+        if is_drawn && let Some(value) = stream.pick(&values) {
             set_unless_given(&mut spec, key, value.clone());
         }
     }

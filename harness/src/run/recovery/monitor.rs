@@ -48,8 +48,8 @@ pub struct Settings {
     pub max_verifications: u32,
     /// Whether the first violation ends the load.
     pub fails_fast: bool,
-    /// Whether a long outage ends the load.
-    pub ends_at_outage: bool,
+    /// Whether the run is a round of a search, or repeats one. A long outage then ends the load, and a crash loop is proved sooner.
+    pub is_exploring: bool,
     /// Whether the integrity check follows every recovery, and not only the last.
     pub checks_integrity_under_load: bool,
 }
@@ -189,7 +189,7 @@ impl<'a> Monitor<'a> {
     /// server need be to blame.
     fn end_at_outage(&self, outage: u64) {
         let is_proved = outage >= self.stall_timeout() + OUTAGE_MARGIN;
-        if self.settings.ends_at_outage && is_proved && !self.reporter.has_announced() {
+        if self.settings.is_exploring && is_proved && !self.reporter.has_announced() {
             self.control.is_down.store(true, Ordering::Relaxed);
             self.reporter
                 .announce("no server has taken a write since the last fault");

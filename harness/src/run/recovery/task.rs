@@ -189,14 +189,14 @@ impl RecoveryMonitor {
             startup_timeout: startup_timeout.as_nanos() as u64,
             is_scheduled: !spec.schedule.is_empty() || prepared.explorer.is_some(),
             tick: if prepared.explorer.is_some() {
-                TICK / 4
+                TICK / 2
             } else {
                 TICK
             },
             checks_integrity_under_load: integrity::is_available(ctx.system.as_ref())
                 && !prepared.plan.paces_itself(),
             fails_fast: spec.fail_fast,
-            ends_at_outage: prepared.explorer.is_some() && spec.fail_fast,
+            is_exploring: prepared.explorer.is_some() && spec.fail_fast,
             max_verifications: prepared.explorer.as_ref().map_or(1, |_| MAX_VERIFICATIONS),
         };
         let (journal, shared) = (FaultJournal::create(directory.path())?, control.clone());

@@ -95,6 +95,10 @@ pub fn chosen(prepared: &PreparedRun, written: &Written) -> Vec<Object> {
     let (spec, system) = (&prepared.spec, prepared.system.as_ref());
     let (prefilled_keys, max_keys) = match &spec.background {
         _ if !prefill::takes_texts(system) => (0, 1),
+        // A search has many rounds, so a sample of each suffices.
+        Some(writes) if prepared.explorer.is_some() => {
+            (background::keys(writes, spec.prefill), MAX_PREFILL_KEYS)
+        }
         Some(writes) => (background::keys(writes, spec.prefill), MAX_BACKGROUND_KEYS),
         None => (spec.prefill.0.div_ceil(prefill::VALUE), MAX_PREFILL_KEYS),
     };

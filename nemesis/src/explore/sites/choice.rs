@@ -6,13 +6,14 @@
 
 use super::{SiteStats, Sites};
 use crate::Stream;
-use crate::explore::heuristics::{Heuristic, MAX_ATTEMPTS};
 use crate::explore::pace::{POINT_TIMEOUT, SNAPSHOT_TIME};
-use crate::explore::{Action, Phase, Role, Site};
+use crate::explore::{Action, MAX_ATTEMPTS, Phase, Role, Site};
 use crate::points::Selection;
 use itertools::Itertools;
 use std::time::Duration;
 
+/// What each wait in vain adds to the cost of awaiting a site.
+const COST_OF_MISS: u32 = 2;
 /// Maximum number of passes of a point before the one that is hit.
 const MAX_SKIPS: u64 = 8;
 /// A steady point is frequent if no other is passed this many times as often. Those of the log are.
@@ -42,6 +43,25 @@ pub(crate) struct Choice {
     pub skips: u64,
 }
 
+/// The cost of an action at a site. The least comes first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Cost {
+    /// Set for a site that a chain awaits last, because another miss would end the chain.
+    is_deferred: bool,
+    units: u32,
+    /// Among equals, what was never tried comes first.
+    is_repeat: bool,
+}
+
+/// A site that a window may arm.
+struct Candidate<'s> {
+    site: &'s Site,
+    /// The cost of its cheapest action.
+    cost: Cost,
+    /// That cost with the price of waiting for a site that was missed before.
+    awaited_cost: Cost,
+}
+
 impl Sites {
     /// Chooses the cheapest sites for any of these actions, among those of these roles.
     pub fn choose(
@@ -53,40 +73,52 @@ impl Sites {
     ) -> Choice {
         let max_passes = self.in_phase(phase).map(|(_, known)| known.passes).max();
         let is_frequent = |known: &SiteStats| Some(known.passes * FREQUENCY_RANGE) >= max_passes;
-        let candidates = self.in_phase(phase).filter_map(|(site, known)| {
-            let costs = actions.iter().filter_map(|action| self.cost(site, *action));
-            let cost = costs
-                .filter(|(_, is_repeat)| !is_repeat || scope != Scope::Untried)
-                .min()?;
+        let mut candidates = Vec::new();
+        for (site, known) in self.in_phase(phase) {
             let is_in_scope = match scope {
-                Scope::Frequent => is_frequent(known) || !Heuristic::FrequentPoints.is_on(),
+                Scope::Frequent => is_frequent(known),
                 Scope::Rare => known.misses > 0 && known.tries.is_empty(),
                 Scope::All | Scope::Untried => true,
             };
-            let misses = Heuristic::Misses.weigh(known.misses);
-            // Another miss would end a chain, so that awaits such a site last.
-            let expected = (
-                misses > 0 && scope == Scope::Untried,
-                (cost.0 + 2 * misses, cost.1),
-            );
             // It may have been seen before the phase that it belongs to.
             let is_own_phase = self.site(phase, site.role, &site.point).phase == phase;
-            (is_in_scope && is_own_phase && roles.contains(&site.role))
-                .then_some((site, cost, expected))
-        });
-        let candidates = Vec::from_iter(candidates);
-        let threshold = candidates.iter().map(|(.., expected)| *expected).min();
-        let armed = (candidates.iter())
-            .filter(|(_, cost, _)| scope == Scope::Rare || Some((false, *cost)) <= threshold);
-        let awaited = (candidates.iter())
-            .filter(|(.., expected)| scope != Scope::Rare && Some(*expected) == threshold);
+            if !is_in_scope || !is_own_phase || !roles.contains(&site.role) {
+                continue;
+            }
+            let costs = actions.iter().filter_map(|action| self.cost(site, *action));
+            let allowed = costs.filter(|cost| !cost.is_repeat || scope != Scope::Untried);
+            let Some(cost) = allowed.min() else {
+                continue;
+            };
+            let awaited_cost = Cost {
+                is_deferred: known.misses > 0 && scope == Scope::Untried,
+                units: cost.units + COST_OF_MISS * known.misses,
+                ..cost
+            };
+            candidates.push(Candidate {
+                site,
+                cost,
+                awaited_cost,
+            });
+        }
         let mut choice = Choice {
             phase,
             actions: actions.to_vec(),
-            armed: armed.map(|(site, ..)| (*site).clone()).collect(),
-            awaited: awaited.map(|(site, ..)| (*site).clone()).collect(),
+            armed: Vec::new(),
+            awaited: Vec::new(),
             skips: 0,
         };
+        let Some(least) = candidates.iter().map(|each| each.awaited_cost).min() else {
+            return choice;
+        };
+        for candidate in candidates {
+            if scope == Scope::Rare || candidate.cost <= least {
+                choice.armed.push(candidate.site.clone());
+            }
+            if scope != Scope::Rare && candidate.awaited_cost == least {
+                choice.awaited.push(candidate.site.clone());
+            }
+        }
         // The writes of one commit or transfer share a point, and so may a server's start and its installation of a snapshot.
         let recurs = |site: &&Site| {
             let known = &self.known[*site];
@@ -94,7 +126,6 @@ impl Sites {
         };
         if let Some(site) = choice.awaited.iter().find(recurs).cloned()
             && stream.coin()
-            && Heuristic::Skips.is_on()
         {
             choice.skips = stream.between(1, MAX_SKIPS.min(self.known[&site].max_passes - 1));
             (choice.armed, choice.awaited) = (vec![site.clone()], vec![site]);
@@ -102,8 +133,8 @@ impl Sites {
         choice
     }
 
-    /// Returns the cost of an action at a site and whether it is a repeat, or `None` if it does not apply there.
-    fn cost(&self, site: &Site, action: Action) -> Option<(u32, bool)> {
+    /// Returns the cost of an action at a site, or `None` if it does not apply there.
+    fn cost(&self, site: &Site, action: Action) -> Option<Cost> {
         if !action.applies_at(site) || self.is_avoided(action.kind(), &site.point) {
             return None;
         }
@@ -124,22 +155,33 @@ impl Sites {
             site.phase != Phase::Steady && self.is_known_in(Phase::Steady, &site.point);
         let is_shared = Role::ALL.into_iter().any(|role| tries_as(role) > tries)
             || is_steady_too && action.base() != Action::Kill;
+        let is_costly_phase = !matches!(site.phase, Phase::Steady | Phase::Recovery);
         let tried_actions = known.iter().flat_map(|known| known.tries.keys());
         // Errors are cheap and soon cover a store's commit, which must not postpone the few holds there.
         let is_spread = !(action.needs_bucket() && action.is_hold());
         let other_actions = tried_actions
             .filter(|other| is_spread && **other != action)
             .count() as u32;
-        let rank = if action.base() == Action::IoError && self.lacks_error(site) {
+        let is_first_kill = action.base() == Action::Kill && tries == 0;
+        let rank = if is_first_kill && is_costly_phase {
+            // The state begins again after each kill, so one chain can take all its sites in their order.
+            0
+        } else if is_first_kill {
+            action.rank(site).min(1)
+        } else if action.base() == Action::IoError && self.lacks_error(site) {
             // The first error on a kind of file comes after the promising kills, and before any repeat.
-            Heuristic::Ranks.weigh(1)
+            1
         } else {
-            Heuristic::Ranks.weigh(action.rank(site) + 2 * u32::from(is_shared))
-                + Heuristic::Spread.weigh(other_actions)
+            let shared = if is_shared { 2 } else { 0 };
+            action.rank(site) + shared + other_actions
         };
         let postponed =
             u32::from(known.is_some_and(|known| known.is_old)) + u32::from(!(self.is_own)(site));
-        Some((tries + rank + MAX_ATTEMPTS * postponed, tries > 0))
+        Some(Cost {
+            is_deferred: false,
+            units: tries + rank + MAX_ATTEMPTS * postponed,
+            is_repeat: tries > 0,
+        })
     }
 
     /// Returns the cheapest action for a site that was hit. Another round may have been there since it was armed. Among equals,

@@ -71,7 +71,7 @@ fn each_kind_of_file_has_an_error_before_any_injection_is_repeated() {
     ];
     let (mut sites, mut injections) = (Sites::new(Box::new(|_| true)), Vec::new());
     sites.observe(Phase::Steady, Role::Server, &passes(&names));
-    while sites.lacks_errors(Phase::Steady, 0) {
+    while sites.failed_files.len() < 3 {
         let injection =
             inject(&mut sites, STEADY, &names, &[Action::Kill, Action::IoError]).unwrap();
         assert!(!injections.contains(&injection), "{injections:?}");

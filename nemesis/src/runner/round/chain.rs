@@ -2,10 +2,9 @@
 
 use super::Round;
 use super::window::{Armed, Reached, Window};
-use crate::explore::heuristics::{Heuristic, TURNS};
 use crate::explore::pace::{POINT_TIMEOUT, SLOW_POLL_INTERVAL, WARM_UP};
 use crate::explore::sites::Scope;
-use crate::explore::{Action, Hit, Phase, Role};
+use crate::explore::{Action, Hit, Phase, Role, TURNS};
 use crate::points::{HeldOperation, Trap};
 use crate::runner::injection::Injection;
 use crate::runner::targeting::WHEN;
@@ -18,8 +17,10 @@ use testbed::NodeId;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// Maximum number of injections that the search chooses for one chain. Each costs little more than one start of the server.
-const MAX_CHAIN: usize = 10;
+/// Maximum number of injections that the search chooses for one crash and the recoveries that follow.
+const MAX_CHAIN: usize = 6;
+/// The same for a state that is expensive to reach, such as a follower that needs a snapshot. It lasts while the server crashes.
+const MAX_CHAIN_IN_COSTLY_STATE: usize = 32;
 /// How long a thread is held at a function. Other requests and periodic work overtake it, but no election begins.
 const FUNCTION_DELAY_MS: u64 = 200;
 /// A schedule waits for each point this many times as long as the exploration did.
@@ -72,11 +73,15 @@ impl Round<'_, '_> {
     ) -> Result<Chained> {
         let run = self.run;
         let unwatched = run.unwatched.lock().len();
-        let max_chosen = if chain.is_at_functions { 1 } else { MAX_CHAIN };
+        let max_chosen = match window.phase {
+            _ if chain.is_at_functions && window.phase == Phase::Steady => 1,
+            Phase::CatchUp | Phase::Join | Phase::Truncation => MAX_CHAIN_IN_COSTLY_STATE,
+            _ => MAX_CHAIN,
+        };
         let max_length = (chain.planned.as_ref()).map_or(max_chosen, |planned| planned.len() + 1);
         let (mut next, mut interrupted, mut chained) =
             (Some(window), Vec::new(), Chained::default());
-        let (mut change, mut process_with_error, mut deadline) = (None, None, None);
+        let (mut change, mut process_with_error) = (None, None);
         for length in 1..=max_length {
             let Some(mut window) = next.take() else { break };
             let injected = self.inject_in(
@@ -95,8 +100,9 @@ impl Round<'_, '_> {
             else {
                 break;
             };
-            // A server that survives its fault should have something to write meanwhile.
-            self.need_load(!hit.action.is_crash() && window.phase == Phase::Steady);
+            if hit.action.is_crash() {
+                self.load.set_needed(false);
+            }
             chained.victim = Some(reached.node.clone());
             process_with_error = run
                 .ctx
@@ -108,9 +114,7 @@ impl Round<'_, '_> {
                 break;
             }
             in_force = Some(injection);
-            // A chain may take twice as long as the rest of its episode, so a costly catch-up gets a long one.
-            let rest = self.episode_began.lock().elapsed() + self.explorer.state().recovery;
-            let is_over = Instant::now() > *deadline.get_or_insert(Instant::now() + 2 * rest);
+            let is_over = self.explorer.round().is_overdue;
             hit.replace_leader |= chain.planned.is_none()
                 && self.replaces_leader(&window, &reached, is_over || length == max_length);
             if hit.replace_leader {
@@ -125,8 +129,8 @@ impl Round<'_, '_> {
                     .await?;
             }
             let goes_on = hit.action.is_crash() || !chain.stays_down && has_exited().await;
-            if goes_on && !hit.replace_leader {
-                next = Some(window.after_crash(reached.node, self.next_scope(is_over)));
+            if goes_on && !hit.replace_leader && !(is_over && chain.planned.is_none()) {
+                next = Some(window.after_crash(reached.node, self.next_scope()));
             }
             chained.hits.push(hit);
         }
@@ -173,17 +177,15 @@ impl Round<'_, '_> {
         let is_receiver_down = window.phase == Phase::CatchUp
             && !window.is_degraded
             && reached.action.is_crash()
-            && reached.action != Action::PowerLossAll
-            && Heuristic::NewLeader.is_on();
+            && reached.action != Action::PowerLossAll;
         let is_exception = self.stream.lock().below(TURNS.into()) == 0;
         let is_due = (reached.is_after_rename() || is_last) && !is_exception;
         reached.action == Action::HoldLink || is_receiver_down && is_due
     }
 
     /// Returns the sites to arm after a crash. What was tried before is only repeated in some chains.
-    fn next_scope(&self, is_over: bool) -> Scope {
+    fn next_scope(&self) -> Scope {
         match self.stream.lock().below(TURNS.into()) {
-            _ if is_over || !Heuristic::Chains.is_on() => Scope::Rare,
             0 => Scope::All,
             _ => Scope::Untried,
         }
@@ -253,12 +255,14 @@ impl Round<'_, '_> {
             if !self.stall(&reached, stall, trap).await? {
                 return Ok(None);
             }
+            let is_at_function = reached.site.point.function().is_some();
+            self.set_load_during(reached.action, window.phase, is_at_function);
             let (fault, replace_leader) = match armed {
                 Armed::Planned(hit) => (
                     hit.action.fault(hit.duration_ms, hit.variant),
                     hit.replace_leader,
                 ),
-                Armed::Functions(Action::Delay) => {
+                Armed::Functions(Action::Delay, _) => {
                     (Action::Delay.fault(FUNCTION_DELAY_MS, None), false)
                 }
                 _ => (reached.action.draw_fault(&mut self.stream.lock()), false),
@@ -374,11 +378,10 @@ impl Round<'_, '_> {
         let started = self.run.start_injection(injection, || ()).await?;
         let mut state = self.explorer.state();
         // A failed injection also counts as an attempt, or it would be repeated forever.
-        let is_first = state.sites.record_try(&reached.site, reached.action);
+        state.sites.record_try(&reached.site, reached.action);
         if let Some(function) = reached.site.point.function() {
             state.functions.record_try(function, reached.action);
         }
-        *self.novelties.lock() += u32::from(is_first);
         let Some((injection, end)) = started else {
             return Ok(None);
         };

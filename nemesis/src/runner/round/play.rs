@@ -27,13 +27,12 @@ mod waits;
 
 use super::Round;
 use crate::explore::Phase;
-use crate::explore::pace::POLL_INTERVAL;
 use crate::faults::task::TaskState;
 use crate::lag::Witness;
 use crate::runner::Flow;
 use crate::scenario::Scenario;
 use crate::scenario::step::{ALL, Count, FOLLOWERS, LEADER, Names, Naming, Step, Wait};
-use crate::{Error, Kind, Result, View};
+use crate::{Error, Kind, Result, ScheduledFault, View};
 use faults::{Active, Restarting};
 use proofs::Evidence;
 use std::collections::BTreeMap;
@@ -42,6 +41,8 @@ use std::time::Duration;
 use testbed::NodeId;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
+
+const DEAD_SERVER: &str = "a server exits at every start";
 
 pub(super) struct Play<'p, 'r, 'a> {
     round: &'p Round<'r, 'a>,
@@ -65,6 +66,8 @@ pub(super) struct Play<'p, 'r, 'a> {
     is_unchanged: bool,
     /// Whether there has been a fault since the servers were last verified.
     needs_verification: bool,
+    /// Whether the remaining links of a chain are skipped.
+    is_chain_over: bool,
     /// Whether servers were restarted to discard their logs.
     has_compacted_by_restart: bool,
     evidence: Evidence,
@@ -118,6 +121,7 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             has_lost_power: false,
             is_unchanged: false,
             needs_verification: false,
+            is_chain_over: false,
             has_compacted_by_restart: false,
             witness: None,
             fillers: JoinSet::new(),
@@ -138,9 +142,22 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             if is_skipping {
                 continue;
             }
+            // Each further step would wait for a dead server again.
+            if self.has_dead_server() {
+                (self.round.episode.lock().abandoned).get_or_insert(DEAD_SERVER.into());
+                break;
+            }
+            if self.round.explorer.round().is_overdue {
+                // A chain can end anywhere.
+                if !scenario.is_chain() {
+                    let why = "the time of the search was over".to_owned();
+                    self.round.episode.lock().abandoned.get_or_insert(why);
+                }
+                break;
+            }
             tracing::debug!(?step, "step");
             self.round.explorer.set_activity(activity(&step));
-            self.round.need_load(needs_load(&step));
+            self.round.load.set_needed(self.needs_load(&step));
             self.is_unchanged &= self.keeps_data(&step);
             match self.step(&mut step).await {
                 Ok(Acted::Yes) => filled.push(step),
@@ -166,6 +183,32 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
         Ok(!is_stopped && (!self.needs_verification || self.round.verify().await?))
     }
 
+    /// Returns whether a server exits at every start, although no disk fault of this episode explains that.
+    fn has_dead_server(&self) -> bool {
+        let is_lasting_disk_fault = |fault: &ScheduledFault| {
+            matches!(fault.kind, Kind::DiskError | Kind::DiskFull) && fault.trigger.file.is_none()
+        };
+        let is_explained = (self.round.episode.lock().schedule.iter()).any(is_lasting_disk_fault);
+        !is_explained && self.round.has_crash_loop()
+    }
+
+    /// Returns whether a step waits for something that only the load brings about, or tests a fault against it.
+    fn needs_load(&self, step: &Step) -> bool {
+        match step {
+            // A link begins its burst when the cluster is back.
+            Step::Inject(inject) if inject.is_link() && self.round.load.is_in_bursts() => false,
+            Step::Inject(inject) => matches!(
+                inject.phase,
+                Phase::Steady | Phase::Maintenance | Phase::Shutdown
+            ),
+            Step::Wait(wait) => matches!(wait, Wait::Compaction { .. } | Wait::Ms(_)),
+            _ => matches!(
+                step,
+                Step::RandomFault | Step::LoseUnsyncedFiles(_) | Step::Task(_) | Step::Stop(_)
+            ),
+        }
+    }
+
     /// Executes a step, and fills in its choices.
     async fn step(&mut self, step: &mut Step) -> Played<Acted> {
         self.sleep(Duration::ZERO).await?;
@@ -178,6 +221,9 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             Step::HoldRequests(hold) => self.hold_requests(hold).await?,
             Step::Takeover(takeover) => self.take_over(takeover).await?,
             Step::Heal(names) => return self.heal(names).await,
+            Step::Inject(inject) if inject.is_link() && self.round.load.is_in_bursts() => {
+                return self.link(inject).await;
+            }
             Step::Inject(inject) => self.inject(inject).await?,
             Step::LoseUnsyncedFiles(loss) => return self.lose_unsynced_files(loss).await,
             Step::RandomFault => {
@@ -188,7 +234,10 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
                 self.run_scheduled(fault).await?;
             }
             Step::Scheduled(fault) => self.run_scheduled((**fault).clone()).await?,
-            Step::Load(load) => self.set_load(*load).await?,
+            Step::Load(load) => {
+                self.is_chain_over = false;
+                self.set_load(*load).await?;
+            }
             Step::Write(write) => self.write(write).await?,
             Step::Send(send) => self.send(send).await?,
             Step::Fill(fill) => self.fill(fill).await?,
@@ -293,11 +342,14 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             if let Some(leader) = self.view.leader() {
                 return Ok(leader.clone());
             }
+            if self.has_dead_server() {
+                return Err(Halt::Abandoned(DEAD_SERVER.into()));
+            }
             if Instant::now() >= deadline {
                 let why = format!("there is no leader: {}", self.view.summary());
                 return Err(self.give_up(why).await);
             }
-            self.sleep(POLL_INTERVAL).await?;
+            self.sleep(self.election_poll_interval()).await?;
             self.is_view_current = false;
         }
     }
@@ -313,7 +365,7 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
     async fn query(&mut self, nodes: &[NodeId]) -> Played {
         let mut skipped = self.order.clone();
         skipped.retain(|node| !nodes.contains(node) || self.is_silenced(node));
-        self.view = View::without(self.round.run.ctx, &skipped).await;
+        self.view = View::brief(self.round.run.ctx, &skipped).await;
         self.is_view_current = false;
         self.evidence.observe(&self.view);
         Ok(self.complete_restarts().await?)
@@ -335,21 +387,6 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
     /// Records that a schedule cannot repeat this episode.
     fn needs_scenario(&self) {
         self.round.episode.lock().needs_scenario = true;
-    }
-}
-
-/// Returns whether a step waits for something that only the load brings about, or tests a fault against it.
-fn needs_load(step: &Step) -> bool {
-    match step {
-        Step::Inject(inject) => matches!(
-            inject.phase,
-            Phase::Steady | Phase::Maintenance | Phase::Shutdown
-        ),
-        Step::Wait(wait) => matches!(wait, Wait::Compaction { .. } | Wait::Ms(_)),
-        _ => matches!(
-            step,
-            Step::RandomFault | Step::LoseUnsyncedFiles(_) | Step::Task(_) | Step::Stop(_)
-        ),
     }
 }
 

@@ -7,7 +7,6 @@
 use super::Round;
 use super::chain::{Chain, Chained};
 use super::window::Window;
-use crate::explore::heuristics::Heuristic;
 use crate::explore::pace::POINT_TIMEOUT;
 use crate::explore::{Action, Site};
 use crate::{Result, Target, View, faults::disks};
@@ -37,8 +36,7 @@ impl Round<'_, '_> {
                 .into_iter()
                 .peekable();
             if is_replay && paths.peek().is_some()
-                || Heuristic::UnsyncedFiles.is_on()
-                    && self.explorer.state().sites.is_worth_losing(paths)
+                || self.explorer.state().sites.is_worth_losing(paths)
             {
                 return Ok(Some(node));
             }

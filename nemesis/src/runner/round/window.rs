@@ -2,6 +2,7 @@
 //! are recorded.
 
 use super::Round;
+use super::bursts::REQUESTS_FOR_FUNCTIONS;
 use super::chain::Chain;
 use super::unsynced::CaughtUp;
 use crate::cluster::servers::STATUS_TIMEOUT;
@@ -56,8 +57,8 @@ pub(super) enum Armed {
     Planned(PlannedHit),
     /// This action hits the next point, whichever that is.
     Anywhere(Action),
-    /// This action hits the first of the least-tried functions.
-    Functions(Action),
+    /// This action hits the first of these functions that is entered.
+    Functions(Action, Vec<Point>),
     Nothing,
 }
 
@@ -222,13 +223,21 @@ impl Round<'_, '_> {
         let Some((catalog, action)) = catalog.zip(action) else {
             return Ok(Armed::Nothing);
         };
-        let (reached, goal) = (catalog.reached(), (window.phase, action));
-        let points =
-            (self.explorer.state().functions).choose(&reached, goal, &mut self.stream.lock());
-        for (node, _) in &window.nodes {
+        let reached = catalog.reached();
+        let points = {
+            let functions = &self.explorer.state().functions;
+            functions.choose(&reached, window.phase, action, &mut self.stream.lock())
+        };
+        let mut nodes = &window.nodes[..];
+        if window.phase == Phase::Steady && self.load.is_in_bursts() {
+            // The leader enters most functions first, and each of its crashes costs an election.
+            nodes = &nodes[..1];
+            self.load.burst(REQUESTS_FOR_FUNCTIONS);
+        }
+        for (node, _) in nodes {
             trap.arm(node, points.clone()).await?;
         }
-        Ok(Armed::Functions(action))
+        Ok(Armed::Functions(action, points))
     }
 
     async fn arm_least_tried(
@@ -294,8 +303,8 @@ impl Round<'_, '_> {
                     .filter(|_| frozen.is_none())
                     .map(|site| CaughtUp { node, site, faults });
         }
-        if let (Armed::Functions(action), None) = (armed, &freeze) {
-            (self.explorer.state().functions).record_miss(window.phase, *action);
+        if let (Armed::Functions(action, points), None) = (armed, &freeze) {
+            (self.explorer.state().functions).record_miss(points, window.phase, *action);
         }
         let sites = &mut self.explorer.state().sites;
         let node = window
@@ -320,7 +329,7 @@ impl Round<'_, '_> {
             }
             Armed::Planned(hit) if hit.at.has_any_path() => (site, hit.action),
             Armed::Planned(hit) => (hit.site(), hit.action),
-            Armed::Anywhere(action) | Armed::Functions(action) => (site, *action),
+            Armed::Anywhere(action) | Armed::Functions(action, _) => (site, *action),
             Armed::Nothing => return Ok(None),
         };
         let node = node.clone();
@@ -337,19 +346,25 @@ impl Round<'_, '_> {
             stopped(is_healed).await;
         }
         match &window.end {
+            End::After(None) if matches!(armed, Armed::Functions(..)) => {
+                let _ = tokio::time::timeout(SNAPSHOT_TIME, self.await_end_of_burst()).await;
+            }
             End::After(time) => {
                 let overdue = match armed {
                     Armed::Chosen(choice) => self.explorer.state().sites.steady_wait(choice),
                     Armed::Planned(_) | Armed::Anywhere(_) => POINT_TIMEOUT,
-                    Armed::Functions(_) => SNAPSHOT_TIME,
-                    Armed::Nothing => Duration::ZERO,
+                    Armed::Functions(..) | Armed::Nothing => Duration::ZERO,
                 };
                 sleep(time.unwrap_or(overdue)).await;
             }
             End::Signal(is_done) => stopped(is_done.clone()).await,
             End::Healed => {}
             End::Responds(timeout) => {
-                let status = || self.run.ctx.status(&window.nodes[0].0, STATUS_TIMEOUT);
+                let status = || {
+                    self.run
+                        .ctx
+                        .brief_status(&window.nodes[0].0, STATUS_TIMEOUT)
+                };
                 let _ = crate::until(*timeout, SLOW_POLL_INTERVAL, status).await;
             }
             End::Elected(timeout) => {
@@ -368,11 +383,7 @@ impl Round<'_, '_> {
     async fn await_election(&self, window: &Window) {
         let mut others = self.run.ctx.node_ids();
         others.retain(|other| window.nodes.iter().all(|(node, _)| node != other));
-        while View::without(self.run.ctx, &others)
-            .await
-            .leader()
-            .is_none()
-        {
+        while View::brief(self.run.ctx, &others).await.leader().is_none() {
             sleep(SLOW_POLL_INTERVAL).await;
         }
     }
@@ -413,7 +424,7 @@ impl Round<'_, '_> {
             match self.drain_points(node).await {
                 Ok(passed) => {
                     let sites = &mut self.explorer.state().sites;
-                    *self.novelties.lock() += sites.observe(phase, *role, &passed);
+                    sites.observe(phase, *role, &passed);
                     let mut passed = passed
                         .iter()
                         .map(|(point, _)| sites.site(phase, *role, point));

@@ -4,6 +4,7 @@ mod disks;
 mod each_fault;
 mod scenarios;
 mod schedules;
+mod search;
 mod whole_run;
 
 use super::*;

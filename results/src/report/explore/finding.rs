@@ -104,6 +104,10 @@ fn facts(merged: &MergedFinding) -> Vec<(&'static str, String)> {
     // The last faults before a violation need not have caused it.
     let confirmed = |fact: Option<String>| fact.filter(|_| finding.is_reproduced);
     let reproduced = match (finding.is_reproduced, finding.attempts.is_empty()) {
+        (true, _) if finding.is_reduction_unfinished => {
+            "yes, on a fresh cluster; the time ran out before all attempts were made"
+        }
+        (false, _) if finding.is_reduction_unfinished => "not yet; the time ran out",
         (true, _) => "yes, on a fresh cluster",
         (false, true) => "not tried, so a pass of the spec proves nothing",
         (false, false) => "no; the spec repeats the whole round, and its pass proves nothing",

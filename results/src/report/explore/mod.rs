@@ -74,7 +74,9 @@ pub fn document(summary: &Summary, directory: &Path) -> Document {
                 .map(Text::from),
         ),
         facts: facts(summary),
-        commands: Vec::from_iter(commands.to_continue(summary)),
+        commands: (commands.to_reduce(summary).into_iter())
+            .chain(commands.to_continue(summary))
+            .collect(),
         sections: statuses.into_iter().chain(findings).chain(others).collect(),
         footer: footer(
             &exploration.version,
@@ -142,6 +144,13 @@ impl<'a> Commands<'a> {
             ("repeat with", self.line("test", &finding.spec)),
             ("pack with", self.line("evidence", &finding.run)),
         ]
+    }
+
+    /// Returns the command that reduces the findings for which the search had no time.
+    fn to_reduce(&self, summary: &Summary) -> Option<(&'static str, String)> {
+        let mut findings = summary.findings.iter().map(|merged| &merged.finding);
+        let is_needed = findings.any(Finding::awaits_reduction);
+        is_needed.then(|| ("reduce the findings with", self.line("shrink", "")))
     }
 
     /// Returns the command that resumes the exploration, or that doubles its time if something is left to try.
@@ -344,6 +353,13 @@ fn untested(summary: &Summary) -> Vec<Text> {
     let mut findings = summary.findings.iter().map(|merged| &merged.finding);
     if findings.any(|finding| finding.is_reproduced && finding.cause.is_some()) {
         lines.push("A fault that a reduced finding needs was mostly avoided afterwards.".into());
+    }
+    let fatal = summary.rounds.iter().flat_map(|round| &round.avoided);
+    let fatal = fatal.unique().join("; ");
+    if !fatal.is_empty() {
+        lines.push(format!(
+            "These ended every round that had them, and were then avoided: {fatal}."
+        ));
     }
     let only = &summary.exploration.only;
     if !only.is_empty() {

@@ -157,6 +157,12 @@ impl DiskState {
             }
         });
         drop(state);
+        if self
+            .skips_real_syncs
+            .load(std::sync::atomic::Ordering::Relaxed)
+        {
+            return Ok(delay);
+        }
         if scope.data_only {
             file.sync_data()?;
         } else {

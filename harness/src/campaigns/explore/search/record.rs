@@ -2,10 +2,9 @@
 
 use super::{Begun, Ended, Search, repeat};
 use crate::campaigns::explore::activity::Usage;
-use crate::campaigns::explore::{outcome, retention};
+use crate::campaigns::explore::{fatal, outcome, retention};
 use crate::exit::Result;
 use crate::run::evaluation::CheckedRun;
-use crate::run::server_logs::{ServerLogs, mask_numbers};
 use crate::run_store::remove_data;
 use checker::Validity;
 use nemesis::explore::RoundLog;
@@ -95,10 +94,6 @@ impl Search<'_> {
         let is_replay = begun.repeats.is_some() || begun.reproduces.is_some();
         if !is_replay {
             self.record_discoveries(&log)?;
-            ServerLogs::new(&checked.folder, marks.load_end).read_cluster(|line, _| {
-                let (time, kind) = (line.time.unwrap_or_default(), mask_numbers(&line.text));
-                nemesis::internal::record_log_line(&self.explorer, &log.episodes, time, &kind);
-            });
         }
         let suspects = outcome::suspects(&checked, &log.episodes);
         let mut round = outcome::round(&checked, &log, suspects.last().copied());
@@ -118,6 +113,7 @@ impl Search<'_> {
         let mut suspects = Vec::from_iter(suspects.iter().map(|at| log.episodes[*at].clone()));
         round.repeats = begun.repeats;
         round.traffic.clone_from(&begun.spec.traffic);
+        round.avoided = begun.avoided;
         if let Some(reason) = outcome::overload(&checked, usage.exposure) {
             outcome::excuse(&mut round, reason);
             if suspects.is_empty() {
@@ -145,6 +141,9 @@ impl Search<'_> {
                 nemesis::internal::retract(&self.explorer, hit);
             }
         }
+        if !is_replay {
+            self.tally_triggers(&round, &log);
+        }
         let has_passed = |episode: &&EpisodeRecord| {
             episode.outcome == Outcome::Survived && episode.abandoned.is_none()
         };
@@ -163,6 +162,22 @@ impl Search<'_> {
         }
         self.append(Entry::Round(round))?;
         remove_data(checked.folder.path())
+    }
+
+    /// Counts what a round has survived and what has ended it, and announces a trigger that is avoided from now on.
+    fn tally_triggers(&mut self, round: &Round, log: &RoundLog) {
+        let with_outcome = |outcome| {
+            let episodes = log.episodes.iter().zip(&round.episodes);
+            let episodes = episodes.filter(move |(_, record)| record.outcome == outcome);
+            episodes.map(|(episode, _)| fatal::triggers(episode, &round.traffic))
+        };
+        let survived = Vec::from_iter(with_outcome(Outcome::Survived));
+        let failed = with_outcome(Outcome::Failed).next();
+        if let Some(trigger) = self.fatal.record_round(&survived, failed.as_ref()) {
+            let note =
+                format!("{trigger} has ended every round that had it, and is avoided from now on");
+            self.launcher.session.progress().note(&note);
+        }
     }
 
     /// Records the sites, the functions and the scenarios, if they have changed.

@@ -101,6 +101,7 @@ impl Search<'_> {
             at: Instant::now(),
             repeats: None,
             reproduces: None,
+            avoided: Vec::new(),
         })
     }
 }

@@ -15,6 +15,12 @@ use systems::log_excerpt;
 const LAST_REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 /// Minimum number of failed starts that make a crash loop certain.
 const MIN_FAILED_STARTS: usize = 3;
+/// Minimum number of failed starts with the same error, and without a change on the disk, that make it certain at once.
+const MIN_IDENTICAL_STARTS: usize = 4;
+/// Words of the errors that may go away by themselves, when a lock or a lease of the server's predecessor has expired.
+const TRANSIENT_WORDS: [&str; 10] = [
+    "lock", "lease", "already", "busy", "again", "retry", "wait", "expir", "timeout", "timed",
+];
 
 impl Monitor<'_> {
     /// Records the servers that are certain not to recover, and returns whether there are any.
@@ -45,6 +51,14 @@ impl Monitor<'_> {
         let Some(crash_loop) = self.control.supervisor.crash_loop(&server.node, now) else {
             return server.progress.has_failed(now, self.stall_timeout());
         };
+        let mut peers = self.servers.iter().filter(|peer| peer.node != server.node);
+        let has_healthy_peers = peers.all(|peer| peer.progress.is_recovered);
+        if self.settings.is_exploring
+            && has_healthy_peers
+            && is_stable(&crash_loop, self.free_since())
+        {
+            return true;
+        }
         is_certain(
             &crash_loop,
             self.free_since(),
@@ -267,9 +281,35 @@ fn is_certain(crash_loop: &CrashLoop, free_since: u64, startup_timeout: u64) -> 
     exits.len() >= MIN_FAILED_STARTS && crash_loop.last_start >= exits[0] + timeout
 }
 
+/// Returns whether the exits since the end of the last fault are so alike that time will not change them.
+fn is_stable(crash_loop: &CrashLoop, free_since: u64) -> bool {
+    let cause = log_excerpt::cause(&crash_loop.first_error).to_lowercase();
+    let mut words = cause.split(|letter: char| !letter.is_alphabetic());
+    let may_pass = words.any(|word| TRANSIENT_WORDS.iter().any(|stem| word.starts_with(stem)));
+    let exits = crash_loop.exits.iter().filter(|exit| **exit >= free_since);
+    !may_pass && exits.count().min(crash_loop.identical_exits) >= MIN_IDENTICAL_STARTS
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn identical_exits_prove_a_crash_loop_at_once_unless_their_error_may_go_away() {
+        for (exits_s, identical_exits, error, expected) in [
+            ([10, 11, 12, 13], 4, "corrupt block", true),
+            ([10, 11, 12, 13], 3, "corrupt block", false),
+            ([9, 11, 12, 13], 4, "corrupt block", false),
+            ([10, 11, 12, 13], 4, "the directory is locked", false),
+            ([10, 11, 12, 13], 4, "Lease held by another", false),
+            ([10, 11, 12, 13], 4, "Address already in use", false),
+        ] {
+            let mut crash_loop = CrashLoop::default();
+            crash_loop.exits = exits_s.map(|s| s * SECOND).into();
+            (crash_loop.identical_exits, crash_loop.first_error) = (identical_exits, error.into());
+            assert_eq!(is_stable(&crash_loop, 10 * SECOND), expected, "{error}");
+        }
+    }
 
     #[test]
     fn a_crash_loop_is_certain_after_three_exits_without_faults_and_a_start_after_the_timeout() {

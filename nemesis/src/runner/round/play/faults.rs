@@ -4,7 +4,7 @@
 //! healed when a later step sees a response, or at the end of the episode.
 
 use super::{Acted, Halt, Play, Played};
-use crate::explore::heuristics::TURNS;
+use crate::explore::TURNS;
 use crate::faults::hold_requests::{self, HoldRequests};
 use crate::faults::takeover::{self, Takeover};
 use crate::links::Link;

@@ -7,7 +7,7 @@ use super::{Acted, Halt, Play, Played};
 use crate::Kind;
 use crate::cluster::catch_up::highest_index;
 use crate::explore::pace::{GRACE_TIME, SNAPSHOT_TIME};
-use crate::explore::{Action, Phase};
+use crate::explore::{Action, Phase, Role};
 use crate::lag::Witness;
 use crate::scenario::step::{Inject, LoseUnsyncedFiles, Names, PlannedHit};
 use std::time::Duration;
@@ -15,6 +15,47 @@ use testbed::NodeId;
 use tokio::time::Instant;
 
 impl Play<'_, '_, '_> {
+    /// Takes one link of a chain: waits until the cluster serves again, and injects within a burst of requests.
+    pub(super) async fn link(&mut self, step: &mut Inject) -> Played<Acted> {
+        let is_planned = step.hits.is_some();
+        let names_before = self.names.clone();
+        self.is_chain_over = self.is_chain_over || !self.begin_link(is_planned).await?;
+        if self.is_chain_over {
+            (step.hits, step.actions, step.functions) = (Some(Vec::new()), Vec::new(), false);
+        } else {
+            self.inject(step).await?;
+        }
+        if step.hits.iter().flatten().next().is_none() {
+            // The steps after the chain are about the last server that was hit. They only need this step if it defines their names.
+            self.names = names_before;
+            let has_run_task = step.task.is_some() && !self.is_chain_over;
+            let mut acted = if has_run_task { Acted::Yes } else { Acted::No };
+            for name in step.victim.iter().chain(&step.survivor) {
+                if !self.names.contains_key(name) {
+                    self.names.insert(name.clone(), Vec::new());
+                    acted = Acted::Yes;
+                }
+            }
+            return Ok(acted);
+        }
+        // What an error has done to a server that keeps running must be exposed before another crash hides it.
+        let survivor = step.survivor.as_ref().and_then(|name| self.names.get(name));
+        self.is_chain_over = !is_planned && survivor.is_some_and(|nodes| !nodes.is_empty());
+        Ok(Acted::Yes)
+    }
+
+    /// Returns whether the chain goes on. If the cluster does not serve, the verification finds out whether that lasts.
+    async fn begin_link(&mut self, is_planned: bool) -> Played<bool> {
+        let round = self.round;
+        let has_failed = !round.run.unhealed.lock().is_empty() || round.has_unexplained_exit();
+        let is_out_of_time = !is_planned && self.needs_verification && round.is_over();
+        if has_failed || is_out_of_time {
+            return Ok(false);
+        }
+        self.leader().await?;
+        Ok(round.begin_burst().await?)
+    }
+
     pub(super) async fn inject(&mut self, step: &mut Inject) -> Played {
         let (round, holds) = (self.round, step.holds());
         let mut nodes = self.servers(&step.on).await?;
@@ -141,7 +182,7 @@ impl Play<'_, '_, '_> {
             .filter_map(|node| self.round.run.ctx.node(node).ok()?.tracer());
         let tracers = Vec::from_iter(tracers);
         tracers.iter().for_each(|tracer| tracer.watch_all());
-        self.round.need_load(true);
+        self.round.load.set_needed(true);
         // The functions of a snapshot mostly stay out of so short a time, and count as rare.
         self.sleep(GRACE_TIME).await?;
         let passed = tracers.iter().flat_map(|tracer| tracer.passed());
@@ -206,7 +247,11 @@ impl Play<'_, '_, '_> {
         let (with_roles, node) = (roles(&self.view, nodes), nodes[0].clone());
         let goal = highest_index(&self.view);
         match step.phase {
-            Phase::CatchUp => Window::catch_up(node, with_roles[0].1, goal),
+            // The view may be from before the election of its sender.
+            Phase::CatchUp if self.evidence.reports_roles => {
+                Window::catch_up(node, Role::Follower, goal)
+            }
+            Phase::CatchUp => Window::catch_up(node, Role::Server, goal),
             Phase::Truncation => {
                 // The new leader may be unable to commit without this server.
                 let own = self.status(&node).await.and_then(|status| status.applied);

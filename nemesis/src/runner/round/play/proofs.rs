@@ -21,7 +21,7 @@ use testbed::{NodeId, Process};
 /// What an episode has observed. Times are nanoseconds since the start of the run.
 pub(super) struct Evidence {
     /// The cluster and its processes when the episode began.
-    before: View,
+    pub before: View,
     processes: BTreeMap<NodeId, Process>,
     pub reports_roles: bool,
     pub highest_term: u64,

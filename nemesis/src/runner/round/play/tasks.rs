@@ -1,5 +1,6 @@
 //! The step `task`, and an `inject` in the phase `maintenance`.
 
+use super::super::bursts::REQUESTS_DURING_TASK;
 use super::super::chain::{Chain, Chained};
 use super::super::window::Window;
 use super::faults::Active;
@@ -54,6 +55,9 @@ impl Play<'_, '_, '_> {
         let ((done, is_done), (armed, is_armed)) = (watch::channel(false), oneshot::channel());
         let running = RunningTask::new(task.clone(), call.clone(), true).in_window(is_armed, done);
         self.start_task(&task, &call, running, None).await?;
+        if round.load.is_in_bursts() {
+            round.load.burst(REQUESTS_DURING_TASK);
+        }
         let passes_before = round.explorer.state().sites.passes(Phase::Maintenance);
         let window = window.until_done(Phase::Maintenance, armed, is_done);
         let chained = round.chain(window, None, &self.view, chain).await?;
@@ -93,9 +97,7 @@ impl Play<'_, '_, '_> {
         state
             .scheduler
             .record_task(task.name, &self.round.conditions);
-        let tries = state.task_tries.entry(key(&task)).or_default();
-        *self.round.novelties.lock() += u32::from(*tries == 0);
-        *tries += 1;
+        *state.task_tries.entry(key(&task)).or_default() += 1;
         *name = Some(task.name.to_owned());
         Ok(task)
     }
@@ -176,7 +178,7 @@ impl Play<'_, '_, '_> {
         if !is_task(task) {
             return Ok(false);
         }
-        round.need_load(true);
+        round.load.set_needed(true);
         if self.active.iter().all(is_task) {
             self.finish_restarts().await?;
         }

@@ -1,9 +1,9 @@
 //! The step `wait`. Each condition uses what the status reports, and falls back on time where it reports too little.
 
-use super::{Play, Played, listed};
+use super::{DEAD_SERVER, Halt, Play, Played, listed};
 use crate::Kind;
 use crate::cluster::catch_up::highest_index;
-use crate::explore::heuristics::MAX_ATTEMPTS;
+use crate::explore::MAX_ATTEMPTS;
 use crate::explore::pace::{
     ASSUMED_TIME, MAX_ABSENCE, POLL_INTERVAL, SLOW_POLL_INTERVAL, SNAPSHOT_TIME,
 };
@@ -96,8 +96,11 @@ impl Play<'_, '_, '_> {
                 self.evidence.record_leader(&leader, &self.view);
                 return Ok(leader);
             }
+            if self.has_dead_server() {
+                return Err(Halt::Abandoned(DEAD_SERVER.into()));
+            }
             if began.elapsed() >= timeout {
-                self.round.explorer.state().pace.record_election(timeout);
+                self.round.explorer.state().pace.has_missed_election = true;
                 let among = listed(among);
                 let why = format!("{among} elected no leader within {timeout:.0?}");
                 return Err(self.give_up(why).await);
@@ -114,8 +117,8 @@ impl Play<'_, '_, '_> {
     }
 
     /// Returns an interval that is short beside an election.
-    fn election_poll_interval(&self) -> Duration {
-        (self.round.explorer.state().pace.election() / 20).max(SLOW_POLL_INTERVAL)
+    pub(super) fn election_poll_interval(&self) -> Duration {
+        (self.round.explorer.state().pace.election() / 10).max(SLOW_POLL_INTERVAL)
     }
 
     /// Waits until these servers respond, or should have. Some do not without a quorum.
@@ -128,7 +131,7 @@ impl Play<'_, '_, '_> {
                 self.round.explorer.state().pace.is_silent_alone = !all_respond;
                 return Ok(());
             }
-            self.sleep(POLL_INTERVAL).await?;
+            self.sleep(SLOW_POLL_INTERVAL).await?;
         }
     }
 
@@ -180,8 +183,8 @@ impl Play<'_, '_, '_> {
         // Only a store that reports a leader, and that a majority can restart, is sure to come back.
         let is_safe = self.evidence.reports_roles && system.restart() == Restart::Majority;
         // Without the counter, there is no telling whether it works.
-        let counts_snapshots =
-            (self.view.responses()).any(|(_, status)| status.snapshots_installed.is_some());
+        let mut statuses = self.evidence.before.responses();
+        let counts_snapshots = statuses.any(|(_, status)| status.snapshots_installed.is_some());
         is_costly && is_safe && counts_snapshots && pace.take_restart_shortcut()
     }
 
@@ -189,7 +192,7 @@ impl Play<'_, '_, '_> {
     async fn compact_by_restart(&mut self, servers: &Names, snapshot_time: Duration) -> Played {
         self.has_compacted_by_restart = true;
         self.sleep(snapshot_time).await?;
-        self.round.need_load(false);
+        self.round.load.set_needed(false);
         let mut kill = Fault {
             kind: Kind::Kill,
             variant: None,

@@ -1,20 +1,14 @@
 //! Runs whole searches on the fake cluster in virtual time, with the real scheduler and the real steps.
-//!
-//! The simulated `bugs` do not end a round, so one search yields the time to each of them. `ablation` compares those times with
-//! each heuristic switched off.
-
-mod ablation;
-mod bugs;
 
 use crate::explore::{Episode, Explorer};
 use crate::fakes::{FakeCluster, Timing};
+use crate::points::subject;
 use crate::runner::execute_round;
 use crate::scenario::Scenario;
 use crate::{FaultJournal, FaultPlan, Kind, Observer, ScheduledFault, Stream, Supervisor, Target};
-use bugs::{BUGS, Facts};
-use checker::history::faults::{FaultRecord, Step};
+use checker::history::faults::FaultRecord;
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
@@ -30,22 +24,16 @@ const OTHER_FAULTS: [Kind; 5] = [
     Kind::Wipe,
 ];
 const VERIFICATION_TIME: Duration = Duration::from_millis(300);
-/// The time to prove that a server never starts again.
-const PROOF_TIME: Duration = Duration::from_secs(15);
 
 /// A kind of store.
 #[derive(Clone, Copy)]
 struct Profile {
-    name: &'static str,
     nodes: usize,
     /// `snapshots` is the shortest interval that the store allows.
     timing: Timing,
-    /// Whether every other power loss at a point leaves a server that never starts again.
-    is_fragile: bool,
 }
 
 const FAST: Profile = Profile {
-    name: "fast",
     nodes: 3,
     timing: Timing {
         start: Duration::from_millis(200),
@@ -53,10 +41,8 @@ const FAST: Profile = Profile {
         snapshots: Duration::ZERO,
         retention: Duration::from_millis(100),
     },
-    is_fragile: false,
 };
 const SLOW: Profile = Profile {
-    name: "slow",
     timing: Timing {
         start: Duration::from_millis(1_000),
         election: Duration::from_millis(1_500),
@@ -65,29 +51,6 @@ const SLOW: Profile = Profile {
     },
     ..FAST
 };
-const PROFILES: [Profile; 4] = [
-    FAST,
-    SLOW,
-    Profile {
-        name: "single",
-        nodes: 1,
-        ..FAST
-    },
-    Profile {
-        name: "fragile",
-        is_fragile: true,
-        ..FAST
-    },
-];
-
-/// What a search has done.
-#[derive(Default)]
-struct Outcome {
-    /// The episodes in the order of their rounds, each with the time at which it ended.
-    episodes: Vec<(Duration, Episode)>,
-    /// When each bug first showed.
-    found: BTreeMap<&'static str, Duration>,
-}
 
 struct Search {
     explorer: Explorer,
@@ -95,11 +58,17 @@ struct Search {
     seed: u64,
     began: Instant,
     rounds: Cell<usize>,
-    outcome: RefCell<Outcome>,
+    episodes: RefCell<Vec<Episode>>,
 }
 
-/// Runs a search for this time, with this many rounds side by side.
-fn search(explorer: Explorer, profile: Profile, seed: u64, jobs: usize, time: Duration) -> Outcome {
+/// Runs a search for this time, with this many rounds side by side, and returns its episodes.
+fn search(
+    explorer: Explorer,
+    profile: Profile,
+    seed: u64,
+    jobs: usize,
+    time: Duration,
+) -> Vec<Episode> {
     // The fake network cannot hold single requests.
     let is_possible =
         |scenario: &&Scenario| !["late-request", "late-snapshot"].contains(&scenario.name());
@@ -115,7 +84,7 @@ fn search(explorer: Explorer, profile: Profile, seed: u64, jobs: usize, time: Du
             seed,
             began: Instant::now(),
             rounds: Cell::new(0),
-            outcome: RefCell::default(),
+            episodes: RefCell::default(),
         };
         let job = async |_| {
             while search.began.elapsed() < time {
@@ -123,7 +92,7 @@ fn search(explorer: Explorer, profile: Profile, seed: u64, jobs: usize, time: Du
             }
         };
         futures::future::join_all((0..jobs).map(job)).await;
-        search.outcome.into_inner()
+        search.episodes.into_inner()
     })
 }
 
@@ -167,18 +136,11 @@ impl Search {
         let cluster = FakeCluster::new(nodes);
         let ctx = cluster.context(directory.path());
         let journal = FaultJournal::create(directory.path()).unwrap();
-        let (supervisor, (stop, is_stopped)) = (Supervisor::default(), watch::channel(false));
+        let (supervisor, (_stop, is_stopped)) = (Supervisor::default(), watch::channel(false));
         let mut verifier = Verifier {
             cluster: cluster.clone(),
             recovered_at: None,
-            fragility: self
-                .profile
-                .is_fragile
-                .then(|| Stream::derive(plan.seed, "fragility")),
-            failed_at: None,
-            stop,
         };
-        let began = self.began.elapsed();
         tokio::select! {
             biased;
             () = cluster.run_store(timing, explorer.load(), ctx.clock, is_quiet) => unreachable!(),
@@ -187,37 +149,7 @@ impl Search {
             }
         }
 
-        let (log, outcome) = (cluster.log(), &mut *self.outcome.borrow_mut());
-        let episodes = explorer.take_round().episodes;
-        for (time, line) in &log {
-            crate::internal::record_log_line(&explorer, &episodes, *time, line);
-        }
-        let mut end = Duration::ZERO;
-        for episode in episodes {
-            let mut start = end;
-            end += episode.took;
-            if let Some((first, last)) = episode.schedule.first().zip(episode.schedule.last()) {
-                start = Duration::from_millis(first.start_ms);
-                end = Duration::from_millis(last.end_ms() + last.pause_ms);
-            }
-            let lines = log
-                .iter()
-                .filter(|(time, _)| (start..=end).contains(&Duration::from_nanos(*time)));
-            let facts = Facts {
-                episode: &episode,
-                log: lines.map(|(_, line)| line.as_str()).collect(),
-                nodes,
-                has_rare_snapshots: wanted.has_rare_snapshots,
-            };
-            for bug in BUGS
-                .iter()
-                .filter(|bug| episode.is_verified && bug.shows(&facts, &mut stream))
-            {
-                let first = outcome.found.entry(bug.name).or_insert(Duration::MAX);
-                *first = (began + end).min(*first);
-            }
-            outcome.episodes.push((began + end, episode));
-        }
+        (self.episodes.borrow_mut()).extend(explorer.take_round().episodes);
     }
 }
 
@@ -240,29 +172,103 @@ fn other_fault(kind: Kind, nodes: usize) -> ScheduledFault {
 struct Verifier {
     cluster: FakeCluster,
     recovered_at: Option<Instant>,
-    /// Present for a fragile store, to draw which power losses break it.
-    fragility: Option<Stream>,
-    failed_at: Option<Instant>,
-    stop: watch::Sender<bool>,
 }
 
 impl Observer for Verifier {
-    fn step(&mut self, record: &FaultRecord) {
+    fn step(&mut self, _: &FaultRecord) {
         self.recovered_at = None;
-        let is_dangerous = record.step == Step::Effective
-            && record.kind == Kind::PowerLoss.name()
-            && record.proof.contains_key("point");
-        if is_dangerous && self.fragility.as_mut().is_some_and(Stream::coin) {
-            self.failed_at.get_or_insert_with(Instant::now);
-        }
     }
 
     fn has_verified(&mut self) -> bool {
-        if let Some(failed_at) = self.failed_at {
-            self.stop.send_replace(failed_at.elapsed() >= PROOF_TIME);
-            return false;
-        }
         self.cluster.has_recovered()
             && self.recovered_at.get_or_insert_with(Instant::now).elapsed() >= VERIFICATION_TIME
     }
+}
+
+#[test]
+fn every_scenario_situation_and_kind_of_file_comes_early_with_any_number_of_jobs() {
+    for (jobs, seconds) in [(1, 600), (4, 150)] {
+        let explorer = Explorer::new(|_| true);
+        let outcome = search(explorer.fork(), FAST, 1, jobs, Duration::from_secs(seconds));
+        let episodes = || outcome.iter();
+        let have_run = episodes().flat_map(|episode| &episode.scenario);
+        let have_run = BTreeSet::from_iter(have_run.map(Scenario::name));
+        let reached = episodes().flat_map(|episode| &episode.situations);
+        let reached = BTreeSet::from_iter(reached.map(|situation| situation.name.as_str()));
+        let unavailable = [
+            "half",
+            "hold-upload",
+            "request-error",
+            "restore",
+            "takeover",
+            "race",
+            "rare-race",
+            "reconfigure",
+            "resize",
+            "rolling-upgrade",
+            "late-request",
+            "late-snapshot",
+            "torn-tail",
+            "unsynced-tail",
+        ];
+        for scenario in Scenario::built_in().filter(|each| !unavailable.contains(&each.name())) {
+            assert!(
+                have_run.contains(scenario.name()),
+                "{jobs} jobs: {have_run:?}"
+            );
+            let is_reached = |name: &&str| reached.contains(name);
+            assert!(
+                scenario.situations().iter().all(is_reached),
+                "{jobs} jobs: {reached:?}"
+            );
+        }
+        let errors = episodes()
+            .flat_map(|episode| &episode.hits)
+            .filter(|hit| hit.action.is_error());
+        let files = BTreeSet::from_iter(errors.map(|hit| subject(&hit.site.point)));
+        for file in [
+            "wal/*",
+            "snap/*.tmp",
+            "snap/part",
+            "manifest.tmp",
+            "vote.tmp",
+            "state",
+        ] {
+            assert!(files.contains(file), "{jobs} jobs: {files:?}");
+        }
+    }
+}
+
+#[test]
+fn an_installed_snapshot_is_proved_although_a_crash_has_reset_the_counter() {
+    let steps = "[
+        {name: {as: absent, from: followers}},
+        {name: {as: others, except: absent, count: all}},
+        {fault: {kind: kill, target: absent}},
+        {wait: {compaction: {on: others}}},
+        {load: resume},
+        {inject: {phase: catch-up, on: absent, healing: absent, hits: [{action: kill, at: before sync wal/1, skip: 2}]}},
+        {situation: {name: snapshot-transfer, proof: {installed-snapshot: absent}}}]";
+    let explorer = Explorer::repeating(crate::scenario::tests::parse(steps));
+    // This store retains so much of its log that the restarted follower needs no second snapshot.
+    let outcome = search(explorer, SLOW, 1, 1, Duration::from_secs(1));
+    let episode = &outcome[0];
+    assert_eq!(
+        (episode.hits.len(), episode.situations.len()),
+        (1, 1),
+        "{episode:?}"
+    );
+}
+
+#[test]
+fn a_file_that_no_node_has_synced_is_lost_on_one_node_and_on_all() {
+    let steps = "[{load: resume}, {lose-unsynced-files: {as: victim}}]";
+    let mut actions = BTreeSet::new();
+    for seed in 0..3 {
+        let explorer = Explorer::repeating(crate::scenario::tests::parse(steps));
+        for episode in search(explorer, FAST, seed, 1, Duration::from_secs(5)) {
+            actions.extend(episode.hits.iter().map(|hit| hit.action.to_string()));
+        }
+    }
+    assert_eq!(Vec::from_iter(actions), ["power-loss", "power-loss-all"]);
 }

@@ -1,0 +1,293 @@
+//! The loop of an exploration. It starts the jobs that `next_job` asks for, as many as the machine can carry, and records each when
+//! it has ended.
+
+use super::next_job::{Job, Next, Stage, Status};
+use super::{Begun, Ended, Launcher, Search};
+use crate::campaigns::explore::activity::Activity;
+use crate::campaigns::explore::reduce;
+use crate::exit::{Failure, Result};
+use crate::progress::Progress;
+use crate::run::jobs::Jobs;
+use crate::run::session::Session;
+use futures::future::LocalBoxFuture;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use nemesis::explore::Explorer;
+use results::explore::{KnownFinding, Store, Summary};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::watch;
+
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
+/// An episode that is still running this long after the time of the search skips its remaining steps.
+const EPISODE_OVERTIME: Duration = Duration::from_secs(10);
+
+/// Runs or resumes the exploration in a directory that the caller has locked, until its time is up or `is_done` holds.
+pub(in super::super) async fn run(
+    store: &Store,
+    binary: Option<PathBuf>,
+    session: &Session,
+    is_done: &(dyn Fn(&Summary) -> bool + Sync),
+) -> Result<()> {
+    let (launcher, stop_rounds) = Launcher::new(store, binary, session);
+    let mut dispatcher = Dispatcher::new(Search::open(&launcher)?);
+    dispatcher.has_answer = is_done(&dispatcher.search.summary);
+    loop {
+        let status = dispatcher.status();
+        if dispatcher.has_answer || dispatcher.failure.is_some() {
+            stop_rounds.send_replace(true);
+        }
+        match status.next() {
+            Next::Start(job) => {
+                let started = dispatcher.start(job);
+                dispatcher.note_failure(started);
+            }
+            Next::Wait => {}
+            Next::Finish => return dispatcher.failure.map_or(Ok(()), Err),
+        }
+        if dispatcher.await_job().await {
+            dispatcher.has_answer |= is_done(&dispatcher.search.summary);
+        }
+    }
+}
+
+/// Reduces the findings that the search in a directory has left, for at most `time`.
+pub(in super::super) async fn reduce_remaining(
+    store: &Store,
+    binary: Option<PathBuf>,
+    session: &Session,
+    time: Duration,
+) -> Result<()> {
+    let (launcher, _never_stopped) = Launcher::new(store, binary, session);
+    let (mut search, deadline) = (Search::open(&launcher)?, Instant::now() + time);
+    search.unreduced = search.stored_violations()?;
+    while !search.unreduced.is_empty() && !session.interrupt().happened() {
+        let mut violation = search.unreduced.remove(0);
+        violation.deadline = Some(deadline);
+        let spent_before_s = violation.finding.share_s.unwrap_or_default();
+        let mut finding = reduce::reduce(&launcher, violation).await?;
+        finding.share_s = Some(spent_before_s + finding.reduction_s);
+        search.record_reduced(finding)?;
+        search.merge_duplicates()?;
+    }
+    Ok(())
+}
+
+struct Dispatcher<'a> {
+    search: Search<'a>,
+    limit: Jobs,
+    activity: Activity,
+    /// The running jobs, by their numbers.
+    jobs: BTreeMap<usize, Running>,
+    futures: FuturesUnordered<LocalBoxFuture<'a, (usize, Ended)>>,
+    jobs_begun: usize,
+    /// The known findings whose reproducers have not begun.
+    reproducers: Vec<KnownFinding>,
+    has_answer: bool,
+    /// The first error. The search ends with it.
+    failure: Option<Failure>,
+}
+
+struct Running {
+    job: Job,
+    /// For a job that is one round: its explorer, and the sender that stops it.
+    round: Option<(Arc<Explorer>, watch::Sender<bool>)>,
+}
+
+impl<'a> Dispatcher<'a> {
+    fn new(search: Search<'a>) -> Self {
+        Self {
+            limit: Jobs::new(search.launcher.session.jobs()),
+            activity: Activity::new(),
+            jobs: BTreeMap::new(),
+            futures: FuturesUnordered::new(),
+            jobs_begun: 0,
+            reproducers: search.unreproduced(),
+            has_answer: false,
+            failure: None,
+            search,
+        }
+    }
+
+    fn status(&mut self) -> Status {
+        let search = &self.search;
+        let running = Vec::from_iter(self.jobs.values().map(|running| running.job));
+        // A violation counts as a finding until it is identified.
+        let is_deciding =
+            running.contains(&Job::Identification) || running.contains(&Job::Reproducer);
+        self.has_answer |= !is_deciding && search.unidentified.is_empty() && search.has_answer();
+        let stage = if self.failure.is_some() || search.launcher.session.interrupt().happened() {
+            Stage::Stopping
+        } else if self.has_answer {
+            Stage::Answered
+        } else if search.is_out_of_time() {
+            Stage::OutOfTime
+        } else {
+            Stage::Searching
+        };
+        let waiting = [
+            (Job::Reproducer, !self.reproducers.is_empty()),
+            (
+                Job::Identification,
+                !search.unidentified.is_empty() && self.failure.is_none(),
+            ),
+            (Job::Repeat, search.next_to_repeat().is_some()),
+            (
+                Job::Reduction,
+                search
+                    .next_to_reduce(self.limit.limit(), self.has_answer)
+                    .is_some(),
+            ),
+        ];
+        let waiting = waiting.into_iter().filter(|(_, is_waiting)| *is_waiting);
+        Status {
+            stage,
+            running,
+            max_jobs: self.limit.limit(),
+            waiting: waiting.map(|(job, _)| job).collect(),
+            has_findings: !search.summary.findings.is_empty(),
+        }
+    }
+
+    /// Starts a job, unless it has turned out to need no run.
+    fn start(&mut self, job: Job) -> Result<()> {
+        let launcher = self.search.launcher;
+        let search = &mut self.search;
+        match job {
+            Job::Round => {
+                let round = search.begin_round()?;
+                self.start_round(job, round, &launcher.rounds);
+            }
+            Job::Reproducer => {
+                if let Some(known) = self.reproducers.pop() {
+                    let round = search.begin_reproducer(&known)?;
+                    self.start_round(job, round, &launcher.rounds);
+                }
+            }
+            Job::Repeat => {
+                if let Some(run) = search.next_to_repeat() {
+                    self.activity.reset_gauge();
+                    let round = search.begin_repeat(run)?;
+                    self.start_round(job, round, &launcher.session);
+                }
+            }
+            Job::Identification => {
+                if let Some((violation, mut found)) = search.identify()? {
+                    let control = found
+                        .control
+                        .take()
+                        .expect("a doubtful match has a control");
+                    let work = async move {
+                        let passed = reduce::run_control(launcher, &violation, control).await;
+                        Ended::Control(Box::new((violation, found, passed)))
+                    };
+                    self.add(Running { job, round: None }, None, work.boxed_local());
+                }
+            }
+            Job::Reduction => {
+                if let Some((index, deadline)) =
+                    search.next_to_reduce(self.limit.limit(), self.has_answer)
+                {
+                    let mut violation = search.unreduced.remove(index);
+                    violation.deadline = Some(deadline);
+                    let work = reduce::reduce(launcher, violation);
+                    let work = work.map(|finding| Ended::Reduction(Box::new(finding)));
+                    self.add(Running { job, round: None }, None, work.boxed_local());
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn start_round(&mut self, job: Job, round: Begun, session: &Session) {
+        let launcher = self.search.launcher;
+        let (session, stop) = session.with_trigger();
+        let (explorer, progress) = (round.explorer.clone(), Progress::new(true));
+        let watched = Some((explorer.clone(), progress.clone()));
+        let work = async move {
+            let (binary, runs) = (launcher.binary.clone(), launcher.store.runs());
+            let (spec, explorer) = (round.spec.clone(), Some(round.explorer.clone()));
+            let run = session.run_beside(spec, round.seed, binary, runs, progress, explorer);
+            let run = run.await;
+            Ended::Round(Box::new((round, run)))
+        };
+        let round = Some((explorer, stop));
+        self.add(Running { job, round }, watched, work.boxed_local());
+    }
+
+    fn add(
+        &mut self,
+        running: Running,
+        watched: Option<(Arc<Explorer>, Progress)>,
+        work: LocalBoxFuture<'a, Ended>,
+    ) {
+        let number = self.jobs_begun;
+        self.jobs_begun += 1;
+        self.activity.begin(number, watched);
+        self.jobs.insert(number, running);
+        (self.futures).push(work.map(move |ended| (number, ended)).boxed_local());
+    }
+
+    /// Waits briefly for a job to end, and watches the others. Returns whether one has ended.
+    async fn await_job(&mut self) -> bool {
+        let ended = tokio::time::timeout(SAMPLE_INTERVAL, self.futures.next()).await;
+        self.limit.observe(self.activity.sample(), self.jobs.len());
+        self.stop_surplus_round();
+        self.end_overdue_rounds();
+        self.search.show_progress(&self.activity);
+        let Ok(Some((number, ended))) = ended else {
+            return false;
+        };
+        self.jobs.remove(&number);
+        let recorded = self.search.finish_job(ended, self.activity.end(number));
+        self.note_failure(recorded);
+        true
+    }
+
+    fn note_failure(&mut self, result: Result<()>) {
+        self.failure = self.failure.take().or(result.err());
+    }
+
+    /// Starved clusters wait out one timeout after the other, which keeps the others starved for minutes.
+    fn stop_surplus_round(&self) {
+        let stops = self.jobs.values().flat_map(|running| &running.round);
+        let live = Vec::from_iter(stops.map(|(_, stop)| stop).filter(|stop| !*stop.borrow()));
+        if self.limit.is_thrashing()
+            && live.len() > self.limit.limit()
+            && let Some(newest) = live.last()
+        {
+            newest.send_replace(true);
+        }
+    }
+
+    fn end_overdue_rounds(&self) {
+        let search = &self.search;
+        let overtime = search.began.elapsed().saturating_sub(search.limit());
+        for (number, step, waited) in self.activity.waits() {
+            let Running { job, round } = &self.jobs[&number];
+            let Some((explorer, stop)) = round else {
+                continue;
+            };
+            // The other jobs decide the verdict, and have limits of their own.
+            let overtime = if *job == Job::Round {
+                overtime
+            } else {
+                Duration::ZERO
+            };
+            if !overtime.is_zero() {
+                explorer.end_round();
+            }
+            if overtime > EPISODE_OVERTIME {
+                nemesis::internal::cut_round(explorer);
+            }
+            let is_stuck = waited > 2 * search.max_wait || overtime.min(waited) > search.max_wait;
+            if is_stuck && !stop.send_replace(true) {
+                let seconds = waited.as_secs();
+                let note = format!("a round is stopped after {seconds} s in the step `{step}`");
+                search.launcher.session.progress().note(&note);
+            }
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! Decides what a search does next. No I/O: the loop in [`super`] describes its state, and carries out the answer.
+
+/// How far a search has come.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Stage {
+    #[default]
+    Searching,
+    /// Its time is over. What the verdict depends on still runs.
+    OutOfTime,
+    /// More rounds would add nothing that was asked for, as after the first finding with `--fail-fast`.
+    Answered,
+    /// It was interrupted, or has failed. The jobs that have begun must end by themselves, so that they clean up.
+    Stopping,
+}
+
+/// A kind of job. Each runs one cluster at a time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Job {
+    Round,
+    /// The steps of a known finding.
+    Reproducer,
+    /// Compares the new violations with the known findings. Only a doubtful match needs a run.
+    Identification,
+    /// The end of a round whose failure an overloaded machine may have caused.
+    Repeat,
+    Reduction,
+}
+
+/// The state of a search.
+#[derive(Debug, Default)]
+pub(super) struct Status {
+    pub stage: Stage,
+    pub running: Vec<Job>,
+    pub max_jobs: usize,
+    /// The jobs besides rounds that have something to do.
+    pub waiting: Vec<Job>,
+    pub has_findings: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Next {
+    Start(Job),
+    Wait,
+    Finish,
+}
+
+impl Status {
+    pub fn next(&self) -> Next {
+        let order = [
+            Job::Identification,
+            Job::Repeat,
+            Job::Reproducer,
+            Job::Reduction,
+            Job::Round,
+        ];
+        match order.into_iter().find(|job| self.wants(*job)) {
+            Some(job) if self.has_room_for(job) => Next::Start(job),
+            None if self.running.is_empty() => Next::Finish,
+            // Nothing overtakes a job that waits for room.
+            _ => Next::Wait,
+        }
+    }
+
+    fn wants(&self, job: Job) -> bool {
+        let is_searching = self.stage == Stage::Searching;
+        match job {
+            Job::Round => is_searching,
+            _ if !self.waiting.contains(&job) => false,
+            // Reproducers and reductions change what is known.
+            Job::Identification => {
+                let deciding = [Job::Identification, Job::Reproducer, Job::Reduction];
+                !deciding.iter().any(|job| self.running.contains(job))
+                    && !self.wants(Job::Reproducer)
+            }
+            _ if self.stage == Stage::Stopping => false,
+            Job::Reproducer => self.stage != Stage::Answered,
+            // Once there is a finding, no repeat can change the verdict of a search that is over.
+            Job::Repeat => is_searching || !(self.has_findings && self.is_identified()),
+            Job::Reduction => self.is_identified() && !self.running.contains(&Job::Reduction),
+        }
+    }
+
+    /// Returns whether every violation is known to be new or not.
+    pub fn is_identified(&self) -> bool {
+        let mut jobs = self.waiting.iter().chain(&self.running);
+        !jobs.any(|job| *job == Job::Identification)
+    }
+
+    fn has_room_for(&self, job: Job) -> bool {
+        // A repeat must show the store on a free machine. The last reductions can afford that too.
+        let runs_alone =
+            job == Job::Repeat || job == Job::Reduction && self.stage != Stage::Searching;
+        if runs_alone || self.running.contains(&Job::Repeat) {
+            return self.running.is_empty();
+        }
+        self.running.len() < self.max_jobs
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Job::*;
+    use super::Next::*;
+    use super::Stage::*;
+    use super::*;
+
+    #[test]
+    fn each_state_has_its_next_job() {
+        #[rustfmt::skip]
+        let script: &[(&str, Stage, &[Job], &[Job], Next)] = &[
+            // The story, the stage, what runs and what waits, with two jobs at most.
+            ("a search begins", Searching, &[], &[], Start(Round)),
+            ("no job exceeds the limit", Searching, &[Round, Round], &[Identification, Reduction], Wait),
+            ("reproducers come first", Searching, &[], &[Reproducer, Identification], Start(Reproducer)),
+            ("a violation waits for a reproducer", Searching, &[Reproducer], &[Identification], Start(Round)),
+            ("a violation is identified before any is reduced", Searching, &[Round], &[Reduction, Identification], Start(Identification)),
+            ("a reduction runs beside the rounds", Searching, &[Round], &[Reduction], Start(Reduction)),
+            ("only one does", Searching, &[Reduction], &[Reduction], Start(Round)),
+            ("a repeat waits until the machine is free", Searching, &[Round], &[Repeat], Wait),
+            ("then it begins", Searching, &[], &[Repeat], Start(Repeat)),
+            ("and stays alone", Searching, &[Repeat], &[], Wait),
+            ("no round begins after the time", OutOfTime, &[Round], &[], Wait),
+            ("the verdict needs the repeat", OutOfTime, &[], &[Repeat], Start(Repeat)),
+            ("the last reduction waits for the rounds", Answered, &[Round], &[Reduction], Wait),
+            ("an answer needs no reproducer", Answered, &[], &[Reproducer], Finish),
+            ("an interrupt still sorts the violations", Stopping, &[], &[Reduction, Identification], Start(Identification)),
+            ("but starts nothing else", Stopping, &[], &[Reduction, Repeat, Reproducer], Finish),
+        ];
+        for (story, stage, running, waiting, expected) in script {
+            let status = Status {
+                stage: *stage,
+                running: running.to_vec(),
+                waiting: waiting.to_vec(),
+                max_jobs: 2,
+                has_findings: false,
+            };
+            assert_eq!(status.next(), *expected, "{story}");
+        }
+    }
+
+    #[test]
+    fn a_search_that_is_over_and_has_failed_repeats_nothing() {
+        let status = Status {
+            stage: OutOfTime,
+            waiting: vec![Repeat],
+            max_jobs: 1,
+            has_findings: true,
+            ..Status::default()
+        };
+        assert_eq!(status.next(), Finish);
+    }
+}
