@@ -1,6 +1,6 @@
 about: a chain of crashes and errors at the file operations of the servers, and at those of their recoveries
-weight: 32
+weight: 28
 steps:
   - load: bursts
-  - repeat: {times: 8, steps: [{inject: {phase: steady, as: victim, survivor: survivor}}]}
+  - repeat: {times: 10, steps: [{inject: {phase: steady, as: victim, survivor: survivor}}]}
   - include: expose

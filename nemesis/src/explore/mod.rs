@@ -68,6 +68,14 @@ named! {
     }
 }
 
+impl Phase {
+    /// Returns whether it takes many requests or faults to reach, and begins again when its server has crashed. One such state then
+    /// serves many points.
+    pub(crate) fn is_resumable(self) -> bool {
+        matches!(self, Self::CatchUp | Self::Join | Self::Truncation)
+    }
+}
+
 named! {
     /// The role of a server at the beginning of a phase.
     #[non_exhaustive]

@@ -132,13 +132,20 @@ impl Scheduler {
         stream: &mut Stream,
     ) -> Option<Scenario> {
         let wants_chain = self.is_chain_due();
+        let has_untried_task =
+            (round.tasks.iter()).any(|task| !self.task_options.contains_key(task.name));
         let possible = (self.entries.iter_mut())
             .filter(|entry| round.why_not(&entry.scenario.steps).is_none());
         // A round that has nothing better to do runs what is avoided, futile or not due.
         let entry = possible.min_by_key(|entry| {
             let is_last_resort = avoided.has(&entry.scenario) || entry.is_futile;
             let is_due = entry.scenario.is_chain() == wants_chain;
-            (is_last_resort, !is_due, entry.rank())
+            let mut rank = entry.rank();
+            // Some tasks exist only under a round's settings, so they cannot wait for a later turn.
+            if has_untried_task && entry.running == 0 && entry.scenario.begins_with_any_task() {
+                (rank.has_started, rank.can_wait) = (false, false);
+            }
+            (is_last_resort, !is_due, rank)
         })?;
         entry.has_started = true;
         entry.running += 1;

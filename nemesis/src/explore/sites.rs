@@ -20,6 +20,8 @@ pub(crate) struct Sites {
     /// The kinds of file on which an operation has failed in a phase. A server's own snapshot and one that it receives have the
     /// same name, but other code writes them.
     failed_files: BTreeSet<(Phase, String)>,
+    /// The phases that a server has gone through to their end.
+    completed: BTreeSet<Phase>,
     /// The injections that would only meet a known bug.
     pub avoided: Vec<(Kind, Point)>,
     /// How often the files of each masked name were seen closed and unsynced.
@@ -45,6 +47,7 @@ impl Sites {
             known: BTreeMap::new(),
             order: Vec::new(),
             failed_files: BTreeSet::new(),
+            completed: BTreeSet::new(),
             avoided: Vec::new(),
             losses: BTreeMap::new(),
             is_own,
@@ -68,7 +71,13 @@ impl Sites {
         }
     }
 
-    /// Returns whether this search has seen the phase. Until then it is only observed, so that its whole sequence is learned.
+    /// Returns whether faults can be injected in a phase. Until then it is only observed, so that its whole sequence is learned. A
+    /// phase that is too costly for that only needs its points to be told from those of a restart.
+    pub fn is_ready(&self, phase: Phase) -> bool {
+        let knows_restarts = self.has_seen(Phase::Steady) && self.has_seen(Phase::Recovery);
+        self.has_seen(phase) || phase.is_resumable() && knows_restarts
+    }
+
     pub fn has_seen(&self, phase: Phase) -> bool {
         self.passes(phase) > 0
     }
@@ -113,9 +122,8 @@ impl Sites {
         }
         let mut position = None;
         // A site that the first pass through its phase lacked is rare, and not worth waiting for.
-        let is_late = self
-            .in_phase(phase)
-            .any(|(site, known)| site.role == role && known.passes > 0);
+        let is_late = !phase.is_resumable()
+            && (self.in_phase(phase)).any(|(site, known)| site.role == role && known.passes > 0);
         for (point, count) in passed {
             let site = self.site(phase, role, point);
             let is_new = !self.known.contains_key(&site);

@@ -11,7 +11,7 @@ use testbed::NodeId;
 /// Number of acknowledged writes that are remembered. A proof counts no more than these.
 const MAX_REMEMBERED_WRITES: usize = 100_000;
 /// The load does not rest before this many acknowledged writes. A run is unknown unless every kind of operation has succeeded.
-const MIN_WRITES_BEFORE_REST: usize = 150;
+const MIN_WRITES_BEFORE_REST: usize = 80;
 /// The first writes of an order are appends. The loss of one always shows, whereas a register is soon overwritten.
 const FIRST_APPENDS: u64 = 3;
 
@@ -164,6 +164,10 @@ impl LoadControl {
 
     pub(crate) fn set_load(&self, load: Option<Load>) {
         self.0.lock().load = load;
+    }
+
+    pub(crate) fn replace_load(&self, load: Option<Load>) -> Option<Load> {
+        std::mem::replace(&mut self.0.lock().load, load)
     }
 
     /// Ends a pause, or the bursts. A load that was resumed stays so.

@@ -90,6 +90,14 @@ impl Scenario {
         self.all_steps().any(needs_them)
     }
 
+    /// Returns whether it first lets the search choose a task, and waits for that on the healthy cluster.
+    pub(crate) fn begins_with_any_task(&self) -> bool {
+        let is_action =
+            |step: &&Step| !matches!(step, Step::Needs(_) | Step::Name(_) | Step::Load(_));
+        let first = self.steps.iter().find(is_action);
+        matches!(first, Some(Step::Task(task)) if task.name.is_none() && !task.background)
+    }
+
     /// Parses and validates a user's scenario. `origin` names its file in errors.
     pub fn parse(name: &str, text: &str, origin: &str) -> Result<Self> {
         let refuse = |error: text::yaml::Error| Error::Refused(error.to_string());

@@ -39,9 +39,16 @@ const SHORT_AND_LONGER_TENTHS: (u64, u64) = (5, 12);
 /// The interval of the rounds with rare snapshots, in which no snapshot repairs a damaged log. It outlasts any round.
 const RARE_INTERVAL_TENTHS: u64 = 6_000;
 /// Rounds cycle through these too: whether there are large values, and whether the load goes on during recoveries.
-const LOADS: [(bool, bool); 3] = [(true, false), (true, true), (false, false)];
+const LOADS: [(bool, bool); 6] = [
+    (true, false),
+    (true, false),
+    (false, false),
+    (true, false),
+    (true, true),
+    (false, false),
+];
 /// And through these: the chance of each option to be drawn, in sixths. The first round has the store's defaults.
-const DRAWN_SIXTHS: [u64; 4] = [0, 5, 2, 5];
+const DRAWN_SIXTHS: [u64; 4] = [0, 5, 0, 3];
 const BACKGROUND_KEYS: u64 = 200;
 /// The first round that has an extra node, and the number of rounds after which that repeats.
 const ENLARGED_ROUNDS: (usize, usize) = (2, 6);

@@ -54,9 +54,9 @@ fn chains_get_more_than_half_of_the_time_against_lighter_scenarios() {
 
 #[test]
 fn every_scenario_starts_before_any_repeats_and_then_the_weights_decide() {
-    // The weights are 16, 2 and 1.
+    // The weights are 24, 2 and 1.
     let mut scheduler = scheduler(&["catch-up", "other-fault", "idle"]);
-    let names = run(&mut scheduler, 190, true, |_| 1);
+    let names = run(&mut scheduler, 270, true, |_| 1);
     assert_eq!(names[..4], ["catch-up", "other-fault", "idle", "catch-up"]);
     assert_eq!(
         ["other-fault", "idle"].map(|name| count(&names, name)),
@@ -80,6 +80,18 @@ fn a_round_of_an_even_size_begins_with_what_needs_it() {
     };
     let mut scheduler = scheduler(&["catch-up", "half"]);
     assert_eq!(next(&mut scheduler, &round, &Avoided::default()), "half");
+}
+
+#[test]
+fn a_task_that_has_never_run_comes_first() {
+    let mut scheduler = scheduler(&["catch-up", "task"]);
+    assert_eq!(run(&mut scheduler, 2, true, |_| 1), ["task", "task"]);
+    let round = Conditions::permissive();
+    scheduler.record_task(round.tasks[0].name, &round);
+    assert_eq!(
+        run(&mut scheduler, 2, true, |_| 1),
+        ["catch-up", "catch-up"]
+    );
 }
 
 #[test]

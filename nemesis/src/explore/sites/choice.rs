@@ -11,6 +11,7 @@ use crate::explore::{Action, MAX_ATTEMPTS, Phase, Role, Site};
 use crate::points::Selection;
 use itertools::Itertools;
 use std::time::Duration;
+use testbed::disk::Point;
 
 /// What each wait in vain adds to the cost of awaiting a site.
 const COST_OF_MISS: u32 = 2;
@@ -35,6 +36,7 @@ pub(crate) enum Scope {
 #[derive(Debug)]
 pub(crate) struct Choice {
     phase: Phase,
+    scope: Scope,
     actions: Vec<Action>,
     armed: Vec<Site>,
     /// The armed sites that a server is expected to reach.
@@ -90,6 +92,10 @@ impl Sites {
             let Some(cost) = allowed.min() else {
                 continue;
             };
+            // The first points of a costly state must not use it up before its last ones were ever seen.
+            if phase.is_resumable() && !self.completed.contains(&phase) && cost.units > 0 {
+                continue;
+            }
             let awaited_cost = Cost {
                 is_deferred: known.misses > 0 && scope == Scope::Untried,
                 units: cost.units + COST_OF_MISS * known.misses,
@@ -103,6 +109,7 @@ impl Sites {
         }
         let mut choice = Choice {
             phase,
+            scope,
             actions: actions.to_vec(),
             armed: Vec::new(),
             awaited: Vec::new(),
@@ -119,12 +126,14 @@ impl Sites {
                 choice.awaited.push(candidate.site.clone());
             }
         }
-        // The writes of one commit or transfer share a point, and so may a server's start and its installation of a snapshot.
+        // The writes of one commit or transfer share a point, and so may a server's start and its installation of a snapshot. But a
+        // miss would end the chain, so a costly state is first used for its untried kills.
         let recurs = |site: &&Site| {
             let known = &self.known[*site];
             known.max_passes > 1 && (phase != Phase::Steady || is_frequent(known))
         };
         if let Some(site) = choice.awaited.iter().find(recurs).cloned()
+            && !(phase.is_resumable() && least.units == 0)
             && stream.coin()
         {
             choice.skips = stream.between(1, MAX_SKIPS.min(self.known[&site].max_passes - 1));
@@ -155,7 +164,6 @@ impl Sites {
             site.phase != Phase::Steady && self.is_known_in(Phase::Steady, &site.point);
         let is_shared = Role::ALL.into_iter().any(|role| tries_as(role) > tries)
             || is_steady_too && action.base() != Action::Kill;
-        let is_costly_phase = !matches!(site.phase, Phase::Steady | Phase::Recovery);
         let tried_actions = known.iter().flat_map(|known| known.tries.keys());
         // Errors are cheap and soon cover a store's commit, which must not postpone the few holds there.
         let is_spread = !(action.needs_bucket() && action.is_hold());
@@ -163,14 +171,15 @@ impl Sites {
             .filter(|other| is_spread && **other != action)
             .count() as u32;
         let is_first_kill = action.base() == Action::Kill && tries == 0;
-        let rank = if is_first_kill && is_costly_phase {
+        let rank = if is_first_kill && site.phase.is_resumable() {
             // The state begins again after each kill, so one chain can take all its sites in their order.
             0
         } else if is_first_kill {
             action.rank(site).min(1)
         } else if action.base() == Action::IoError && self.lacks_error(site) {
-            // The first error on a kind of file comes after the promising kills, and before any repeat.
-            1
+            // The code that deals with an error is the least tested, and each kind of file has its own. But an error may use up a
+            // costly state, so the kills come first there.
+            u32::from(site.phase.is_resumable())
         } else {
             let shared = if is_shared { 2 } else { 0 };
             action.rank(site) + shared + other_actions
@@ -191,10 +200,10 @@ impl Sites {
         stream.shuffle(&mut actions);
         let costs =
             (actions.into_iter()).filter_map(|action| Some((self.cost(site, action)?, action)));
-        match (
-            costs.min_by_key(|(cost, action)| (*cost, !action.is_crash())),
-            choice.actions[0],
-        ) {
+        let is_unwanted = |cost: &Cost| cost.is_repeat && choice.scope == Scope::Untried;
+        let cheapest =
+            costs.min_by_key(|(cost, action)| (is_unwanted(cost), *cost, !action.is_crash()));
+        match (cheapest, choice.actions[0]) {
             (Some((_, action)), _) => action,
             (None, Action::Hold) if site.point.is_after_write_request() => Action::HoldResponse,
             (None, action) if action.is_hold() => action,
@@ -213,7 +222,15 @@ impl Sites {
             return Selection::Only(armed);
         }
         let avoided = self.avoided.iter().map(|(_, point)| point);
-        let known = (self.known.keys().map(|site| &site.point).chain(avoided)).unique();
+        // In a costly state, a point that only other phases have had so far is not left for the next time.
+        let is_new_here = |point: &Point| {
+            let site = self.site(choice.phase, role, point);
+            choice.phase.is_resumable()
+                && site.phase == choice.phase
+                && !self.known.contains_key(&site)
+        };
+        let known = self.known.keys().map(|site| &site.point);
+        let known = (known.filter(|point| !is_new_here(point)).chain(avoided)).unique();
         Selection::AllExcept(
             known
                 .filter(|point| !armed.contains(point))
@@ -230,6 +247,7 @@ impl Sites {
 
     /// Records that none of the awaited sites was reached.
     pub fn record_miss(&mut self, choice: &Choice) {
+        self.completed.insert(choice.phase);
         for site in &choice.awaited {
             let known = self.known.entry(site.clone()).or_default();
             if choice.skips == 0 {

@@ -141,6 +141,11 @@ fn a_point_is_hit_at_any_pass_if_it_recurs_soon() {
         for _ in 0..windows {
             sites.observe(phase, Role::Server, &[(name.parse().unwrap(), 3)]);
         }
+        sites.completed.insert(phase);
+        sites.record_try(
+            &sites.site(phase, Role::Server, &name.parse().unwrap()),
+            Action::Kill,
+        );
         let skips = (0..40).map(|_| {
             sites
                 .choose(
@@ -157,6 +162,29 @@ fn a_point_is_hit_at_any_pass_if_it_recurs_soon() {
             "{name}"
         );
     }
+}
+
+#[test]
+fn the_first_catch_up_is_killed_at_each_of_its_points_in_turn() {
+    let names = [SEQUENCE[0], "after write part", "after rename part -> snap"];
+    let mut sites = observed();
+    assert!(!sites.is_ready(Phase::CatchUp));
+    sites.observe(
+        Phase::Recovery,
+        Role::Server,
+        &passes(&["after truncate log"]),
+    );
+    assert!(sites.is_ready(Phase::CatchUp));
+    let (window, actions) = (
+        (Phase::CatchUp, Scope::Untried),
+        [Action::Kill, Action::Delay],
+    );
+    let injections = [(); 4].map(|()| inject(&mut sites, window, &names, &actions));
+    assert_eq!(
+        injections[..3],
+        names.map(|name| Some((name, Action::Kill)))
+    );
+    assert_eq!(injections[3], None);
 }
 
 #[test]

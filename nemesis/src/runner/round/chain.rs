@@ -75,7 +75,7 @@ impl Round<'_, '_> {
         let unwatched = run.unwatched.lock().len();
         let max_chosen = match window.phase {
             _ if chain.is_at_functions && window.phase == Phase::Steady => 1,
-            Phase::CatchUp | Phase::Join | Phase::Truncation => MAX_CHAIN_IN_COSTLY_STATE,
+            phase if phase.is_resumable() => MAX_CHAIN_IN_COSTLY_STATE,
             _ => MAX_CHAIN,
         };
         let max_length = (chain.planned.as_ref()).map_or(max_chosen, |planned| planned.len() + 1);

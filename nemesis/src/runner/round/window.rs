@@ -253,7 +253,7 @@ impl Round<'_, '_> {
         };
         let choice = {
             let sites = &self.explorer.state().sites;
-            if !sites.has_seen(window.phase) || actions.is_empty() {
+            if !sites.is_ready(window.phase) || actions.is_empty() {
                 return Ok(Armed::Nothing);
             }
             sites.choose(

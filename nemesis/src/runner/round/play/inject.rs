@@ -9,10 +9,16 @@ use crate::cluster::catch_up::highest_index;
 use crate::explore::pace::{GRACE_TIME, SNAPSHOT_TIME};
 use crate::explore::{Action, Phase, Role};
 use crate::lag::Witness;
-use crate::scenario::step::{Inject, LoseUnsyncedFiles, Names, PlannedHit};
+use crate::scenario::RequestKind;
+use crate::scenario::load::Goal;
+use crate::scenario::step::{Inject, Load, LoseUnsyncedFiles, Names, PlannedHit};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use testbed::NodeId;
 use tokio::time::Instant;
+
+/// The reads with which the search learns the functions that run without writes.
+const READS_TO_OBSERVE: u64 = 20;
 
 impl Play<'_, '_, '_> {
     /// Takes one link of a chain: waits until the cluster serves again, and injects within a burst of requests.
@@ -181,12 +187,28 @@ impl Play<'_, '_, '_> {
             .iter()
             .filter_map(|node| self.round.run.ctx.node(node).ok()?.tracer());
         let tracers = Vec::from_iter(tracers);
+        let passed = || BTreeSet::from_iter(tracers.iter().flat_map(|tracer| tracer.passed()));
+        let load = &self.round.load;
         tracers.iter().for_each(|tracer| tracer.watch_all());
-        self.round.load.set_needed(true);
+        load.set_needed(true);
         // The functions of a snapshot mostly stay out of so short a time, and count as rare.
         self.sleep(GRACE_TIME).await?;
-        let passed = tracers.iter().flat_map(|tracer| tracer.passed());
-        self.round.explorer.state().functions.steady = Some(passed.collect());
+        let steady = passed();
+
+        let before = load.replace_load(Some(Load::Pause));
+        // The work that the last writes have left must be over.
+        self.sleep(GRACE_TIME).await?;
+        tracers.iter().for_each(|tracer| tracer.watch_all());
+        load.order(
+            nodes.to_vec(),
+            RequestKind::Read,
+            Goal::Sent(READS_TO_OBSERVE),
+        );
+        self.sleep(GRACE_TIME).await?;
+        load.cancel();
+        load.set_load(before);
+        let functions = &mut self.round.explorer.state().functions;
+        (functions.steady, functions.read_path) = (Some(steady), passed());
         Ok(())
     }
 
