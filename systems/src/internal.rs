@@ -181,10 +181,9 @@ pub trait Operator: Send + Sync {
     async fn replace_machine(&self, _node: &NodeId, _is_takeover: bool) -> Result<()> {
         Ok(())
     }
-    /// Makes the runtimes of the servers use less CPU time to start, for a run that measures nothing. They may keep files in the
-    /// directory `cache`, which later runs share.
-    fn shorten_starts(&self, _cache: Option<&std::path::Path>) {}
-    /// Writes those files if they are missing. The servers should have served clients.
+    /// Makes the runtimes of the servers use less CPU time to start, for a run that looks for bugs.
+    fn shorten_starts(&self) {}
+    /// Writes the files that shorten the starts of later runs, if they are missing. The servers should have served clients.
     async fn fill_start_cache(&self) -> Result<()> {
         Ok(())
     }

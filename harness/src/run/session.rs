@@ -31,8 +31,6 @@ pub struct Session {
     interrupt: Interrupt,
     /// The number of runs at once; `None` leaves it to the machine.
     jobs: Option<usize>,
-    /// Where the servers may keep files that shorten their starts. Runs that measure recovery times have none.
-    start_cache: Option<PathBuf>,
 }
 
 /// Chooses the environment for `checked`, and rejects one that is unavailable on this machine. `--plan` calls this too,
@@ -109,7 +107,6 @@ impl Session {
             progress,
             interrupt,
             jobs: Some(1),
-            start_cache: None,
         })
     }
 
@@ -126,13 +123,6 @@ impl Session {
             jobs,
             ..self.clone()
         })
-    }
-
-    pub(crate) fn with_start_cache(&self, directory: PathBuf) -> Self {
-        Self {
-            start_cache: Some(directory),
-            ..self.clone()
-        }
     }
 
     pub(crate) fn jobs(&self) -> Option<usize> {
@@ -227,7 +217,7 @@ impl Session {
             nemesis::internal::limit_repetitions(explorer, super::reproducer::repetitions(rate));
         }
         if let (Some(operator), Some(_)) = (checked.system.operator(), &checked.explorer) {
-            operator.shorten_starts(self.start_cache.as_deref());
+            operator.shorten_starts();
         }
         let directory = RunDir::create(runs, &checked.spec.name, seed)?;
         // Keep `gc` from removing the directory until the run has been checked.

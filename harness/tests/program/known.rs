@@ -53,6 +53,33 @@ fn states(summary: &Value) -> Vec<&str> {
 }
 
 #[test]
+fn shrink_reduces_the_finding_that_a_search_has_left() {
+    if !has(&["python3"]) || !can_inject("power-loss") {
+        return;
+    }
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
+    check_out(sandbox.dir.path());
+    let flags = "--for 3m --fail-fast --no-shrink --scenario before-sync.yaml --only before-sync";
+    let (summary, found) = explore(&sandbox, "ack-before-sync", flags, INVALID);
+    assert_eq!(summary["findings"][0]["is_reproduced"], false);
+    assert!(run(&sandbox, &format!("shrink {found} --repeats 2"), USAGE).contains("single run"));
+
+    // This time is too short for any attempt.
+    let printed = run(&sandbox, &format!("shrink {found} --for 1s"), INVALID);
+    assert!(printed.contains("not yet; the time ran out"), "{printed}");
+    assert!(printed.contains("reduce the findings with"), "{printed}");
+
+    let reduced = run(
+        &sandbox,
+        &format!("shrink {found} --for 20s --json"),
+        INVALID,
+    );
+    let finding = &serde_json::from_str::<Value>(&reduced).unwrap()["findings"][0];
+    assert_eq!(finding["is_reproduced"], true, "{finding}");
+    assert_eq!(finding["site"]["point"], "before sync wal/*.log");
+}
+
+#[test]
 #[ignore = "slow: CONTRIBUTING.md"]
 fn slow_an_accepted_finding_passes_in_another_checkout_until_it_returns_after_its_fix() {
     if !has(&["python3"]) || !can_inject("power-loss") {

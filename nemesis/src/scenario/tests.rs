@@ -182,7 +182,7 @@ fn shorter_variants_end_after_each_injection_or_keep_only_the_last() {
 }
 
 #[test]
-fn each_of_several_injections_at_functions_is_first_tried_alone() {
+fn each_link_of_a_chain_is_first_tried_alone() {
     let step = |(action, name)| {
         format!(
             "{{inject: {{phase: steady, hits: [{{action: {action}, duration_ms: 200, at: before call db/{name}}}]}}}}"
@@ -191,8 +191,8 @@ fn each_of_several_injections_at_functions_is_first_tried_alone() {
     let steps = [("kill", "a"), ("kill", "b"), ("delay", "c")]
         .map(step)
         .join(", ");
-    let variants = parse(&format!("[{{load: resume}}, {{load: resume}}, {steps}]")).shorter();
-    let first = variants[..3]
+    let variants = parse(&format!("[{{load: resume}}, {{load: resume}}, {steps}]")).with_one_link();
+    let first = variants
         .iter()
         .map(|each| (&*each.change, each.scenario.steps.len()));
     assert_eq!(

@@ -1,6 +1,6 @@
 //! Shortens the start of a Java server with a class-data archive (AppCDS), from which the JVM maps classes that are already parsed.
 //!
-//! One server of the first run lists the classes that it loads. The archive is then built from that list, under a name that
+//! One server of the first run lists the classes that it loads. The archive is then built from that list, in `~/.cache/shakedown/classes`, under a name that
 //! identifies the JVM and its class path. Whatever fails here only leaves the starts slow.
 
 use super::deployment::Deployment;
@@ -13,6 +13,8 @@ use std::time::Duration;
 use testbed::{Node, NodeId, Program};
 
 const BUILD_TIMEOUT: Duration = Duration::from_secs(60);
+/// An archive has about 20 MiB, and a store that is built every night gets a new one each time.
+const MAX_ARCHIVES: usize = 8;
 const CLASS_PATH_OPTIONS: [&str; 4] = ["-cp", "-classpath", "--class-path", "-jar"];
 
 /// The archives that a run of this process has begun to build. No other run tries again.
@@ -34,8 +36,10 @@ struct Recording {
 }
 
 impl ClassArchive {
-    pub fn enable(&self, directory: &Path) {
-        *self.directory.lock() = std::path::absolute(directory).ok();
+    pub fn enable(&self) {
+        *self.directory.lock() = crate::image::cache::user_directory()
+            .ok()
+            .map(|cache| cache.join("classes"));
     }
 
     /// Makes a Java server use its archive, or list its classes if there is none yet.
@@ -98,10 +102,26 @@ impl Recording {
         let context = deployment.on(&self.node)?;
         let built = context.run_logged(&command, "java -Xshare:dump", "classes.log", BUILD_TIMEOUT);
         built.await.map_err(crate::Error::from)?;
-        fs::create_dir_all(self.archive.parent().unwrap_or(Path::new("/")))?;
-        // The rename is atomic, so no server maps a part of the archive.
-        Ok(fs::rename(dumped, &self.archive)?)
+        Ok(install(&dumped, &self.archive)?)
     }
+}
+
+/// Moves a new archive into the cache, and removes the oldest files there.
+fn install(dumped: &Path, archive: &Path) -> std::io::Result<()> {
+    let directory = archive.parent().unwrap_or(Path::new("/"));
+    fs::create_dir_all(directory)?;
+    // The rename is atomic, so no server maps a part of the archive.
+    let partial = archive.with_extension(format!("{}.part", std::process::id()));
+    fs::copy(dumped, &partial)?;
+    fs::rename(&partial, archive)?;
+    fs::remove_file(dumped)?;
+    let mut files = Vec::new();
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        files.push((entry.metadata()?.modified()?, entry.path()));
+    }
+    files.sort();
+    (files.iter().rev().skip(MAX_ARCHIVES)).try_for_each(|(_, path)| fs::remove_file(path))
 }
 
 /// Returns the file name of the archive for a command, or `None` if that does not run Java, or manages its class data itself.
@@ -154,6 +174,21 @@ mod tests {
         );
         assert_eq!(name("/bin/etcd -cp a.jar"), None);
         assert_eq!(name("/bin/java -Xshare:off -cp a.jar Main"), None);
+    }
+
+    #[test]
+    fn the_cache_keeps_the_newest_archives() {
+        let root = tempfile::tempdir().unwrap();
+        let (dumped, cache) = (root.path().join("dumped"), root.path().join("cache"));
+        for number in 0..=MAX_ARCHIVES as u64 {
+            fs::write(&dumped, "classes").unwrap();
+            let archive = cache.join(format!("{number}.jsa"));
+            install(&dumped, &archive).unwrap();
+            let time = std::time::UNIX_EPOCH + Duration::from_secs(number);
+            fs::File::open(archive).unwrap().set_modified(time).unwrap();
+        }
+        assert_eq!(fs::read_dir(&cache).unwrap().count(), MAX_ARCHIVES);
+        assert!(!cache.join("0.jsa").exists() && !dumped.exists());
     }
 
     #[test]

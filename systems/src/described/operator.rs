@@ -162,13 +162,12 @@ impl Described {
 
 #[async_trait]
 impl Operator for Described {
-    fn shorten_starts(&self, cache: Option<&std::path::Path>) {
+    fn shorten_starts(&self) {
         self.collects_rarely
             .store(true, std::sync::atomic::Ordering::Relaxed);
         let installation = &self.deployment.installation;
-        let is_local = !installation.elsewhere && installation.image.is_none();
-        if is_local && let Some(directory) = cache {
-            self.class_archive.enable(directory);
+        if !installation.elsewhere && installation.image.is_none() {
+            self.class_archive.enable();
         }
     }
 

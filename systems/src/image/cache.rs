@@ -109,12 +109,17 @@ impl Image {
     }
 }
 
-fn cache_dir() -> io::Result<PathBuf> {
+/// Returns the directory of shakedown's caches.
+pub(crate) fn user_directory() -> io::Result<PathBuf> {
     let xdg_cache = std::env::var_os("XDG_CACHE_HOME")
         .map(PathBuf::from)
         .filter(|path| path.is_absolute());
     let caches = xdg_cache.or_else(|| Some(std::env::home_dir()?.join(".cache")));
-    let dir = std::path::absolute(caches.unwrap_or_default().join("shakedown/images"))?;
+    std::path::absolute(caches.unwrap_or_default().join("shakedown"))
+}
+
+fn cache_dir() -> io::Result<PathBuf> {
+    let dir = user_directory()?.join("images");
     let created = DirBuilder::new().recursive(true).mode(0o700).create(&dir);
     created.map_err(|error| {
         io::Error::other(format!(

@@ -3,7 +3,7 @@
 //! `manifest` finds the layers of an image, `registry` pulls them, and `cache` stores the unpacked result.
 //! [`testbed::container`] runs programs in it.
 
-mod cache;
+pub(crate) mod cache;
 mod manifest;
 mod registry;
 

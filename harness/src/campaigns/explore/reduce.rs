@@ -361,7 +361,7 @@ impl<'a> Investigation<'a> {
         variant: Variant,
         (time, repetitions): (Duration, u32),
     ) -> Result<Trial> {
-        let (launcher, session) = (self.launcher, &self.launcher.session);
+        let (launcher, session) = (self.launcher, self.launcher.session);
         let Variant { change, replay } = variant;
         let repetitions = repetitions.max(3 * self.repetitions_needed);
         let mut attempt = Attempt::default();

@@ -55,8 +55,6 @@ const MIN_ROUND_TIME: Duration = Duration::from_secs(3);
 const MAX_WAIT: Duration = Duration::from_secs(45);
 /// The progress line names a step that has taken this long.
 const SHOWN_WAIT: Duration = Duration::from_secs(15);
-/// The directory beside the explorations of one name, for the files that shorten the starts of servers.
-const START_CACHE: &str = "start-cache";
 /// A search until all actions are tried gives up after this many rounds in a row without a new one. The others are at points
 /// that the store hardly ever passes.
 const MAX_FRUITLESS_ROUNDS: usize = 30;
@@ -66,7 +64,7 @@ pub(super) struct Launcher<'a> {
     pub store: &'a Store,
     /// The server program; `None` selects the built-in one.
     binary: Option<PathBuf>,
-    pub session: Session,
+    pub session: &'a Session,
     /// The session of the rounds, which are also stopped when the search has its answer.
     rounds: Session,
 }
@@ -76,10 +74,8 @@ impl<'a> Launcher<'a> {
     fn new(
         store: &'a Store,
         binary: Option<PathBuf>,
-        session: &Session,
+        session: &'a Session,
     ) -> (Self, watch::Sender<bool>) {
-        let siblings = store.path().parent().unwrap_or(store.path());
-        let session = session.with_start_cache(siblings.join(START_CACHE));
         let (rounds, stop_rounds) = session.with_trigger();
         let launcher = Self {
             store,
@@ -258,7 +254,7 @@ impl<'a> Search<'a> {
         let (index, explorer, session) = (
             self.rounds_begun,
             self.explorer.fork(),
-            &self.launcher.session,
+            self.launcher.session,
         );
         let (seed, binary) = (
             variation::round_seed(&self.header, index),

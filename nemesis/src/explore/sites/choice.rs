@@ -21,7 +21,7 @@ const MAX_SKIPS: u64 = 8;
 const FREQUENCY_RANGE: u64 = 8;
 
 /// The sites of a phase that a window may arm, besides new points.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Scope {
     All,
     /// Those with an action that was never tried there.

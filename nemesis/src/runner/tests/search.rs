@@ -272,3 +272,35 @@ fn a_file_that_no_node_has_synced_is_lost_on_one_node_and_on_all() {
     }
     assert_eq!(Vec::from_iter(actions), ["power-loss", "power-loss-all"]);
 }
+
+#[test]
+fn a_chain_is_one_episode_of_many_crashes_and_ends_at_a_server_that_survives_an_error() {
+    let chain = |actions: &str| {
+        let link = format!(
+            "{{inject: {{phase: steady, actions: [{actions}], as: victim, survivor: survivor}}}}"
+        );
+        let steps = format!("[{{load: bursts}}, {{repeat: {{times: 30, steps: [{link}]}}}}]");
+        let explorer = Explorer::repeating(crate::scenario::tests::parse(&steps));
+        let episode = search(explorer, FAST, 1, 1, Duration::from_secs(1)).remove(0);
+        assert!(
+            episode.is_verified && episode.abandoned.is_none(),
+            "{episode:?}"
+        );
+        assert!(episode.scenario.as_ref().is_some_and(Scenario::is_valid));
+        episode.hits
+    };
+    assert!(chain("kill").len() >= 10);
+    // The fake survives the errors of its background work, and exits at those of its log.
+    let errors = chain("eio");
+    let survived = errors
+        .iter()
+        .filter(|hit| subject(&hit.site.point).starts_with("snap/"));
+    assert!(
+        survived
+            .filter(|hit| hit.site.phase == crate::explore::Phase::Steady)
+            .count()
+            <= 1,
+        "{errors:?}"
+    );
+    assert!(!errors.is_empty());
+}

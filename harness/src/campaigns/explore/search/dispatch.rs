@@ -170,7 +170,7 @@ impl<'a> Dispatcher<'a> {
                 if let Some(run) = search.next_to_repeat() {
                     self.activity.reset_gauge();
                     let round = search.begin_repeat(run)?;
-                    self.start_round(job, round, &launcher.session);
+                    self.start_round(job, round, launcher.session);
                 }
             }
             Job::Identification => {
