@@ -1,5 +1,5 @@
 about: a follower is left behind, and reaches a crash point while it catches up
-weight: 24
+weight: 16
 steps:
   - needs: [three-nodes, frequent-snapshots]
   - name: {as: absent, from: followers}

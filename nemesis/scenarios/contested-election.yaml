@@ -1,5 +1,5 @@
 about: two candidates campaign in one term, and their common voter crashes between their requests
-weight: 4
+weight: 5
 steps:
   - needs: [leader, odd-nodes]
   - load: pause

@@ -1,5 +1,5 @@
 about: a deposed leader crashes while its unreplicated entries are overwritten, and is then the only holder of newer writes
-weight: 5
+weight: 10
 steps:
   - include: depose
   - choose:

@@ -1,5 +1,5 @@
 about: a deposed leader crashes while its unreplicated entries are overwritten, and is already the only holder of older writes
-weight: 3
+weight: 4
 steps:
   - needs: [leader]
   - load: pause

@@ -1,5 +1,5 @@
 about: a follower is wiped, and reaches a crash point while it joins the cluster again
-weight: 8
+weight: 6
 steps:
   - needs: [frequent-snapshots]
   - name: {as: wiped, from: followers}

@@ -1,5 +1,5 @@
 about: a follower's appends are torn and fail, it acknowledges more writes, and is then their only holder
-weight: 6
+weight: 8
 steps:
   - needs: [rare-snapshots]
   - name: {as: stale, from: followers, count: minority}

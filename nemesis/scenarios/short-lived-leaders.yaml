@@ -1,5 +1,5 @@
 about: three leaders in a row each reach only a part of the cluster (figure 8 of the Raft paper)
-weight: 3
+weight: 4
 steps:
   - needs: [leader, odd-nodes, rare-snapshots]
   - load: pause

@@ -1,5 +1,5 @@
 about: a server is stopped gracefully under load, and may reach a crash point while it shuts down
-weight: 4
+weight: 3
 steps:
   - load: resume
   - wait: {ms: 200}

@@ -1,5 +1,5 @@
 about: a server crashes at a point while it holds the only remaining copy of some acknowledged writes
-weight: 10
+weight: 12
 steps:
   - name: {as: stale, from: followers, count: minority}
   - name: {as: holders, except: stale, count: all}

@@ -1,5 +1,5 @@
 about: a task is aimed at a server that is dead or isolated
-weight: 4
+weight: 3
 steps:
   - needs: [three-nodes]
   - name: {as: unreachable, from: followers}

@@ -1,5 +1,5 @@
 about: tasks run on a healthy cluster, one after the other and then at the same time
-weight: 10
+weight: 6
 steps:
   - load: resume
   - task: {as: previous}

@@ -54,9 +54,9 @@ fn chains_get_more_than_half_of_the_time_against_lighter_scenarios() {
 
 #[test]
 fn every_scenario_starts_before_any_repeats_and_then_the_weights_decide() {
-    // The weights are 24, 2 and 1.
+    // The weights are 16, 2 and 1.
     let mut scheduler = scheduler(&["catch-up", "other-fault", "idle"]);
-    let names = run(&mut scheduler, 270, true, |_| 1);
+    let names = run(&mut scheduler, 190, true, |_| 1);
     assert_eq!(names[..4], ["catch-up", "other-fault", "idle", "catch-up"]);
     assert_eq!(
         ["other-fault", "idle"].map(|name| count(&names, name)),
@@ -66,7 +66,7 @@ fn every_scenario_starts_before_any_repeats_and_then_the_weights_decide() {
 
 #[test]
 fn rounds_that_begin_together_choose_different_scenarios() {
-    let mut scheduler = scheduler(&["steady", "race", "catch-up", "idle"]);
+    let mut scheduler = scheduler(&["steady", "request-error", "takeover", "catch-up"]);
     let (round, avoided) = (Conditions::permissive(), Avoided::default());
     let names = BTreeSet::from_iter((0..5).map(|_| next(&mut scheduler, &round, &avoided)));
     assert_eq!(names.len(), 4, "{names:?}");

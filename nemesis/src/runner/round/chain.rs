@@ -75,6 +75,8 @@ impl Round<'_, '_> {
         let unwatched = run.unwatched.lock().len();
         let max_chosen = match window.phase {
             _ if chain.is_at_functions && window.phase == Phase::Steady => 1,
+            // The hand-over only exposes what the last crashes have left.
+            _ if chain.actions.iter().any(|action| action.is_on_witness()) => MAX_CHAIN,
             phase if phase.is_resumable() => MAX_CHAIN_IN_COSTLY_STATE,
             _ => MAX_CHAIN,
         };
