@@ -172,6 +172,11 @@ pub fn leading_hit(scenario: &Scenario) -> Option<(Site, Action)> {
     scenario.leading_hit().map(|hit| (hit.site(), hit.action))
 }
 
+/// Returns the number of steps that the round of an explorer has begun.
+pub fn steps_begun(explorer: &Explorer) -> u64 {
+    explorer.round().steps
+}
+
 pub fn is_chain(scenario: &Scenario) -> bool {
     scenario.is_chain()
 }

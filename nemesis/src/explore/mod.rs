@@ -205,6 +205,8 @@ pub(crate) struct RoundState {
     pub log: RoundLog,
     /// The step that it is taking.
     pub activity: String,
+    /// The number of steps so far. The links of a chain all have the same name.
+    pub steps: u64,
     pub is_proving_failure: bool,
     /// Whether the current episode is its last.
     pub is_ending: bool,
@@ -376,6 +378,8 @@ impl Explorer {
     }
 
     pub(crate) fn set_activity(&self, activity: impl Into<String>) {
-        self.round().activity = activity.into();
+        let round = &mut *self.round();
+        round.activity = activity.into();
+        round.steps += 1;
     }
 }

@@ -22,6 +22,7 @@ struct Job {
     usage: Usage,
     /// The step that a round is taking, and the time that it has taken so far.
     step: (String, Duration),
+    steps_begun: u64,
 }
 
 /// What a job has used, and under which conditions.
@@ -50,6 +51,7 @@ impl Activity {
                 round,
                 usage,
                 step: Default::default(),
+                steps_begun: 0,
             },
         );
     }
@@ -89,13 +91,16 @@ impl Activity {
             round,
             usage,
             step: current,
+            steps_begun,
         } in self.jobs.values_mut()
         {
             usage.share += sample.elapsed / count;
             usage.exposure.observe(&self.gauge, count == 1);
             if let Some((explorer, progress)) = round {
                 let name = step_name(explorer, progress);
-                if current.0 != name {
+                let begun_before =
+                    std::mem::replace(steps_begun, nemesis::internal::steps_begun(explorer));
+                if current.0 != name || begun_before != *steps_begun {
                     *current = (name.clone(), Duration::ZERO);
                 }
                 current.1 += sample.elapsed;
