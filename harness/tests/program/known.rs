@@ -67,7 +67,10 @@ fn shrink_reduces_the_finding_that_a_search_has_left() {
     // This time is too short for any attempt.
     let printed = run(&sandbox, &format!("shrink {found} --for 1s"), INVALID);
     assert!(printed.contains("not yet; the time ran out"), "{printed}");
-    assert!(printed.contains("reduce the findings with"), "{printed}");
+    assert!(
+        printed.contains("reduce the findings: shakedown shrink"),
+        "{printed}"
+    );
 
     let reduced = run(
         &sandbox,
