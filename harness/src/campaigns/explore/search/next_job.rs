@@ -104,11 +104,13 @@ mod tests {
     use super::Stage::*;
     use super::*;
 
+    /// The story, the stage, what runs, what waits, and what comes next with two jobs at most.
+    type Line = (&'static str, Stage, &'static [Job], &'static [Job], Next);
+
     #[test]
     fn each_state_has_its_next_job() {
         #[rustfmt::skip]
-        let script: &[(&str, Stage, &[Job], &[Job], Next)] = &[
-            // The story, the stage, what runs and what waits, with two jobs at most.
+        let script: &[Line] = &[
             ("a search begins", Searching, &[], &[], Start(Round)),
             ("no job exceeds the limit", Searching, &[Round, Round], &[Identification, Reduction], Wait),
             ("reproducers come first", Searching, &[], &[Reproducer, Identification], Start(Reproducer)),
