@@ -29,6 +29,8 @@ pub struct Task {
     pub settle_limit: Option<Duration>,
     pub has_undo: bool,
     pub has_precondition: bool,
+    /// Whether it exists only under some settings.
+    pub is_optional: bool,
     pub effects: Vec<TaskEffect>,
 }
 

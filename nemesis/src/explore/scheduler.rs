@@ -38,6 +38,17 @@ struct Entry {
     is_futile: bool,
 }
 
+/// The order of the groups of scenarios. The least comes next.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Turn {
+    /// It runs a task that only this round's settings allow. One chain could outlast the round.
+    NowOrNever,
+    Due,
+    NotDue,
+    /// It is avoided or futile, and runs only in a round that has nothing better to do.
+    LastResort,
+}
+
 /// The order of the scenarios within a group. The least comes next.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
@@ -134,18 +145,26 @@ impl Scheduler {
         let wants_chain = self.is_chain_due();
         let has_untried_task =
             (round.tasks.iter()).any(|task| !self.task_options.contains_key(task.name));
+        let has_new_optional_task =
+            (round.tasks.iter()).any(|task| task.is_optional && self.is_new_task(task.name, round));
         let possible = (self.entries.iter_mut())
             .filter(|entry| round.why_not(&entry.scenario.steps).is_none());
-        // A round that has nothing better to do runs what is avoided, futile or not due.
         let entry = possible.min_by_key(|entry| {
-            let is_last_resort = avoided.has(&entry.scenario) || entry.is_futile;
-            let is_due = entry.scenario.is_chain() == wants_chain;
+            let runs_any_task = entry.scenario.begins_with_any_task();
+            let turn = if avoided.has(&entry.scenario) || entry.is_futile {
+                Turn::LastResort
+            } else if runs_any_task && has_new_optional_task {
+                Turn::NowOrNever
+            } else if entry.scenario.is_chain() == wants_chain {
+                Turn::Due
+            } else {
+                Turn::NotDue
+            };
             let mut rank = entry.rank();
-            // Some tasks exist only under a round's settings, so they cannot wait for a later turn.
-            if has_untried_task && entry.running == 0 && entry.scenario.begins_with_any_task() {
+            if runs_any_task && has_untried_task && entry.running == 0 {
                 (rank.has_started, rank.can_wait) = (false, false);
             }
-            (is_last_resort, !is_due, rank)
+            (turn, rank)
         })?;
         entry.has_started = true;
         entry.running += 1;

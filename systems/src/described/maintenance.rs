@@ -169,6 +169,7 @@ impl Task {
             settle_limit: self.within.map(|within| within.0),
             has_undo: !self.undo.0.is_empty(),
             has_precondition: !self.precondition.0.is_empty(),
+            is_optional: !self.when.is_empty(),
             effects: self.may.clone(),
         }
     }

@@ -13,6 +13,10 @@ use std::collections::BTreeMap;
 pub(super) struct When(BTreeMap<String, Values>);
 
 impl When {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub fn holds(&self, settings: &BTreeMap<String, String>) -> bool {
         let holds = |(key, values): (&String, &Values)| {
             settings

@@ -47,8 +47,9 @@ const LOADS: [(bool, bool); 6] = [
     (true, true),
     (false, false),
 ];
-/// And through these: the chance of each option to be drawn, in sixths. The first round has the store's defaults.
-const DRAWN_SIXTHS: [u64; 4] = [0, 5, 0, 3];
+/// And through these: the chance of each option to be drawn, in sixths. The first round has the store's defaults,
+/// and the second has every option, so that each pair of them meets early.
+const DRAWN_SIXTHS: [u64; 4] = [0, 6, 0, 3];
 const BACKGROUND_KEYS: u64 = 200;
 /// The first round that has an extra node, and the number of rounds after which that repeats.
 const ENLARGED_ROUNDS: (usize, usize) = (2, 6);

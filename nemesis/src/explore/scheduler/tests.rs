@@ -95,6 +95,19 @@ fn a_task_that_has_never_run_comes_first() {
 }
 
 #[test]
+fn a_task_that_only_some_settings_allow_precedes_a_chain_once_for_each_option() {
+    let mut scheduler = scheduler(&["steady", "task"]);
+    let mut round = Conditions::permissive();
+    round.tasks[0].is_optional = true;
+    for option in ["replicas=1", "replicas=2"] {
+        round.options = vec![option.into()];
+        assert_eq!(next(&mut scheduler, &round, &Avoided::default()), "task");
+        scheduler.record_task(round.tasks[0].name, &round);
+        assert_eq!(next(&mut scheduler, &round, &Avoided::default()), "steady");
+    }
+}
+
+#[test]
 fn an_avoided_scenario_runs_only_if_nothing_else_can() {
     let avoided = Avoided {
         scenarios: vec!["steady".into()],
