@@ -155,7 +155,7 @@ impl Scheduler {
                 Turn::LastResort
             } else if runs_any_task && has_new_optional_task {
                 Turn::NowOrNever
-            } else if entry.scenario.is_chain() == wants_chain {
+            } else if entry.scenario.shares_time_of_chains() == wants_chain {
                 Turn::Due
             } else {
                 Turn::NotDue
@@ -179,7 +179,7 @@ impl Scheduler {
             let (mut time, mut weight) = (Duration::ZERO, 0);
             for entry in &self.entries {
                 let is_possible = self.conditions.why_not(&entry.scenario.steps).is_none();
-                if entry.scenario.is_chain() == is_chain && is_possible {
+                if entry.scenario.shares_time_of_chains() == is_chain && is_possible {
                     time += entry.time();
                     weight += entry.scenario.weight;
                 }

@@ -27,7 +27,7 @@ mod variants;
 pub use load::{LoadControl, RequestKind};
 pub use variants::Variant;
 
-use crate::explore::{Action, Site};
+use crate::explore::{Action, Phase, Site};
 use crate::{Capabilities, Error, Kind, Result};
 use itertools::Itertools;
 use serde::Deserialize;
@@ -83,6 +83,13 @@ impl Scenario {
     /// Returns whether it is a chain of crashes, which silences the cluster but for bursts of requests.
     pub(crate) fn is_chain(&self) -> bool {
         self.steps.contains(&Step::Load(step::Load::Bursts))
+    }
+
+    /// Returns whether it crashes servers at the points of their ordinary work, in a chain or before a hand-over. Only the hand-over
+    /// shows damage that replication would repair.
+    pub(crate) fn shares_time_of_chains(&self) -> bool {
+        let precedes_hand_over = |step: &Step| matches!(step, Step::Inject(inject) if inject.phase == Phase::Steady && inject.witness && inject.stay_down);
+        self.is_chain() || self.steps.iter().any(precedes_hand_over)
     }
 
     pub(crate) fn needs_even_nodes(&self) -> bool {

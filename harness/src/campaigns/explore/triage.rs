@@ -3,7 +3,7 @@
 //! A reduction takes several runs, and one bug can appear at many points. Reductions therefore get a quarter of the time
 //! at most, and `shakedown shrink` does the rest later. The first finding of a symptom in a phase has priority.
 
-use super::known::matching::{self, Match};
+use super::known::matching::{self, Control, Match};
 use super::known::{self, avoidance, trade_offs};
 use super::reduce::CONFIRMATION_BUDGET;
 use super::replay::Replay;
@@ -188,7 +188,7 @@ impl Search<'_> {
     }
 
     /// Sorts the waiting violations into known and new ones, up to the first whose match needs a control.
-    pub(super) fn identify(&mut self) -> Result<Option<(Violation, Match)>> {
+    pub(super) fn identify(&mut self) -> Result<Option<(Violation, Match, Control)>> {
         while !self.unidentified.is_empty() {
             let violation = self.unidentified.remove(0);
             let mut present = known::present(&self.summary);
@@ -199,11 +199,14 @@ impl Search<'_> {
                 known,
                 causes: vec![&known.matches],
             }));
-            match matching::find(&violation, &present, &self.summary.sites) {
-                Some(found) if found.control.is_some() => return Ok(Some((violation, found))),
-                Some(found) => self.record_known(violation.finding, found.name, found.cause)?,
-                None => self.record_new(violation)?,
+            let Some(mut found) = matching::find(&violation, &present, &self.summary.sites) else {
+                self.record_new(violation)?;
+                continue;
+            };
+            if let Some(control) = found.control.take() {
+                return Ok(Some((violation, found, control)));
             }
+            self.record_known(violation.finding, found.name, found.cause)?;
         }
         Ok(None)
     }

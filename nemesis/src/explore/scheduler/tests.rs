@@ -53,6 +53,17 @@ fn chains_get_more_than_half_of_the_time_against_lighter_scenarios() {
 }
 
 #[test]
+fn crashes_before_a_hand_over_share_the_half_of_the_chains() {
+    // The weights are 28, 12 and 48.
+    let mut scheduler = scheduler(&["steady", "sole-witness", "takeover"]);
+    let names = run(&mut scheduler, 100, true, |_| 1);
+    assert_eq!(
+        ["steady", "sole-witness"].map(|name| count(&names, name)),
+        [35, 15]
+    );
+}
+
+#[test]
 fn every_scenario_starts_before_any_repeats_and_then_the_weights_decide() {
     // The weights are 16, 2 and 1.
     let mut scheduler = scheduler(&["catch-up", "other-fault", "idle"]);

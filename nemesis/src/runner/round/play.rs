@@ -43,6 +43,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 const DEAD_SERVER: &str = "a server exits at every start";
+const OUT_OF_TIME: &str = "the time of the search was over";
 
 pub(super) struct Play<'p, 'r, 'a> {
     round: &'p Round<'r, 'a>,
@@ -150,8 +151,7 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             if self.round.explorer.round().is_overdue {
                 // A chain can end anywhere.
                 if !scenario.is_chain() {
-                    let why = "the time of the search was over".to_owned();
-                    self.round.episode.lock().abandoned.get_or_insert(why);
+                    (self.round.episode.lock().abandoned).get_or_insert(OUT_OF_TIME.into());
                 }
                 break;
             }
@@ -345,6 +345,7 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             if self.has_dead_server() {
                 return Err(Halt::Abandoned(DEAD_SERVER.into()));
             }
+            self.check_overtime()?;
             if Instant::now() >= deadline {
                 let why = format!("there is no leader: {}", self.view.summary());
                 return Err(self.give_up(why).await);
@@ -377,6 +378,14 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             Flow::Continue => Ok(()),
             Flow::Stop => Err(Halt::Stopped),
         }
+    }
+
+    /// Abandons a long wait when the search is out of time. A wait that decides a verdict must not call this.
+    fn check_overtime(&self) -> Played {
+        if self.round.explorer.round().is_overdue {
+            return Err(Halt::Abandoned(OUT_OF_TIME.into()));
+        }
+        Ok(())
     }
 
     /// Returns how long a step waits for a leader.

@@ -16,6 +16,16 @@ async fn play_on(
     steps: &str,
     stop_after: Duration,
 ) -> (Episode, Vec<FaultRecord>) {
+    play_and_cut(cluster, steps, stop_after, stop_after).await
+}
+
+/// The search is out of time after `cut_after`.
+async fn play_and_cut(
+    cluster: &FakeCluster,
+    steps: &str,
+    cut_after: Duration,
+    stop_after: Duration,
+) -> (Episode, Vec<FaultRecord>) {
     let dir = tempfile::tempdir().unwrap();
     let (ctx, explorer) = (
         cluster.context(dir.path()),
@@ -37,7 +47,9 @@ async fn play_on(
         &supervisor,
     );
     let signal = async {
-        tokio::time::sleep(stop_after).await;
+        tokio::time::sleep(cut_after).await;
+        crate::internal::cut_round(&explorer);
+        tokio::time::sleep(stop_after - cut_after).await;
         sender.send_replace(true);
     };
     tokio::join!(running, signal);
@@ -98,6 +110,30 @@ async fn a_wait_in_vain_skips_to_the_next_verification_and_heals_everything() {
     assert!(episode.abandoned.unwrap().contains("elected no leader"));
     assert!(episode.scenario.unwrap().is_valid());
     assert!(episode.is_verified);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_wait_ends_with_the_time_of_the_search_and_the_servers_are_still_verified() {
+    for wait in [
+        "wait: {leader: {among: alone}}",
+        "write: {to: alone, count: 1}",
+    ] {
+        let steps = format!(
+            "[{{name: {{as: alone, from: followers}}}},
+              {{fault: {{kind: partition, target: alone}}}},
+              {{{wait}}}]"
+        );
+        let cut_after = Duration::from_secs(4);
+        let (episode, _) = play_and_cut(&FakeCluster::new(5), &steps, cut_after, NEVER).await;
+        assert_eq!(
+            episode.abandoned.unwrap(),
+            "the time of the search was over"
+        );
+        assert!(
+            episode.is_verified && episode.took < 2 * cut_after,
+            "{wait}"
+        );
+    }
 }
 
 #[tokio::test(start_paused = true)]

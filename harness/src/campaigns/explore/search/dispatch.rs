@@ -174,11 +174,7 @@ impl<'a> Dispatcher<'a> {
                 }
             }
             Job::Identification => {
-                if let Some((violation, mut found)) = search.identify()? {
-                    let control = found
-                        .control
-                        .take()
-                        .expect("a doubtful match has a control");
+                if let Some((violation, found, control)) = search.identify()? {
                     let work = async move {
                         let passed = reduce::run_control(launcher, &violation, control).await;
                         Ended::Control(Box::new((violation, found, passed)))

@@ -39,15 +39,18 @@ impl Play<'_, '_, '_> {
         );
         let (mut acknowledged, since) = (0, self.round.run.ctx.clock.now());
         // The timeout applies to each write, since `count` may be large.
-        while acknowledged < step.count
-            && self
-                .until(timeout, || control.tally().succeeded > acknowledged)
-                .await?
-        {
+        while acknowledged < step.count {
+            let is_over =
+                || control.tally().succeeded > acknowledged || self.check_overtime().is_err();
+            self.until(timeout, is_over).await?;
+            if control.tally().succeeded == acknowledged {
+                break;
+            }
             acknowledged = control.tally().succeeded;
         }
         control.cancel();
         if acknowledged < step.count {
+            self.check_overtime()?;
             let why = format!(
                 "{} acknowledged {acknowledged} of {} writes, and no more within {timeout:.0?}",
                 listed(&nodes),

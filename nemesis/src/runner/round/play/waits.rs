@@ -99,6 +99,7 @@ impl Play<'_, '_, '_> {
             if self.has_dead_server() {
                 return Err(Halt::Abandoned(DEAD_SERVER.into()));
             }
+            self.check_overtime()?;
             if began.elapsed() >= timeout {
                 self.round.explorer.state().pace.has_missed_election = true;
                 let among = listed(among);
@@ -146,6 +147,7 @@ impl Play<'_, '_, '_> {
         let (mut current, mut campaigns) = (self.view.highest_term(), 0);
         let mut deadline = Instant::now() + election;
         while current < term && campaigns <= MAX_ATTEMPTS && Instant::now() < deadline {
+            self.check_overtime()?;
             self.sleep(self.election_poll_interval()).await?;
             self.query(candidates).await?;
             if self.view.highest_term() > current {
@@ -250,6 +252,7 @@ impl Play<'_, '_, '_> {
             if is_compacted || is_too_slow || elapsed >= MAX_ABSENCE {
                 break;
             }
+            self.check_overtime()?;
             self.sleep(SETTLE_POLL_INTERVAL).await?;
         }
         self.round.explorer.state().pace.last_absence = began.elapsed();
