@@ -75,6 +75,10 @@ impl Sites {
     ) -> Choice {
         let max_passes = self.in_phase(phase).map(|(_, known)| known.passes).max();
         let is_frequent = |known: &SiteStats| Some(known.passes * FREQUENCY_RANGE) >= max_passes;
+        // A chain must not use up a costly state before its last points were ever seen. A hold has the state to itself.
+        let is_saving_state = phase.is_resumable()
+            && !self.completed.contains(&phase)
+            && !actions.iter().all(|action| action.is_hold());
         let mut candidates = Vec::new();
         for (site, known) in self.in_phase(phase) {
             let is_in_scope = match scope {
@@ -92,8 +96,7 @@ impl Sites {
             let Some(cost) = allowed.min() else {
                 continue;
             };
-            // The first points of a costly state must not use it up before its last ones were ever seen.
-            if phase.is_resumable() && !self.completed.contains(&phase) && cost.units > 0 {
+            if is_saving_state && cost.units > 0 {
                 continue;
             }
             let awaited_cost = Cost {
@@ -165,8 +168,8 @@ impl Sites {
         let is_shared = Role::ALL.into_iter().any(|role| tries_as(role) > tries)
             || is_steady_too && action.base() != Action::Kill;
         let tried_actions = known.iter().flat_map(|known| known.tries.keys());
-        // Errors are cheap and soon cover a store's commit, which must not postpone the few holds there.
-        let is_spread = !(action.needs_bucket() && action.is_hold());
+        // The chains soon cover the promising sites, which must not drive the few holds away from them.
+        let is_spread = !action.is_hold();
         let other_actions = tried_actions
             .filter(|other| is_spread && **other != action)
             .count() as u32;

@@ -60,6 +60,21 @@ fn renames_come_first_and_then_every_site_is_tried_equally_often() {
 }
 
 #[test]
+fn the_first_hold_is_at_a_promising_site_whatever_else_was_tried_there() {
+    let names = ["before write new", "before sync new"];
+    for phase in [Phase::Steady, Phase::CatchUp] {
+        let mut sites = Sites::new(Box::new(|_| true));
+        sites.observe(phase, Role::Server, &passes(&names));
+        let sync = sites.site(phase, Role::Server, &names[1].parse().unwrap());
+        for action in [Action::Kill, Action::PowerLoss, Action::IoError] {
+            sites.record_try(&sync, action);
+        }
+        let first = inject(&mut sites, (phase, Scope::All), &names, &[Action::Hold]);
+        assert_eq!(first, Some((names[1], Action::Hold)), "{phase}");
+    }
+}
+
+#[test]
 fn each_kind_of_file_has_an_error_before_any_injection_is_repeated() {
     let names = [
         "before write log",
