@@ -38,14 +38,14 @@ const INTERVAL_TENTHS: [u64; 5] = [3, 8, 5, 12, 2];
 const SHORT_AND_LONGER_TENTHS: (u64, u64) = (5, 12);
 /// The interval of the rounds with rare snapshots, in which no snapshot repairs a damaged log. It outlasts any round.
 const RARE_INTERVAL_TENTHS: u64 = 6_000;
-/// Rounds cycle through these too: whether there are large values, and whether the load goes on during recoveries.
-const LOADS: [(bool, bool); 6] = [
-    (true, false),
-    (true, false),
-    (false, false),
-    (true, false),
-    (true, true),
-    (false, false),
+/// Rounds cycle through these too: their largest values, and whether the load goes on during recoveries.
+const LOADS: [(Values, bool); 6] = [
+    (Values::Large, false),
+    (Values::AtLimit, false),
+    (Values::Small, false),
+    (Values::Large, false),
+    (Values::AtLimit, true),
+    (Values::Small, false),
 ];
 /// And through these: the chance of each option to be drawn, in sixths. The first round has the store's defaults,
 /// and the second has every option, so that each pair of them meets early.
@@ -66,6 +66,16 @@ const MAX_VALUE_BYTES: u64 = 4 << 20;
 const SAMPLE_INTERVAL: Span = Span(Duration::from_millis(250));
 /// Minimum number of operations in a valid round. It is low because the last round may be very short.
 const MIN_OPS: u64 = 10;
+
+/// The largest values of a round.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Values {
+    Small,
+    /// Of a size that is uniform in its logarithm.
+    Large,
+    /// Of the largest size that the store allows.
+    AtLimit,
+}
 
 /// Returns the spec of an exploration without a spec file: a small cluster with a light load, which recovers quickly.
 pub(crate) fn default_spec(system: Option<&str>) -> Result<TestSpec> {
@@ -158,7 +168,7 @@ pub(super) fn draw(
     let intervals = system.intervals();
     let can_vary =
         (intervals.first()).is_some_and(|interval| !spec.settings.contains_key(interval.key));
-    let (has_large_values, writes_during_recoveries) = LOADS[index % LOADS.len()];
+    let (values, writes_during_recoveries) = LOADS[index % LOADS.len()];
     let is_quiet = spec.nodes >= 3 && !writes_during_recoveries;
     let is_among = |(first, period)| index % period == first;
     let is_enlarged = is_among(ENLARGED_ROUNDS)
@@ -212,7 +222,7 @@ pub(super) fn draw(
     // Large values make log records span sectors, and make snapshots and their transfers take many writes.
     if spec.background.is_none()
         && prefill::takes_texts(system)
-        && (has_rare_snapshots || has_large_values)
+        && (has_rare_snapshots || values != Values::Small)
     {
         spec.background = Some(Background {
             rate: (spec.rate / 4).max(1),
@@ -257,9 +267,9 @@ pub(super) fn draw(
         .small_sizes()
         .into_iter()
         .map(|setting| (setting, sixths));
-    for ((key, values), sixths) in optional_settings.chain(size_settings) {
+    for ((key, choices), sixths) in optional_settings.chain(size_settings) {
         let is_drawn = stream.below(6) < sixths;
-        if is_drawn && let Some(value) = stream.pick(&values) {
+        if is_drawn && let Some(value) = stream.pick(&choices) {
             set_unless_given(&mut spec, key, value.clone());
         }
     }
@@ -294,9 +304,12 @@ pub(super) fn draw(
         .is_some_and(|storage| !storage.permitted_losses().is_empty());
     let has_default_workloads = spec.workloads == TestSpec::default().workloads;
     if has_default_workloads && !may_lose && workload::can_delete(system) {
-        let max_bytes = max_value_bytes
-            .filter(|_| has_large_values)
-            .map_or(0, |limit| draw_size(limit, &mut stream));
+        let limit = max_value_bytes.unwrap_or(0);
+        let max_bytes = match values {
+            Values::Small => 0,
+            Values::Large => limit >> stream.below(10),
+            Values::AtLimit => limit,
+        };
         spec.workloads = drawn.spec.workloads;
         spec.workloads.push(format!("churn:max-bytes={max_bytes}"));
     }
@@ -313,15 +326,6 @@ fn can_enlarge(spec: &TestSpec, system: &dyn System, environment: &str) -> bool 
     let is_useful = promises(system).needs_majority
         || system.admin().is_some_and(|admin| admin.changes_members());
     [3, 5, 7].contains(&spec.nodes) && is_local && !is_image && is_useful
-}
-
-/// Draws the limit itself, or else a size that is uniform in its logarithm.
-fn draw_size(limit: u64, stream: &mut Stream) -> u64 {
-    if stream.coin() {
-        limit
-    } else {
-        limit >> stream.below(10)
-    }
 }
 
 fn set_unless_given(spec: &mut TestSpec, key: &str, value: String) {
