@@ -4,3 +4,5 @@ steps:
   - load: bursts
   - repeat: {times: 10, steps: [{inject: {phase: steady, as: victim, survivor: survivor}}]}
   - include: expose
+  # The verification samples only a few keys.
+  - converge
