@@ -4,82 +4,23 @@
 use crate::disk::{INVALID, VALID};
 use crate::earlier::assert_preserved;
 use crate::faults::can_inject;
-use crate::fixtures::{self, fifth};
+use crate::fixtures::{self, Project, fifth};
 use crate::runs::cluster_permit;
-use crate::sandbox::Sandbox;
 use crate::tools::has;
 use flate2::read::GzDecoder;
 use serde_json::Value;
 use std::fs::{self, File};
 
-/// A sandbox that holds a copy of the fixtures.
-struct Project(Sandbox);
+fn project() -> Project {
+    Project::new(fixtures::copy_fifth_to)
+}
 
-impl Project {
-    fn new() -> Self {
-        let sandbox = Sandbox::new();
-        fixtures::copy_fifth_to(sandbox.dir.path());
-        Self(sandbox)
-    }
-
-    /// Runs a command, checks its exit code and returns its standard output.
-    #[track_caller]
-    fn run(&self, command: &str, expected: i32) -> String {
-        let (code, stdout, stderr) = self.0.run(&Vec::from_iter(command.split(' ')));
-        assert_eq!(code, expected, "{command}: {stdout}{stderr}");
-        stdout
-    }
-
-    fn read(&self, file: &str) -> String {
-        fs::read_to_string(self.0.dir.path().join(file)).unwrap()
-    }
-
-    fn json(&self, file: &str) -> Value {
-        serde_json::from_str(&self.read(file)).unwrap()
-    }
-
-    /// Runs a command that must write a JSON file again, and returns the file's contents before and after.
-    #[track_caller]
-    fn regenerate(&self, file: &str, command: &str, expected: i32) -> (Value, Value) {
-        let before = self.json(file);
-        fs::remove_file(self.0.dir.path().join(file)).unwrap();
-        self.run(command, expected);
-        (before, self.json(file))
-    }
-
-    /// Checks a run again and reports it. Asserts that its verdicts and metrics are unchanged, and returns its results.
-    #[track_caller]
-    fn analyze(&self, run: &str, verdict: i32) -> Value {
-        let file = format!("{run}/results.json");
-        let (mut before, after) = self.regenerate(&file, &format!("analyze {run} -q"), verdict);
-        for check in before["checks"].as_object_mut().unwrap().values_mut() {
-            check.as_object_mut().unwrap().remove("check_ms");
-        }
-        if run == fifth::DECLARED_LOSS {
-            // A declared loss is now checked period by period, which changes how many operations the checkers see.
-            for (check, count) in [("ledger", "unacknowledged"), ("linearizable", "judged")] {
-                before["checks"][check]
-                    .as_object_mut()
-                    .unwrap()
-                    .remove(count);
-            }
-        }
-        assert_preserved(&before, &after, run);
-
-        let page = self.run(&format!("report {run}"), 0);
-        let page = self.read(page.trim());
-        assert!(page.contains("VALID"), "{run}");
-        assert_eq!(page.contains("INVALID"), verdict == INVALID, "{run}");
-        after
-    }
-
-    /// Unpacks the evidence pack, and returns the directory of its finding.
-    fn unpack_evidence(&self) -> &'static str {
-        let root = self.0.dir.path();
-        let pack = GzDecoder::new(File::open(root.join(fifth::EVIDENCE)).unwrap());
-        tar::Archive::new(pack).unpack(root).unwrap();
-        "evidence-explore-3/finding-1"
-    }
+/// Unpacks the evidence pack, and returns the directory of its finding.
+fn unpack_evidence(project: &Project) -> &'static str {
+    let root = project.0.dir.path();
+    let pack = GzDecoder::new(File::open(root.join(fifth::EVIDENCE)).unwrap());
+    tar::Archive::new(pack).unpack(root).unwrap();
+    "evidence-explore-3/finding-1"
 }
 
 /// Returns whether the findings can run here. Even their plans need the store's interpreter and a simulated disk.
@@ -89,16 +30,18 @@ fn can_run_findings() -> bool {
 
 #[test]
 fn a_declared_loss_is_still_permitted_and_measured() {
-    let results = Project::new().analyze(fifth::DECLARED_LOSS, VALID);
+    // A declared loss is now checked period by period, which changes how many operations the checkers see.
+    let ignored = [("ledger", "unacknowledged"), ("linearizable", "judged")];
+    let results = project().analyze(fifth::DECLARED_LOSS, VALID, &ignored);
     assert!(results["rpo"]["lost"].as_u64().unwrap() > 0);
     assert_eq!(results["checks"]["durability"]["valid"], "valid");
 }
 
 #[test]
 fn the_run_of_a_scenario_keeps_its_results_and_has_a_plan_without_the_scenario_file() {
-    let project = Project::new();
+    let project = project();
     fs::remove_dir_all(project.0.dir.path().join("scenarios")).unwrap();
-    let results = project.analyze(fifth::SCENARIO_RUN, VALID);
+    let results = project.analyze(fifth::SCENARIO_RUN, VALID, &[]);
     assert_eq!(results["checks"]["scenario"]["valid"], "valid");
     let plan = project.run(&format!("test {}/spec.yaml --plan", fifth::SCENARIO_RUN), 0);
     assert!(plan.contains("heal: victim"), "{plan}");
@@ -109,7 +52,7 @@ fn scenario_files_have_plans() {
     if !can_inject("power-loss") || !can_inject("hold") {
         return;
     }
-    let project = Project::new();
+    let project = project();
     for (name, step) in [
         ("ask-deposed", "proof: {deposed: old-leader}"),
         ("late-request", "hold-requests"),
@@ -124,7 +67,7 @@ fn scenario_files_have_plans() {
 
 #[test]
 fn an_exploration_keeps_its_coverage_and_its_reduced_finding() {
-    let project = Project::new();
+    let project = project();
     let file = format!("{}/results.json", fifth::EXPLORATION);
     let (before, after) = project.regenerate(&file, &format!("report {}", fifth::EXPLORATION), 0);
     assert_preserved(&before, &after, "results");
@@ -136,7 +79,7 @@ fn an_exploration_is_resumed() {
     if !can_run_findings() {
         return;
     }
-    let (_permit, project) = (cluster_permit(), Project::new());
+    let (_permit, project) = (cluster_permit(), project());
     let file = format!("{}/results.json", fifth::EXPLORATION);
     let resume = format!("explore {} --resume --for 1s", fifth::EXPLORATION);
     let (before, after) = project.regenerate(&file, &resume, INVALID);
@@ -147,9 +90,9 @@ fn an_exploration_is_resumed() {
 
 #[test]
 fn a_finding_is_still_invalid_has_plans_and_is_packed() {
-    let project = Project::new();
+    let project = project();
     project.run(&format!("evidence {}", fifth::EXPLORATION), 0);
-    project.analyze(fifth::FINDING, INVALID);
+    project.analyze(fifth::FINDING, INVALID, &[]);
     if !can_run_findings() {
         return;
     }
@@ -165,17 +108,17 @@ fn a_finding_fails_again() {
         return;
     }
     let _permit = cluster_permit();
-    Project::new().run(&format!("test {}/finding.yaml", fifth::FINDING), INVALID);
+    project().run(&format!("test {}/finding.yaml", fifth::FINDING), INVALID);
 }
 
 #[test]
 fn an_evidence_pack_is_checked_and_planned_without_the_original_store() {
-    let project = Project::new();
+    let project = project();
     for directory in ["runs", "scenarios", "stores"] {
         fs::remove_dir_all(project.0.dir.path().join(directory)).unwrap();
     }
-    let run = format!("{}/run", project.unpack_evidence());
-    project.analyze(&run, INVALID);
+    let run = format!("{}/run", unpack_evidence(&project));
+    project.analyze(&run, INVALID, &[]);
     if !can_run_findings() {
         return;
     }
@@ -191,7 +134,7 @@ fn an_evidence_pack_is_checked_and_planned_without_the_original_store() {
 
 #[test]
 fn a_killed_suite_is_resumed_and_compared_with_a_finished_one() {
-    let project = Project::new();
+    let project = project();
     let history = "runs/suites/small/history.jsonl";
     let before = project.read(history);
     project.run("suite small.yaml --resume -q", VALID);
@@ -211,7 +154,7 @@ fn a_killed_suite_is_resumed_and_compared_with_a_finished_one() {
 
 #[test]
 fn a_sweep_is_reported_and_resumed_with_the_same_results() {
-    let project = Project::new();
+    let project = project();
     let file = format!("{}/results.json", fifth::SWEEP);
     let (before, after) = project.regenerate(&file, &format!("sweep {} --report", fifth::SWEEP), 0);
     assert_preserved(&before, &after, "sweep");
@@ -229,7 +172,7 @@ fn a_sweep_is_reported_and_resumed_with_the_same_results() {
 fn a_comparison_is_resumed_with_the_same_results() {
     let file = format!("{}/compare.json", fifth::COMPARISON);
     let resume = format!("compare {} --resume", fifth::COMPARISON);
-    let (before, after) = Project::new().regenerate(&file, &resume, 0);
+    let (before, after) = project().regenerate(&file, &resume, 0);
     assert_preserved(&before, &after, "comparison");
 }
 
@@ -238,7 +181,7 @@ fn a_tuning_is_resumed_with_the_same_answer() {
     let file = format!("{}/results.json", fifth::TUNING);
     // No trial fits into this time.
     let resume = format!("tune {} --resume --for 1s", fifth::TUNING);
-    let (before, after) = Project::new().regenerate(&file, &resume, 0);
+    let (before, after) = project().regenerate(&file, &resume, 0);
     for part in ["outcome", "sentence", "answer", "effects", "trials"] {
         assert_preserved(&before[part], &after[part], part);
     }

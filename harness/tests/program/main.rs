@@ -12,6 +12,7 @@ mod crash_points;
 mod disk;
 mod durability;
 mod earlier;
+mod earlier_c75d68da;
 mod earlier_eef58b34;
 mod evidence;
 mod explorations;

@@ -1,0 +1,74 @@
+//! Tests that what release c75d68da stored still opens, whole and with the same verdicts: a known-findings file, and the
+//! directories of a run and of each kind of campaign.
+
+use crate::disk::{INVALID, VALID};
+use crate::earlier::assert_preserved;
+use crate::faults::can_inject;
+use crate::fixtures::{self, Project, sixth};
+use crate::runs::cluster_permit;
+use crate::tools::has;
+use serde_json::Value;
+
+fn project() -> Project {
+    Project::new(fixtures::copy_sixth_to)
+}
+
+#[test]
+fn runs_keep_their_verdicts_and_metrics() {
+    let project = project();
+    project.analyze(sixth::RUN, VALID, &[]);
+    project.analyze(sixth::FINDING, INVALID, &[]);
+}
+
+#[test]
+fn campaigns_are_reported_with_the_same_results() {
+    let project = project();
+    for (command, directory, flags, file) in [
+        ("report", sixth::EXPLORATION, "", "results.json"),
+        ("sweep", sixth::SWEEP, " --report", "results.json"),
+        ("compare", sixth::COMPARISON, " --resume", "compare.json"),
+    ] {
+        let command = format!("{command} {directory}{flags}");
+        let (before, after) = project.regenerate(&format!("{directory}/{file}"), &command, 0);
+        assert_preserved(&before, &after, directory);
+    }
+}
+
+#[test]
+fn a_suite_continues_its_history() {
+    let (project, history) = (project(), "runs/suites/small/history.jsonl");
+    let before = project.read(history);
+    project.run("suite small.yaml -q", VALID);
+    let after = project.read(history);
+    assert!(after.starts_with(&before), "{after}");
+    assert_eq!((before.lines().count(), after.lines().count()), (2, 4));
+}
+
+#[test]
+fn a_tuning_is_resumed_with_the_same_answer() {
+    let file = format!("{}/results.json", sixth::TUNING);
+    // No trial fits into this time.
+    let resume = format!("tune {} --resume --for 1s", sixth::TUNING);
+    let (before, after) = project().regenerate(&file, &resume, 0);
+    for part in ["outcome", "sentence", "answer", "effects", "trials"] {
+        assert_preserved(&before[part], &after[part], part);
+    }
+}
+
+#[test]
+fn an_accepted_finding_is_still_reproduced_and_known() {
+    if !has(&["python3"]) || !can_inject("power-loss") {
+        return;
+    }
+    let (_permit, project) = (cluster_permit(), project());
+    // The reproducer runs to its end, however little time the search has.
+    let command = "explore explore.yaml --known known-findings.yaml --without power-loss --only idle --for 1s --json";
+    let (_, stdout, stderr) = project.0.run(&Vec::from_iter(command.split(' ')));
+    let summary: Value = serde_json::from_str(&stdout).expect(&stderr);
+    let states = summary["statuses"].as_array().unwrap().iter();
+    let states = Vec::from_iter(states.map(|status| &status["state"]));
+    assert_eq!(states, ["known"], "{stderr}");
+    let mut rounds = summary["rounds"].as_array().unwrap().iter();
+    let reproducer = rounds.find(|round| round["reproduces"].is_object());
+    assert_eq!(reproducer.unwrap()["valid"], "invalid", "{stderr}");
+}
