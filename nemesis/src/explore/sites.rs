@@ -33,6 +33,8 @@ pub(crate) struct Sites {
 struct SiteStats {
     /// Whether an earlier build had it too.
     is_old: bool,
+    /// Whether the first pass through its phase lacked it.
+    is_late: bool,
     passes: u64,
     /// Maximum number of passes in one window.
     max_passes: u64,
@@ -100,7 +102,7 @@ impl Sites {
                 (Phase::Start, Role::Server)
             }
             Phase::CatchUp | Phase::Join | Phase::Truncation
-                if !is_steady && self.is_known_in(Phase::Recovery, point) =>
+                if !is_steady && self.is_part_of_restart(point) =>
             {
                 (Phase::Recovery, Role::Server)
             }
@@ -136,7 +138,10 @@ impl Sites {
             }
             position = self.order.iter().position(|other| *other == site);
             let known = self.known.entry(site).or_default();
-            known.misses += u32::from(is_new && is_late);
+            if is_new && is_late {
+                known.is_late = true;
+                known.misses += 1;
+            }
             known.passes += count;
             known.max_passes = known.max_passes.max(*count);
         }
@@ -221,6 +226,17 @@ impl Sites {
     fn is_full(&self, phase: Phase, role: Role) -> bool {
         let sites = self.in_phase(phase).filter(|(site, _)| site.role == role);
         sites.count() >= MAX_SITES
+    }
+
+    /// Returns whether an ordinary restart passes a point. One that has happened to receive a snapshot must not take those points
+    /// from the catch-ups, where they can be reached.
+    fn is_part_of_restart(&self, point: &Point) -> bool {
+        let site = Site {
+            phase: Phase::Recovery,
+            role: Role::Server,
+            point: point.clone(),
+        };
+        self.known.get(&site).is_some_and(|known| !known.is_late)
     }
 
     pub fn is_known_in(&self, phase: Phase, point: &Point) -> bool {

@@ -75,6 +75,19 @@ fn the_first_hold_is_at_a_promising_site_whatever_else_was_tried_there() {
 }
 
 #[test]
+fn a_transfer_during_one_recovery_leaves_its_points_to_the_catch_ups() {
+    let (restart, transfer) = ("after create lock", "before sync part");
+    let mut sites = observed();
+    sites.observe(Phase::Recovery, Role::Server, &passes(&[restart]));
+    sites.observe(Phase::Recovery, Role::Server, &passes(&[restart, transfer]));
+    let phases = [restart, transfer].map(|name| {
+        let point = name.parse().unwrap();
+        sites.site(Phase::CatchUp, Role::Follower, &point).phase
+    });
+    assert_eq!(phases, [Phase::Recovery, Phase::CatchUp]);
+}
+
+#[test]
 fn each_kind_of_file_has_an_error_before_any_injection_is_repeated() {
     let names = [
         "before write log",
