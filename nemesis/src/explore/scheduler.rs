@@ -42,7 +42,7 @@ struct Entry {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Turn {
     /// It runs a task that only this round's settings allow. One chain could outlast the round.
-    NowOrNever,
+    Urgent,
     Due,
     NotDue,
     /// It is avoided or futile, and runs only in a round that has nothing better to do.
@@ -154,7 +154,7 @@ impl Scheduler {
             let turn = if avoided.has(&entry.scenario) || entry.is_futile {
                 Turn::LastResort
             } else if runs_any_task && has_new_optional_task {
-                Turn::NowOrNever
+                Turn::Urgent
             } else if entry.scenario.shares_time_of_chains() == wants_chain {
                 Turn::Due
             } else {

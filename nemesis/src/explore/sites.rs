@@ -228,8 +228,8 @@ impl Sites {
         sites.count() >= MAX_SITES
     }
 
-    /// Returns whether an ordinary restart passes a point. One that has happened to receive a snapshot must not take those points
-    /// from the catch-ups, where they can be reached.
+    /// Returns whether an ordinary restart passes a point. A restart that happens to receive a snapshot also passes the points
+    /// of that transfer, but those belong to the catch-ups, where they can be reached again.
     fn is_part_of_restart(&self, point: &Point) -> bool {
         let site = Site {
             phase: Phase::Recovery,

@@ -39,16 +39,16 @@ const SHORT_AND_LONGER_TENTHS: (u64, u64) = (5, 12);
 /// The interval of the rounds with rare snapshots, in which no snapshot repairs a damaged log. It outlasts any round.
 const RARE_INTERVAL_TENTHS: u64 = 6_000;
 /// Rounds cycle through these too: their largest values, and whether the load goes on during recoveries.
-const LOADS: [(Values, bool); 6] = [
-    (Values::Large, false),
-    (Values::AtLimit, false),
-    (Values::Small, false),
-    (Values::Large, false),
-    (Values::AtLimit, true),
-    (Values::Small, false),
+const LOADS: [(ValueSize, bool); 6] = [
+    (ValueSize::Large, false),
+    (ValueSize::AtLimit, false),
+    (ValueSize::Small, false),
+    (ValueSize::Large, false),
+    (ValueSize::AtLimit, true),
+    (ValueSize::Small, false),
 ];
 /// And through these: the chance of each option to be drawn, in sixths. The first round has the store's defaults,
-/// and the second has every option, so that each pair of them meets early.
+/// and the second has every option under `draw`, so that each pair of them meets early.
 const DRAWN_SIXTHS: [u64; 4] = [0, 6, 0, 3];
 const BACKGROUND_KEYS: u64 = 200;
 /// The first round that has an extra node, and the number of rounds after which that repeats.
@@ -67,13 +67,13 @@ const SAMPLE_INTERVAL: Span = Span(Duration::from_millis(250));
 /// Minimum number of operations in a valid round. It is low because the last round may be very short.
 const MIN_OPS: u64 = 10;
 
-/// The largest values of a round.
+/// The maximum size of the values that a round writes.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Values {
+enum ValueSize {
     Small,
-    /// Of a size that is uniform in its logarithm.
+    /// The maximum is the store's limit, divided by a random power of two.
     Large,
-    /// Of the largest size that the store allows.
+    /// The maximum is the store's limit.
     AtLimit,
 }
 
@@ -168,7 +168,7 @@ pub(super) fn draw(
     let intervals = system.intervals();
     let can_vary =
         (intervals.first()).is_some_and(|interval| !spec.settings.contains_key(interval.key));
-    let (values, writes_during_recoveries) = LOADS[index % LOADS.len()];
+    let (value_size, writes_during_recoveries) = LOADS[index % LOADS.len()];
     let is_quiet = spec.nodes >= 3 && !writes_during_recoveries;
     let is_among = |(first, period)| index % period == first;
     let is_enlarged = is_among(ENLARGED_ROUNDS)
@@ -222,7 +222,7 @@ pub(super) fn draw(
     // Large values make log records span sectors, and make snapshots and their transfers take many writes.
     if spec.background.is_none()
         && prefill::takes_texts(system)
-        && (has_rare_snapshots || values != Values::Small)
+        && (has_rare_snapshots || value_size != ValueSize::Small)
     {
         spec.background = Some(Background {
             rate: (spec.rate / 4).max(1),
@@ -305,10 +305,10 @@ pub(super) fn draw(
     let has_default_workloads = spec.workloads == TestSpec::default().workloads;
     if has_default_workloads && !may_lose && workload::can_delete(system) {
         let limit = max_value_bytes.unwrap_or(0);
-        let max_bytes = match values {
-            Values::Small => 0,
-            Values::Large => limit >> stream.below(10),
-            Values::AtLimit => limit,
+        let max_bytes = match value_size {
+            ValueSize::Small => 0,
+            ValueSize::Large => limit >> stream.below(10),
+            ValueSize::AtLimit => limit,
         };
         spec.workloads = drawn.spec.workloads;
         spec.workloads.push(format!("churn:max-bytes={max_bytes}"));

@@ -76,7 +76,7 @@ impl Sites {
         let max_passes = self.in_phase(phase).map(|(_, known)| known.passes).max();
         let is_frequent = |known: &SiteStats| Some(known.passes * FREQUENCY_RANGE) >= max_passes;
         // A chain must not use up a costly state before its last points were ever seen. A hold has the state to itself.
-        let is_saving_state = phase.is_resumable()
+        let arms_only_cheapest = phase.is_resumable()
             && !self.completed.contains(&phase)
             && !actions.iter().all(|action| action.is_hold());
         let mut candidates = Vec::new();
@@ -96,7 +96,7 @@ impl Sites {
             let Some(cost) = allowed.min() else {
                 continue;
             };
-            if is_saving_state && cost.units > 0 {
+            if arms_only_cheapest && cost.units > 0 {
                 continue;
             }
             let awaited_cost = Cost {
