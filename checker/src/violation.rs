@@ -18,6 +18,10 @@ macro_rules! anomalies {
             Transactional(AnomalyKind),
         }
 
+        impl Anomaly {
+            const NAMED: &[Self] = &[$(Self::$variant,)+];
+        }
+
         impl fmt::Display for Anomaly {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 match self {
@@ -91,6 +95,14 @@ anomalies! {
     WatchersDisagree "watchers disagree",
 }
 
+/// Returns the stable name and the phrase of each anomaly, except those of transactions.
+#[doc(hidden)]
+pub fn anomalies() -> impl Iterator<Item = (String, String)> {
+    Anomaly::NAMED
+        .iter()
+        .map(|anomaly| (anomaly.name(), anomaly.to_string()))
+}
+
 /// One instance of an anomaly.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Violation {
@@ -106,6 +118,13 @@ pub(crate) struct Violation {
 pub const DETAIL: &str = "violation";
 
 impl Anomaly {
+    fn name(self) -> String {
+        serde_json::json!(self)
+            .as_str()
+            .unwrap_or_default()
+            .to_owned()
+    }
+
     pub fn seen(self, description: String) -> Violation {
         Violation {
             anomaly: self,
@@ -151,6 +170,12 @@ impl Verdict {
     /// Returns the violation, if the checker has recognized its anomaly.
     pub(crate) fn violation(&self) -> Option<Violation> {
         Violation::deserialize(self.details.get(DETAIL)?).ok()
+    }
+
+    /// Returns the stable name of the anomaly, such as `lost-write`, if it has been recognized.
+    #[doc(hidden)]
+    pub fn anomaly(&self) -> Option<String> {
+        Some(self.violation()?.anomaly.name())
     }
 
     /// Appends text to the reason, and to the description of the violation.

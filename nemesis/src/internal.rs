@@ -43,7 +43,8 @@ pub enum BreachKind {
 pub struct Avoided {
     /// The points after which the disks sync for the store.
     pub syncs: Vec<Point>,
-    pub injections: Vec<(Kind, Point)>,
+    pub injections: Vec<(Action, Point)>,
+    pub torn_writes: bool,
     pub kinds: Vec<Kind>,
     /// The kinds that are only left out at crash points. A store may fail whenever a write is torn, and yet survive the power
     /// losses of an idle server that a scenario needs.
@@ -55,6 +56,16 @@ pub struct Avoided {
 }
 
 impl Avoided {
+    pub(crate) fn has_injection(&self, action: Action, point: &Point) -> bool {
+        (self.injections.iter()).any(|(other, at)| *other == action && at == point)
+    }
+
+    pub(crate) fn synced_writes(&self) -> impl Iterator<Item = &Point> {
+        self.syncs
+            .iter()
+            .filter(|point| point.operation() == "write")
+    }
+
     pub(crate) fn has(&self, scenario: &Scenario) -> bool {
         let leads_there = |name: &String| scenario.situations().contains(&name.as_str());
         self.scenarios.iter().any(|name| name == scenario.name())
@@ -64,11 +75,7 @@ impl Avoided {
 
 /// Sets what the round of an explorer leaves out. The injections are left out of the other rounds of its search too.
 pub fn avoid(explorer: &Explorer, avoided: Avoided) {
-    explorer
-        .state()
-        .sites
-        .avoided
-        .clone_from(&avoided.injections);
+    explorer.state().sites.avoided.clone_from(&avoided);
     explorer.round().avoided = avoided;
 }
 
@@ -79,7 +86,7 @@ pub fn added_syncs(explorer: &Explorer) -> Vec<Point> {
     points
 }
 
-/// Ends the round of an explorer once this many episodes have run to their end.
+/// Ends the round of an explorer once this many episodes have run to their end, or once too many have not.
 pub fn limit_repetitions(explorer: &Explorer, repetitions: u32) {
     explorer.round().max_repetitions = Some(repetitions as usize);
 }
@@ -92,6 +99,14 @@ pub fn tasks(scenario: &Scenario) -> Vec<String> {
 /// Returns a scenario without these injections.
 pub fn without_hits(scenario: &Scenario, is_removed: impl Fn(&Site, Action) -> bool) -> Scenario {
     scenario.retaining_hits(|hit| !is_removed(&hit.site(), hit.action))
+}
+
+/// Returns a scenario with another point or action for some injections.
+pub fn replacing_hits(
+    scenario: &Scenario,
+    replace: impl Fn(&Site, Action) -> Option<(Point, Action)>,
+) -> Scenario {
+    scenario.replacing_hits(replace)
 }
 
 /// Returns a scenario that never starts this task.

@@ -7,7 +7,7 @@ use crate::flags::Output;
 use crate::run_store;
 use clap::Args;
 use results::RunDir;
-use results::explore::{Finding, KnownFinding, Store, Summary};
+use results::explore::{KnownFinding, MergedFinding, Store, Summary};
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, Args)]
@@ -30,7 +30,7 @@ pub struct Accept {
 }
 
 /// A finding, with the summary and the directory of its exploration.
-type Found = (Finding, Summary, PathBuf);
+type Found = (MergedFinding, Summary, PathBuf);
 
 pub fn run(args: &Accept) -> Result<u8> {
     if !["https://", "http://"]
@@ -55,16 +55,29 @@ pub fn run(args: &Accept) -> Result<u8> {
     for (entry, reproducer) in entries.collect::<Result<Vec<_>>>()? {
         accepted.push(file::accept(&args.known, entry, &reproducer)?);
     }
-    let entries = Vec::from_iter(accepted.iter().map(|(entry, _)| entry));
+    let mut entries = Vec::from_iter(accepted.iter().map(|(entry, _)| entry.clone()));
+    // The file does without these released keys.
+    for (entry, (merged, ..)) in entries.iter_mut().zip(&found) {
+        entry.matches.messages = merged
+            .finding
+            .cause
+            .as_ref()
+            .map_or(&entry.matches.kinds, |cause| &cause.messages)
+            .clone();
+        entry
+            .matches
+            .conditions
+            .clone_from(&merged.finding.conditions);
+    }
     args.output.print(&entries, || {
         for (entry, is_new) in &accepted {
             let what = if *is_new { "added" } else { "already known as" };
             super::print_escaped(format_args!("{what} {}: {}", entry.name, entry.title));
-            if entry.failure_rate.failed == 0 {
-                println!("  It has not been reproduced, so its cause is a guess, and it may come back as new.");
+            if entry.failure_rate.failed == 0 && !entry.matches.is_identified_by_error() {
+                println!("  It has not been reproduced, so it only matches where it was seen. Run `shakedown shrink` first, or widen it by hand.");
             }
         }
-        let (file, reproducers) = (args.known.display(), args.known.with_extension(""));
+        let path = file::follow_links(&args.known); let file = path.display(); let reproducers = path.with_extension("");
         super::print_escaped(format_args!(
             "Commit {file} and {}/. Pass the file to `explore --known`, or name it under `known:` in a suite.",
             reproducers.display()
@@ -89,18 +102,18 @@ fn findings(directory: &Path) -> Result<Vec<Found>> {
     let mut found = Vec::new();
     for exploration in &explorations {
         let summary = Store::at(exploration).summary().map_err(Failure::usage)?;
-        let is_selected = |finding: &&Finding| {
+        let is_selected = |merged: &&MergedFinding| {
+            let finding = &merged.finding;
             let is_its_run = |run: &String| path.starts_with(exploration.join(run));
             exploration.starts_with(&path) || is_its_run(&finding.run) || is_its_run(&finding.round)
         };
-        let findings = summary.findings.iter().map(|merged| &merged.finding);
-        let selected = findings.filter(is_selected);
+        let selected = summary.findings.iter().filter(is_selected);
         found.extend(
             selected.map(|finding| (finding.clone(), summary.clone(), exploration.clone())),
         );
     }
     // A finding that was reproduced has the better cause.
-    found.sort_by_key(|(finding, ..)| !finding.is_reproduced);
+    found.sort_by_key(|(merged, ..)| !merged.finding.is_reproduced);
     match (explorations.is_empty(), found.is_empty()) {
         (true, _) => {
             Err("it contains no exploration. For a test with a schedule, use `finds` in its suite")
@@ -113,18 +126,19 @@ fn findings(directory: &Path) -> Result<Vec<Found>> {
 
 fn entry(
     args: &Accept,
-    (finding, summary, exploration): &Found,
+    (merged, summary, exploration): &Found,
 ) -> Result<(KnownFinding, Reproducer)> {
-    let (run, mut entry) = (exploration.join(&finding.run), KnownFinding::default());
+    let mut merged = merged.clone();
+    let run = exploration.join(&merged.finding.run);
     let mut reproducer = Reproducer::read(&run.join(FINDING_SPEC))?;
-    entry.matches = match &finding.cause {
-        Some(cause) => cause.clone(),
-        // An earlier release has recorded it.
-        None => {
-            let results = RunDir::open(&run).and_then(|run| run.read_results());
-            cause::from_record(finding, &results.map_err(Failure::usage)?)
-        }
-    };
+    // An earlier release has recorded it.
+    if merged.finding.cause.is_none() {
+        let results = RunDir::open(&run).and_then(|run| run.read_results());
+        let signs = cause::signs(&results.map_err(Failure::usage)?);
+        merged.finding.cause = Some(cause::from_record(&merged.finding, &signs));
+    }
+    let finding = &merged.finding;
+    let mut entry = merged.entry();
     entry.system.clone_from(&summary.exploration.system);
     let identity = format!(
         "{} {}",
@@ -133,15 +147,15 @@ fn entry(
     );
     let hash = workloads::seed::derive(0, &identity) % (1 << 24);
     entry.name = (finding.known.clone()).unwrap_or(format!("{}-{hash:06x}", finding.symptom));
-    let message = entry.matches.messages.first().unwrap_or(&finding.symptom);
-    let title = format!(
-        "{message}, by {}",
-        entry.matches.describe().replace('`', "")
-    );
-    entry.title = args
-        .title
-        .clone()
-        .unwrap_or(text::shown::capitalize(&title));
+    let mut title = entry.matches.title();
+    if !entry.matches.is_identified_by_error() || entry.matches.missing_sync.is_some() {
+        let preposition = if finding.is_reproduced { "by" } else { "after" };
+        title += &format!(
+            ", {preposition} {}",
+            entry.matches.describe().replace('`', "")
+        );
+    }
+    entry.title = args.title.clone().unwrap_or(title);
     entry.issue.clone_from(&args.issue);
     let status = summary
         .statuses

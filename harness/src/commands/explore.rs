@@ -322,6 +322,9 @@ impl Explore {
         header.until_covered = self.until_covered;
         (header.fail_fast, header.reduces) = (self.fail_fast, !self.no_reduce);
         header.part = self.part.map(|part| part.to_string());
+        if let Some(note) = known.mismatch(&header.system) {
+            session.progress().note(&note);
+        }
         explore::add_known(&mut header, checked, known, self.strict)?;
         let (directory, resume) = new_dir(
             &self.store.runs,

@@ -169,6 +169,9 @@ pub fn check(
             .into_iter()
             .filter_map(|(name, verdict)| Some((name.to_owned(), verdict?))),
     );
+    if let Some(crashes) = verdicts.get_mut(CRASHES) {
+        add_errors(crashes, faults, &quotations);
+    }
     if let Some(stats) = verdicts.get_mut("stats") {
         let errors = serde_json::json!(client_errors::count(run, history, probes));
         stats.details.insert(ClientError::DETAIL.into(), errors);
@@ -293,6 +296,21 @@ fn begins_crash_loop(exit: &Exit, events: &[Event]) -> bool {
         }
         _ => false,
     })
+}
+
+/// Adds to each crash of a verdict the server's own error, without our words around it.
+fn add_errors(verdict: &mut Verdict, faults: &[FaultRecord], quotations: &Quotations) {
+    let crashes = verdict
+        .details
+        .get_mut("crashes")
+        .and_then(|all| all.as_array_mut());
+    for crash in crashes.into_iter().flatten() {
+        let exits = faults.iter().filter(|record| record.is_exit());
+        let mut reports = exits.filter_map(|record| record.error.as_deref());
+        if let Some(report) = reports.find(|report| crash["cause"] == quotations.for_exit(report)) {
+            crash["error"] = quotations.cause_of_exit(report).into();
+        }
+    }
 }
 
 fn exits(faults: &[FaultRecord], quotations: &Quotations) -> Vec<Exit> {

@@ -61,8 +61,8 @@ fn an_accepted_finding_is_still_reproduced_and_known() {
         return;
     }
     let (_permit, project) = (cluster_permit(), project());
-    // The reproducer runs to its end, however little time the search has.
-    let command = "explore explore.yaml --known known-findings.yaml --without power-loss --only idle --for 1s --json";
+    // The reproducer gets a fifth of this time.
+    let command = "explore explore.yaml --known known-findings.yaml --without power-loss --only idle --for 50s --jobs 1 --json";
     let (_, stdout, stderr) = project.0.run(&Vec::from_iter(command.split(' ')));
     let summary: Value = serde_json::from_str(&stdout).expect(&stderr);
     let states = summary["statuses"].as_array().unwrap().iter();

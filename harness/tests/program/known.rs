@@ -12,7 +12,7 @@ use std::path::Path;
 
 const UNKNOWN: i32 = 2;
 const USAGE: i32 = 254;
-const ENTRY: &str = "- {name: a, title: t, issue: 'https://example.org/1', system: strata, matches: {messages: [Lost write]}}\n";
+const ENTRY: &str = "- {name: a, title: t, issue: 'https://example.org/1', system: strata, matches: {messages: [Lost write], conditions: kill}}\n";
 
 /// The steps that expose `ack-before-sync` every time, so that no test depends on the luck of a search.
 pub const BEFORE_SYNC: &str =
@@ -136,6 +136,138 @@ fn slow_an_accepted_finding_passes_in_another_checkout_until_it_returns_after_it
     assert_eq!(
         states(&explore(&second, "ack-before-sync", &flags, INVALID).0),
         ["returned"]
+    );
+}
+
+/// Returns a checkout whose `known.yaml` has an entry with these fields, and whose `reproducer.yaml` repeats [`BEFORE_SYNC`].
+fn with_entry(fields: &str) -> Option<Sandbox> {
+    let sandbox = (has(&["python3"]) && can_inject("power-loss")).then(Sandbox::new)?;
+    check_out(sandbox.dir.path());
+    sandbox.write(
+        "known.yaml",
+        &format!("- {{name: a, title: t, issue: 'https://example.org/1', {fields}}}"),
+    );
+    sandbox.write("reproducer.yaml", "{system: checkpointer.yaml, nodes: 1, prefill: 0B, nemesis: [before-sync.yaml], quiet_period: 0s, fail_fast: true, min_ops: 10}");
+    Some(sandbox)
+}
+
+const NIGHT: &str = "--known known.yaml --no-shrink --fail-fast";
+
+#[test]
+fn a_night_is_green_with_an_accepted_mistake_and_red_for_a_second() {
+    let Some(sandbox) = with_entry("system: other, matches: {errors: [bad index]}") else {
+        return;
+    };
+    let _permit = cluster_permit();
+    let (_, found) = explore(
+        &sandbox,
+        "leftover-trusted",
+        &format!("{NIGHT} --for 3m"),
+        INVALID,
+    );
+    run(
+        &sandbox,
+        &format!("accept {found} --issue https://example.org/7 --known known.yaml"),
+        VALID,
+    );
+    let (summary, _) = explore(
+        &sandbox,
+        "leftover-trusted",
+        &format!("{NIGHT} --for 15s"),
+        VALID,
+    );
+    assert_eq!(states(&summary), ["known"]);
+    let (summary, _) = explore(
+        &sandbox,
+        "leftover-trusted",
+        &format!("{NIGHT} --for 3m --set also=snapshot-removed-early"),
+        INVALID,
+    );
+    let advice = summary["findings"][0]["resembles"].as_str().unwrap();
+    assert!(
+        advice.contains("No such file") && advice.contains("to its `errors`"),
+        "{advice}"
+    );
+}
+
+#[test]
+fn a_supplied_sync_can_still_be_torn_or_fail() {
+    let Some(sandbox) = with_entry(
+        "system: checkpointer, matches: {kinds: [lost-write, stale-read], missing-sync: after write wal/*.log}",
+    ) else {
+        return;
+    };
+    let _permit = cluster_permit();
+    let [tear, error] = ["torn-write", "eio"].map(|action| {
+        format!("{{inject: {{phase: steady, hits: [{{action: {action}, at: 'before sync **'}}]}}}}")
+    });
+    sandbox.write(
+        "steps.yaml",
+        &format!("steps: [{tear}, {error}, verify, {{fault: {{kind: power-loss}}}}]"),
+    );
+    let flags = format!("{NIGHT} --scenario steps.yaml --only steps --set snapshot.every=100000");
+    let (summary, _) = explore(
+        &sandbox,
+        "ack-before-sync",
+        &format!("{flags} --for 8s"),
+        VALID,
+    );
+    assert!(
+        summary["rounds"][0]["avoided_for"]["a"][0]
+            .as_str()
+            .unwrap()
+            .contains("torn-write at `before sync wal/*.log`")
+    );
+    for second in ["torn-tail-refused", "sync-retried"] {
+        let (summary, _) = explore(
+            &sandbox,
+            "ack-before-sync",
+            &format!("{flags} --for 2m --set also={second}"),
+            INVALID,
+        );
+        assert_eq!(states(&summary)[0], "new");
+    }
+}
+
+#[test]
+fn an_accepted_crash_hides_no_loss_at_its_point_and_its_reproducer_is_no_search() {
+    let injection = "{action: power-loss, phase: steady, point: before sync wal/*.log}";
+    let fields = format!(
+        "system: checkpointer, accepted: '2026', reproducer: reproducer.yaml, failure-rate: {{failed: 1, repetitions: 1}}, \
+    matches: {{symptom: crash, messages: [Server crash], injection: {injection}}}"
+    );
+    let Some(sandbox) = with_entry(&fields) else {
+        return;
+    };
+    let _permit = cluster_permit();
+    let (summary, _) = explore(
+        &sandbox,
+        "ack-before-sync",
+        &format!("{NIGHT} --for 3m"),
+        INVALID,
+    );
+    assert_eq!(states(&summary), ["new", "known"]);
+    assert_eq!(summary["injections"], 0);
+}
+
+#[test]
+fn a_file_for_another_store_is_pointed_out() {
+    let Some(sandbox) = with_entry("system: former-name, matches: {errors: [bad index]}") else {
+        return;
+    };
+    let _permit = cluster_permit();
+    let (_, _, stderr) = sandbox.run(&[
+        "explore",
+        "--system",
+        "checkpointer.yaml",
+        "--known",
+        "known.yaml",
+        "--for",
+        "1s",
+    ]);
+    assert!(
+        stderr.contains("no known finding is for `checkpointer`"),
+        "{stderr}"
     );
 }
 

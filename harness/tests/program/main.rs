@@ -15,6 +15,7 @@ mod earlier;
 mod earlier_c75d68da;
 mod earlier_eef58b34;
 mod evidence;
+mod excuses;
 mod explorations;
 mod explore;
 mod faults;

@@ -3,12 +3,14 @@
 A writer that finds its slot taken reads it, and tries the next one. The mistakes:
   retries-blindly  does not recognize its own entry there, after a response was lost
   overwrites       writes without a condition, so a zombie replaces its successor's entry
+  ignores-errors   acknowledges an append whose upload got an error
 """
 
 import http.client
 import json
 import os
 import sys
+from contextlib import suppress
 
 mistake, log = sys.argv[1], []
 connection = http.client.HTTPConnection(os.environ["AWS_ENDPOINT_URL"].removeprefix("http://"))
@@ -20,6 +22,8 @@ def next_slot(method, body=None, **headers):
         connection.request(method, f"/{os.environ['AWS_BUCKET']}/log/{len(log)}", body, headers)
         response = connection.getresponse()
         content = response.read()
+        if response.status == 500 and body and mistake == "ignores-errors":
+            raise InterruptedError
         if response.status in (200, 404, 412):
             return content if response.status == 200 else None
 
@@ -42,6 +46,7 @@ for line in sys.stdin:
     request = json.loads(line)
     catch_up()
     if request["f"] == "append":
-        append([request["key"], request["value"], request["id"]])
+        with suppress(InterruptedError):
+            append([request["key"], request["value"], request["id"]])
     elements = [element for key, element, _ in log if key == request["key"]]
     print(json.dumps({"id": request["id"], "type": "ok", "value": elements}), flush=True)

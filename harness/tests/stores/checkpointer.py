@@ -1,6 +1,6 @@
 """A single server with a write-ahead log, snapshots and a manifest, and switchable crash-safety mistakes.
 
-Usage: checkpointer.py HOST DATA_DIR SNAPSHOT_INTERVAL MISTAKE
+Usage: checkpointer.py HOST DATA_DIR SNAPSHOT_INTERVAL MISTAKE...
 
 The log is `wal/FIRST_INDEX.log`. `MANIFEST` names the current file in `snap/` and the last index that it covers.
 With the mistake `none` the store is crash-safe. No other mistake shows without faults:
@@ -34,7 +34,7 @@ from pathlib import Path
 
 SEGMENT_BYTES = 64 * 1024
 
-host, data_dir, interval, mistake = sys.argv[1:]
+host, data_dir, interval, *mistakes = sys.argv[1:]
 data = Path(data_dir)
 wal_dir, snap_dir, manifest_path = data / "wal", data / "snap", data / "MANIFEST"
 
@@ -84,7 +84,7 @@ def replace_file(path, content, synced, ignored=()):
     temporary = path.with_suffix(".tmp")
     write_file(temporary, content, synced, ignored)
     temporary.rename(path)
-    if mistake != "rename-dir-not-synced":
+    if "rename-dir-not-synced" not in mistakes:
         sync(path.parent)
 
 
@@ -115,7 +115,7 @@ class Store:
         for directory in (wal_dir, snap_dir, data):
             sync(directory)
         leftover = manifest_path.with_suffix(".tmp")
-        if mistake == "leftover-trusted" and leftover.exists():
+        if "leftover-trusted" in mistakes and leftover.exists():
             leftover.rename(manifest_path)
         leftover.unlink(missing_ok=True)
 
@@ -141,7 +141,7 @@ class Store:
             sys.exit(f"the log has a gap between entry {self.index} and {segment.name}")
         intact = bytearray()
         for record in read_durably(segment).splitlines(keepends=True):
-            if not is_intact(record) and mistake != "torn-tail-refused":
+            if not is_intact(record) and "torn-tail-refused" not in mistakes:
                 break
             index, *entry = decode(record, segment)
             if index > self.index + 1:
@@ -152,9 +152,9 @@ class Store:
         return intact
 
     def reopen_segment(self, segment, intact):
-        if mistake == "recovery-rewrites-log":
+        if "recovery-rewrites-log" in mistakes:
             write_file(segment, intact)
-        elif segment.stat().st_size > len(intact) and mistake != "torn-tail-kept":
+        elif segment.stat().st_size > len(intact) and "torn-tail-kept" not in mistakes:
             os.truncate(segment, len(intact))
             sync(segment)
         self.log = segment.open("ab", buffering=0)
@@ -163,7 +163,7 @@ class Store:
         if self.log:
             self.log.close()
         self.log = (wal_dir / f"{self.index + 1:012}.log").open("ab", buffering=0)
-        if mistake != "segment-dir-not-synced":
+        if "segment-dir-not-synced" not in mistakes:
             sync(wal_dir)
 
     def apply(self, operation, key, value):
@@ -182,7 +182,7 @@ class Store:
         try:
             os.fsync(self.log.fileno())
         except OSError:
-            if mistake != "sync-retried":
+            if "sync-retried" not in mistakes:
                 raise
             os.fsync(self.log.fileno())
         self.apply(*entry)
@@ -193,19 +193,19 @@ class Store:
 
     def checkpoint(self):
         self.start_segment()
-        name = "state.snap" if mistake == "index-apart" else f"{self.index:012}.snap"
-        ignored = [OSError] if mistake == "snapshot-error-ignored" else []
-        synced = mistake != "snapshot-not-synced"
+        name = "state.snap" if "index-apart" in mistakes else f"{self.index:012}.snap"
+        ignored = [OSError] if "snapshot-error-ignored" in mistakes else []
+        synced = "snapshot-not-synced" not in mistakes
         replace_file(snap_dir / name, encode(self.state), synced, ignored)
-        if mistake == "log-removed-early":
+        if "log-removed-early" in mistakes:
             remove_segments_through(self.index)
-        if mistake == "snapshot-removed-early":
+        if "snapshot-removed-early" in mistakes:
             remove_snapshots_except(name)
-        if mistake == "manifest-in-place":
+        if "manifest-in-place" in mistakes:
             write_file(manifest_path, encode([name, self.index]))
             sync(data)
         else:
-            synced = mistake != "manifest-not-synced"
+            synced = "manifest-not-synced" not in mistakes
             replace_file(manifest_path, encode([name, self.index]), synced)
         remove_segments_through(self.index)
         remove_snapshots_except(name)
@@ -231,14 +231,14 @@ def execute(connection, method, path, body):
     try:
         if entry:
             store.append(entry)
-        if mistake == "ack-before-sync":
+        if "ack-before-sync" in mistakes:
             respond(connection, status, value)
         if entry:
             store.commit(entry)
     except OSError as error:
         os.write(2, f"stopping after a disk error: {error}\n".encode())
         os._exit(1)
-    if mistake != "ack-before-sync":
+    if "ack-before-sync" not in mistakes:
         respond(connection, status, value)
 
 

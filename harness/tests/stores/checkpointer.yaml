@@ -4,6 +4,7 @@ port: 8080
 defaults: {nodes: 1, rate: 200, min_ops: 100}
 settings:
   snapshot.every: {default: 1000, from: 10, to: 1000000, means: interval-entries, help: "entries between two snapshots"}
+  also: {default: none, help: a second mistake}
   mistake:
     default: none
     help: "which crash-safety mistake the server makes; checkpointer.py explains them"
@@ -26,7 +27,7 @@ settings:
       - rename-dir-not-synced
 server:
   # -I and -S skip the site packages, which shortens the start.
-  start: [python3, -I, -S, checkpointer.py, "{addr}", "{data}", "{set.snapshot.every}", "{set.mistake}"]
+  start: [python3, -I, -S, checkpointer.py, "{addr}", "{data}", "{set.snapshot.every}", "{set.mistake}", "{set.also}"]
   ready: {get: /status}
   status: {get: /status, leads: {json.role: leader}, tells: {applied: json.applied, checkpoints-written: json.snapshots}}
 operations:

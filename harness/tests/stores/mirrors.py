@@ -27,6 +27,11 @@ class Mirror(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(json.dumps(value).encode())
 
+    def do_DELETE(self):
+        """Loses the last appends, and responds with the status in the path."""
+        LOG.write_text("".join(LOG.read_text().splitlines(keepends=True)[:-5]))
+        self.send_error(int(self.path[1:]))
+
     def do_POST(self):
         with LOG.open("a") as log:
             log.write(self.path + "\n")
@@ -34,7 +39,7 @@ class Mirror(BaseHTTPRequestHandler):
 
     def do_GET(self):
         if self.path == "/state":
-            self.reply({"state": STATES[sys.argv[4]]()})
+            self.reply({"state": STATES[sys.argv[4]](), "leads": NUMBER == 1})
         elif self.path.startswith("/lists/"):
             appends = [line.rpartition("/") for line in LOG.read_text().split("\n")[:-1]]
             self.reply([int(value) for path, _, value in appends if path == self.path])

@@ -127,6 +127,9 @@ pub struct Episode {
     /// Why its scenario did not run to the end, although the run went on.
     pub abandoned: Option<String>,
     pub situations: Vec<Situation>,
+    /// Its steps as sentences, with the nodes that they have hit.
+    #[doc(hidden)]
+    pub narration: Vec<String>,
     #[doc(hidden)]
     pub tasks: Vec<crate::internal::TaskResult>,
     /// Its duration, including the verification.

@@ -5,7 +5,6 @@ mod choice;
 pub(crate) use choice::{Choice, Scope};
 
 use super::{Action, MAX_ATTEMPTS, Phase, Role, Site};
-use crate::Kind;
 use crate::points::subject;
 use std::collections::{BTreeMap, BTreeSet};
 use testbed::disk::Point;
@@ -23,7 +22,7 @@ pub(crate) struct Sites {
     /// The phases that a server has gone through to their end.
     completed: BTreeSet<Phase>,
     /// The injections that would only meet a known bug.
-    pub avoided: Vec<(Kind, Point)>,
+    pub avoided: crate::internal::Avoided,
     /// How often the files of each masked name were seen closed and unsynced.
     losses: BTreeMap<Point, u32>,
     is_own: Box<dyn Fn(&Site) -> bool + Send>,
@@ -50,7 +49,7 @@ impl Sites {
             order: Vec::new(),
             failed_files: BTreeSet::new(),
             completed: BTreeSet::new(),
-            avoided: Vec::new(),
+            avoided: Default::default(),
             losses: BTreeMap::new(),
             is_own,
         }
@@ -172,7 +171,7 @@ impl Sites {
         let is_better = |sync: Point| sync != site.point && self.is_known_in(site.phase, &sync);
         site.point.is_at_file()
             && !self.failed_files.contains(&(site.phase, file.clone()))
-            && !self.is_avoided(Kind::DiskError, &site.point)
+            && !self.avoided.has_injection(Action::IoError, &site.point)
             && !format!("before sync {file}").parse().is_ok_and(is_better)
     }
 
@@ -217,10 +216,6 @@ impl Sites {
 
     fn in_phase(&self, phase: Phase) -> impl Iterator<Item = (&Site, &SiteStats)> {
         (self.known.iter()).filter(move |(site, _)| site.phase == phase)
-    }
-
-    fn is_avoided(&self, kind: Kind, point: &Point) -> bool {
-        (self.avoided.iter()).any(|(other, at)| (*other, at) == (kind, point))
     }
 
     fn is_full(&self, phase: Phase, role: Role) -> bool {

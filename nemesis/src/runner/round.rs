@@ -30,10 +30,21 @@ use unsynced::CaughtUp;
 /// The round ends if an episode has no verdict within this time, in addition to a server's startup time.
 const VERIFICATION_TIMEOUT: Duration = Duration::from_secs(90);
 
+/// For this many planned repetitions, one may be abandoned before any has run to its end.
+const REPETITIONS_PER_ABANDONMENT: usize = 5;
+
 /// The kinds of fault that a round leaves out.
 struct Omitted {
     at_points: Vec<Kind>,
     in_steps: Vec<Kind>,
+    torn_writes: bool,
+}
+
+impl Omitted {
+    fn has(&self, action: Action) -> bool {
+        self.at_points.contains(&action.kind())
+            || self.torn_writes && action.base() == Action::TornWrite
+    }
 }
 
 pub(super) struct Round<'r, 'a> {
@@ -103,8 +114,9 @@ impl<'r, 'a> Round<'r, 'a> {
         let omitted = Omitted {
             at_points,
             in_steps,
+            torn_writes: avoided.torn_writes,
         };
-        actions.retain(|action| !omitted.at_points.contains(&action.kind()));
+        actions.retain(|action| !omitted.has(*action));
         explorer.round().is_ending = false;
         let load = explorer.load();
         load.reset(explorer.round().is_quiet);
@@ -181,10 +193,13 @@ impl<'r, 'a> Round<'r, 'a> {
             .log
             .episodes
             .iter()
-            .filter(|episode| episode.abandoned.is_none());
-        round
-            .max_repetitions
-            .is_some_and(|max| completed.count() >= max)
+            .filter(|episode| episode.abandoned.is_none())
+            .count();
+        // Steps that can never end would otherwise wait out their timeouts until the time is over.
+        let abandoned = round.log.episodes.len() - completed;
+        round.max_repetitions.is_some_and(|max| {
+            completed >= max || abandoned > 2 * completed + max / REPETITIONS_PER_ABANDONMENT
+        })
     }
 
     /// Records the points of the servers' first start. Returns false if their writes bypass the simulated disks.

@@ -10,7 +10,9 @@ use crate::{Kind, Target};
 use itertools::Itertools;
 use serde_yaml::Value;
 use serde_yaml::with::singleton_map_recursive;
+use std::collections::BTreeMap;
 use std::fmt;
+use testbed::NodeId;
 
 impl Scenario {
     /// Returns a file that [`Scenario::parse`] reads.
@@ -30,9 +32,49 @@ impl Scenario {
 
     /// Describes the steps that act on the cluster, one in each line. The choices must be filled in.
     pub fn describe(&self) -> Vec<String> {
-        self.steps.iter().flat_map(describe).collect()
+        let mut narration = Narration::default();
+        for step in &self.steps {
+            narration.add(step, &BTreeMap::new());
+        }
+        narration.lines
     }
 }
+
+/// The steps of an episode as sentences.
+#[derive(Default)]
+pub(crate) struct Narration {
+    pub lines: Vec<String>,
+    load: Option<Load>,
+}
+
+impl Narration {
+    /// Adds a step. `nodes` has what its names have stood for.
+    pub fn add(&mut self, step: &Step, nodes: &BTreeMap<String, Vec<NodeId>>) {
+        match step {
+            Step::Load(load) if self.load == Some(*load) => return,
+            Step::Load(load) => self.load = Some(*load),
+            Step::Verify => self.load = None,
+            _ => {}
+        }
+        let one = |name: &String| match nodes.get(name) {
+            Some(nodes) if !nodes.is_empty() => format!("{} (`{name}`)", nodes.iter().join(", ")),
+            _ => format!("`{name}`"),
+        };
+        self.lines.extend(describe(step, &|names| {
+            names.0.iter().map(one).join(" and ")
+        }));
+    }
+
+    /// Appends what the steps so far have provably brought about.
+    pub fn add_proof(&mut self, proof: &str) {
+        if let Some(last) = self.lines.last_mut() {
+            *last += &format!("; now {proof}");
+        }
+    }
+}
+
+/// Formats the names of servers or faults.
+type Show<'a> = &'a dyn Fn(&Names) -> String;
 
 fn entries(fields: &serde_yaml::Mapping) -> String {
     let entry = |(key, value)| format!("{}: {}", flow(key), flow(value));
@@ -54,18 +96,20 @@ fn flow(value: &Value) -> String {
     }
 }
 
-fn describe(step: &Step) -> Vec<String> {
+fn describe(step: &Step, show: Show<'_>) -> Vec<String> {
     let line = match step {
-        Step::Fault(fault) => describe_fault(fault),
-        Step::Stop(stop) => describe_stop(stop),
+        Step::Fault(fault) => describe_fault(fault, show),
+        Step::Stop(stop) => describe_stop(stop, show),
         Step::Task(task) => {
             let name = task
                 .name
                 .as_ref()
                 .map_or("a task".into(), |name| describe_task(name, &task.arguments));
             let target = task
-                .target
+                .prefer
                 .as_ref()
+                .map(NodeId::to_string)
+                .or(task.target.as_ref().map(show))
                 .map(|target| format!(", aimed at {target}"));
             format!("start {name}{}", target.unwrap_or_default())
         }
@@ -75,8 +119,9 @@ fn describe(step: &Step) -> Vec<String> {
             format!("{} of `{}` for {seconds:.1} s", fault.title(), fault.target)
         }
         Step::HoldRequests(hold) => {
-            let after = healing(&hold.healing).map(|heal| heal + ", and ");
-            let (after, from, to) = (after.unwrap_or_default(), &hold.from, &hold.to);
+            let after = healing(&hold.healing, show).map(|heal| heal + ", and ");
+            let after = after.unwrap_or_default();
+            let [from, to] = [&hold.from, &hold.to].map(show);
             format!(
                 "{after}hold requests from {from} to {to} (`{}`)",
                 hold.label
@@ -84,28 +129,30 @@ fn describe(step: &Step) -> Vec<String> {
         }
         Step::Takeover(takeover) => format!(
             "a successor takes over from {} (`{}`)",
-            takeover.from, takeover.label
+            show(&takeover.from),
+            takeover.label
         ),
-        Step::Heal(names) => format!("heal {names}"),
+        Step::Heal(names) => format!("heal {}", show(names)),
         Step::Inject(inject) => {
             let task = inject
                 .task
                 .iter()
                 .map(|task| describe_task(task, &inject.arguments));
             let stop = (inject.phase == Phase::Shutdown)
-                .then(|| format!("graceful stop of {}", inject.on));
+                .then(|| format!("graceful stop of {}", show(&inject.on)));
             let on = Some(&inject.on).filter(|on| !on.is_all());
             let hits = step.hits().iter().flat_map(|hit| describe_hit(hit, on));
-            return healing(&inject.healing)
+            return healing(&inject.healing, show)
                 .into_iter()
                 .chain(task)
                 .chain(stop)
                 .chain(hits)
                 .collect();
         }
-        Step::LoseUnsyncedFiles(_) => {
-            "power-loss of a node that has closed a file without a sync".into()
-        }
+        Step::LoseUnsyncedFiles(loss) => format!(
+            "power-loss of {}, which has closed a file without a sync",
+            show(&Names::one(&loss.victim))
+        ),
         Step::Load(Load::Pause) => "pause the load".into(),
         Step::Load(Load::Resume) => "resume the load".into(),
         // Requests around a fault go without saying.
@@ -113,39 +160,52 @@ fn describe(step: &Step) -> Vec<String> {
         Step::Write(write) => format!(
             "{} acknowledged by {}",
             counted(write.count, "write"),
-            write.to
+            show(&write.to)
         ),
         Step::Send(send) if send.reads > 0 => {
-            format!("send {} to {}", counted(send.reads, "read"), send.to)
+            format!("send {} to {}", counted(send.reads, "read"), show(&send.to))
         }
-        Step::Send(send) => format!("send {} to {}", counted(send.writes, "write"), send.to),
+        Step::Send(send) => format!(
+            "send {} to {}",
+            counted(send.writes, "write"),
+            show(&send.to)
+        ),
         Step::Fill(fill) => format!(
             "send {} to {}",
             counted(fill.writes, "unchecked write"),
-            fill.to
+            show(&fill.to)
         ),
         Step::Wait(Wait::Leader { among, name }) => {
-            let name = name.as_ref().map(|name| format!(" (`{name}`)"));
+            let name = name
+                .as_ref()
+                .map(|name| format!(": {}", show(&Names::one(name))));
             format!(
-                "wait for a leader among {among}{}",
+                "wait for a leader among {}{}",
+                show(among),
                 name.unwrap_or_default()
             )
         }
-        Step::Wait(Wait::Campaign { by, .. }) => format!("wait until {by} asks for votes"),
-        Step::Wait(Wait::Commit(server)) => format!("wait until {server} commits"),
+        Step::Wait(Wait::Campaign { by, .. }) => format!("wait until {} asks for votes", show(by)),
+        Step::Wait(Wait::Commit(server)) => format!("wait until {} commits", show(server)),
         Step::Wait(Wait::Compaction {
             on,
             restart: Some(RestartShortcut::Always),
             ..
-        }) => format!("wait for a snapshot on {on}, and restart them to empty their logs"),
-        Step::Wait(Wait::Compaction { on, .. }) => format!("wait for a log compaction on {on}"),
+        }) => format!(
+            "wait for a snapshot on {}, and restart them to empty their logs",
+            show(on)
+        ),
+        Step::Wait(Wait::Compaction { on, .. }) => {
+            format!("wait for a log compaction on {}", show(on))
+        }
+        Step::Wait(Wait::Ms(ms)) if *ms > 0 => format!("wait {ms} ms"),
         _ => return Vec::new(),
     };
     vec![line]
 }
 
-fn healing(names: &Names) -> Option<String> {
-    (!names.is_empty()).then(|| format!("heal {names}"))
+fn healing(names: &Names, show: Show<'_>) -> Option<String> {
+    (!names.is_empty()).then(|| format!("heal {}", show(names)))
 }
 
 fn assigned(values: &Values) -> String {
@@ -161,8 +221,8 @@ fn describe_task(name: &str, arguments: &Values) -> String {
     format!("maintenance task `{name}`{}", arguments.unwrap_or_default())
 }
 
-fn describe_stop(stop: &Stop) -> String {
-    let mut line = format!("graceful stop of {}", stop.target);
+fn describe_stop(stop: &Stop, show: Show<'_>) -> String {
+    let mut line = format!("graceful stop of {}", show(&stop.target));
     match stop.release {
         Some(Release::New) => line += ", for an upgrade",
         Some(Release::Old) => line += ", for a rollback",
@@ -174,12 +234,14 @@ fn describe_stop(stop: &Stop) -> String {
     line
 }
 
-fn describe_fault(fault: &Fault) -> String {
+fn describe_fault(fault: &Fault, show: Show<'_>) -> String {
     let mut planned = ScheduledFault::new(fault.kind, Target::One, 0);
     planned.variant = fault.variant;
     let label = fault.label.as_ref().map(|label| format!(" (`{label}`)"));
-    let (title, target, label) = (planned.title(), &fault.target, label.unwrap_or_default());
-    match &fault.peers {
+    let title = planned.title();
+    let target = show(&fault.target);
+    let label = label.unwrap_or_default();
+    match fault.peers.as_ref().map(show) {
         Some(peers) if fault.kind == Kind::Transfer => format!("leadership transfer to {peers}"),
         Some(peers) => format!("{title} between {target} and {peers}{label}"),
         None => format!("{title} of {target}{label}"),
@@ -188,6 +250,11 @@ fn describe_fault(fault: &Fault) -> String {
 
 fn describe_hit(hit: &PlannedHit, on: Option<&Names>) -> Vec<String> {
     let pass = (hit.skip > 0).then(|| format!(", pass {}", hit.skip + 1));
+    let on = hit
+        .prefer
+        .as_ref()
+        .map(NodeId::to_string)
+        .or(on.map(Names::to_string));
     let action = match (hit.action.base(), on) {
         (Action::KillAll, _) => "kill of all nodes".to_owned(),
         (action @ (Action::PowerLossAll | Action::KillSender), _) | (action, None) => {

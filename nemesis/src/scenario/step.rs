@@ -10,6 +10,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Not;
+use testbed::NodeId;
 use testbed::disk::Point;
 use text::units::field;
 
@@ -105,6 +106,9 @@ pub(crate) struct Naming {
     pub with: Names,
     #[serde(default, skip_serializing_if = "is_default")]
     pub count: Count,
+    /// The nodes that are taken instead of drawn ones, as far as they qualify.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub prefer: Vec<NodeId>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -185,6 +189,9 @@ pub(crate) struct Task {
     /// The server that it is aimed at, if it has a target. By default, one in the role that the task states.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub target: Option<Names>,
+    /// The node that is taken instead of a drawn one, if it qualifies.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub prefer: Option<NodeId>,
     /// Its arguments, as far as they are not drawn.
     #[serde(skip_serializing_if = "is_default")]
     pub arguments: Values,
@@ -260,6 +267,9 @@ pub(crate) struct Inject {
     /// The maintenance task, unless it is drawn.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub task: Option<String>,
+    /// The target of that task, if it qualifies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub prefer: Option<NodeId>,
     /// The arguments of that task, as far as they are not drawn.
     #[serde(default, skip_serializing_if = "is_default")]
     pub arguments: Values,
@@ -291,6 +301,12 @@ pub(crate) struct PlannedHit {
     /// Whether the leader is replaced while the fault is active.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub replace_leader: bool,
+    /// The node that is hit in the steady phase, if it has the role.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub prefer: Option<NodeId>,
+    /// Decides which sectors of a torn write survive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seed: Option<u64>,
 }
 
 /// Cuts the power of a node that has closed a file without syncing it.

@@ -3,10 +3,11 @@
 
 use super::Scenario;
 use super::step::{Count, FOLLOWERS, Fault, Inject, LEADER, Names, Naming, PlannedHit, Step, Wait};
-use crate::explore::{Action, Phase, Role};
+use crate::explore::{Action, Phase, Role, Site};
 use crate::{Kind, Variant as FaultVariant};
 use itertools::Itertools;
 use std::ops::Range;
+use testbed::disk::Point;
 
 /// A scenario that differs from another in one respect.
 #[derive(Clone, Debug)]
@@ -122,7 +123,7 @@ impl Scenario {
         let steps = self.steps.iter().enumerate();
         let later = steps.skip_while(|(_, step)| !stays_under_way(step));
         let variants = later.filter_map(|(index, step)| {
-            let (change, label) = match step {
+            let (mut change, label) = match step {
                 Step::Task(task) => (
                     format!("no task `{}`", task.name.as_ref()?),
                     task.label.as_ref(),
@@ -134,6 +135,15 @@ impl Scenario {
                 Step::Stop(stop) => ("no graceful stop".into(), Some(stop.label.as_ref()?)),
                 _ => return None,
             };
+            let is_repeated = task_of(step)
+                .is_some_and(|name| self.tasks().iter().filter(|other| *other == name).count() > 1);
+            if is_repeated {
+                let number = self
+                    .with_steps(self.steps[..=index].to_vec())
+                    .describe()
+                    .len();
+                change += &format!(" in step {number}");
+            }
             let mut steps = self.steps.clone();
             steps.remove(index);
             // The wait for an election belongs to the fault before it.
@@ -158,6 +168,24 @@ impl Scenario {
                 }
                 Step::LoseUnsyncedFiles(loss) => loss.hit = loss.hit.take().filter(&mut is_kept),
                 _ => {}
+            }
+        }
+        self.with_steps(steps)
+    }
+
+    /// Returns the same steps, with another action or point for some injections.
+    pub(crate) fn replacing_hits(
+        &self,
+        replace: impl Fn(&Site, Action) -> Option<(Point, Action)>,
+    ) -> Self {
+        let mut steps = self.steps.clone();
+        for step in &mut steps {
+            let Step::Inject(inject) = step else { continue };
+            for hit in inject.hits.iter_mut().flatten() {
+                if let Some((point, action)) = replace(&hit.site(), hit.action) {
+                    hit.at = point;
+                    hit.action = action.like(hit.action);
+                }
             }
         }
         self.with_steps(steps)
@@ -264,7 +292,9 @@ impl Scenario {
                     (_, Action::PowerLossAll) => Action::PowerLossAll,
                     _ => Action::PowerLoss,
                 };
-                (hit.action, hit.variant) = (action.like(hit.action), None);
+                hit.action = action.like(hit.action);
+                hit.variant = None;
+                hit.seed = None;
             }
         }
         self.with_steps(steps)
@@ -326,6 +356,7 @@ fn without_points(inject: &Inject) -> Option<Vec<Step>> {
         except: other_role,
         with: Names::default(),
         count: Count::One,
+        prefer: Vec::from_iter(first.prefer.clone()),
     }));
     for hit in hits {
         if hit.action.is_hold() {

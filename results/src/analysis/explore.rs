@@ -1,19 +1,25 @@
 //! Derives the verdict, the coverage and the merged findings of an exploration from its records.
 
 mod functions;
+mod identity;
+#[doc(hidden)]
+pub mod kinds;
 mod scenarios;
 mod status;
+mod triggers;
 
 pub use functions::FunctionCoverage;
+pub use identity::has_effect_of;
 pub use scenarios::{ScenarioCoverage, SituationCoverage};
 pub use status::{FIXED_CHANCE, FindingState, FindingStatus};
+pub use triggers::Trigger;
 
 use crate::amounts::pluralize;
 use crate::records::explore::{
     Entry, Exploration, Finding, Outcome, Round, ScenarioRecord, Site, SiteCoverage, StepTime,
     Store, Tally,
 };
-use crate::records::known::{FindingHistory, KnownFinding};
+use crate::records::known::{Cause, FindingHistory, KnownFinding};
 use crate::records::run_dir::Result;
 use checker::Validity;
 use itertools::Itertools;
@@ -66,9 +72,13 @@ pub struct Summary {
     /// The tasks of all episodes, which `rounds` does not keep.
     #[serde(skip)]
     pub(crate) tasks: Vec<crate::records::explore::TaskRecord>,
+    /// The latest record of each violation, known or not.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub violations: Vec<Finding>,
 }
 
-/// A finding, and the later ones with the same point and symptom.
+/// A finding, and the other violations that match it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct MergedFinding {
@@ -76,6 +86,12 @@ pub struct MergedFinding {
     pub finding: Finding,
     /// The rounds that found it again.
     pub also_in: Vec<String>,
+    /// The known finding that comes closest, and how to merge them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resembles: Option<String>,
+    /// The causes of those rounds.
+    #[serde(skip)]
+    pub(crate) other_causes: Vec<Cause>,
 }
 
 impl Store {
@@ -87,6 +103,11 @@ impl Store {
 
 impl Summary {
     pub fn new(exploration: &Exploration, entries: &[Entry]) -> Self {
+        let exploration = &mut exploration.clone();
+        exploration
+            .known
+            .iter_mut()
+            .for_each(KnownFinding::normalize);
         let (mut rounds, mut findings) = (Vec::new(), Vec::<Finding>::new());
         let mut sites = exploration.earlier.clone();
         let mut functions = FunctionCoverage::default();
@@ -117,8 +138,17 @@ impl Summary {
         }
         let mut episodes = Vec::new();
         for round in &mut rounds {
-            let is_confirmed =
-                |finding: &&Finding| finding.is_reproduced && finding.round == round.run;
+            // Only the search counts towards the verdict and the coverage.
+            if round.reproduces.is_some() {
+                round.injections.clear();
+                round.episodes.clear();
+                round.other_faults.clear();
+                round.needs_repeat = false;
+                round.bypassed = false;
+            }
+            let is_confirmed = |finding: &&Finding| {
+                finding.is_reproduced && finding.known.is_none() && finding.round == round.run
+            };
             if let Some(finding) = findings.iter().find(is_confirmed) {
                 move_blame(round, finding);
             }
@@ -155,6 +185,7 @@ impl Summary {
             steps: BTreeMap::new(),
             findings: Vec::new(),
             statuses: Vec::new(),
+            violations: Vec::new(),
             history: Vec::new(),
             rounds: Vec::new(),
             tasks: episodes
@@ -163,6 +194,7 @@ impl Summary {
                 .collect(),
         };
         summary.add_findings(exploration, &rounds, &findings);
+        summary.violations = findings;
         rounds.into_iter().for_each(|round| summary.add(round));
         (summary.valid, summary.reason) = summary.verdict();
         summary
@@ -223,9 +255,13 @@ impl Summary {
     }
 
     /// Returns the coverage that a later exploration starts from. Failed injections count as untried, so they are
-    /// repeated early.
+    /// repeated early, unless they would only meet known findings.
     pub fn coverage_to_continue(&self) -> Vec<SiteCoverage> {
         let mut sites = self.sites.clone();
+        let were_all_known = self.findings.is_empty() && !self.violations.is_empty();
+        if were_all_known {
+            return sites;
+        }
         let tallies = sites.iter_mut().flat_map(|site| site.actions.values_mut());
         for tally in tallies.filter(|tally| tally.failed > 0) {
             *tally = Tally::default();
@@ -254,7 +290,8 @@ impl Summary {
             known.all(|known| finding.known.as_ref() != Some(&known.name))
         };
         self.findings = merge(findings.iter().filter(is_new).cloned().collect());
-        for merged in &self.findings {
+        for merged in &mut self.findings {
+            merged.resembles = merged.finding.resemblance(&exploration.known);
             let (status, history) = status::new_finding(exploration, merged);
             self.statuses.push(status);
             self.history.push(history);
@@ -310,6 +347,7 @@ impl Summary {
         let mut undecided = self
             .rounds
             .iter()
+            .filter(|round| round.reproduces.is_none())
             .filter(|round| !matches!(round.valid, Some(Validity::Valid | Validity::Invalid)));
         if let Some(round) = undecided.clone().find(|round| round.bypassed) {
             return (Validity::Unknown, round.reason.clone());
@@ -511,12 +549,21 @@ fn move_blame(round: &mut Round, finding: &Finding) {
                 *outcome(later) = Outcome::Undecided;
             }
         }
+        for (index, other) in items.iter_mut().enumerate() {
+            if index != guilty && *outcome(other) == Outcome::Failed {
+                *outcome(other) = Outcome::Undecided;
+            }
+        }
     }
     blame(
         &mut round.injections,
         |each| {
-            (Some(&each.site), Some(&each.action))
-                == (finding.site.as_ref(), finding.action.as_ref())
+            // The reduction may have made the action milder.
+            Some(&each.site) == finding.site.as_ref()
+                && finding
+                    .action
+                    .iter()
+                    .any(|needed| has_effect_of(&each.action, needed))
         },
         |each| &mut each.outcome,
     );
@@ -561,24 +608,46 @@ fn position_of(sites: &mut Vec<SiteCoverage>, site: &Site, predecessor: Option<u
         })
 }
 
-fn merge(findings: Vec<Finding>) -> Vec<MergedFinding> {
-    let mut merged: Vec<MergedFinding> = Vec::new();
-    for mut finding in findings {
-        let Some(known) = merged
-            .iter_mut()
-            .find(|known| known.finding.is_like(&finding))
-        else {
-            let also_in = Vec::new();
-            merged.push(MergedFinding { finding, also_in });
-            continue;
-        };
-        if finding.is_reproduced && !known.finding.is_reproduced {
-            finding.found_after_s = known.finding.found_after_s;
-            std::mem::swap(&mut known.finding, &mut finding);
+/// Returns findings that together cover all of these, in the order of their first appearance.
+fn merge(mut findings: Vec<Finding>) -> Vec<MergedFinding> {
+    let order = Vec::from_iter(findings.iter().map(|finding| finding.round.clone()));
+    // The one about which most is known stands for the others.
+    findings.sort_by_key(|finding| {
+        match (finding.is_reproduced, finding.is_reduction_unfinished) {
+            (true, false) => 0,
+            (true, true) => 1,
+            (false, _) => 2,
         }
-        known.also_in.push(finding.round);
+    });
+    let mut merged: Vec<MergedFinding> = Vec::new();
+    for finding in findings {
+        match merged
+            .iter_mut()
+            .find(|first| first.finding.covers(&finding))
+        {
+            Some(first) => {
+                first.finding.found_after_s =
+                    first.finding.found_after_s.min(finding.found_after_s);
+                first.also_in.push(finding.round);
+                first.other_causes.extend(finding.cause);
+            }
+            None => merged.push(MergedFinding {
+                finding,
+                also_in: Vec::new(),
+                resembles: None,
+                other_causes: Vec::new(),
+            }),
+        }
     }
+    merged.sort_by_key(|each| order.iter().position(|round| each.has_round(round)));
     merged
+}
+
+impl MergedFinding {
+    #[doc(hidden)]
+    pub fn has_round(&self, round: &String) -> bool {
+        self.finding.round == *round || self.also_in.contains(round)
+    }
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 //! Phases, roles, points and actions are stored by their names, so a directory of a later release still opens.
 
 use super::campaign::{Campaign, Header};
-use super::known::{Cause, FailureRate, FindingHistory, KnownFinding, Occasion};
+use super::known::{Cause, FailureRate, FindingHistory, KnownFinding, Observation, Occasion};
 use super::recorded::Program;
 use super::story::Story;
 use checker::Validity;
@@ -245,6 +245,10 @@ pub struct Round {
     /// The triggers that it has left out, because they had ended every round before it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub avoided: Vec<String>,
+    /// What it has left out or supplied because of a finding, by the name of that.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub avoided_for: BTreeMap<String, Vec<String>>,
     /// Present if it runs the reproducer of a known finding.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reproduces: Option<Reproduction>,
@@ -419,6 +423,18 @@ pub struct Finding {
     /// What identifies it across explorations. Unless `is_reproduced` is set, it is a guess.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cause: Option<Cause>,
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub observation: Option<Observation>,
+    /// The drawn settings of `run` that differ from the store's defaults.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub settings: BTreeMap<String, String>,
+    /// The first error of a kind that no server had logged before its steps, with its location.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_error: Option<String>,
+    /// How many turns its reduction has had.
+    #[doc(hidden)]
+    pub turns: u32,
     /// How often the steps of `spec` have failed on a fresh cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure_rate: Option<FailureRate>,
@@ -452,6 +468,9 @@ pub struct Attempt {
     /// Whether it proves nothing, because it could not run, never completed its steps, had an undecided check, or failed in another way.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_undecided: bool,
+    /// The other failure that it has met.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub other_failure: Option<String>,
     pub run: String,
 }
 
@@ -459,24 +478,6 @@ impl Finding {
     /// Returns whether `shakedown shrink` has anything left to try.
     #[doc(hidden)]
     pub fn awaits_reduction(&self) -> bool {
-        self.is_reduction_unfinished || self.attempts.is_empty() && !self.is_reproduced
-    }
-
-    /// Returns whether both findings have the same symptom at the same crash point. A finding that does not depend on
-    /// its point matches any point. Two that have no point must have the same scenario or responder.
-    pub fn is_like(&self, other: &Self) -> bool {
-        let point = |finding: &Self| finding.site.as_ref().map(|site| site.point.clone());
-        let is_anywhere = [self, other]
-            .iter()
-            .any(|finding| finding.needs_point == Some(false));
-        let is_same_cause = match (point(self), point(other)) {
-            (None, None) => {
-                let causes = self.cause.as_ref().zip(other.cause.as_ref());
-                self.scenario == other.scenario
-                    || causes.is_some_and(|(own, others)| own.has_same_responder(others))
-            }
-            (own, others) => is_anywhere || own == others,
-        };
-        self.symptom == other.symptom && is_same_cause
+        self.is_reduction_unfinished || !self.is_reproduced
     }
 }

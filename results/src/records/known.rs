@@ -1,17 +1,31 @@
 //! What identifies a finding from one exploration to the next: its cause, its entry among the known findings, and its history.
 
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What a violation needs, and how it shows. It is the section `matches` of a known finding.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Cause {
+    /// The worst symptom.
+    #[serde(skip_serializing_if = "String::is_empty")]
     pub symptom: String,
-    /// The kinds of message with which it has shown, without numbers and nodes.
+    /// The kinds of violation as which it shows, such as `lost-write`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub kinds: Vec<String>,
+    /// The store's own errors, with `#` for each number.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub errors: Vec<String>,
+    /// `kinds` and `errors` in one list, as 0.1.6 wrote them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub messages: Vec<String>,
-    /// The mildest conditions, or `unknown` if the finding was not reduced.
+    /// The mildest conditions, or `unknown` if milder ones have not been tried.
+    #[serde(skip_serializing_if = "String::is_empty")]
     pub conditions: String,
+    /// Kinds of fault, one of which must precede it. Only a user writes these.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub faults: Vec<String>,
     /// The point after which a sync prevents it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub missing_sync: Option<String>,
@@ -21,6 +35,9 @@ pub struct Cause {
     /// The injection that it needs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub injection: Option<NeededInjection>,
+    /// The other points at which that injection causes it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub also_at: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub traffic: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -58,73 +75,53 @@ pub struct NeededInjection {
     pub point: String,
 }
 
-/// The most specific part of a cause. A search that leaves it out does not meet the bug.
-#[derive(Clone, Copy, Debug, PartialEq)]
+/// What a search leaves out for a known finding, besides what that needs. It has no effect on what the entry matches.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
 #[doc(hidden)]
-pub enum Trigger<'a> {
-    MissingSync(&'a str),
-    ShortInterval(&'a str),
-    Injection(&'a NeededInjection),
-    /// A power loss at any moment.
-    PowerLoss,
-    Traffic(&'a [String]),
-    Task(&'a str),
-    Situation(&'a str),
-    Scenario(&'a str),
-    /// The load alone.
-    Load,
+pub struct Avoid {
+    /// The points of each action.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub injections: BTreeMap<String, BTreeSet<String>>,
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub faults: BTreeSet<String>,
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub tasks: BTreeSet<String>,
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub traffic: BTreeSet<String>,
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub scenarios: BTreeSet<String>,
 }
 
-impl Cause {
-    #[doc(hidden)]
-    pub fn trigger(&self) -> Trigger<'_> {
-        let loses_power = ["lost-data", "torn-write", "ordered", "posix"];
-        let candidates = [
-            self.missing_sync.as_deref().map(Trigger::MissingSync),
-            self.short_interval.as_deref().map(Trigger::ShortInterval),
-            self.injection.as_ref().map(Trigger::Injection),
-            (loses_power.contains(&&*self.conditions)).then_some(Trigger::PowerLoss),
-            (!self.traffic.is_empty()).then_some(Trigger::Traffic(&self.traffic)),
-            self.task.as_deref().map(Trigger::Task),
-            self.situation.as_deref().map(Trigger::Situation),
-            self.scenario.as_deref().map(Trigger::Scenario),
-        ];
-        let first = candidates.into_iter().flatten().next();
-        first.unwrap_or(Trigger::Load)
+impl Avoid {
+    fn is_empty(&self) -> bool {
+        *self == Self::default()
     }
+}
 
-    /// Returns the messages with which both have shown.
-    pub fn shared_messages<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a String> {
-        (self.messages.iter()).filter(|message| other.messages.contains(message))
-    }
-
-    /// Returns whether a leader has given the same kind of wrong response in the same state, in whichever scenario.
-    #[doc(hidden)]
-    pub fn has_same_responder(&self, other: &Self) -> bool {
-        let mut states = self.responders.iter();
-        states.any(|state| other.responders.contains(state))
-            && self.shared_messages(other).next().is_some()
-    }
-
-    /// Returns whether both are one bug. Lost or damaged files can show in any way, so their messages may differ. Many bugs
-    /// need the same situation, so there the messages and the responders must agree too.
-    pub fn is_same(&self, other: &Self) -> bool {
-        let is_alike = self.shared_messages(other).next().is_some();
-        match (self.trigger(), other.trigger()) {
-            (Trigger::Injection(own), Trigger::Injection(others)) => {
-                own.point == others.point && self.conditions == other.conditions
-                    || own == others && is_alike
-            }
-            (own @ (Trigger::MissingSync(_) | Trigger::PowerLoss), others) => own == others,
-            (
-                Trigger::Situation(_) | Trigger::Scenario(_),
-                Trigger::Situation(_) | Trigger::Scenario(_),
-            ) if !self.responders.is_empty() || !other.responders.is_empty() => {
-                self.has_same_responder(other)
-            }
-            (own, others) => own == others && is_alike,
-        }
-    }
+/// What one violation has shown, and what preceded it. A [`Cause`] is a pattern over these facts.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[doc(hidden)]
+pub struct Observation {
+    pub symptom: String,
+    pub kinds: Vec<String>,
+    /// The errors with which servers have crashed.
+    pub errors: Vec<String>,
+    /// Other errors that servers have logged. They need not be related.
+    pub logged: Vec<String>,
+    pub responder: Option<Responder>,
+    /// The injections of the episode that has failed.
+    pub injections: Vec<NeededInjection>,
+    /// These four are of the last few episodes, since damage can take a while to show.
+    pub faults: BTreeSet<String>,
+    pub tasks: BTreeSet<String>,
+    pub scenarios: BTreeSet<String>,
+    pub situations: BTreeSet<String>,
+    pub traffic: Vec<String>,
+    /// The points after which the disks have synced for the store.
+    pub supplied_syncs: Vec<String>,
+    pub has_short_interval: bool,
 }
 
 /// How often the steps of a finding have failed.
@@ -199,6 +196,9 @@ pub struct KnownFinding {
     #[serde(default)]
     pub accepted: String,
     pub matches: Cause,
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Avoid::is_empty")]
+    pub avoid: Avoid,
     /// The spec that repeats it, relative to the file that lists it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reproducer: Option<String>,
@@ -232,13 +232,16 @@ impl KnownFinding {
 pub struct FindingHistory {
     /// The name of its known finding, if it has one.
     pub name: Option<String>,
-    /// The causes under which it has appeared.
+    /// The cause of a finding that is not known.
     pub causes: Vec<Cause>,
     pub first_seen: Occasion,
     /// The repetitions of its reproducer up to the last that failed, without those before it was accepted.
     pub failure_rate: FailureRate,
     /// The repetitions that have passed since then.
     pub passes: u32,
+    /// The number of explorations since its reproducer last ran.
+    #[doc(hidden)]
+    pub skipped: u32,
     pub fixed: Option<Occasion>,
     pub returned: Option<Occasion>,
 }
@@ -257,55 +260,5 @@ mod tests {
         let never = FailureRate::new(0, 9);
         assert_eq!(never.chance_of_passing(99), None);
         assert_eq!(never.repetitions_for(0.01), None);
-    }
-
-    #[test]
-    fn one_bug_may_have_several_messages_and_one_message_several_bugs() {
-        let cause = |message: &str, mut fields: serde_json::Value| {
-            fields["messages"] = [message].into();
-            serde_json::from_value::<Cause>(fields).unwrap()
-        };
-        let at = |point: &str, conditions: &str| {
-            let injection =
-                serde_json::json!({"action": conditions, "phase": "steady", "point": point});
-            serde_json::json!({"conditions": conditions, "injection": injection})
-        };
-        let sync =
-            |point: &str| serde_json::json!({"conditions": "lost-data", "missing-sync": point});
-        let tail = || serde_json::json!({"situation": "longer-tail"});
-        let by = |scenario: &str, state: &str| serde_json::json!({"situation": scenario, "responders": [state]});
-        for (one, other, has_same_message, expected) in [
-            (
-                by("a", "resumed-leader"),
-                by("b", "resumed-leader"),
-                true,
-                true,
-            ),
-            (
-                by("a", "resumed-leader"),
-                by("b", "resumed-leader"),
-                false,
-                false,
-            ),
-            (
-                by("a", "resumed-leader"),
-                by("a", "minority-leader"),
-                true,
-                false,
-            ),
-            (by("longer-tail", "resumed-leader"), tail(), true, false),
-            (sync("log"), sync("log"), false, true),
-            (sync("log"), sync("term"), true, false),
-            (at("a", "kill"), at("a", "kill"), false, true),
-            (at("a", "kill"), at("b", "kill"), true, false),
-            (at("a", "kill"), at("a", "io-error"), true, false),
-            (tail(), tail(), true, true),
-            (tail(), tail(), false, false),
-            (tail(), at("a", "kill"), true, false),
-        ] {
-            let message = if has_same_message { "lost" } else { "stale" };
-            let (one, other) = (cause("lost", one), cause(message, other));
-            assert_eq!(one.is_same(&other), expected, "{one:?} {other:?}");
-        }
     }
 }

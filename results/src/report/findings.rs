@@ -12,8 +12,8 @@ use text::shown::annotation;
 /// A longer title is cut in the table. The finding's own report has all of it.
 const MAX_TITLE_CHARS: usize = 140;
 
-/// Returns the table. `report` returns the link to the report of a row's run.
-pub(crate) fn section(
+/// Returns the table, for a page only. `report` returns the link to the report of a row's run.
+pub(crate) fn table(
     statuses: &[FindingStatus],
     report: impl Fn(&FindingStatus) -> Text,
 ) -> Section {
@@ -45,6 +45,15 @@ pub(crate) fn section(
         .number("rounds", |status| status.rounds)
         .faint(|status| status.state == FindingState::Fixed)
         .stacked();
+    Section::new("statuses", "Findings").push_detail(rows)
+}
+
+/// Returns the table, and the same as a list for a terminal.
+pub(crate) fn section(
+    statuses: &[FindingStatus],
+    report: impl Fn(&FindingStatus) -> Text,
+) -> Section {
+    let has_tests = statuses.iter().any(|status| !status.test.is_empty());
     let lines = statuses.iter().map(|status| {
         let test = has_tests.then(|| format!(" in {}", status.test));
         let details = details(status).into_iter();
@@ -53,9 +62,7 @@ pub(crate) fn section(
         let line = head + shortened(&status.title);
         std::iter::once(line).chain(details.map(|detail| format!("  {detail}").into()))
     });
-    Section::new("statuses", "Findings")
-        .push_detail(rows)
-        .in_terminal([Block::List(lines.flatten().collect())])
+    table(statuses, report).in_terminal([Block::List(lines.flatten().collect())])
 }
 
 /// Formats text between backticks as code.

@@ -1,5 +1,6 @@
 //! Applies file operations to the backing directory, subject to the current disk fault.
 
+mod added_sync;
 mod data;
 mod ioctl;
 mod listing;
@@ -68,6 +69,8 @@ pub struct DiskState {
     next_sequence: AtomicU64,
     /// The points at which the disk performs a sync that the store has not asked for.
     pub added_syncs: RwLock<Vec<Point>>,
+    /// The file of the last operation, if that was a write whose caller died before it returned.
+    interrupted_write: Mutex<Option<u64>>,
     pub refusals: Mutex<Refusals>,
     /// The symbolic links that were followed, each with the last thread that did so.
     followed_links: Mutex<HashMap<u64, u32>>,
@@ -125,6 +128,7 @@ impl DiskState {
             journal: Mutex::default(),
             next_sequence: AtomicU64::new(0),
             added_syncs: RwLock::default(),
+            interrupted_write: Mutex::default(),
             refusals: Mutex::default(),
             followed_links: Mutex::default(),
             kernel: OnceLock::new(),

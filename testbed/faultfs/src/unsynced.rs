@@ -288,6 +288,12 @@ impl Unsynced {
         }
     }
 
+    /// Saves the data whose sync has failed, unless its caller has carried on as if it had succeeded.
+    pub fn save_failed(&mut self) {
+        self.extents
+            .retain(|_, extent| !matches!(extent.state, State::Failed(_)));
+    }
+
     /// Returns whether a sync has failed and its caller has neither carried on nor restarted.
     pub fn has_failed(&self) -> bool {
         let is_failed = |extent: &Extent| matches!(extent.state, State::Failed(_));

@@ -42,6 +42,12 @@ struct Anchor {
 }
 
 pub fn check(text: &str) -> Result<(), Rejection> {
+    if let Some(index) = text.lines().position(|line| line.starts_with("<<<<<<< ")) {
+        return Err((
+            Some((index + 1, 1)),
+            "an unresolved merge conflict begins here".into(),
+        ));
+    }
     if text.matches("%TAG").count() > MAX_DIRECTIVES {
         return Err((None, format!("more than {MAX_DIRECTIVES} %TAG directives")));
     }

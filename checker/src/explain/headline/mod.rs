@@ -26,6 +26,8 @@ use std::ops::RangeInclusive;
 /// The key of the headline in a verdict's details.
 pub const DETAIL: &str = "headline";
 pub use crate::violation::DETAIL as VIOLATION_DETAIL;
+#[doc(hidden)]
+pub use crate::violation::anomalies;
 /// The key of the node that each process of the explanation contacted, in a verdict's details.
 pub const NODES_DETAIL: &str = "process_nodes";
 
@@ -105,11 +107,12 @@ impl Verdict {
     }
 }
 
+/// Returns the headline, and records the anomaly that it names.
 fn compose<'n>(
     history: &History,
     operations: &[Operation<'_>],
     checker: &dyn Checker,
-    verdict: &Verdict,
+    verdict: &mut Verdict,
     node_of: &dyn Fn(u64) -> Option<&'n str>,
 ) -> String {
     let indices = BTreeSet::from_iter(hints(verdict, operations).operations);
@@ -120,6 +123,9 @@ fn compose<'n>(
         (Some(object), Some(culprit)) => {
             let recognized = reads::recognize(object, operations, culprit);
             let violation = recognized.unwrap_or_else(|| not_linearizable(culprit));
+            verdict
+                .details
+                .insert(VIOLATION_DETAIL.into(), json!(violation));
             (Some(violation), vec![culprit])
         }
         _ => (verdict.violation(), witnesses(verdict, &named)),

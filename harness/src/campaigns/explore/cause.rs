@@ -1,113 +1,184 @@
-//! Derives what identifies a finding across explorations: what it needs, and the kinds of message with which it shows.
+//! Derives from a failed run what its violation has shown, and what preceded it. `results::explore` compares findings by that.
 
+use super::outcome;
 use crate::run::evaluation::CheckedRun;
-use crate::run::server_logs::mask_numbers;
+use checker::history::faults::Step;
 use checker::{Validity, Verdict};
 use itertools::Itertools;
+use nemesis::explore::Episode;
+use nemesis::scenario::Scenario;
 use results::Results;
-use results::explore::{Cause, Finding, NeededInjection, Responder};
+use results::explore::{Cause, Finding, NeededInjection, Observation, Responder, kinds};
+use serde_json::Value;
 
-/// Separates the name of a failure from the error that the server has logged.
-const ERROR_SEPARATOR: &str = ": ";
-/// The rest of an error mostly names the data at hand.
-const MAX_ERROR_CHARS: usize = 100;
-
-/// Returns the cause of a finding as far as its record tells it, given the results of its run.
-pub(crate) fn from_record(finding: &Finding, results: &Results) -> Cause {
-    let mut cause = Cause::default();
-    (cause.symptom, cause.conditions) = (finding.symptom.clone(), finding.conditions.clone());
-    cause.messages = messages(results);
-    if finding.conditions == "no-fault" {
+/// Returns the cause of a finding as far as its record tells it.
+pub(crate) fn from_record(finding: &Finding, seen: &Observation) -> Cause {
+    let mut cause = seen.signs();
+    cause.messages = messages(seen);
+    cause.conditions.clone_from(&finding.conditions);
+    cause.responders.extend(seen.responder);
+    if finding.scenario.is_none() && finding.site.is_none() {
+        cause.conditions = "no-fault".into();
+    }
+    if cause.conditions == "no-fault" {
         return cause;
     }
-    let hit = finding.site.as_ref().zip(finding.action.as_ref());
-    cause.injection = hit
-        .filter(|_| finding.needs_point != Some(false))
-        .map(|(site, action)| injection(action, &site.phase, &site.point));
+    // A chain is nothing but its injections. In the other scenarios, an injection is often incidental.
+    let is_chain = finding.scenario.as_deref().is_none_or(is_chain);
+    let has_only_injections = is_chain || finding.situations.is_empty();
+    let is_point_likely = has_only_injections || cause.is_identified_by_error();
+    if finding.needs_point.unwrap_or(is_point_likely) {
+        let hit = finding.site.as_ref().zip(finding.action.as_ref());
+        cause.injection = hit.map(|(site, action)| injection(action, &site.phase, &site.point));
+    }
     cause.situation = finding.situations.last().map(|each| each.name.clone());
     cause.scenario.clone_from(&finding.scenario);
     cause
 }
 
-/// Returns the cause of a finding, given the run that shows it.
-pub(super) fn from_run(finding: &Finding, run: &CheckedRun) -> Cause {
-    let mut cause = from_record(finding, &run.results);
-    cause.responders.extend(Responder::from_run(&run.recorded));
-    cause
+pub(super) fn is_chain(scenario: &str) -> bool {
+    built_in(scenario).is_some_and(nemesis::internal::is_chain)
 }
 
-/// Returns whether a server has kept running without catching up.
-pub(super) fn is_stall(cause: &Cause) -> bool {
-    cause.messages.iter().any(|message| message == "stalled")
+fn built_in(name: &str) -> Option<&'static Scenario> {
+    Scenario::built_in().find(|scenario| scenario.name() == name)
 }
 
-pub(super) fn injection(action: &str, phase: &str, point: &str) -> NeededInjection {
+/// Returns the released field `messages`.
+fn messages(seen: &Observation) -> Vec<String> {
+    let messages = seen.kinds.iter().map(|kind| match seen.errors.first() {
+        Some(error) if kinds::is_crash(kind) => format!("{kind}: {error}"),
+        _ => kind.clone(),
+    });
+    messages.collect()
+}
+
+fn injection(action: &str, phase: &str, point: &str) -> NeededInjection {
     let mut injection = NeededInjection::default();
-    (injection.action, injection.phase, injection.point) =
-        (action.into(), phase.into(), point.into());
+    injection.action = action.into();
+    injection.phase = phase.into();
+    injection.point = point.into();
     injection
 }
 
-/// Returns the kinds of message of the checks that prove the worst symptom of a run.
-pub(super) fn messages(results: &Results) -> Vec<String> {
-    let worst = super::outcome::symptoms(results)
-        .first()
-        .map(|(worst, _)| *worst);
-    let invalid = results.checks.iter().filter(|(check, verdict)| {
-        verdict.valid == Validity::Invalid && Some(super::outcome::symptom_of(check)) == worst
-    });
-    let messages = invalid.map(|(check, verdict)| message(check, verdict));
-    messages.sorted().dedup().collect()
+/// Returns the signs of a run, and the faults of its suspect episodes.
+pub(super) fn observe(run: &CheckedRun, suspects: &[Episode]) -> Observation {
+    let mut seen = signs(&run.results);
+    seen.responder = Responder::from_run(&run.recorded);
+    for hit in suspects
+        .last()
+        .into_iter()
+        .flat_map(|episode| &episode.hits)
+    {
+        let point = hit.site.point.to_string();
+        seen.injections
+            .push(injection(hit.action.name(), hit.site.phase.name(), &point));
+    }
+    for scenario in suspects.iter().flat_map(|episode| &episode.scenario) {
+        seen.scenarios.insert(scenario.name().into());
+        seen.tasks.extend(nemesis::internal::tasks(scenario));
+        // A violation may end its episode before the situation is proved.
+        let situations = built_in(scenario.name()).unwrap_or(scenario).situations();
+        seen.situations
+            .extend(situations.into_iter().map(String::from));
+        seen.faults
+            .extend(scenario.kinds().iter().map(ToString::to_string));
+        if scenario.tears_writes() {
+            seen.faults.insert("torn-write".into());
+        }
+    }
+    for fault in suspects.iter().flat_map(|episode| &episode.schedule) {
+        let mut records = run.recorded.faults.iter();
+        let record =
+            records.find(|record| record.fault == fault.number && record.step == Step::Intend);
+        seen.faults
+            .extend(record.map(|record| record.true_kind().name().to_owned()));
+    }
+    if seen.faults.contains("power-loss") {
+        seen.faults.insert("kill".into());
+    }
+    seen
 }
 
-/// Returns whether a message quotes the store's own error, which few bugs share.
-pub(super) fn quotes_an_error(message: &str) -> bool {
-    message.contains(ERROR_SEPARATOR)
+/// Returns the symptom of a run, its kinds of violation and the errors of its servers.
+pub(crate) fn signs(results: &Results) -> Observation {
+    let mut seen = Observation::default();
+    let checks = results.checks.iter();
+    let invalid = checks.filter(|(_, verdict)| verdict.valid == Validity::Invalid);
+    for (check, verdict) in invalid.sorted_by_key(|(check, _)| outcome::severity(check)) {
+        match check.as_str() {
+            // These only see the consequences of a worse violation.
+            "availability" if !seen.kinds.is_empty() => {}
+            "crashes" | "log-patterns" if seen.kinds.iter().any(|kind| kinds::is_crash(kind)) => {}
+            "crashes" | "log-patterns" => {
+                seen.kinds.push(kinds::CRASH.into());
+                seen.errors.extend(error_of_crash(results));
+            }
+            "recovery" => add_failures(&mut seen, verdict),
+            _ => seen.kinds.push(kind(check, verdict)),
+        }
+    }
+    seen.symptom
+        .extend(outcome::symptoms(results).first().map(|(worst, _)| *worst));
+    seen.kinds = seen.kinds.into_iter().unique().collect();
+    seen.errors = seen.errors.into_iter().unique().collect();
+    seen
 }
 
-pub(super) fn message(check: &str, verdict: &Verdict) -> String {
-    let detail = |name: &str| {
-        verdict
-            .details
-            .get(name)
-            .unwrap_or(&serde_json::Value::Null)
-    };
-    let failure = &detail("failures")[0];
-    let logged = detail("found")
-        .as_object()
-        .and_then(|lines| lines.iter().next());
-    match (
-        failure["symptom"].as_str(),
-        logged,
-        detail("symptom").as_str(),
-    ) {
-        // The line that is quoted for a server that only stalls is a guess.
-        (Some(symptom @ "crash-loop"), ..) => with_error(symptom, &failure["error"]),
-        (None, Some((category, lines)), _) => with_error(category, &lines[0]["text"]),
-        (Some(symptom), ..) | (_, _, Some(symptom)) => symptom.to_owned(),
-        // A headline begins with the anomaly, which is followed by a count, its nodes or a colon.
-        _ => verdict.headline().map_or(check.to_owned(), |headline| {
-            let anomaly = headline.split([':', '.']).next().unwrap_or_default();
-            let words = anomaly.split(' ');
-            let is_place = |word: &&str| ["on", "at"].contains(word) || word.starts_with('(');
-            mask_numbers(&words.take_while(|word| !is_place(word)).join(" "))
-        }),
+fn detail<'v>(verdict: &'v Verdict, name: &str) -> &'v Value {
+    verdict.details.get(name).unwrap_or(&Value::Null)
+}
+
+fn kind(check: &str, verdict: &Verdict) -> String {
+    let on_server = detail(verdict, "symptom").as_str().map(String::from);
+    on_server
+        .or(verdict.anomaly())
+        .unwrap_or_else(|| kinds::from_check(check))
+}
+
+/// The first failure is the worst, and the other servers may only be waiting for that one.
+fn add_failures(seen: &mut Observation, recovery: &Verdict) {
+    let failures = detail(recovery, "failures");
+    let first = failures[0]["symptom"].as_str();
+    seen.kinds
+        .push(first.map_or_else(|| kinds::from_check("recovery"), String::from));
+    for failure in failures.as_array().into_iter().flatten() {
+        let error = failure["error"].as_str().map(mask_quotation);
+        if failure["symptom"] == kinds::CRASH_LOOP {
+            seen.errors.extend(error);
+        } else {
+            seen.logged.extend(error);
+        }
     }
 }
 
-fn with_error(name: &str, error: &serde_json::Value) -> String {
-    let Some(error) = error.as_str() else {
-        return name.to_owned();
+/// Returns the forbidden line of a log or, if that says too little, the cause of the first exit.
+fn error_of_crash(results: &Results) -> Option<String> {
+    let of = |check: &str, name| {
+        results
+            .checks
+            .get(check)
+            .map_or(&Value::Null, |verdict| detail(verdict, name))
     };
-    let error = error
-        .rsplit_once(" (nodes/")
-        .map_or(error, |(text, _)| text);
-    // A path begins with the directory of its run.
-    let words = error.split_whitespace();
-    let mut words = words.map(|word| word.rsplit('/').next().unwrap_or(word));
-    let error = mask_numbers(&words.join(" "));
-    let error = String::from_iter(error.chars().take(MAX_ERROR_CHARS));
-    format!("{name}{ERROR_SEPARATOR}{}", error.trim_end())
+    let categories = of("log-patterns", "found")
+        .as_object()
+        .into_iter()
+        .flatten();
+    let logged = categories.filter_map(|(_, lines)| lines[0]["text"].as_str());
+    let errors = logged.chain(of("crashes", "crashes")[0]["error"].as_str());
+    let masked = errors.map(|error| kinds::mask(&systems::log_excerpt::readable(error)));
+    masked
+        .filter(|error| !error.is_empty())
+        .find_or_last(|error| kinds::is_distinctive(error))
+}
+
+/// Masks an error that may end in its location.
+pub(super) fn mask_quotation(error: &str) -> String {
+    kinds::mask(
+        error
+            .rsplit_once(" (nodes/")
+            .map_or(error, |(text, _)| text),
+    )
 }
 
 #[cfg(test)]
@@ -116,41 +187,54 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_message_keeps_the_anomaly_or_the_error_and_loses_what_varies_between_runs() {
-        let failure = |symptom: &str| json!([{"symptom": symptom, "error": "bad record 17 in /runs/a1/nodes/n2/data/wal-9 (nodes/n2/server.log:31)"}]);
-        for (detail, value, expected) in [
+    fn a_run_has_the_kinds_of_all_its_checks_except_their_consequences() {
+        let with = |check: &str, name, value: Value| {
             (
-                "headline",
-                json!("Lost write on n1 and n3: 4 appends"),
-                "Lost write",
-            ),
-            ("headline", json!("Stale read: key 0"), "Stale read"),
-            (
-                "headline",
-                json!("Stale reads (15) on n2: a"),
-                "Stale reads",
-            ),
-            (
+                check.to_owned(),
+                Verdict::invalid("wrong").with(name, value),
+            )
+        };
+        let failure = |symptom: &str| {
+            with(
+                "recovery",
                 "failures",
-                failure("crash-loop"),
-                "crash-loop: bad record # in wal-#",
-            ),
-            ("failures", failure("stalled"), "stalled"),
+                json!([{"symptom": symptom, "error": "bad record 17 (nodes/n2/server.log:31)"}]),
+            )
+        };
+        let lost = with(
+            "ledger",
+            "violation",
+            json!({"anomaly": "lost-write", "description": ""}),
+        );
+        let traceback = with(
+            "log-patterns",
+            "found",
+            json!({"panic": [{"text": "Traceback (most recent call last):"}]}),
+        );
+        let exit = with("crashes", "crashes", json!([{"error": "KeyError: 12"}]));
+        let outage = with("availability", "count", json!(1));
+        for (verdicts, expected) in [
+            (vec![outage.clone()], &["outage"][..]),
             (
-                "found",
-                json!({"panic": [{"text": "panic: page 12"}]}),
-                "panic: panic: page #",
+                vec![failure("crash-loop"), exit.clone(), outage],
+                &["crash-loop: bad record #"],
             ),
-            ("symptom", json!("two-leaders"), "two-leaders"),
-            ("other", json!(1), "check"),
+            (vec![failure("stalled")], &["stalled"]),
+            (
+                vec![exit, traceback, lost],
+                &["lost-write", "crash: KeyError: #"],
+            ),
+            (
+                vec![with("server-status", "symptom", json!("two-leaders"))],
+                &["two-leaders"],
+            ),
+            (vec![with("bank-2", "count", json!(1))], &["bank-violation"]),
         ] {
-            assert_eq!(
-                message(
-                    "check",
-                    &Verdict::invalid("n1 is wrong").with(detail, value)
-                ),
-                expected
-            );
+            let results = results::measure(&results::Recorded {
+                verdicts: verdicts.into_iter().collect(),
+                ..Default::default()
+            });
+            assert_eq!(messages(&signs(&results)), expected);
         }
     }
 }

@@ -4,13 +4,21 @@ use super::outcome;
 use super::replay::Replay;
 use crate::run::episodes;
 use crate::run::evaluation::CheckedRun;
+use crate::run::server_logs::{Quotations, ServerLogs};
 use checker::history::faults::{FaultRecord, Step};
-use nemesis::explore::Episode;
-use results::explore::{Finding, Story};
+use itertools::Itertools;
+use nemesis::explore::{Action, Episode};
+use results::explore::{Finding, Story, ViolationKind, kinds};
+
+/// The keys of a run's second and later workloads have this many digits. Their last digits tell them apart.
+const LONG_KEY_DIGITS: usize = 13;
+const SHOWN_KEY_DIGITS: usize = 5;
+/// A client may receive an acknowledgement this long after its server was frozen.
+const RESPONSE_DELAY_MS: f64 = 20.0;
 
 /// Builds the finding for a replay from the run and the episode in which it failed. If `is_mildest` is set, all shorter
 /// and milder variants have passed, so the finding names the last injection, which is necessary. Otherwise it names the
-/// one that led to the last crashes.
+/// one nearest to the failure.
 pub(super) fn describe(
     replay: &Replay,
     failed: &CheckedRun,
@@ -23,11 +31,17 @@ pub(super) fn describe(
         .copied()
         .unwrap_or(("", &failed.results.reason));
     (finding.symptom, finding.reason) = (symptom.to_owned(), reason.to_owned());
-    (finding.steps, finding.conditions) = (replay.describe(), replay.conditions());
+    if symptom == kinds::WRONG_DATA {
+        finding.reason = shorten_keys(reason);
+    }
+    finding.steps = replay.describe(episode);
+    finding.conditions = replay.conditions();
+    finding.settings.clone_from(&replay.settings);
     let hit = if is_mildest {
         replay.hits().pop()
     } else {
-        nemesis::internal::leading_hit(&replay.scenario)
+        let link = episode.and_then(|episode| nearest_link(replay, failed, episode));
+        nemesis::internal::leading_hit(&link.as_ref().unwrap_or(replay).scenario)
     };
     finding.site = hit.as_ref().map(|(site, _)| outcome::site(site));
     finding.action = hit.map(|(_, action)| action.to_string());
@@ -38,6 +52,9 @@ pub(super) fn describe(
     finding.scenario = Some(replay.scenario.name().to_owned());
     finding.situations = episodes::record(episode).situations;
     finding.story = Story::new(&failed.recorded, first.number);
+    let logs = ServerLogs::new(&failed.folder, failed.results.marks.load_end);
+    let first_error = Quotations::new(&logs).first_new_error(first.start_ms * 1_000_000);
+    finding.first_error = first_error.filter(|error| !finding.reason.contains(error));
 
     let effective = || {
         failed.recorded.faults.iter().rev().filter(|record| {
@@ -56,6 +73,44 @@ pub(super) fn describe(
     finding.lost_operations = evidence(&power_losses, "lost_operations");
     finding.unsynced_files = evidence(&power_losses, "unsynced_files");
     finding
+}
+
+/// Returns the link of a chain that first followed a lost write, or that last preceded a stale read.
+fn nearest_link(replay: &Replay, failed: &CheckedRun, episode: &Episode) -> Option<Replay> {
+    let violation = Story::new(&failed.recorded, 0)?.violation?;
+    let mut hits = episode
+        .hits
+        .iter()
+        .filter(|hit| hit.action != Action::Delay)
+        .filter_map(|hit| {
+            let fault = episode
+                .schedule
+                .iter()
+                .find(|fault| fault.number == hit.fault)?;
+            Some((hit, fault.start_ms as f64))
+        });
+    let (hit, _) = match violation.kind {
+        ViolationKind::LostWrite => {
+            hits.find(|(_, ms)| ms + RESPONSE_DELAY_MS >= violation.time_ms)?
+        }
+        ViolationKind::StaleRead => hits.rfind(|(_, ms)| *ms <= violation.time_ms)?,
+        _ => return None,
+    };
+    let mut links = replay.with_one_link().into_iter().map(|link| link.replay);
+    links.find(|link| link.hits().contains(&(hit.site.clone(), hit.action)))
+}
+
+/// Shortens the long keys of a headline. The report of the run has them in full.
+fn shorten_keys(headline: &str) -> String {
+    let mut shortened = String::new();
+    for (is_number, part) in &headline.chars().chunk_by(char::is_ascii_digit) {
+        let mut part = String::from_iter(part);
+        if is_number && part.len() == LONG_KEY_DIGITS {
+            part.replace_range(..LONG_KEY_DIGITS - SHOWN_KEY_DIGITS, "…");
+        }
+        shortened += &part;
+    }
+    shortened
 }
 
 /// Joins a list from the proofs of an episode's power losses. If there are several, each line names its fault, so that none is
@@ -107,6 +162,14 @@ mod tests {
         assert_eq!(
             evidence(&[&records[0]], "lost_operations"),
             ["n1: create 000028.log"]
+        );
+    }
+
+    #[test]
+    fn only_long_keys_are_shortened() {
+        assert_eq!(
+            shorten_keys("17 to key 1099514773504, at 2011.8 ms"),
+            "17 to key …73504, at 2011.8 ms"
         );
     }
 }

@@ -14,18 +14,21 @@
 //! | `outcome` | the record of a checked round, and the episode that a violation is attributed to |
 //! | `triage` | which violations are known or repeats, and when the others are reduced |
 //! | `fatal` | the triggers that end every round, and are then avoided |
-//! | `cause` | what identifies a finding from one exploration to the next |
+//! | `cause` | what a violation has shown, and what preceded it |
+//! | `violation` | what is needed to repeat it |
 //! | `known` | the findings that a team has accepted, and how the search avoids and recognizes them |
 //! | `replay` | the steps of a finding, the specs that repeat them, and their milder variants |
-//! | `reduce` | the runs that find the mildest variant that still fails |
+//! | `reduce` | the order in which variants are tried, up to the mildest that still fails |
+//! | `trials` | the runs of one variant |
 //! | `missing_sync` | the syncs whose absence may have caused a finding |
-//! | `finding` | the bug report |
+//! | `finding`, `finding_files` | the bug report, and the files that repeat it |
 //! | `retention` | which runs stay on the disk |
 
 mod activity;
 pub(crate) mod cause;
 mod fatal;
 mod finding;
+mod finding_files;
 mod gaps;
 pub(crate) mod known;
 pub(crate) mod library;
@@ -36,9 +39,11 @@ mod replay;
 mod retention;
 mod search;
 mod triage;
+mod trials;
 mod variation;
+mod violation;
 
-pub(crate) use reduce::{FINDING_SCENARIO, FINDING_SPEC, TIMED_SPEC};
+pub(crate) use finding_files::{FINDING_SCENARIO, FINDING_SPEC, TIMED_SPEC};
 pub(crate) use variation::{base_spec, default_spec, make_faults_explicit};
 
 use crate::exit::{Failure, Result};
@@ -229,7 +234,7 @@ pub(crate) async fn reduce_remaining(
 pub(crate) fn publish(store: &Store, summary: &Summary) -> Result<Document> {
     let document = results::explore::document(summary, store.path());
     store.write("results.json", &serde_json::to_string_pretty(summary)?)?;
-    store.write("report.html", &document.html())?;
+    store.write("report.html", &results::explore::page(summary, &document))?;
     store.write("junit.xml", &results::explore::junit(summary, store.path()))?;
     Ok(document)
 }

@@ -45,10 +45,12 @@ pub(super) fn symptoms(results: &Results) -> Vec<(&'static str, &str)> {
     found.collect()
 }
 
-/// Returns the symptom that a check detects.
-pub(super) fn symptom_of(check: &str) -> &'static str {
-    let own = SYMPTOMS.iter().find(|(_, own)| *own == Some(check));
-    own.unwrap_or(&SYMPTOMS[0]).0
+/// Returns the position of a check's symptom, which is 0 for the worst.
+pub(super) fn severity(check: &str) -> usize {
+    SYMPTOMS
+        .iter()
+        .position(|(_, own)| *own == Some(check))
+        .unwrap_or(0)
 }
 
 fn is_about_data(name: &str) -> bool {

@@ -1,51 +1,36 @@
-//! Reduces a violation to a finding by repeating the suspect episode on fresh clusters, with one condition relaxed each
-//! time.
+//! Reduces a violation to a finding by repeating the suspect episode on fresh clusters, with one condition relaxed each time.
 //!
 //! A round has many faults, so its last episode is only a suspect. It becomes the cause when it fails again alone. Likewise, a
 //! sync is called missing only if a run has passed in which the disk performed that sync and nothing else differed.
+//!
+//! The work is done in turns, one for each [`Stage`], so that a rare bug cannot keep the others from being reproduced.
 
-use super::known::matching::Control;
-use super::replay::{Replay, Variant};
-use super::search::Launcher;
-use super::triage::Violation;
-use super::{cause, finding, missing_sync, outcome};
-use crate::campaigns::reducer::{Effort, Outcome, Reducer, Reduction};
-use crate::exit::{At as _, Result};
-use crate::run::evaluation::CheckedRun;
-use crate::run::reproducer;
-use crate::run_store::remove_data;
-use crate::spec::stored::SavedSpec;
-use crate::spec::{Setting, TestSpec};
-use itertools::Itertools;
-use nemesis::explore::{Episode, Explorer};
-use nemesis::internal::Avoided;
-use results::explore::{Attempt, FailureRate, Finding, Responder};
-use std::sync::Arc;
+use super::known::matching;
+use super::replay::{NO_ERROR, NO_INJECTION, NO_POWER_LOSS, NO_TRAFFIC, Replay, Variant};
+use super::trials::{Failing, MAX_REPETITIONS, MIN_REPETITIONS, Trial, Trials};
+use super::{cause, finding, missing_sync};
+use crate::campaigns::reducer::{Effort, Reducer, Reduction};
+use crate::exit::Result;
+use crate::spec::Setting;
+use nemesis::explore::Site;
+use results::explore::{Cause, FailureRate, Finding, ShortRetention, kinds};
 use std::time::{Duration, Instant};
 
-/// The duration and the number of repetitions for confirming a scenario, and for trying a variant.
-pub(super) const CONFIRMATION_BUDGET: (Duration, u32) = (Duration::from_secs(15), 5);
-const VARIANT_BUDGET: (Duration, u32) = (Duration::from_secs(8), 3);
-/// Limits of the time that the spec of a finding allows for its repetitions. It ends at its first violation, or after enough passes.
-const FINDING_TIME: (Duration, Duration) = (Duration::from_secs(60), Duration::from_secs(1_800));
-const TIMED_REPETITIONS: u32 = 20;
-/// Maximum number of runs of the same steps while they prove nothing.
-pub(super) const MAX_RUNS: usize = 2;
+/// The number of turns that try to reproduce a violation: its last episode, those before it, and the last one many times.
+const REPRODUCTION_TURNS: u32 = 3;
+/// In one attempt of the first of those turns, no repetition begins after this time. Each further turn adds as much.
+const REPRODUCTION_TIME: Duration = Duration::from_secs(25);
+/// Maximum number of points that are tried on each side of the one that has failed.
+const MAX_NEIGHBOURS: usize = 12;
 
-/// The files of a finding, in the directory of the run that failed. The spec repeats the scenario. The timed spec has the
-/// same faults as a schedule, and exists only if a schedule can express them.
-pub(crate) const FINDING_SPEC: &str = "finding.yaml";
-pub(crate) const FINDING_SCENARIO: &str = "finding-scenario.yaml";
-pub(crate) const TIMED_SPEC: &str = "finding-timed.yaml";
-/// The spec that repeats a whole round, for a finding whose last episodes did not fail alone.
-const ROUND_SPEC: &str = "finding-round.yaml";
-/// The scenario of the current attempt, in the directory of the exploration. Each run keeps a copy.
-const ATTEMPT_SCENARIO: &str = "attempt.yaml";
-
-const REDUCTIONS: &[Reduction<Variant>] = &[
+const FEWER_INJECTIONS: &[Reduction<Variant>] = &[
     ("one link", |variant| variant.replay.with_one_link()),
     ("fewer faults", |variant| variant.replay.shorter()),
-    ("less traffic", |variant| variant.replay.with_less_traffic()),
+];
+const MILDER_STEPS: &[Reduction<Variant>] = &[
+    ("no injection", |variant| {
+        variant.replay.without_injections()
+    }),
     ("fewer side steps", |variant| {
         variant.replay.with_fewer_side_steps()
     }),
@@ -53,447 +38,385 @@ const REDUCTIONS: &[Reduction<Variant>] = &[
     ("still fewer side steps", |variant| {
         variant.replay.with_fewer_side_steps()
     }),
+    ("no errors", |variant| variant.replay.without_errors()),
+    ("milder conditions", |variant| variant.replay.milder()),
+];
+const SIMPLER_SETUP: &[Reduction<Variant>] = &[
+    ("less traffic", |variant| variant.replay.with_less_traffic()),
     ("no network faults", |variant| {
         variant.replay.without_network_faults()
     }),
-    ("milder conditions", |variant| variant.replay.milder()),
 ];
 
-/// A replay, with the run and the episode in which it has failed.
-struct Failing {
-    replay: Replay,
-    run: CheckedRun,
-    episode: Option<Episode>,
-    repetitions: u32,
+/// What the next turn of a violation does.
+#[derive(Default)]
+pub(super) enum Stage {
+    #[default]
+    Reproduce,
+    /// Tries to reproduce it in another way, after this many vain turns.
+    Retry(u32),
+    Simplify(Box<Failing>),
+    /// Finds the adjacent points at which it fails too.
+    Delimit(Box<Replay>),
+    Done,
 }
 
-/// What the runs of a variant have shown.
-enum Trial {
-    Failed(Box<Failing>),
-    Passed,
-    Undecided,
+/// What the controls of a finding have shown. They leave its steps as they are.
+#[derive(Default)]
+struct Controls {
+    has_fewest_injections: bool,
+    needs_point: Option<bool>,
+    missing_sync: Option<missing_sync::Candidate>,
+    short_interval: Option<String>,
+    retention: Option<ShortRetention>,
 }
 
-impl Trial {
-    fn has_passed(&self) -> Option<bool> {
-        match self {
-            Self::Failed(_) => Some(false),
-            Self::Passed => Some(true),
-            Self::Undecided => None,
-        }
-    }
-
-    fn outcome(&self) -> Outcome {
-        match self {
-            Self::Failed(_) => Outcome::Failed,
-            Self::Passed => Outcome::Passed,
-            Self::Undecided => Outcome::Undecided,
-        }
-    }
-}
-
-/// Returns what one run of a variant has shown. It has failed only if it has the worst symptom of the violation, so that a
-/// reduction cannot turn lost writes into an outage. It has passed only if it completed its steps and every check found it
-/// correct. One with another symptom has ended early, and might have gone on to fail.
-fn run_outcome(results: &results::Results, symptom: &str, is_exercised: bool) -> Outcome {
-    let shown = outcome::symptoms(results);
-    if shown.iter().any(|(shown, _)| *shown == symptom) {
-        Outcome::Failed
-    } else if is_exercised && shown.is_empty() && outcome::undecided_check(results).is_none() {
-        Outcome::Passed
-    } else {
-        Outcome::Undecided
-    }
-}
-
-/// The runs that confirm and reduce one violation, and their controls.
-struct Investigation<'a> {
-    launcher: &'a Launcher<'a>,
-    violation: &'a Violation,
-    attempts: Vec<Attempt>,
-    /// Number of repetitions after which the scenario failed. A variant gets several times as many.
-    repetitions_needed: u32,
-    /// The kinds of message with which the runs have failed.
-    messages: Vec<String>,
-    responders: Vec<Responder>,
-    /// Whether a run was left out because of the deadline.
-    is_out_of_time: bool,
-}
-
-/// Runs the control of a match with a known finding. Returns its record if it confirms the match.
-pub(super) async fn run_control(
-    launcher: &Launcher<'_>,
-    violation: &Violation,
-    Control { variant, error }: Control,
-) -> Result<Option<Attempt>> {
-    let mut investigation = Investigation::new(launcher, violation);
-    let budget = if error.is_some() {
-        CONFIRMATION_BUDGET
-    } else {
-        VARIANT_BUDGET
-    };
-    let is_confirmed = match (investigation.trial(variant, budget).await?, error) {
-        (Trial::Passed, None) => true,
-        (Trial::Failed(failing), Some(error)) => {
-            cause::messages(&failing.run.results).contains(&error)
-        }
-        _ => false,
-    };
-    Ok(investigation.attempts.pop().filter(|_| is_confirmed))
-}
-
-/// Reduces a violation with further runs, and returns the resulting finding.
-pub(super) async fn reduce(launcher: &Launcher<'_>, violation: Violation) -> Result<Finding> {
-    let (began, suspects) = (Instant::now(), &violation.suspects[..]);
-    let candidate = |change: &str, episodes| Variant {
-        change: change.to_owned(),
-        replay: Replay::new(episodes, &violation.round),
-    };
-    let mut candidates = vec![candidate(
-        "the last episode alone",
-        &suspects[suspects.len().saturating_sub(1)..],
-    )];
-    if let [.., previous, _] = suspects {
-        candidates.push(candidate(
-            "the episode before it alone",
-            std::slice::from_ref(previous),
-        ));
-        candidates.push(candidate(
-            &format!("the last {} episodes", suspects.len()),
-            suspects,
-        ));
-    }
-    let mut investigation = Investigation::new(launcher, &violation);
-    let mut finding = violation.finding.clone();
-    if let Some(confirmed) = investigation
-        .first_failing(candidates, CONFIRMATION_BUDGET)
-        .await?
-    {
-        finding = investigation.simplify(confirmed).await?;
-    } else if !launcher.session.interrupt().happened() && !investigation.is_out_of_time {
-        let passes = investigation
-            .attempts
-            .first()
-            .map(|attempt| attempt.repetitions);
-        finding.failure_rate = Some(FailureRate::new(0, passes.unwrap_or_default()));
-        finding.spec = launcher.write_round_spec(&finding.round)?;
-    }
-    finding.is_reduction_unfinished =
-        investigation.is_out_of_time || launcher.session.interrupt().happened();
-    finding.attempts = [&violation.finding.attempts[..], &investigation.attempts].concat();
-    finding.reduction_s = began.elapsed().as_secs_f64();
-    Ok(finding)
-}
-
-impl Launcher<'_> {
-    /// Writes the files of a finding into the directory of the run that failed, and returns the path of its spec.
-    pub(super) fn write_finding_specs(
-        &self,
-        replay: &Replay,
-        round: &TestSpec,
-        failed: &CheckedRun,
-        episode: Option<&Episode>,
-        failure_rate: FailureRate,
-    ) -> Result<String> {
-        let write = |name: &str, text: String| {
-            let path = failed.folder.path().join(name);
-            std::fs::write(&path, text).harness_at(&path)
+impl Trials<'_> {
+    /// Takes the next turn, and updates the finding. `sites` are in the order of the store's operations.
+    pub async fn take_turn(&mut self, sites: &[Site]) -> Result<()> {
+        let began = Instant::now();
+        let next = match std::mem::take(&mut self.violation.stage) {
+            Stage::Reproduce => self.reproduce(0).await?,
+            Stage::Retry(turn) => self.reproduce(turn).await?,
+            Stage::Simplify(failing) => self.simplify(*failing).await?,
+            Stage::Delimit(replay) => self.delimit(&replay, sites).await?,
+            Stage::Done => Stage::Done,
         };
-        if !replay.scenario.is_empty() {
-            write(FINDING_SCENARIO, replay.scenario.to_yaml())?;
+        let finding = &mut self.violation.finding;
+        let has_more_to_reduce = matches!(next, Stage::Simplify(_) | Stage::Delimit(_));
+        finding.is_reduction_unfinished = self.is_cut_short || has_more_to_reduce;
+        finding.turns += 1;
+        finding.reduction_s += began.elapsed().as_secs_f64();
+        // A turn that had no time for a single run would only begin again at once.
+        let is_futile = self.is_cut_short && began.elapsed() < Duration::from_secs(1);
+        self.violation.stage = if is_futile { Stage::Done } else { next };
+        Ok(())
+    }
+
+    /// Returns whether the violation recurs with the trigger of a known finding, and vanishes without it.
+    pub async fn depends_on(&mut self, known: &Cause) -> Result<bool> {
+        let Some(failing) = self.first_failing(0).await? else {
+            return Ok(false);
+        };
+        match matching::control(known, &failing.replay, &self.violation.setup) {
+            Some(control) if known.looks_like(&self.seen) => {
+                Ok(matches!(self.decide(control).await?, Trial::Passed))
+            }
+            _ => Ok(false),
         }
-        if let Some(timed) =
-            episode.and_then(|episode| replay.timed_spec(round, episode, TIMED_REPETITIONS))
+    }
+
+    async fn reproduce(&mut self, turn: u32) -> Result<Stage> {
+        if let Some(failing) = self.first_failing(turn).await? {
+            if !self.violation.finding.is_reproduced {
+                self.update_finding(&failing, Controls::default())?;
+            }
+            return Ok(Stage::Simplify(failing));
+        }
+        if turn + 1 < REPRODUCTION_TURNS {
+            return Ok(Stage::Retry(turn + 1));
+        }
+        let finding = &mut self.violation.finding;
+        if !finding.is_reproduced && !self.is_cut_short {
+            let passes = finding
+                .attempts
+                .last()
+                .map_or(0, |attempt| attempt.repetitions);
+            finding.failure_rate = Some(FailureRate::new(0, passes));
+            finding.spec = self.launcher.write_round_spec(&finding.round)?;
+        }
+        Ok(Stage::Done)
+    }
+
+    /// Tries the suspects of one turn, until one fails as the violation did.
+    async fn first_failing(&mut self, turn: u32) -> Result<Option<Box<Failing>>> {
+        let suspects = &self.violation.suspects[..];
+        let variant = |change: &str, episodes| Variant {
+            change: change.to_owned(),
+            replay: self.violation.replay(episodes),
+        };
+        let name = if self.violation.finding.is_reproduced {
+            "the same steps again"
+        } else {
+            "the last episode alone"
+        };
+        let last = variant(name, &suspects[suspects.len().saturating_sub(1)..]);
+        let nearest_link = last.replay.with_one_link().into_iter().take(1);
+        let (candidates, repetitions) = match (turn, suspects) {
+            (0, _) => (nearest_link.chain([last]).collect(), MIN_REPETITIONS),
+            (1, [.., previous, _]) => {
+                let previous = variant(
+                    "the episode before it alone",
+                    std::slice::from_ref(previous),
+                );
+                let all = variant(&format!("the last {} episodes", suspects.len()), suspects);
+                (vec![previous, all], MIN_REPETITIONS)
+            }
+            _ => (nearest_link.chain([last]).collect(), MAX_REPETITIONS),
+        };
+        for candidate in candidates {
+            if let Trial::Failed(failing) = self
+                .repeat(candidate, repetitions, REPRODUCTION_TIME * (turn + 1))
+                .await?
+            {
+                return Ok(Some(failing));
+            }
+        }
+        Ok(None)
+    }
+
+    /// What identifies the finding comes first, in case the time runs out.
+    async fn simplify(&mut self, mut failing: Failing) -> Result<Stage> {
+        let has_fewest_injections = self.apply(FEWER_INJECTIONS, &mut failing).await?;
+        let mut controls = Controls {
+            has_fewest_injections,
+            ..Controls::default()
+        };
+        self.apply(MILDER_STEPS, &mut failing).await?;
+        controls.missing_sync = self.find_missing_sync(&failing).await?;
+        controls.needs_point = match failing.replay.without_points() {
+            // The spec keeps its crash point, where the violation is most likely.
+            Some(anywhere) => self.decide(anywhere).await?.has_passed(),
+            None if failing.replay.hits().is_empty() => Some(false),
+            None => None,
+        };
+        if controls.needs_point == Some(false) && !failing.replay.scenario.is_empty() {
+            self.adopt(failing.replay.without_faults(), &mut failing)
+                .await?;
+        }
+        for task in nemesis::internal::tasks(&failing.replay.scenario) {
+            if controls.needs_point == Some(false)
+                && let Some(variant) = failing.replay.without_task(&task)
+            {
+                self.adopt(variant, &mut failing).await?;
+            }
+        }
+        self.apply(SIMPLER_SETUP, &mut failing).await?;
+        self.restore_defaults(&mut failing).await?;
+
+        controls
+            .retention
+            .clone_from(&self.violation.setup.retention);
+        if let Some(retention) = &mut controls.retention {
+            let default = (
+                retention.setting.clone(),
+                Setting(retention.store_default.clone()),
+            );
+            retention.is_needed = self
+                .decide(failing.replay.with_setting(&default))
+                .await?
+                .has_passed();
+        }
+        if self.seen.kinds == [kinds::STALLED]
+            && let Some(longer) = self.violation.setup.longer_interval.clone()
+            && let Trial::Passed = self.decide(failing.replay.with_setting(&longer)).await?
         {
-            write(TIMED_SPEC, serde_yaml::to_string(&timed)?)?;
+            controls.short_interval = Some(longer.0);
         }
-        // A repetition may take longer than it did.
-        let repetitions = 2 * reproducer::repetitions(failure_rate);
-        let mut spec = replay.spec(round, FINDING_SCENARIO, FINDING_TIME.0, repetitions);
-        spec.time.0 = spec.time.0.min(FINDING_TIME.1);
-        // Without steps, there is nothing to count.
-        spec.failure_rate =
-            Some(failure_rate).filter(|rate| rate.failed == 0 || !replay.scenario.is_empty());
-        write(FINDING_SPEC, serde_yaml::to_string(&spec)?)?;
-        Ok(self.relative(&failed.folder.path().join(FINDING_SPEC)))
+        let has_window = controls.needs_point == Some(true) && controls.missing_sync.is_none();
+        self.update_finding(&failing, controls)?;
+        Ok(if self.is_cut_short {
+            Stage::Simplify(Box::new(failing))
+        } else if has_window {
+            Stage::Delimit(Box::new(failing.replay))
+        } else {
+            Stage::Done
+        })
     }
 
-    /// Writes a spec that repeats all faults of a round, and returns its path.
-    fn write_round_spec(&self, round: &str) -> Result<String> {
-        let directory = results::RunDir::open(&self.store.path().join(round))?;
-        let (mut spec, path) = (
-            SavedSpec::read(&directory)?.spec,
-            directory.path().join(ROUND_SPEC),
-        );
-        spec.failure_rate = Some(FailureRate::default());
-        std::fs::write(&path, serde_yaml::to_string(&spec)?).harness_at(&path)?;
-        Ok(self.relative(&path))
-    }
-}
-
-impl<'a> Investigation<'a> {
-    fn new(launcher: &'a Launcher<'a>, violation: &'a Violation) -> Self {
-        let cause = violation.finding.cause.iter();
-        Self {
-            launcher,
-            violation,
-            attempts: Vec::new(),
-            repetitions_needed: 0,
-            is_out_of_time: false,
-            messages: cause
-                .clone()
-                .flat_map(|cause| cause.messages.clone())
-                .collect(),
-            responders: cause.flat_map(|cause| cause.responders.clone()).collect(),
-        }
-    }
-
-    async fn simplify(&mut self, mut failing: Failing) -> Result<Finding> {
-        let (launcher, violation) = (self.launcher, self.violation);
-        let confirmed = Variant {
+    /// Applies each reduction once. Returns whether all that is smaller than the result has passed.
+    async fn apply(
+        &mut self,
+        reductions: &'static [Reduction<Variant>],
+        failing: &mut Failing,
+    ) -> Result<bool> {
+        let start = Variant {
             change: String::new(),
             replay: failing.replay.clone(),
         };
-        let mut reducer = Reducer::new(confirmed, REDUCTIONS, Effort::OnePass);
+        let mut reducer = Reducer::new(start, reductions, Effort::OnePass);
         while let Some((_, variant)) = reducer.next_candidate() {
-            let trial = self.trial(variant.clone(), VARIANT_BUDGET).await?;
+            let trial = self.decide(variant.clone()).await?;
             reducer.record(variant, trial.outcome());
             if let Trial::Failed(smaller) = trial {
-                failing = *smaller;
+                *failing = *smaller;
             }
         }
+        Ok(!reducer.has_undecided())
+    }
+
+    /// Goes on with a variant if it fails too, and returns whether it has.
+    async fn adopt(&mut self, variant: Variant, failing: &mut Failing) -> Result<bool> {
+        let Trial::Failed(simpler) = self.decide(variant).await? else {
+            return Ok(false);
+        };
+        *failing = *simpler;
+        Ok(true)
+    }
+
+    /// Drops the drawn settings that the failure does not need, by halving them.
+    async fn restore_defaults(&mut self, failing: &mut Failing) -> Result<()> {
+        // Most failures need the short snapshot interval, so that is tried by itself, and last.
+        let names = failing.replay.settings.keys().cloned();
+        let (interval, others): (Vec<_>, Vec<_>) =
+            names.partition(|name| self.violation.setup.interval == Some(name));
+        let mut groups = vec![interval, others];
+        while let Some(mut names) = groups.pop() {
+            let is_needed = !names.is_empty()
+                && !self
+                    .adopt(failing.replay.with_defaults_of(&names), failing)
+                    .await?;
+            if is_needed && names.len() > 1 {
+                groups.extend([names.split_off(names.len() / 2), names]);
+            }
+        }
+        Ok(())
+    }
+
+    async fn find_missing_sync(
+        &mut self,
+        failing: &Failing,
+    ) -> Result<Option<missing_sync::Candidate>> {
+        let described = finding::describe(
+            &failing.replay,
+            &failing.run,
+            failing.episode.as_ref(),
+            true,
+        );
+        for candidate in missing_sync::candidates(&described) {
+            let is_supplied = self.violation.setup.syncs.contains(&candidate.point);
+            if !is_supplied
+                && let Trial::Passed = self
+                    .decide(failing.replay.with_sync(candidate.point.clone()))
+                    .await?
+            {
+                return Ok(Some(candidate));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Moves the injection to the earlier and to the later points of its phase, as long as it fails there too.
+    async fn delimit(&mut self, replay: &Replay, sites: &[Site]) -> Result<Stage> {
+        let named = self.violation.finding.site.clone();
+        let hit = replay
+            .hits()
+            .into_iter()
+            .rfind(|(site, _)| Some(super::outcome::site(site)) == named);
+        let Some((own, action)) = hit else {
+            return Ok(Stage::Done);
+        };
+        let is_comparable = |site: &&Site| {
+            site.phase == own.phase && site.role == own.role && action.applies_at(site)
+        };
+        let sites = Vec::from_iter(sites.iter().filter(is_comparable));
+        let Some(position) = sites.iter().position(|site| **site == own) else {
+            return Ok(Stage::Done);
+        };
+        let earlier = Vec::from_iter(sites[..position].iter().rev().copied());
+        let mut points = Vec::new();
+        for side in [&earlier[..], &sites[position + 1..]] {
+            for site in side.iter().take(MAX_NEIGHBOURS) {
+                let Trial::Failed(failing) =
+                    self.decide(replay.moved(&own.point, &site.point)).await?
+                else {
+                    break;
+                };
+                crate::run_store::remove_data(failing.run.folder.path())?;
+                points.push(site.point.to_string());
+            }
+        }
+        if let Some(cause) = &mut self.violation.finding.cause {
+            cause.also_at = points;
+            cause.kinds.clone_from(&self.seen.kinds);
+        }
+        Ok(Stage::Done)
+    }
+
+    /// Describes the finding by the simplest run that has failed.
+    fn update_finding(&mut self, failing: &Failing, controls: Controls) -> Result<()> {
         let Failing {
             replay,
             run,
             episode,
             repetitions,
         } = failing;
-        let is_complete = !launcher.session.interrupt().happened() && !reducer.has_undecided();
-        let mut finding = finding::describe(&replay, &run, episode.as_ref(), is_complete);
-        (finding.round, finding.found_after_s) = (
-            violation.finding.round.clone(),
-            violation.finding.found_after_s,
-        );
-        finding.run = launcher.relative(run.folder.path());
-        let failure_rate = FailureRate::new(1, repetitions);
-        finding.spec = launcher.write_finding_specs(
-            &replay,
-            &violation.round,
-            &run,
+        let setup = self.violation.setup.for_replay(replay);
+        let rate = FailureRate::new(1, *repetitions);
+        let mut finding = finding::describe(
+            replay,
+            run,
             episode.as_ref(),
-            failure_rate,
-        )?;
-        (finding.is_reproduced, finding.failure_rate) = (true, Some(failure_rate));
+            controls.has_fewest_injections,
+        );
+        finding.run = self.launcher.relative(run.folder.path());
+        finding.spec =
+            self.launcher
+                .write_finding_specs(replay, &setup.spec, run, episode.as_ref(), rate)?;
+        finding.is_reproduced = true;
+        finding.failure_rate = Some(rate);
+        finding.needs_point = controls.needs_point;
+        finding.retention = controls.retention.or(setup.retention.clone());
 
-        // The control runs only affect the report. The spec keeps its crash point, where the violation is most likely.
-        if let Some(untargeted) = replay.without_points() {
-            finding.needs_point = self.trial(untargeted, VARIANT_BUDGET).await?.has_passed();
-        } else if finding.site.is_none() {
-            finding.needs_point = Some(false);
+        let mut seen = setup.observe(run, episode.as_slice(), &finding);
+        seen.kinds.clone_from(&self.seen.kinds);
+        seen.errors.clone_from(&self.seen.errors);
+        let mut cause = self.proved_cause(&finding, replay);
+        cause.responders.extend(
+            seen.responder
+                .filter(|state| self.seen.responder != Some(*state)),
+        );
+        seen.responder = self.seen.responder.or(seen.responder);
+        cause.short_interval = controls.short_interval;
+        if let Some(sync) = controls.missing_sync {
+            cause.missing_sync = Some(sync.point.to_string());
+            finding.missing_sync = Some(sync.description);
         }
-        if finding.needs_point == Some(false)
-            && !replay.scenario.is_empty()
-            && let Trial::Failed(control) =
-                self.trial(replay.without_faults(), VARIANT_BUDGET).await?
-        {
-            finding.conditions = control.replay.conditions();
-        }
-        finding.retention.clone_from(&violation.finding.retention);
-        if let Some(retention) = &mut finding.retention {
-            let default = (
-                retention.setting.clone(),
-                Setting(retention.store_default.clone()),
-            );
-            retention.is_needed = self
-                .trial(replay.with_setting(&default), VARIANT_BUDGET)
-                .await?
-                .has_passed();
-        }
-        let mut cause = cause::from_record(&finding, &run.results);
-        for candidate in missing_sync::candidates(&finding) {
-            let point = candidate.point.to_string();
-            if let Trial::Passed = self
-                .trial(replay.with_sync(candidate.point), VARIANT_BUDGET)
-                .await?
-            {
-                (finding.missing_sync, cause.missing_sync) =
-                    (Some(candidate.description), Some(point));
-                break;
-            }
-        }
-        if let Some(longer) = violation
-            .longer_interval
-            .as_ref()
-            .filter(|_| cause::is_stall(&cause))
-            && let Trial::Passed = self
-                .trial(replay.with_setting(longer), VARIANT_BUDGET)
-                .await?
-        {
-            cause.short_interval = Some(longer.0.clone());
-        }
-        // The first message names the finding, so it must be one of the reduced run.
-        let messages = cause.messages.iter().chain(&self.messages);
-        cause.messages = messages.unique().cloned().collect();
-        cause.responders = self.responders.iter().copied().sorted().dedup().collect();
-        cause.traffic.clone_from(&replay.traffic);
-        cause.task = nemesis::internal::tasks(&replay.scenario).pop();
         finding.cause = Some(cause);
-        Ok(finding)
+        finding.observation = Some(seen);
+
+        let earlier = std::mem::take(&mut self.violation.finding);
+        finding.round = earlier.round;
+        finding.found_after_s = earlier.found_after_s;
+        finding.attempts = earlier.attempts;
+        finding.turns = earlier.turns;
+        finding.reduction_s = earlier.reduction_s;
+        finding.share_s = earlier.share_s;
+        self.violation.finding = finding;
+        Ok(())
     }
 
-    /// Tries variants until one shows the symptom of the violation.
-    async fn first_failing(
-        &mut self,
-        variants: Vec<Variant>,
-        budget: (Duration, u32),
-    ) -> Result<Option<Failing>> {
-        for variant in variants {
-            if let Trial::Failed(failing) = self.trial(variant, budget).await? {
-                return Ok(Some(*failing));
-            }
+    /// Returns a cause with only those conditions, tasks and traffic without which a run has passed.
+    fn proved_cause(&self, finding: &Finding, replay: &Replay) -> Cause {
+        let mut finding = finding.clone();
+        if self.has_passed(NO_INJECTION) {
+            finding.needs_point.get_or_insert(true);
         }
-        Ok(None)
-    }
-
-    /// Runs a variant, and again if that proves nothing. Records one attempt, unless the search is interrupted.
-    async fn trial(
-        &mut self,
-        variant: Variant,
-        (time, repetitions): (Duration, u32),
-    ) -> Result<Trial> {
-        let (launcher, session) = (self.launcher, self.launcher.session);
-        let Variant { change, replay } = variant;
-        let repetitions = repetitions.max(3 * self.repetitions_needed);
-        let mut attempt = Attempt::default();
-        (attempt.change, attempt.is_undecided) = (change, true);
-        for number in 0..MAX_RUNS {
-            if session.interrupt().happened() || !attempt.is_undecided {
-                break;
-            }
-            let end = Instant::now() + replay.time(time, repetitions);
-            self.is_out_of_time |= self
-                .violation
-                .deadline
-                .is_some_and(|deadline| end > deadline);
-            if self.is_out_of_time {
-                return Ok(Trial::Undecided);
-            }
-            session.progress().phase("reduce", &attempt.change);
-            let label = format!("{} {number}", attempt.change);
-            let (run, mut episodes) = match self.run(&replay, &label, time, repetitions).await {
-                Ok(attempted) => attempted,
-                Err(failure) => {
-                    (session.progress()).note(&format!("cannot try {}: {failure}", attempt.change));
-                    continue;
-                }
-            };
-            let culprit = outcome::suspects(&run, &episodes).last().copied();
-            episodes.truncate(culprit.map_or(episodes.len(), |culprit| culprit + 1));
-            let completed = episodes
-                .iter()
-                .filter(|episode| episode.abandoned.is_none());
-            attempt.repetitions = completed.count() as u32;
-            attempt.run = launcher.relative(run.folder.path());
-            let is_exercised = attempt.repetitions > 0 || replay.scenario.is_empty();
-            let shown = run_outcome(&run.results, &self.violation.finding.symptom, is_exercised);
-            attempt.is_undecided = shown == Outcome::Undecided;
-            if shown == Outcome::Failed {
-                self.repetitions_needed = attempt.repetitions.min(CONFIRMATION_BUDGET.1);
-                attempt.failed = true;
-                let repetitions = attempt.repetitions;
-                self.attempts.push(attempt);
-                self.messages.extend(cause::messages(&run.results));
-                self.responders.extend(Responder::from_run(&run.recorded));
-                let episode = episodes.pop();
-                return Ok(Trial::Failed(Box::new(Failing {
-                    replay,
-                    run,
-                    episode,
-                    repetitions,
-                })));
-            }
-            remove_data(run.folder.path())?;
-        }
-        // A run that was cut short has not shown that its variant passes.
-        if session.interrupt().happened() {
-            return Ok(Trial::Undecided);
-        }
-        let trial = if attempt.is_undecided {
-            Trial::Undecided
-        } else {
-            Trial::Passed
+        let mut cause = cause::from_record(&finding, &self.seen);
+        let are_mildest = match cause.conditions.as_str() {
+            "io-error" => self.has_passed(NO_ERROR),
+            _ => !replay.loses_power() || self.has_passed(NO_POWER_LOSS),
         };
-        self.attempts.push(attempt);
-        Ok(trial)
-    }
-
-    /// Repeats a replay on a fresh cluster. `label` determines the seed.
-    async fn run(
-        &self,
-        replay: &Replay,
-        label: &str,
-        time: Duration,
-        repetitions: u32,
-    ) -> Result<(CheckedRun, Vec<Episode>)> {
-        let (launcher, violation) = (self.launcher, self.violation);
-        let seed = workloads::seed::derive(violation.seed, label) % 1_000_000_000;
-        let file = launcher.store.path().join(ATTEMPT_SCENARIO);
-        let spec = replay.spec(
-            &violation.round,
-            &file.display().to_string(),
-            time,
-            repetitions,
-        );
-        if replay.scenario.is_empty() {
-            return Ok((launcher.run_once(spec, seed, None).await?, Vec::new()));
+        if !are_mildest {
+            cause.conditions = "unknown".into();
         }
-        std::fs::write(&file, replay.scenario.to_yaml()).harness_at(&file)?;
-        let explorer = Explorer::repeating(replay.scenario.clone());
-        let explorer = Arc::new(explorer.with_added_sync(replay.added_sync.clone()));
-        let syncs = violation.syncs.clone();
-        nemesis::internal::avoid(
-            &explorer,
-            Avoided {
-                syncs,
-                ..Avoided::default()
-            },
-        );
-        let run = launcher.run_once(spec, seed, Some(explorer.clone())).await;
-        std::fs::remove_file(&file).harness_at(&file)?;
-        Ok((run?, explorer.episodes()))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use checker::Verdict;
-
-    #[test]
-    fn a_run_has_passed_only_if_it_was_exercised_and_fully_checked() {
-        use Outcome::{Failed, Passed, Undecided};
-        for (check, verdict, is_exercised, expected) in [
-            ("ledger", Verdict::valid(), true, Passed),
-            ("ledger", Verdict::valid(), false, Undecided),
-            ("ledger", Verdict::unknown("no final read"), true, Undecided),
-            ("recovery", Verdict::invalid("it exits"), true, Undecided),
-            (
-                "availability",
-                Verdict::invalid("an outage"),
-                true,
-                Undecided,
-            ),
-            ("ledger", Verdict::invalid("it is lost"), false, Failed),
-        ] {
-            let results = results::measure(&results::Recorded {
-                verdicts: [(check.to_owned(), verdict)].into(),
-                ..Default::default()
-            });
-            assert_eq!(
-                run_outcome(&results, "wrong-data", is_exercised),
-                expected,
-                "{check}"
-            );
+        // A crash that fails at any moment does so in every scenario.
+        if are_mildest
+            && finding.needs_point == Some(false)
+            && finding.site.is_some()
+            && cause.situation.is_none()
+        {
+            cause.scenario.take_if(|name| cause::is_chain(name));
         }
+        if self.has_passed(NO_TRAFFIC) {
+            cause.traffic.clone_from(&replay.traffic);
+        }
+        let mut tasks = nemesis::internal::tasks(&replay.scenario).into_iter();
+        cause.task = tasks.rfind(|task| {
+            replay
+                .without_task(task)
+                .is_some_and(|without| self.has_passed(&without.change))
+        });
+        cause
     }
 }

@@ -6,6 +6,7 @@ use nemesis::explore::{Action, Episode, Site};
 use nemesis::internal::WARM_UP;
 use nemesis::scenario::Scenario;
 use nemesis::{Kind, ScheduledFault};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use testbed::disk::{Filesystem, Point};
 
@@ -13,6 +14,12 @@ use testbed::disk::{Filesystem, Point};
 const MIN_PAUSE_MS: u64 = 600;
 /// Maximum estimate for the verification after a repetition. A failure takes much longer to prove.
 const MAX_VERIFICATION_MS: u64 = 2_000;
+
+/// The changes whose passing shows what a finding needs.
+pub(super) const NO_INJECTION: &str = "no injection at a crash point";
+pub(super) const NO_POWER_LOSS: &str = "kills instead of power losses";
+pub(super) const NO_ERROR: &str = "a kill instead of the I/O error";
+pub(super) const NO_TRAFFIC: &str = "no traffic";
 
 /// A scenario whose choices are filled in, and the file system that it runs on.
 #[derive(Clone, Debug)]
@@ -23,8 +30,10 @@ pub(super) struct Replay {
     pub added_sync: Option<Point>,
     /// The kinds of traffic that are sent.
     pub traffic: Vec<String>,
-    /// The setting that differs from the round's.
-    changed_setting: Option<(String, Setting)>,
+    /// The settings that are added to those of the round's spec.
+    pub settings: BTreeMap<String, String>,
+    /// The site nearest to the failure.
+    pub nearest: Option<results::explore::Site>,
     /// The estimated duration of one repetition.
     duration: Duration,
 }
@@ -53,7 +62,8 @@ impl Replay {
             filesystem: round.filesystem,
             added_sync: None,
             traffic: round.traffic.clone(),
-            changed_setting: None,
+            settings: BTreeMap::new(),
+            nearest: None,
             duration: Duration::from_millis(episodes.iter().filter_map(duration_ms).sum()),
         }
     }
@@ -107,7 +117,7 @@ impl Replay {
     }
 
     /// Returns the duration of the spec that [`Self::spec`] returns.
-    pub fn time(&self, min_time: Duration, min_repetitions: u32) -> Duration {
+    fn time(&self, min_time: Duration, min_repetitions: u32) -> Duration {
         min_time.max(WARM_UP + self.duration * min_repetitions)
     }
 
@@ -133,7 +143,9 @@ impl Replay {
         let mut spec = round.clone();
         spec.filesystem = self.filesystem.filter(|_| self.loses_power());
         spec.traffic.clone_from(&self.traffic);
-        spec.settings.extend(self.changed_setting.clone());
+        for (name, value) in &self.settings {
+            spec.settings.insert(name.clone(), Setting(value.clone()));
+        }
         // Without the fault, the spec would get a rolling upgrade.
         spec.upgrade_to
             .take_if(|_| !self.scenario.kinds().contains(&Kind::Upgrade));
@@ -145,10 +157,7 @@ impl Replay {
         let replay = Self {
             scenario,
             filesystem,
-            added_sync: None,
-            traffic: self.traffic.clone(),
-            changed_setting: None,
-            duration: self.duration,
+            ..self.clone()
         };
         let change = change.to_owned();
         Variant { change, replay }
@@ -158,7 +167,7 @@ impl Replay {
         self.variant(&steps.change, steps.scenario, self.filesystem)
     }
 
-    /// Returns a variant for each link of a chain, without the others.
+    /// Returns a variant for each link of a chain, without the others. The one nearest to the failure comes first.
     pub fn with_one_link(&self) -> Vec<Variant> {
         let mut variants = Vec::new();
         let links = nemesis::internal::with_one_link(&self.scenario);
@@ -169,6 +178,13 @@ impl Replay {
             variant.replay.duration = duration;
             variants.push(variant);
         }
+        variants.sort_by_key(|link| {
+            link.replay
+                .hits()
+                .first()
+                .map(|(site, _)| super::outcome::site(site))
+                != self.nearest
+        });
         variants
     }
 
@@ -186,7 +202,7 @@ impl Replay {
 
     /// Returns the variant without traffic, and then those with a single kind.
     pub fn with_less_traffic(&self) -> Vec<Variant> {
-        let none = (!self.traffic.is_empty()).then(|| ("no traffic".to_owned(), Vec::new()));
+        let none = (!self.traffic.is_empty()).then(|| (NO_TRAFFIC.to_owned(), Vec::new()));
         let single = self.traffic.iter().filter(|_| self.traffic.len() > 1);
         let single = single.map(|name| (format!("only the traffic `{name}`"), vec![name.clone()]));
         let variant = |(change, traffic): (String, _)| {
@@ -197,8 +213,8 @@ impl Replay {
         none.into_iter().chain(single).map(variant).collect()
     }
 
-    /// Returns its steps as sentences.
-    pub fn describe(&self) -> Vec<String> {
+    /// Returns its steps as sentences, with the nodes that an episode of it has hit.
+    pub fn describe(&self, episode: Option<&Episode>) -> Vec<String> {
         let traffic = self
             .traffic
             .iter()
@@ -206,11 +222,11 @@ impl Replay {
             .join(", ");
         let traffic =
             (!traffic.is_empty()).then(|| format!("throughout, send the traffic {traffic}"));
-        self.scenario
-            .describe()
-            .into_iter()
-            .chain(traffic)
-            .collect()
+        let steps = episode.map_or_else(
+            || self.scenario.describe(),
+            |episode| episode.narration.clone(),
+        );
+        steps.into_iter().chain(traffic).collect()
     }
 
     pub fn without_network_faults(&self) -> Vec<Variant> {
@@ -226,7 +242,7 @@ impl Replay {
         let with_faults = |change, kind| self.with_power_losses_as(change, kind);
         let with_filesystem = |change, level| self.variant(change, self.scenario.clone(), level);
         let variants = [
-            Some(with_faults("kills instead of power losses", Kind::Kill)),
+            Some(with_faults(NO_POWER_LOSS, Kind::Kill)),
             (self.scenario.tears_writes())
                 .then(|| with_faults("no torn writes and no lost names", Kind::PowerLoss)),
             (self.filesystem.is_some()).then(|| with_filesystem("no lost names", None)),
@@ -234,6 +250,53 @@ impl Replay {
                 .then(|| with_filesystem("the file system `ordered`", Some(Filesystem::Ordered))),
         ];
         variants.into_iter().flatten().collect()
+    }
+
+    /// Returns the variant with a kill at each I/O error. Most servers exit at one, which may be all that matters.
+    pub fn without_errors(&self) -> Vec<Variant> {
+        let scenario = nemesis::internal::replacing_hits(&self.scenario, |site, action| {
+            let is_error = matches!(action.kind(), Kind::DiskError | Kind::DiskFull)
+                && site.point.request().is_none();
+            is_error.then(|| (site.point.clone(), Action::Kill))
+        });
+        Vec::from_iter(
+            (scenario != self.scenario).then(|| self.variant(NO_ERROR, scenario, self.filesystem)),
+        )
+    }
+
+    pub fn without_injections(&self) -> Vec<Variant> {
+        if self.hits().is_empty() {
+            return Vec::new();
+        }
+        let mut variant = self.without_hits(NO_INJECTION, |_, _| true);
+        if variant
+            .replay
+            .scenario
+            .kinds()
+            .iter()
+            .all(|kind| *kind == Kind::Transfer)
+        {
+            variant.replay = self.without_faults().replay;
+        }
+        vec![variant]
+    }
+
+    /// Returns the variant that injects at another point.
+    pub fn moved(&self, from: &Point, to: &Point) -> Variant {
+        let scenario = nemesis::internal::replacing_hits(&self.scenario, |site, action| {
+            (site.point == *from).then(|| (to.clone(), action))
+        });
+        self.variant(&format!("at `{to}` instead"), scenario, self.filesystem)
+    }
+
+    pub fn with_defaults_of(&self, names: &[String]) -> Variant {
+        let change = format!("with the default of `{}`", names.join("`, `"));
+        let mut variant = self.variant(&change, self.scenario.clone(), self.filesystem);
+        variant
+            .replay
+            .settings
+            .retain(|name, _| !names.contains(name));
+        variant
     }
 
     pub fn with_power_losses_as(&self, change: &str, kind: Kind) -> Variant {
@@ -272,7 +335,10 @@ impl Replay {
     pub fn with_setting(&self, (name, value): &(String, Setting)) -> Variant {
         let change = format!("with `{name}={}`", value.0);
         let mut variant = self.variant(&change, self.scenario.clone(), self.filesystem);
-        variant.replay.changed_setting = Some((name.clone(), value.clone()));
+        variant
+            .replay
+            .settings
+            .insert(name.clone(), value.0.clone());
         variant
     }
 

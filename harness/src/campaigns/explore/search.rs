@@ -18,8 +18,8 @@ pub(super) use dispatch::{reduce_remaining, run};
 use super::activity::Activity;
 use super::fatal::FatalTriggers;
 use super::known::avoidance;
-use super::known::matching::Match;
-use super::triage::Violation;
+use super::trials::Trials;
+use super::violation::Violation;
 use super::{library, variation};
 use crate::campaigns::ConsecutiveErrors;
 use crate::campaigns::part::Part;
@@ -32,9 +32,7 @@ use crate::spec::{Span, TestSpec};
 use nemesis::explore::{Action, Explorer, Site};
 use nemesis::internal::{FIRST_PASS, is_first_pass_late};
 use results::amounts::pluralize;
-use results::explore::{
-    Attempt, Entry, Exploration, Finding, ShortRetention, Store, Summary, Tally,
-};
+use results::explore::{Entry, Exploration, KnownFinding, ShortRetention, Store, Summary, Tally};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -115,8 +113,12 @@ pub(super) struct Search<'a> {
     entries: Vec<Entry>,
     /// The summary of `entries`.
     pub summary: Summary,
-    /// The violations that have not been compared with the known findings, and the new ones that wait for their reduction.
-    pub unidentified: Vec<Violation>,
+    /// The violations that wait for the control of their match with a known finding.
+    pub unidentified: Vec<(Violation, KnownFinding)>,
+    /// The rounds and runs of the violations that are being tried, or have been.
+    in_trials: Vec<String>,
+    pub documented_settings: Vec<systems::SettingDoc>,
+    /// The new violations that wait for a turn of their reduction.
     pub unreduced: Vec<Violation>,
     pub trade_offs: Vec<TradeOff>,
     fatal: FatalTriggers,
@@ -128,6 +130,7 @@ pub(super) struct Search<'a> {
     pub began: Instant,
     /// The shortest time that a round has taken besides its load.
     overhead: Option<Duration>,
+    /// The rounds of the search itself, without repeats and reproducers.
     rounds_begun: usize,
     /// The injections before it was resumed.
     injections_before: usize,
@@ -138,7 +141,6 @@ pub(super) struct Search<'a> {
 
 /// A round that has begun.
 struct Begun {
-    index: usize,
     seed: u64,
     spec: TestSpec,
     explorer: Arc<Explorer>,
@@ -149,12 +151,15 @@ struct Begun {
     reproduces: Option<String>,
     /// The triggers that it leaves out, because they have ended every round.
     avoided: Vec<String>,
+    /// What it leaves out because of each finding.
+    avoided_for: BTreeMap<String, Vec<String>>,
 }
 
-enum Ended {
+enum Ended<'a> {
     Round(Box<(Begun, Result<CheckedRun>)>),
-    Reduction(Box<Result<Finding>>),
-    Control(Box<(Violation, Match, Result<Option<Attempt>>)>),
+    Turn(Box<Trials<'a>>, Result<()>),
+    /// With whether it has confirmed the match.
+    Control(Box<(Trials<'a>, KnownFinding)>, Result<bool>),
 }
 
 impl<'a> Search<'a> {
@@ -190,12 +195,18 @@ impl<'a> Search<'a> {
             drawn_interval: (system.intervals().first().copied())
                 .filter(|interval| !spec.settings.contains_key(interval.key)),
             unidentified: Vec::new(),
+            in_trials: Vec::new(),
+            documented_settings: system.settings(),
             spec,
             began: now
                 .checked_sub(Duration::from_secs_f64(summary.seconds))
                 .unwrap_or(now),
             explorer,
-            rounds_begun: summary.rounds.len(),
+            rounds_begun: summary
+                .rounds
+                .iter()
+                .filter(|round| round.reproduces.is_none() && round.repeats.is_none())
+                .count(),
             injections_before: summary.injections,
             fruitless_rounds: 0,
             errors: ConsecutiveErrors::default(),
@@ -248,6 +259,23 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
+    /// Begins to try a violation, whose runs must meanwhile stay on the disk.
+    fn begin_trials(&mut self, violation: Violation, deadline: Instant) -> Trials<'a> {
+        self.in_trials.extend([
+            violation.finding.round.clone(),
+            violation.finding.run.clone(),
+        ]);
+        Trials::new(self.launcher, violation, deadline)
+    }
+
+    /// Returns the known sites, in the order of the store's operations.
+    fn sites(&self) -> Vec<Site> {
+        let sites = self.summary.sites.iter();
+        sites
+            .filter_map(|known| serde_json::from_value(serde_json::json!(known.site)).ok())
+            .collect()
+    }
+
     fn round_time(&self) -> Duration {
         let scale = self.spec.fault_time_scale.unwrap_or(1);
         let by_age = self
@@ -270,7 +298,7 @@ impl<'a> Search<'a> {
             self.launcher.binary.clone(),
         );
         let (time, environment) = (self.round_time(), session.environment());
-        let mut avoided = avoidance::for_round(&avoidance::triggers(&self.summary), index);
+        let mut avoided = avoidance::for_round(&avoidance::present(&self.summary), index);
         (self.fatal).leave_out(&mut avoided.faults, &mut avoided.traffic);
         nemesis::internal::avoid(&explorer, avoided.faults);
         let mut without = avoided.traffic;
@@ -289,13 +317,12 @@ impl<'a> Search<'a> {
         spec.settings.extend(longer);
         spec.time = Span::whole_seconds(spec.time.0.min(self.remaining()).max(MIN_ROUND_TIME));
         self.rounds_begun += 1;
-        if index == self.summary.rounds.len() {
+        if index <= self.summary.rounds.len() {
             session
                 .progress()
                 .phase("explore", &format!("round {}", index + 1));
         }
         Ok(Begun {
-            index,
             seed,
             spec,
             explorer: Arc::new(explorer),
@@ -303,6 +330,7 @@ impl<'a> Search<'a> {
             repeats: None,
             reproduces: None,
             avoided: self.fatal.names(),
+            avoided_for: avoided.descriptions,
         })
     }
 

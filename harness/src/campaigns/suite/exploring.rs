@@ -61,6 +61,9 @@ pub async fn explore(
             header.earlier = last.map_or(Vec::new(), |(_, last)| last.coverage_to_continue());
             header.environment = session.environment().to_owned();
             (header.time_s, header.reduces) = (spec.time.0.as_secs_f64(), reduces && !starts_fresh);
+            if let Some(note) = options.known.mismatch(&header.system) {
+                session.progress().note(&note);
+            }
             explore::add_known(&mut header, &checked, &options.known, options.is_strict)?;
             let name = format!("{}-{}", stamp(jiff::Timestamp::now()), run.seed);
             let directory = suite_run.path().join(test.name()).join(name);

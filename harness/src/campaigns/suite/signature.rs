@@ -3,13 +3,14 @@
 //! An old release usually has several bugs that one check detects, and the release that fixes one of them still has the others.
 //! Without a signature, a test could pass by the wrong bug, and its control could never pass.
 
+use crate::campaigns::explore::cause;
 use crate::exit::Result;
 use crate::run::server_logs::ServerLogs;
 use checker::{Validity, Verdict};
 use results::RunDir;
 use results::amounts::pluralize;
 use results::explore::{
-    Entry, FindingState, FindingStatus, MergedFinding, Outcome, Round, Store, Summary,
+    Entry, FindingState, FindingStatus, MergedFinding, Observation, Outcome, Round, Store, Summary,
 };
 use results::suite::failures::NOT_FOUND;
 use results::suite::{Blame, Run, RunOutcome};
@@ -23,7 +24,7 @@ const MIN_SURVIVED_INJECTIONS: usize = 10;
 pub(crate) struct Signature {
     /// The check that detects the bug.
     pub check: String,
-    /// Each of these must occur in the message of the check, or in `ACTION at POINT` of an injection that failed.
+    /// Each of these must be a kind of the violation, or occur in its masked error, in the message of the check, or in `ACTION at POINT` of an injection that failed.
     pub texts: Vec<String>,
     /// Each of these must occur in the log of any server of the round.
     pub logged: Vec<String>,
@@ -46,10 +47,12 @@ impl Signature {
             .filter(|round| round.valid == Some(Validity::Invalid));
         invalid.find_map(|round| {
             let run = RunDir::open(&directory.join(&round.run)).ok()?;
-            let checks = run.read_results().ok()?.checks.into_iter();
+            let results = run.read_results().ok()?;
+            let signs = cause::signs(&results);
+            let checks = results.checks.into_iter();
             let mut verdicts = checks.filter(|(name, _)| self.is_check(name));
             verdicts
-                .find_map(|(_, verdict)| self.matches(&verdict, round).then_some(verdict))
+                .find_map(|(_, verdict)| self.matches(&verdict, round, &signs).then_some(verdict))
                 .filter(|_| self.is_logged(&run))
         })
     }
@@ -76,7 +79,7 @@ impl Signature {
         name == self.check || name.rsplit_once('-').is_some_and(is_repetition)
     }
 
-    fn matches(&self, verdict: &Verdict, round: &Round) -> bool {
+    fn matches(&self, verdict: &Verdict, round: &Round, signs: &Observation) -> bool {
         let failed = round
             .injections
             .iter()
@@ -85,11 +88,11 @@ impl Signature {
             failed.map(|injection| format!("{} at {}", injection.action, injection.site)),
         );
         lines.push(verdict.reason.clone());
+        lines.extend(signs.errors.iter().cloned());
         verdict.valid == Validity::Invalid
-            && self
-                .texts
-                .iter()
-                .all(|text| lines.iter().any(|line| line.contains(text)))
+            && self.texts.iter().all(|text| {
+                signs.kinds.contains(text) || lines.iter().any(|line| line.contains(text))
+            })
     }
 }
 
@@ -265,6 +268,11 @@ mod tests {
 
     #[test]
     fn every_text_must_be_in_the_message_or_in_a_failed_injection() {
+        let signs = Observation {
+            kinds: vec!["crash-loop".into()],
+            errors: vec!["bad epoch #".into()],
+            ..Observation::default()
+        };
         for (texts, expected) in [
             (&[][..], true),
             (
@@ -273,15 +281,17 @@ mod tests {
             ),
             (&["bad epoch", "kill at"], false),
             (&["bad checksum"], false),
+            (&["crash-loop", "bad epoch #"], true),
+            (&["crash"], false),
         ] {
             let mut bug = Signature::from_check("recovery".into());
             bug.texts.extend(texts.iter().map(ToString::to_string));
             assert_eq!(
-                bug.matches(&Verdict::invalid("n1 exits: bad epoch"), &round(1)),
+                bug.matches(&Verdict::invalid("n1 exits: bad epoch"), &round(1), &signs),
                 expected,
                 "{texts:?}"
             );
-            assert!(!bug.matches(&Verdict::unknown("n1 exits: bad epoch"), &round(1)));
+            assert!(!bug.matches(&Verdict::unknown("n1 exits: bad epoch"), &round(1), &signs));
         }
     }
 

@@ -113,7 +113,11 @@ pub(super) fn title(case: &Case) -> String {
         .faults
         .iter()
         .filter(|fault| fault.step == Step::Effective);
-    let kinds = Vec::from_iter(faults.map(|fault| fault.kind.replace('-', " ")).unique());
+    let kinds = Vec::from_iter(
+        faults
+            .map(|fault| fault.true_kind().name().replace('-', " "))
+            .unique(),
+    );
     let cause = match kinds.len() {
         0 => " without any fault".to_owned(),
         1..=MAX_TITLE_FAULTS => format!(" after a {}", kinds.join(" and a ")),

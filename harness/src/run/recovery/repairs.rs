@@ -7,6 +7,7 @@ use super::events::{Event, EventKind, Finding};
 use super::seconds;
 use crate::run::consequences::{Consequences, DiskEffect};
 use checker::history::faults::{FaultRecord, Step};
+use itertools::Itertools;
 use nemesis::Kind;
 use results::RunDir;
 use results::observe::Sample;
@@ -19,7 +20,7 @@ struct Timeout<'a> {
     healed: u64,
 }
 
-/// Returns a failure for each server that needed another start, and a doubt for each that only joined after its timeout.
+/// Returns a failure for each server that needed another start or another attempt to join, unless it may only have been slow.
 pub fn events(directory: &RunDir, faults: &[FaultRecord]) -> Vec<Event> {
     let timeouts = Vec::from_iter(
         faults
@@ -111,7 +112,12 @@ impl<'a> Timeout<'a> {
             let description = format!(
                 "had not joined after {waited} without other faults, and only did at a second attempt ({error})"
             );
-            EventKind::Undecided(finding(failure.targets.first()?, "late-join", description))
+            let late = finding(failure.targets.first()?, "late-join", description);
+            if self.was_stuck(&late.node, samples) {
+                EventKind::Failed(late)
+            } else {
+                EventKind::Undecided(late)
+            }
         } else {
             return None;
         };
@@ -119,6 +125,21 @@ impl<'a> Timeout<'a> {
             time: failure.time,
             kind,
         })
+    }
+
+    /// Returns whether a server made no progress in the second half of its time, although the others had a leader.
+    fn was_stuck(&self, node: &String, samples: &[Sample]) -> bool {
+        let second_half = self.began.midpoint(self.failure.time)..self.failure.time;
+        let samples = samples
+            .iter()
+            .filter(|sample| second_half.contains(&sample.time));
+        let (own, others): (Vec<_>, Vec<_>) = samples.partition(|sample| sample.node == *node);
+        let mut progress = own
+            .iter()
+            .map(|sample| (sample.up, sample.applied, sample.snapshot_bytes_received));
+        !own.is_empty()
+            && progress.all_equal()
+            && others.iter().any(|sample| sample.role == "leader")
     }
 
     /// Returns whether a server did not respond from its start until another fault ended it.
@@ -183,5 +204,47 @@ mod tests {
             "late-join"
         );
         assert_eq!(symptom(("partition", "n2", 1, 20), false), None);
+    }
+
+    #[test]
+    fn a_late_join_fails_unless_the_server_was_advancing_or_had_no_leader() {
+        let failure = serde_json::from_value(
+            json!({"fault": 1, "kind": "members", "targets": ["n2"], "step": "failed", "time": 40}),
+        )
+        .unwrap();
+        let timeout = Timeout {
+            failure: &failure,
+            began: 10,
+            healed: 60,
+        };
+        for (role, last_applied, expected) in [
+            ("leader", 5, true),
+            ("leader", 6, false),
+            ("follower", 5, false),
+        ] {
+            let samples = [
+                ("n1", role, 9),
+                ("n2", "follower", 5),
+                ("n2", "follower", last_applied),
+            ]
+            .map(|(node, role, applied)| {
+                let mut sample = Sample {
+                    node: node.into(),
+                    time: 30,
+                    up: true,
+                    ..Sample::default()
+                };
+                sample.status.role = role.into();
+                sample.status.applied = Some(applied);
+                sample
+            });
+            assert_eq!(
+                matches!(
+                    timeout.event(&[], &samples).unwrap().kind,
+                    EventKind::Failed(_)
+                ),
+                expected
+            );
+        }
     }
 }

@@ -4,9 +4,11 @@
 //! kind that the cluster had not logged before it. The rules compare the logs of a run with themselves, and know no store.
 
 use super::{LogLine, ServerLogs};
+use crate::run::disk_stops::names_disk_error;
 use crate::run::recovery::SECOND;
 use crate::run::recovery::events::Finding;
 use itertools::Itertools;
+use results::explore::kinds::is_distinctive;
 use std::cell::OnceCell;
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -106,6 +108,27 @@ impl<'a> Quotations<'a> {
         cause
     }
 
+    /// Returns the first error of a kind that no server had logged before `since`, with its location. It often precedes the last
+    /// words of a server by far, or is in another server's log.
+    pub fn first_new_error(&self, since: u64) -> Option<String> {
+        let mut first: Option<LogLine> = None;
+        self.logs.read_cluster(|line, _| {
+            let is_in_time = line.time >= Some(since)
+                && first.as_ref().is_none_or(|first| line.time < first.time);
+            if !is_in_time || log_excerpt::severity(&line.text) < Severity::Error {
+                return;
+            }
+            let text = line.text.to_lowercase();
+            let reports_fault = CONNECTION_ERRORS.iter().any(|error| text.contains(error))
+                || names_disk_error(&line.text);
+            let is_new = self.first_seen(&kind(&line.text)) >= Some(FirstSeen::At(since));
+            if is_new && !reports_fault && is_distinctive(&text) {
+                first = Some(line.clone());
+            }
+        });
+        first.as_ref().map(quote)
+    }
+
     fn first_seen(&self, kind: &str) -> Option<FirstSeen> {
         let all = self.first_seen.get_or_init(|| {
             let mut all = HashMap::new();
@@ -129,9 +152,15 @@ impl<'a> Quotations<'a> {
     /// Returns the warning or error that best explains a server's bad state. [`Relevance`] decides. Among equals,
     /// the more severe, the persistent and the earlier one is preferred.
     fn best_error(&self, finding: &Finding, until: u64) -> Option<String> {
-        let ranked = self
-            .errors(finding, until)
+        // If no server serves, any of them may know why.
+        let mut nodes = vec![&finding.node];
+        if finding.symptom == "no-service" {
+            nodes.extend(self.logs.offsets.keys().map(|(node, _)| node));
+        }
+        let ranked = nodes
             .into_iter()
+            .unique()
+            .flat_map(|node| self.errors(node, finding, until))
             .filter_map(|(kind, lines)| {
                 let severity = log_excerpt::severity(&lines.first.text);
                 let persists = lines.is_repeated && lines.last_time + PERSISTENCE_WINDOW >= until;
@@ -166,15 +195,13 @@ impl<'a> Quotations<'a> {
                 Some((rank, lines.first))
             });
         let (_, line) = ranked.max_by_key(|(rank, _)| *rank)?;
-        let text = log_excerpt::readable(line.text.trim());
-        let text = text::shown::abbreviate(&text, MAX_QUOTED_CHARS);
-        Some(format!("{text} ({}:{})", line.file, line.number))
+        Some(quote(&line))
     }
 
     /// Returns the warnings and errors of a server from its last good state up to `until`, by [`kind`].
-    fn errors(&self, finding: &Finding, until: u64) -> HashMap<String, Occurrences> {
+    fn errors(&self, node: &str, finding: &Finding, until: u64) -> HashMap<String, Occurrences> {
         let mut errors: HashMap<String, Occurrences> = HashMap::new();
-        self.logs.read_all(&finding.node, |line| {
+        self.logs.read_all(node, |line| {
             let time = line
                 .time
                 .filter(|time| (finding.last_good..=until).contains(time));
@@ -193,6 +220,12 @@ impl<'a> Quotations<'a> {
         });
         errors
     }
+}
+
+fn quote(line: &LogLine) -> String {
+    let text = log_excerpt::readable(line.text.trim());
+    let text = text::shown::abbreviate(&text, MAX_QUOTED_CHARS);
+    format!("{text} ({}:{})", line.file, line.number)
 }
 
 /// Returns what all lines from one logging statement have in common: their words, without times, numbers and ids.

@@ -147,7 +147,7 @@ impl Sites {
 
     /// Returns the cost of an action at a site, or `None` if it does not apply there.
     fn cost(&self, site: &Site, action: Action) -> Option<Cost> {
-        if !action.applies_at(site) || self.is_avoided(action.kind(), &site.point) {
+        if !action.applies_at(site) || self.avoided.has_injection(action, &site.point) {
             return None;
         }
         let known = self.known.get(site);
@@ -179,6 +179,9 @@ impl Sites {
             0
         } else if is_first_kill {
             action.rank(site).min(1)
+        } else if action.base() == Action::TornWrite && self.avoided.syncs.contains(&site.point) {
+            // This is the point before the sync that the disk supplies.
+            1
         } else if action.base() == Action::IoError && self.lacks_error(site) {
             // The code that deals with an error is the least tested, and each kind of file has its own. But an error may use up a
             // costly state, so the kills come first there.
@@ -224,7 +227,7 @@ impl Sites {
         {
             return Selection::Only(armed);
         }
-        let avoided = self.avoided.iter().map(|(_, point)| point);
+        let avoided = self.avoided.injections.iter().map(|(_, point)| point);
         // In a costly state, a point that only other phases have had so far is not left for the next time.
         let is_new_here = |point: &Point| {
             let site = self.site(choice.phase, role, point);

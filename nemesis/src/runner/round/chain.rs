@@ -263,6 +263,10 @@ impl Round<'_, '_> {
             }
             let is_at_function = reached.site.point.function().is_some();
             self.set_load_during(reached.action, window.phase, is_at_function);
+            let seed = match &armed {
+                Armed::Planned(hit) => hit.seed,
+                _ => None,
+            };
             let (fault, replace_leader) = match armed {
                 Armed::Planned(hit) => (
                     hit.action.fault(hit.duration_ms, hit.variant),
@@ -273,7 +277,9 @@ impl Round<'_, '_> {
                 }
                 _ => (reached.action.draw_fault(&mut self.stream.lock()), false),
             };
-            let hit = PlannedHit {
+            let mut hit = PlannedHit {
+                prefer: Some(reached.node.clone()),
+                seed,
                 action: reached.action,
                 at: reached.site.point.clone(),
                 role: reached.site.role,
@@ -285,7 +291,11 @@ impl Round<'_, '_> {
             };
             let mut fault = at_site(fault, &reached, window, follows_fault, began.elapsed());
             fault.trigger.skip = Some(trap.skips).filter(|skips| *skips > 0);
-            let target = self.select_target_at(&fault, &reached, view, trap).await?;
+            let mut target = self.select_target_at(&fault, &reached, view, trap).await?;
+            if hit.variant.is_some() {
+                let seed = *hit.seed.get_or_insert(target.seed());
+                target.shape.insert("seed".into(), seed.into());
+            }
             Ok::<_, Error>(Some((reached, fault, target, hit)))
         };
         match targeted.await {

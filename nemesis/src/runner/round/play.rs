@@ -31,6 +31,7 @@ use crate::faults::task::TaskState;
 use crate::lag::Witness;
 use crate::runner::Flow;
 use crate::scenario::Scenario;
+use crate::scenario::format::Narration;
 use crate::scenario::step::{ALL, Count, FOLLOWERS, LEADER, Names, Naming, Step, Wait};
 use crate::{Error, Kind, Result, ScheduledFault, View};
 use faults::{Active, Restarting};
@@ -55,7 +56,9 @@ pub(super) struct Play<'p, 'r, 'a> {
     is_view_current: bool,
     /// All nodes in a random order, in which names are drawn.
     order: Vec<NodeId>,
+    /// What each name stands for. The roles are as they were last resolved.
     names: BTreeMap<String, Vec<NodeId>>,
+    narration: Narration,
     active: Vec<Active>,
     restarting: Vec<Restarting>,
     /// The tasks that it has started.
@@ -116,6 +119,7 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             is_view_current: true,
             order,
             names: BTreeMap::new(),
+            narration: Narration::default(),
             active: Vec::new(),
             restarting: Vec::new(),
             scenario: String::new(),
@@ -162,7 +166,15 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             self.round.explorer.set_activity(activity(&step));
             self.round.load.set_needed(self.needs_load(&step));
             self.is_unchanged &= self.keeps_data(&step);
-            match self.step(&mut step).await {
+            let situations = self.round.episode.lock().situations.len();
+            let played = self.step(&mut step).await;
+            if matches!(played, Ok(Acted::Yes) | Err(Halt::Stopped)) {
+                self.narration.add(&step, &self.names);
+            }
+            for situation in &self.round.episode.lock().situations[situations..] {
+                self.narration.add_proof(&situation.proof);
+            }
+            match played {
                 Ok(Acted::Yes) => filled.push(step),
                 Ok(Acted::No) => {}
                 Err(Halt::Abandoned(why)) => {
@@ -179,6 +191,7 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             }
         }
         self.round.episode.lock().scenario = Some(scenario.with_steps(filled));
+        self.round.episode.lock().narration = std::mem::take(&mut self.narration.lines);
         self.round.explorer.set_activity("heal");
         self.heal_all().await?;
         let results = self.tasks.iter().map(|task| task.result.lock().clone());
@@ -287,7 +300,7 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
         }
     }
 
-    async fn name(&mut self, naming: &Naming) -> Played {
+    async fn name(&mut self, naming: &mut Naming) -> Played {
         let from = self.servers(&naming.from).await?;
         let except = self.servers(&naming.except).await?;
         let mut chosen = self.servers(&naming.with).await?;
@@ -296,11 +309,19 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             Count::Minority => (self.order.len() - 1) / 2,
             Count::All => self.order.len(),
         };
-        for node in &self.order {
+        let mut order = self.order.clone();
+        // A name in a `repeat` is drawn anew.
+        if self.names.contains_key(&naming.name) {
+            self.round.stream.lock().shuffle(&mut order);
+        }
+        for node in naming.prefer.iter().chain(&order) {
             let is_free = from.contains(node) && !except.contains(node) && !chosen.contains(node);
             if is_free && chosen.len() < count {
                 chosen.push(node.clone());
             }
+        }
+        if naming.count != Count::All && from.len() > 1 {
+            naming.prefer.clone_from(&chosen);
         }
         self.names.insert(naming.name.clone(), chosen);
         Ok(())
@@ -308,14 +329,15 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
 
     /// Resolves names to nodes, in the cluster's order. A name whose step was skipped has none.
     async fn servers(&mut self, names: &Names) -> Played<Vec<NodeId>> {
-        let mut leader = None;
         if names.has(LEADER) || names.has(FOLLOWERS) {
-            leader = Some(self.leader().await?);
+            let leader = self.leader().await?;
+            let mut followers = self.round.run.ctx.node_ids();
+            followers.retain(|node| *node != leader);
+            self.names.insert(LEADER.into(), vec![leader]);
+            self.names.insert(FOLLOWERS.into(), followers);
         }
         let is_named = |node: &NodeId, name: &str| match name {
             ALL => true,
-            LEADER => leader.as_ref() == Some(node),
-            FOLLOWERS => leader.as_ref() != Some(node),
             name => self
                 .names
                 .get(name)

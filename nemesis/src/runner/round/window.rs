@@ -198,7 +198,7 @@ impl Round<'_, '_> {
                 Armed::Anywhere(action)
             }
             (None, Some(planned)) => match planned.pop_front() {
-                Some(hit) => arm_planned(window, trap, hit).await?,
+                Some(hit) => self.arm_planned(window, trap, hit).await?,
                 None => Armed::Nothing,
             },
             (None, None) if chain.is_at_functions => {
@@ -224,10 +224,11 @@ impl Round<'_, '_> {
             return Ok(Armed::Nothing);
         };
         let reached = catalog.reached();
-        let points = {
+        let mut points = {
             let functions = &self.explorer.state().functions;
             functions.choose(&reached, window.phase, action, &mut self.stream.lock())
         };
+        points.retain(|point| !self.explorer.round().avoided.has_injection(action, point));
         let mut nodes = &window.nodes[..];
         if window.phase == Phase::Steady && self.load.is_in_bursts() {
             // The leader enters most functions first, and each of its crashes costs an election.
@@ -332,6 +333,10 @@ impl Round<'_, '_> {
             Armed::Anywhere(action) | Armed::Functions(action, _) => (site, *action),
             Armed::Nothing => return Ok(None),
         };
+        // A point may have been armed by a pattern.
+        if sites.avoided.has_injection(action, &site.point) {
+            return Ok(None);
+        }
         let node = node.clone();
         Ok(Some(Reached { node, site, action }))
     }
@@ -448,19 +453,41 @@ impl Round<'_, '_> {
     async fn drain_points(&self, node: &NodeId) -> Result<Vec<(Point, u64)>> {
         source(self.run.ctx, node)?.take_passes().await
     }
-}
 
-/// Arms a point that is filled in, on the servers that have its role, or else on all of the window.
-async fn arm_planned(window: &Window, trap: &mut Trap<'_>, hit: PlannedHit) -> Result<Armed> {
-    let has_role = |(_, role): &&(NodeId, Role)| *role == hit.role;
-    let any_has_role = window.nodes.iter().any(|node| has_role(&node));
-    trap.skips = hit.skip;
-    for (node, _) in window
-        .nodes
-        .iter()
-        .filter(|node| !any_has_role || has_role(node))
-    {
-        trap.arm(node, vec![hit.at.clone()]).await?;
+    /// Arms a point that is filled in, on the servers that have its role, or else on all of the window.
+    async fn arm_planned(
+        &self,
+        window: &Window,
+        trap: &mut Trap<'_>,
+        mut hit: PlannedHit,
+    ) -> Result<Armed> {
+        let mut nodes = window.nodes.clone();
+        if nodes.iter().any(|(_, role)| *role == hit.role) {
+            nodes.retain(|(_, role)| *role == hit.role);
+        }
+        // Otherwise, which server passes the point is not up to the scenario.
+        let all_pass_it = window.phase == Phase::Steady
+            && !self.conditions.promises.is_partial
+            && hit.at.function().is_none();
+        let is_preferred = |(node, _): &(NodeId, Role)| hit.prefer.as_ref() == Some(node);
+        if all_pass_it && nodes.iter().any(is_preferred) {
+            nodes.retain(is_preferred);
+        }
+        // With a supplied sync, only a write that has not returned can be torn.
+        let has_supplied_sync = self
+            .explorer
+            .round()
+            .avoided
+            .synced_writes()
+            .next()
+            .is_some();
+        if has_supplied_sync && hit.at.has_any_path() && hit.action.base() == Action::TornWrite {
+            hit.at = "after write **".parse().expect("it is a point");
+        }
+        trap.skips = hit.skip;
+        for (node, _) in &nodes {
+            trap.arm(node, vec![hit.at.clone()]).await?;
+        }
+        Ok(Armed::Planned(hit))
     }
-    Ok(Armed::Planned(hit))
 }

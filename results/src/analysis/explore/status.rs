@@ -1,24 +1,17 @@
 //! Says of each finding whether it is new, known, fixed or has returned, and carries its history to the next exploration.
 
-use super::MergedFinding;
+use super::kinds::SYMPTOMS;
+use super::{MergedFinding, Trigger};
 use crate::amounts::pluralize;
 use crate::records::explore::{Exploration, Finding, Reproduction, Round};
-use crate::records::known::{Cause, FindingHistory, KnownFinding, Occasion, Responder, Trigger};
+use crate::records::known::{Cause, FindingHistory, KnownFinding, Occasion, Responder};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// A known finding counts as fixed once a build that still has it would have passed with at most this probability.
 #[doc(hidden)]
 pub const FIXED_CHANCE: f64 = 0.02;
-/// The symptoms, the worst first.
-const SYMPTOMS: [&str; 5] = [
-    "wrong-data",
-    "does-not-recover",
-    "crash",
-    "wrong-status",
-    "outage",
-];
-/// Maximum number of new findings that a history keeps, and of causes for each known one.
+/// Maximum number of new findings that a history keeps.
 const MAX_REMEMBERED: usize = 200;
 
 /// The states of a finding, the worst first.
@@ -117,22 +110,17 @@ impl Cause {
             Responder::ResumedLeader => "a leader that was deposed during a pause",
             Responder::DeposedLeader => "a deposed leader",
         });
-        let state = match Vec::from_iter(responders).join(" or ") {
-            states if states.is_empty() => states,
-            states => format!("{states}, as in "),
-        };
-        match self.trigger() {
-            Trigger::MissingSync(point) => format!("no sync `{point}`"),
-            Trigger::Injection(injection) => {
-                format!("{} at `{}`", injection.action, injection.point)
+        let states = Vec::from_iter(responders).join(" or ");
+        match &self.triggers()[..] {
+            [] if !states.is_empty() => states,
+            [] if self.conditions == "no-fault" => "the load alone".into(),
+            [] if ["", "unknown"].contains(&&*self.conditions) => "anything".into(),
+            [] => format!("{} at any moment", self.conditions),
+            [first @ (Trigger::Situation(_) | Trigger::Scenario(_))] if !states.is_empty() => {
+                format!("{states}, as in {first}")
             }
-            Trigger::ShortInterval(name) => format!("a very low `{name}`"),
-            Trigger::PowerLoss => "a power loss at any moment".into(),
-            Trigger::Traffic(names) => format!("the traffic `{}`", names.join("`, `")),
-            Trigger::Task(name) => format!("the task `{name}`"),
-            Trigger::Situation(name) => format!("{state}the situation `{name}`"),
-            Trigger::Scenario(name) => format!("{state}the scenario `{name}`"),
-            Trigger::Load => "the load alone".into(),
+            [first] => first.to_string(),
+            [first, others @ ..] => format!("{first}, or {} more", others.len()),
         }
     }
 }
@@ -189,12 +177,13 @@ impl<'a> Tracked<'a> {
         let passes: u32 = self.reproductions.iter().map(|(_, run)| run.passes).sum();
         let failures = self.failed_reproductions();
         let history = &mut self.history;
-        for cause in self.matches.iter().flat_map(|finding| &finding.cause) {
-            let is_new = |other: &Cause| other.trigger() != cause.trigger();
-            if history.causes.len() < MAX_REMEMBERED && history.causes.iter().all(is_new) {
-                history.causes.push(cause.clone());
-            }
-        }
+        history.causes.clear();
+
+        history.skipped = if self.reproductions.is_empty() {
+            history.skipped + 1
+        } else {
+            0
+        };
         if self.matches.is_empty() {
             history.passes += passes;
             if self.chance().is_some_and(|chance| chance <= FIXED_CHANCE) {
@@ -265,6 +254,10 @@ impl<'a> Tracked<'a> {
             FindingState::Returned => history.returned.as_ref(),
             _ => history.fixed.as_ref(),
         };
+        let trigger = match known.avoid.triggers().first() {
+            Some(first) if known.matches.is_identified_by_error() => format!("for example {first}"),
+            _ => cause.unwrap_or(&known.matches).describe(),
+        };
         let reproducer = self.reproductions.last().map(|(round, _)| &round.run);
         (shown.is_some() || !known.is_trade_off).then(|| FindingStatus {
             state,
@@ -273,7 +266,7 @@ impl<'a> Tracked<'a> {
             issue: Some(known.issue.clone()),
             symptom: known.matches.symptom.clone(),
             since: since.unwrap_or(&history.first_seen).clone(),
-            trigger: cause.unwrap_or(&known.matches).describe(),
+            trigger,
             conditions: known.matches.conditions.clone(),
             reproduces: self.reproduces(),
             rounds: self.matches.len(),
@@ -293,7 +286,10 @@ pub(super) fn new_finding(
 ) -> (FindingStatus, FindingHistory) {
     let finding = &merged.finding;
     let is_same = |history: &&FindingHistory| {
-        let is_same = |cause: &Cause| finding.cause.iter().any(|own| own.is_same(cause));
+        let is_same = |cause: &Cause| match &finding.observation {
+            Some(seen) => cause.identity().matches(seen),
+            None => finding.cause.iter().any(|own| own.is_same(cause)),
+        };
         history.name.is_none() && history.causes.iter().any(is_same)
     };
     let history = exploration.history.iter().find(is_same).cloned();
@@ -316,8 +312,13 @@ pub(super) fn new_finding(
         (_, true) => "not tried, so a pass of its spec proves nothing".into(),
         (_, false) => "no, so a pass of its spec proves nothing".into(),
     };
+    let identity = finding.identity();
     let status = FindingStatus {
-        name: format!("{}, {}", finding.symptom, trigger.replace('`', "")),
+        name: if identity.is_identified_by_error() && identity.missing_sync.is_none() {
+            identity.title()
+        } else {
+            format!("{}, {}", finding.symptom, trigger.replace('`', ""))
+        },
         title: finding.reason.clone(),
         symptom: finding.symptom.clone(),
         since: history.first_seen.clone(),

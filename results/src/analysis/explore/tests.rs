@@ -308,3 +308,33 @@ fn complete_coverage_of_an_earlier_build_does_not_waive_the_minimum() {
         Validity::Valid
     );
 }
+
+#[test]
+fn the_injections_of_a_reproducer_are_no_search() {
+    let Entry::Round(mut reproducer) = round(&[("a", Outcome::Survived); 26]) else {
+        unreachable!()
+    };
+    reproducer.reproduces = Some(Default::default());
+    let summary = Summary::new(&header(), &[Entry::Round(reproducer)]);
+    assert_eq!(
+        (summary.valid, summary.injections, summary.sites.len()),
+        (Validity::Unknown, 0, 0)
+    );
+}
+
+#[test]
+fn the_innocent_injections_of_a_failed_chain_have_not_failed() {
+    let confirmed = Finding {
+        is_reproduced: true,
+        ..finding("runs/round/1", "b")
+    };
+    let chain = ["a", "b", "c"].map(|point| (point, Outcome::Failed));
+    let summary = Summary::new(
+        &header(),
+        &[round(&chain), Entry::Finding(confirmed.into())],
+    );
+    assert_eq!(
+        Vec::from_iter(summary.sites.iter().map(|site| site.actions["kill"].failed)),
+        [0, 1, 0]
+    );
+}

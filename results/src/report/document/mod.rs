@@ -59,7 +59,7 @@ pub struct KeyMetric {
 #[derive(Clone, Debug)]
 pub struct Section {
     /// Anchor for links to this section.
-    id: &'static str,
+    id: String,
     title: String,
     /// The blocks, each with a flag for whether the terminal shows it.
     blocks: Vec<(bool, Block)>,
@@ -156,11 +156,15 @@ impl Facts {
 impl Section {
     pub fn new(id: &'static str, title: impl Into<String>) -> Self {
         Self {
-            id,
+            id: id.into(),
             title: title.into(),
             blocks: Vec::new(),
             terminal_summary: Vec::new(),
         }
+    }
+
+    pub(crate) fn with_id(self, id: String) -> Self {
+        Self { id, ..self }
     }
 
     pub fn push(self, block: impl Into<Block>) -> Self {

@@ -67,7 +67,7 @@ impl Document {
 impl Render for Section {
     fn render(&self) -> Markup {
         html! {
-            section id=[Some(self.id).filter(|id| !id.is_empty())] {
+            section id=[Some(&self.id).filter(|id| !id.is_empty())] {
                 h2 { (self.title) }
                 @for (_, block) in &self.blocks { (block) }
             }

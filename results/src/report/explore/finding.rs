@@ -2,7 +2,7 @@
 //! confirmed it.
 
 use super::story;
-use crate::amounts::pluralize;
+use crate::amounts::{assigned, pluralize};
 use crate::analysis::explore::MergedFinding;
 use crate::records::explore::{Attempt, Finding};
 use crate::report::document::{Block, Facts, Section, code, heading, link, strong};
@@ -26,14 +26,21 @@ pub fn finding_section(merged: &MergedFinding) -> Section {
     describe(Section::new("finding", title), merged)
 }
 
+pub(super) fn anchor(number: usize) -> String {
+    match number {
+        1 => "findings".into(),
+        _ => format!("finding-{number}"),
+    }
+}
+
 pub(super) fn section(
     number: usize,
     merged: &MergedFinding,
     commands: [(&'static str, String); 2],
 ) -> Section {
     let finding = &merged.finding;
-    let id = if number == 1 { "findings" } else { "" };
-    let section = Section::new(id, format!("Finding {number}: {}", finding.symptom));
+    let section =
+        Section::new("", format!("Finding {number}: {}", finding.symptom)).with_id(anchor(number));
     let report = |text, run| link(text, format!("{run}/report.html"));
     let mut reports = report("Report of the run that failed", &finding.run);
     if finding.round != finding.run {
@@ -46,9 +53,11 @@ pub(super) fn section(
         .in_terminal(commands)
 }
 
-/// Returns the symptom with its confirmed point, which identifies the finding across explorations.
+/// Returns the store's error, or else the symptom with its confirmed point.
 pub(super) fn title(finding: &Finding) -> String {
+    let identity = finding.identity();
     match &finding.site {
+        _ if identity.is_identified_by_error() => identity.title(),
         Some(site) if finding.is_reproduced && finding.needs_point != Some(false) => {
             format!("{} {}", finding.symptom, site.point)
         }
@@ -126,7 +135,13 @@ fn facts(merged: &MergedFinding) -> Vec<(&'static str, String)> {
         finding.found_after_s
     );
     let facts = [
+        ("first new error", finding.first_error.clone()),
+        ("resembles", merged.resembles.clone()),
         ("scenario", finding.scenario.clone()),
+        (
+            "drawn settings",
+            (!finding.settings.is_empty()).then(|| assigned(&finding.settings, " ")),
+        ),
         (
             "point",
             confirmed(finding.site.as_ref().map(ToString::to_string)),
@@ -139,7 +154,15 @@ fn facts(merged: &MergedFinding) -> Vec<(&'static str, String)> {
             }),
         ),
         (
-            "mildest conditions",
+            if finding
+                .cause
+                .iter()
+                .any(|cause| cause.conditions == "unknown")
+            {
+                "conditions"
+            } else {
+                "mildest conditions"
+            },
             confirmed(Some(explain_conditions(&finding.conditions))),
         ),
         (
@@ -221,6 +244,14 @@ fn lists(finding: &Finding) -> Vec<(&'static str, Vec<String>)> {
                 .map(|each| each.proof.clone())
                 .collect(),
         ),
+        (
+            "also fails at",
+            finding
+                .cause
+                .iter()
+                .flat_map(|cause| cause.also_at.clone())
+                .collect(),
+        ),
         (LAST_OPERATIONS, operations),
         ("lost operations", finding.lost_operations.clone()),
         ("unsynced files", finding.unsynced_files.clone()),
@@ -237,6 +268,9 @@ fn lists(finding: &Finding) -> Vec<(&'static str, Vec<String>)> {
 
 /// Describes an attempt. In an earlier release it may have shown another symptom, so it is never described as having passed.
 fn attempt(attempt: &Attempt) -> String {
+    if let Some(other) = &attempt.other_failure {
+        return format!("{}: met another failure, {other}", attempt.change);
+    }
     let outcome = if attempt.failed {
         "failed"
     } else if attempt.is_undecided {

@@ -19,7 +19,7 @@ use crate::amounts::{assigned, count, duration, pluralize};
 use crate::analysis::explore::{FindingState, FindingStatus, Summary};
 use crate::records::explore::{Finding, Round, SiteCoverage, Tally};
 use crate::report::document::{
-    Block, Document, Facts, Rows, Section, Text, Tone, bad, footer, good, report_of,
+    Block, Document, Facts, Rows, Section, Text, Tone, bad, footer, good, link, report_of,
 };
 use checker::Validity;
 use itertools::Itertools;
@@ -37,17 +37,6 @@ pub fn document(summary: &Summary, directory: &Path) -> Document {
     let commands = Commands::new(summary, directory);
     let findings = (1..).zip(&summary.findings).map(|(number, merged)| {
         finding::section(number, merged, commands.for_finding(&merged.finding))
-    });
-    // Without known findings, the reports of the new ones say it all.
-    let has_known = (summary.statuses.iter()).any(|status| status.state != FindingState::New);
-    let statuses = has_known.then(|| {
-        super::findings::section(&summary.statuses, |status| {
-            report_of(if directory.join(&status.run).exists() {
-                &status.run
-            } else {
-                ""
-            })
-        })
     });
     let others = [
         coverage(summary),
@@ -77,13 +66,60 @@ pub fn document(summary: &Summary, directory: &Path) -> Document {
         commands: (commands.to_reduce(summary).into_iter())
             .chain(commands.to_continue(summary))
             .collect(),
-        sections: statuses.into_iter().chain(findings).chain(others).collect(),
+        sections: list_of_findings(summary, directory)
+            .into_iter()
+            .chain(findings)
+            .chain(others)
+            .collect(),
         footer: footer(
             &exploration.version,
             &["results.json", "rounds.jsonl", "junit.xml"],
         ),
         ..Document::default()
     }
+}
+
+/// Returns the page of a report. Its list of findings replaces the headline, which the first finding has too.
+#[doc(hidden)]
+pub fn page(summary: &Summary, document: &Document) -> String {
+    let mut document = document.clone();
+    if !summary.findings.is_empty() {
+        document.said[0] = format!(
+            "It has failed with {}.",
+            pluralize(summary.findings.len(), "finding")
+        )
+        .into();
+    }
+    document.html()
+}
+
+fn list_of_findings(summary: &Summary, directory: &Path) -> Option<Section> {
+    summary.statuses.first()?;
+    let position = |status: &FindingStatus| {
+        (summary.findings.iter()).position(|merged| merged.finding.run == status.run)
+    };
+    let mut statuses = summary.statuses.clone();
+    for status in &mut statuses {
+        if let (Some(index), FindingState::New) = (position(status), status.state) {
+            status.title = summary.findings[index].finding.identity().title();
+        }
+    }
+    let report = |status: &FindingStatus| match position(status) {
+        Some(index) => link(
+            format!("finding {}", index + 1),
+            format!("#{}", finding::anchor(index + 1)),
+        ),
+        None if directory.join(&status.run).exists() => report_of(&status.run),
+        None => report_of(""),
+    };
+    // In a terminal, the reports of new findings say it all.
+    if statuses
+        .iter()
+        .all(|status| status.state == FindingState::New)
+    {
+        return Some(super::findings::table(&statuses, report));
+    }
+    Some(super::findings::section(&statuses, report))
 }
 
 /// Returns a command that repeats the first finding of the exploration in `directory`, if it has one.

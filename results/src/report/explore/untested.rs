@@ -2,7 +2,8 @@
 
 use super::CATCH_UP;
 use super::scenarios::task_results;
-use crate::explore::{FindingState, SiteCoverage, Summary};
+use crate::amounts::pluralize;
+use crate::explore::{SiteCoverage, Summary};
 use crate::records::traffic::TrafficTally;
 use crate::report::document::Text;
 use itertools::Itertools;
@@ -160,19 +161,32 @@ fn not_reached(summary: &Summary) -> Vec<String> {
 
 fn avoided(summary: &Summary) -> Vec<String> {
     let mut lines = Vec::new();
-    let known = summary
-        .statuses
-        .iter()
-        .filter(|status| status.state == FindingState::Known && status.rounds > 0);
-    let avoided = known.map(|status| &status.trigger).unique().join("; ");
-    if !avoided.is_empty() {
+    let all = || summary.rounds.iter().flat_map(|round| &round.avoided_for);
+    for name in all().map(|(name, _)| name).unique() {
+        let own = all().filter(|(other, _)| *other == name);
+        let rounds = pluralize(own.clone().count(), "round");
+        let triggers = own.flat_map(|(_, triggers)| triggers).unique().join("; ");
         lines.push(format!(
-            "The triggers of known findings were mostly avoided: {avoided}."
+            "Avoided in {rounds} because of {name}: {triggers}."
         ));
     }
-    let mut findings = summary.findings.iter().map(|merged| &merged.finding);
-    if findings.any(|finding| finding.is_reproduced && finding.cause.is_some()) {
-        lines.push("A fault that a reduced finding needs was mostly avoided afterwards.".into());
+    let searched = summary
+        .rounds
+        .iter()
+        .filter(|round| round.reproduces.is_none());
+    let matched = searched.filter_map(|round| {
+        summary
+            .violations
+            .iter()
+            .find(|each| each.round == round.run)?
+            .known
+            .as_ref()
+    });
+    for (count, name) in matched.sorted().dedup_with_count() {
+        lines.push(format!(
+            "{} ended as {name}. Another bug that looks the same would be masked.",
+            pluralize(count, "round")
+        ));
     }
     let fatal = summary.rounds.iter().flat_map(|round| &round.avoided);
     let fatal = fatal.unique().join("; ");

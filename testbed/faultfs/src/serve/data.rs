@@ -35,6 +35,9 @@ impl DiskState {
         is_writeback: bool,
     ) -> io::Result<u64> {
         let open = self.handle(handle)?;
+        if !self.ignores_writes.load(Ordering::Relaxed) {
+            self.add_sync_of_writes(open.number);
+        }
         let (file, mut state) = (&open.file, self.state(&open.content));
         if self.ignores_writes.load(Ordering::Relaxed) {
             // If the write succeeded, the kernel would show these bytes to readers although the file lacks them.
@@ -130,7 +133,6 @@ impl DiskState {
     /// The sync does not cover data that is written while it waits for the real disk.
     fn sync_scope(&self, open: &OpenFile, scope: SyncScope, caller: u32) -> io::Result<Duration> {
         open.reader.lock().take();
-        self.add_sync_of_writes(open.number);
         let (file, mut state) = (&open.file, self.state(&open.content));
         if let Some(role) = &mut state.role {
             self.activity.lock().count_as_data(role);
@@ -210,7 +212,6 @@ impl DiskState {
     pub(super) fn fail_sync(&self, handle: FileHandle, caller: u32) {
         if let (Ok(open), Some(caller)) = (self.handle(handle), Process::from_thread(caller)) {
             open.reader.lock().take();
-            self.add_sync_of_writes(open.number);
             self.state(&open.content).unsynced.sync_failed(caller);
         }
     }

@@ -35,6 +35,8 @@ pub struct Mutation<'a> {
     synced: Option<FileHandle>,
     /// What the disk syncs afterwards, if the operation has an added sync.
     added_sync: Vec<SyncTarget>,
+    /// The file of a write.
+    written: Option<u64>,
 }
 
 impl DiskState {
@@ -87,6 +89,10 @@ impl<'a> Mutation<'a> {
         Self {
             operation,
             added_sync: targets.map(SyncTarget::from).collect(),
+            written: match (kind, subjects) {
+                (OperationKind::Write, [Subject::File(file)]) => Some(file.0),
+                _ => None,
+            },
             caller: request.pid(),
             data: &[],
             synced: None,
@@ -117,16 +123,19 @@ impl Server {
             data,
             synced,
             added_sync,
+            written,
         } = mutation;
         let apply = move |disk: &DiskState, data: &[u8]| {
             apply(disk, data).inspect(|_| disk.add_sync(&added_sync))
         };
         let Err(closed) = self.0.gate.pass(Side::Before, operation.as_ref()) else {
-            return self.complete(operation, caller, apply(&self.0, data), reply);
+            return self.complete(operation, caller, written, apply(&self.0, data), reply);
         };
         let (server, data) = (self.clone(), data.to_vec());
         let finish = Box::new(move |outcome| match outcome {
-            Outcome::Run => server.complete(operation, caller, apply(&server.0, &data), reply),
+            Outcome::Run => {
+                server.complete(operation, caller, written, apply(&server.0, &data), reply)
+            }
             Outcome::Fail(errno) => {
                 if let Some(file) = synced {
                     server.0.fail_sync(file, caller);
@@ -142,16 +151,23 @@ impl Server {
         &self,
         operation: Option<Operation>,
         caller: u32,
+        written: Option<u64>,
         result: io::Result<T>,
         reply: impl FnOnce(&Server, io::Result<T>) + Send + 'static,
     ) {
         let succeeded = operation.as_ref().filter(|_| result.is_ok());
         let Err(closed) = self.0.gate.pass(Side::After, succeeded) else {
+            self.0.interrupted_write.lock().take();
             return reply(self, result);
         };
         // The kernel gets the true result even if the caller is dead, because it updates its caches from the reply.
         let server = self.clone();
-        let finish = Box::new(move |_| reply(&server, result));
+        let finish = Box::new(move |outcome| {
+            if outcome == Outcome::Abandon && written.is_some() {
+                *server.0.interrupted_write.lock() = written;
+            }
+            reply(&server, result);
+        });
         closed.hold(Held { caller, finish });
     }
 }

@@ -1,30 +1,14 @@
 //! Discards what a power loss destroys: first the unsynced data, and then the name operations that no surviving data
 //! depends on.
 
-use super::data::SyncTarget;
-use super::mutation::Subject;
 use super::{DiskState, writable};
 use crate::TornWrite;
 use crate::names::{Entry, Journal, undo};
-use crate::points::OperationKind;
 use crate::tree::Content;
-use fuser::INodeNo;
 use std::fs::File;
 use std::io;
 
 impl DiskState {
-    /// Performs the sync that was added after a file's writes, if any. A file may be written under a temporary name, so this waits
-    /// until its data could be lost: at a power loss, or in a sync that fails.
-    pub(super) fn add_sync_of_writes(&self, number: u64) {
-        if self.added_syncs.read().is_empty() {
-            return;
-        }
-        let write = self.operation(OperationKind::Write, &[Subject::File(INodeNo(number))]);
-        if write.is_some_and(|write| self.has_added_sync(&write)) {
-            self.add_sync(&[SyncTarget::File(number)]);
-        }
-    }
-
     /// Discards unsynced data, and returns the numbers of lost and surviving bytes in the files that have a name.
     pub fn lose_unsynced(&self, tear: Option<TornWrite>) -> io::Result<(u64, u64)> {
         let (mut lost, mut surviving) = (0, 0);
@@ -33,7 +17,7 @@ impl DiskState {
             let (Ok(path), Some(content)) = (self.path(number), content) else {
                 continue;
             };
-            self.add_sync_of_writes(number);
+            self.complete_added_sync(number, &content);
             let mut state = self.state(&content);
             state.blocks.forget_holes();
             let is_synced = state.unsynced.is_synced();
@@ -61,12 +45,22 @@ impl DiskState {
         tear: Option<TornWrite>,
     ) -> io::Result<(u64, u64)> {
         let tear = tear.map(|tear| TornWrite {
-            seed: tear.seed ^ number,
+            seed: tear.seed ^ self.name_hash(number),
             ..tear
         });
         let loss = self.state(content).unsynced.lose(file, tear)?;
         self.with_journal(|journal| journal.data_saved(loss.sequence));
         Ok((loss.lost_bytes, loss.surviving_bytes))
+    }
+
+    /// Returns a number that differs between kinds of file, but not between runs. A seed then tears the same file in the same way.
+    fn name_hash(&self, number: u64) -> u64 {
+        let path = self.tree.lock().path(number).unwrap_or_default();
+        let bytes = path.as_os_str().as_encoded_bytes().iter();
+        bytes
+            .filter(|byte| !byte.is_ascii_hexdigit())
+            .map(|byte| u64::from(*byte))
+            .sum()
     }
 
     /// Undoes the name operations that a power loss discards. Call it after [`Self::lose_unsynced`]. Returns the

@@ -92,6 +92,27 @@ fn every_operation_that_changes_the_disk_is_a_point() {
 }
 
 #[test]
+fn an_added_sync_saves_only_the_writes_that_have_returned() {
+    for (point, expected) in [("after write log", "old"), ("before create next", "oldnew")] {
+        let Some((dir, disk)) = disk(|_| ()) else {
+            return;
+        };
+        let root = dir.path();
+        disk.add_syncs(&["after write log".parse().unwrap()]);
+        fs::write(root.join("log"), "old").unwrap();
+        arm(&disk, &[point]);
+        let mut writer = script(root, "printf new >>$0/log; : >$0/next");
+        await_freeze(&disk);
+        disk.act(PointAction::Crash);
+        writer.kill().unwrap();
+        writer.wait().unwrap();
+        disk.act(PointAction::Resume);
+        disk.lose_power().unwrap();
+        assert_eq!(fs::read_to_string(root.join("log")).unwrap(), expected);
+    }
+}
+
+#[test]
 fn a_caller_that_is_killed_at_a_point_dies_there_and_no_later_operation_arrives() {
     for (side, exists) in [("before", false), ("after", true)] {
         let prepare = |root: &Path| fs::create_dir(root.join("other")).unwrap();

@@ -3,127 +3,254 @@
 //! A missing sync is supplied by the disk, and an injection is not made. Both are so specific that the reproducer tests them
 //! enough. A task, a scenario or all power losses may hide other bugs, so each such trigger returns for one round in turn.
 
-use super::{kinds_like, present};
+use super::super::cause;
+use itertools::Itertools;
 use nemesis::Kind;
+use nemesis::explore::{Action, Explorer};
 use nemesis::internal::Avoided;
-use results::explore::{Cause, Summary, Trigger};
+use results::explore::{KnownFinding, Summary, Trigger, has_effect_of};
+use std::collections::BTreeMap;
 use testbed::disk::Point;
 
 /// One round in this many leaves one broad trigger in.
 const EXPOSURE_PERIOD: usize = 8;
+/// A known finding is no longer avoided once its reproducer has passed so often that a build with the bug would do so with at
+/// most this probability. It takes more to call it fixed.
+const DOUBTED_CHANCE: f64 = 0.1;
 
 /// What a round leaves out.
+#[derive(Default)]
 pub(in super::super) struct LeftOut {
     pub faults: Avoided,
     pub traffic: Vec<String>,
     pub short_interval: bool,
+    /// The same in words, by the name of the finding.
+    pub descriptions: BTreeMap<String, Vec<String>>,
 }
 
-/// Returns the triggers of the known findings that are present, and of the new findings that have been reproduced. Of those, a
-/// scenario does not count, since it runs rarely and may show a second bug.
-pub(in super::super) fn triggers(summary: &Summary) -> Vec<Trigger<'_>> {
-    let known = present(summary).into_iter().flat_map(|each| each.causes);
-    let new = (summary.findings.iter().map(|merged| &merged.finding))
-        .filter(|finding| finding.is_reproduced)
-        .filter_map(|finding| Some(finding.cause.as_ref()?.trigger()))
-        .filter(|trigger| !matches!(trigger, Trigger::Situation(_) | Trigger::Scenario(_)));
-    known.map(Cause::trigger).chain(new).collect()
+/// Returns the findings that the build is believed to have: known ones, and new ones that have been reproduced.
+pub(in super::super) fn present(summary: &Summary) -> Vec<KnownFinding> {
+    let mut present = Vec::new();
+    for known in summary
+        .exploration
+        .known
+        .iter()
+        .filter(|known| is_present(known, summary))
+    {
+        let mut entry = known.clone();
+        // Where a bug has shown in this search, it would only show again. The next search begins with the entry alone.
+        for matched in summary
+            .violations
+            .iter()
+            .filter(|each| each.known.as_ref() == Some(&known.name))
+        {
+            if known.matches.is_identified_by_error() && known.matches.missing_sync.is_none() {
+                matched
+                    .cause
+                    .iter()
+                    .for_each(|cause| entry.avoid.add(cause));
+            } else if known.is_trade_off || !known.matches.responders.is_empty() {
+                entry.avoid.scenarios.extend(matched.scenario.clone());
+            }
+        }
+        present.push(entry);
+    }
+    for merged in summary
+        .findings
+        .iter()
+        .filter(|merged| merged.finding.is_reproduced)
+    {
+        let mut entry = merged.entry();
+        entry.name = format!("the new finding `{}`", entry.matches.title());
+        // A scenario runs rarely, and may show a second bug.
+        entry.avoid.scenarios.clear();
+        entry.matches.scenario = None;
+        entry.matches.situation = None;
+        present.push(entry);
+    }
+    present
+}
+
+fn is_present(known: &KnownFinding, summary: &Summary) -> bool {
+    let chance = summary
+        .history_of(known)
+        .and_then(|history| known.chance_of_passes(history));
+    match chance {
+        Some(chance) => chance > DOUBTED_CHANCE,
+        // A user has written it.
+        None if known.reproducer.is_none() => true,
+        // Its triggers are a guess, and no reproducer would ever say that it is fixed.
+        None => summary
+            .violations
+            .iter()
+            .any(|each| each.known.as_ref() == Some(&known.name)),
+    }
 }
 
 /// Returns the points after which the disks sync for the store.
-pub(in super::super) fn syncs(triggers: &[Trigger<'_>]) -> Vec<Point> {
-    let points = triggers.iter().filter_map(|trigger| match trigger {
-        Trigger::MissingSync(point) => point.parse().ok(),
-        _ => None,
-    });
-    points.collect()
+pub(in super::super) fn syncs(summary: &Summary) -> Vec<Point> {
+    for_round(&present(summary), 0).faults.syncs
+}
+
+/// Returns the point before the store's own sync of a file whose writes are synced for it. Nothing is left to lose there.
+pub(in super::super) fn disarmed_point(sync: &Point) -> Option<Point> {
+    format!(
+        "before sync {}",
+        sync.to_string().strip_prefix("after write ")?
+    )
+    .parse()
+    .ok()
 }
 
 /// Returns what the round with this index leaves out.
-pub(in super::super) fn for_round(triggers: &[Trigger<'_>], index: usize) -> LeftOut {
-    let (mut avoided, mut traffic, mut broad) = (Avoided::default(), Vec::new(), Vec::new());
-    avoided.syncs = syncs(triggers);
-    for &trigger in triggers {
-        match trigger {
-            Trigger::Injection(injection) => {
-                let point = injection.point.parse::<Point>();
-                let at_point = |kind| Some((kind, point.as_ref().ok()?.clone()));
-                (avoided.injections).extend(kinds_like(injection).into_iter().filter_map(at_point));
+pub(in super::super) fn for_round(present: &[KnownFinding], index: usize) -> LeftOut {
+    let is_broad = |trigger: &Trigger<'_>| {
+        !matches!(trigger, Trigger::MissingSync(_) | Trigger::Injection { .. })
+    };
+    let broad = Vec::from_iter(
+        present
+            .iter()
+            .flat_map(KnownFinding::triggers)
+            .filter(is_broad)
+            .unique(),
+    );
+    let mut exposed = None;
+    if (index + 1).is_multiple_of(EXPOSURE_PERIOD) {
+        exposed = broad.iter().cycle().nth(index / EXPOSURE_PERIOD);
+    }
+    let mut left_out = LeftOut::default();
+    for entry in present {
+        for trigger in entry
+            .triggers()
+            .iter()
+            .filter(|trigger| Some(*trigger) != exposed)
+        {
+            if let Some(description) = left_out.add(*trigger) {
+                left_out
+                    .descriptions
+                    .entry(entry.name.clone())
+                    .or_default()
+                    .push(description);
             }
-            Trigger::MissingSync(_) | Trigger::Load => {}
-            _ if broad.contains(&trigger) => {}
-            _ => broad.push(trigger),
         }
     }
-    if (index + 1).is_multiple_of(EXPOSURE_PERIOD) && !broad.is_empty() {
-        broad.remove(index / EXPOSURE_PERIOD % broad.len());
-    }
-    let short_interval = (broad.iter()).any(|trigger| matches!(trigger, Trigger::ShortInterval(_)));
-    for trigger in broad {
+    left_out
+}
+
+impl LeftOut {
+    /// Leaves a trigger out, and describes that. Returns `None` if a search cannot do without it.
+    fn add(&mut self, trigger: Trigger<'_>) -> Option<String> {
         match trigger {
-            Trigger::PowerLoss => avoided.kinds.push(Kind::PowerLoss),
-            Trigger::Traffic(names) => traffic.extend_from_slice(names),
-            Trigger::Task(name) => avoided.tasks.push(name.to_owned()),
-            Trigger::Situation(name) => avoided.situations.push(name.to_owned()),
-            Trigger::Scenario(name) => avoided.scenarios.push(name.to_owned()),
-            Trigger::ShortInterval(_)
-            | Trigger::MissingSync(_)
-            | Trigger::Injection(_)
-            | Trigger::Load => {}
+            Trigger::MissingSync(text) => {
+                let point: Point = text.parse().ok()?;
+                let mut description = format!("the loss of what a sync `{point}` saves");
+                if let Some(disarmed) = disarmed_point(&point) {
+                    description +=
+                        &format!(", and {}", self.add_injection("torn-write", &disarmed));
+                }
+                self.faults.syncs.push(point);
+                return Some(description);
+            }
+            Trigger::Injection { action, point } => {
+                return Some(self.add_injection(action, &point.parse().ok()?));
+            }
+            Trigger::ShortInterval(_) => self.short_interval = true,
+            Trigger::Fault("torn-write") => self.faults.torn_writes = true,
+            Trigger::Fault("request-error") => self.faults.kinds.push(Kind::DiskError),
+            Trigger::Fault(name) => self.faults.kinds.push(
+                Explorer::EXCLUDABLE
+                    .into_iter()
+                    .find(|kind| kind.name() == name)?,
+            ),
+            Trigger::Traffic(name) => self.traffic.push(name.into()),
+            Trigger::Task(name) => self.faults.tasks.push(name.into()),
+            Trigger::Situation(name) => self.faults.situations.push(name.into()),
+            Trigger::Scenario(name) if cause::is_chain(name) => return None,
+            Trigger::Scenario(name) => self.faults.scenarios.push(name.into()),
         }
+        Some(trigger.to_string())
     }
-    LeftOut {
-        faults: avoided,
-        traffic,
-        short_interval,
+
+    fn add_injection(&mut self, needed: &str, point: &Point) -> String {
+        let actions = Action::ALL
+            .into_iter()
+            .filter(|action| has_effect_of(action.name(), needed));
+        self.faults
+            .injections
+            .extend(actions.map(|action| (action, point.clone())));
+        let what = match needed.trim_start_matches("witness-") {
+            "kill" => "crashes, holds and errors",
+            "power-loss" => "power losses and holds",
+            "eio" | "enospc" => "errors",
+            other => other,
+        };
+        format!("{what} at `{point}`")
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use results::explore::{Entry, Exploration, Finding};
-    use serde_json::json;
+    use results::explore::{Entry, Exploration};
+    use serde_json::{Value, from_value, json};
+
+    fn entry(matches: Value) -> KnownFinding {
+        from_value(json!({"name": "a", "title": "", "issue": "", "system": "", "matches": matches}))
+            .unwrap()
+    }
+
+    fn avoided(known: &[KnownFinding], finding: Value) -> Vec<String> {
+        let mut header = Exploration::default();
+        header.known = known.to_vec();
+        let summary = Summary::new(&header, &[Entry::Finding(from_value(finding).unwrap())]);
+        for_round(&present(&summary), 0)
+            .descriptions
+            .into_values()
+            .concat()
+    }
 
     #[test]
     fn a_new_finding_is_avoided_once_it_is_reproduced_unless_only_its_scenario_is_known() {
-        for (cause, is_reproduced, expected) in [
-            (
-                json!({"conditions": "lost-data"}),
-                true,
-                &[Trigger::PowerLoss][..],
-            ),
-            (json!({"conditions": "lost-data"}), false, &[]),
-            (json!({"scenario": "s"}), true, &[]),
-        ] {
-            let mut finding = Finding::default();
-            finding.cause = serde_json::from_value(cause).unwrap();
-            finding.is_reproduced = is_reproduced;
-            let entries = [Entry::Finding(Box::new(finding))];
-            let summary = Summary::new(&Exploration::default(), &entries);
-            assert_eq!(triggers(&summary), expected);
-        }
+        let new = |cause, is_reproduced| {
+            avoided(&[], json!({"cause": cause, "is_reproduced": is_reproduced}))
+        };
+        assert_eq!(
+            new(json!({"conditions": "lost-data"}), true),
+            ["power-loss at any moment"]
+        );
+        assert!(new(json!({"conditions": "lost-data"}), false).is_empty());
+        assert!(new(json!({"scenario": "s"}), true).is_empty());
+    }
+
+    #[test]
+    fn an_entry_whose_reproducer_has_never_failed_is_only_avoided_after_the_search_has_met_it() {
+        let mut known = [entry(json!({"task": "move"}))];
+        known[0].reproducer = Some("a.yaml".into());
+        assert!(avoided(&known, json!({})).is_empty());
+        assert_eq!(avoided(&known, json!({"known": "a"})), ["the task `move`"]);
     }
 
     #[test]
     fn broad_triggers_return_in_turn_and_narrow_ones_do_not() {
-        let causes: Vec<Cause> = serde_json::from_value(json!([
-            {"task": "move"},
-            {"conditions": "lost-data"},
-            {"conditions": "ordered"},
-            {"injection": {"action": "kill", "phase": "steady", "point": "after unlink log"}},
-            {"missing-sync": "after write term"},
-        ]))
-        .unwrap();
-        let triggers = Vec::from_iter(causes.iter().map(Cause::trigger));
+        let present = [
+            json!({"task": "move"}),
+            json!({"conditions": "lost-data"}),
+            json!({"injection": {"action": "torn-write", "phase": "steady", "point": "before sync log"}}),
+            json!({"missing-sync": "after unlink term"}),
+        ].map(entry);
         for (index, tasks, kinds) in [(0, 1, 1), (6, 1, 1), (7, 0, 1), (15, 1, 0), (23, 0, 1)] {
-            let avoided = for_round(&triggers, index).faults;
+            let avoided = for_round(&present, index).faults;
             assert_eq!(
-                (avoided.tasks.len(), avoided.kinds.len()),
-                (tasks, kinds),
+                (
+                    avoided.tasks.len(),
+                    avoided.kinds.len(),
+                    avoided.syncs.len()
+                ),
+                (tasks, kinds, 1),
                 "{index}"
             );
-            assert_eq!((avoided.injections.len(), avoided.syncs.len()), (2, 1));
+            let actions = Vec::from_iter(avoided.injections.iter().map(|(action, _)| *action));
+            assert_eq!(actions, [Action::TornWrite, Action::WitnessTornWrite]);
         }
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! Entries are appended to the text of the file, which keeps a team's comments.
 
+use super::validation;
 use crate::exit::{At as _, Failure, Result};
 use crate::spec::{self, TestSpec, scenario};
 use itertools::Itertools;
@@ -75,14 +76,15 @@ fn relative(file: &Path, directory: &Path) -> PathBuf {
 fn parse(text: &str, path: &Path) -> Result<Vec<KnownFinding>> {
     let entries: Option<Vec<KnownFinding>> =
         text::yaml::parse(text, &path.display().to_string()).map_err(Failure::usage)?;
-    let entries = entries.unwrap_or_default();
-    for entry in &entries {
+    let mut entries = entries.unwrap_or_default();
+    for entry in &mut entries {
         spec::check_name(&entry.name).usage_at(path)?;
-        if entry.matches.messages.is_empty() || entry.is_trade_off {
-            let why =
-                "`matches` needs its `messages`, and trade-offs belong in the store's description";
-            return Err(format!("{}: {why}", entry.name)).usage_at(path);
-        }
+        let words = validation::check_words(entry);
+        entry.normalize();
+        words
+            .and(validation::check(entry))
+            .map_err(|why| format!("{}: {why}", entry.name))
+            .usage_at(path)?;
     }
     match entries.iter().map(|entry| &entry.name).duplicates().next() {
         Some(name) => Err(format!("two findings are named {name}")).usage_at(path),
@@ -100,7 +102,10 @@ impl KnownFindings {
             let file = entry
                 .reproducer
                 .as_ref()
-                .map(|file| path.with_file_name(file));
+                .map(|file| match path.with_file_name(file) {
+                    beside if beside.exists() => beside,
+                    _ => follow_links(path).with_file_name(file),
+                });
             Ok((entry, file.as_deref().map(Reproducer::read).transpose()?))
         };
         let entries = parse(&spec::settings(path)?, path)?.into_iter();
@@ -119,6 +124,19 @@ impl KnownFindings {
             .collect()
     }
 
+    /// Returns a note if there are entries, but none is about this store.
+    pub fn mismatch(&self, system: &str) -> Option<String> {
+        let others = self
+            .0
+            .iter()
+            .map(|(entry, _)| &entry.system)
+            .unique()
+            .join("`, `");
+        (!self.0.is_empty() && self.entries(system).is_empty()).then(|| {
+            format!("no known finding is for `{system}`: the `system` of the entries is `{others}`")
+        })
+    }
+
     /// Copies the reproducers into the directory of an exploration, so that it can be resumed without the file.
     pub fn store(&self, exploration: &Path) -> Result<()> {
         self.0.iter().try_for_each(|(entry, reproducer)| {
@@ -133,15 +151,27 @@ pub(crate) fn stored(exploration: &Path, name: &str) -> PathBuf {
     exploration.join(STORED).join(format!("{name}.yaml"))
 }
 
-/// Adds a finding to a file, which is created if necessary. If it has one with that cause or name, only the time of its
+/// Returns the file that a symbolic link leads to, which need not exist yet.
+pub(crate) fn follow_links(path: &Path) -> PathBuf {
+    /// The limit of Linux.
+    const MAX_LINKS: usize = 40;
+    let targets = std::iter::successors(Some(path.to_owned()), |link| {
+        Some(link.with_file_name(link.read_link().ok()?))
+    });
+    targets.take(MAX_LINKS).last().unwrap_or_default()
+}
+
+/// Adds a finding to a file, which is created if necessary. If it has one with that identity or name, only the time of its
 /// acceptance changes. Returns the entry that the file has now, and whether it is new.
 pub(crate) fn accept(
     path: &Path,
     mut entry: KnownFinding,
     reproducer: &Reproducer,
 ) -> Result<(KnownFinding, bool)> {
+    let path = &follow_links(path);
+    let directory = path.with_extension("");
     let mut text = if path.exists() {
-        spec::settings(path)?
+        spec::settings(path)?.replace("\r\n", "\n")
     } else {
         String::new()
     };
@@ -150,42 +180,144 @@ pub(crate) fn accept(
         other.system == entry.system
             && (other.name == entry.name || other.matches.is_same(&entry.matches))
     };
-    let same = entries.iter().find(is_same).cloned();
-    if let Some(same) = &same {
-        let start = text
-            .find(&format!("name: {}\n", same.name))
-            .unwrap_or(text.len());
-        let rest = text.split_off(start);
-        text += &rest.replacen(
-            &same.accepted,
-            &entry.accepted,
-            usize::from(!same.accepted.is_empty()),
-        );
-        let accepted = std::mem::replace(&mut entry, same.clone()).accepted;
-        entry.accepted = accepted;
+    let same = entries.iter().find(is_same);
+    if let Some(same) = same {
+        let now = std::mem::replace(&mut entry, same.clone()).accepted;
+        text = with_acceptance(&text, same, &now, path)?;
+        entry.accepted = now;
     } else {
-        let directory = path.with_extension("");
-        if directory == path {
+        if directory == *path {
             return Err("its name must end in .yaml").usage_at(path);
         }
+        let name = directory.file_name().unwrap_or_default().to_string_lossy();
+        entry.reproducer = Some(format!("{name}/{}.yaml", entry.name));
+        validation::check(&entry)
+            .map_err(|why| format!("{}: {why}", entry.title))
+            .usage_at(path)?;
+        text = with_entry(&text, entries.is_empty(), &entry)?;
+        if !parse(&text, path).is_ok_and(|parsed| parsed.len() == entries.len() + 1) {
+            return Err("cannot append to this file. Write it as a list in which each entry begins with `- `").usage_at(path);
+        }
         reproducer.write(&directory, &entry.name)?;
-        let folder = directory.file_name().unwrap_or_default().to_string_lossy();
-        entry.reproducer = Some(format!("{folder}/{}.yaml", entry.name));
-        let earlier = if text.trim().is_empty() {
-            HEADER
-        } else {
-            &text
-        };
-        text = format!(
-            "{}\n\n{}",
-            earlier.trim_end(),
-            serde_yaml::to_string(&[&entry])?
-        );
     }
-    if !parse(&text, path).is_ok_and(|entries| entries.contains(&entry)) {
-        let why = "cannot edit this file. Write it as a list in YAML's block style, in which each entry begins with its `name` and has `accepted`";
-        return Err(why).usage_at(path);
+    if fs::read(path).is_ok_and(|bytes| bytes.contains(&b'\r')) {
+        text = text.replace('\n', "\r\n");
     }
     results::run_dir::replace(path, text.as_bytes()).map_err(Failure::usage)?;
     Ok((entry, same.is_none()))
+}
+
+/// Returns the text of a file with another time of acceptance for one entry.
+fn with_acceptance(text: &str, entry: &KnownFinding, now: &str, path: &Path) -> Result<String> {
+    if !entry.accepted.is_empty() {
+        // Other entries, or comments, may have the same time.
+        for (start, old) in text.match_indices(&entry.accepted) {
+            let edited = [&text[..start], now, &text[start + old.len()..]].concat();
+            if parse(&edited, path)
+                .iter()
+                .flatten()
+                .any(|each| each.name == entry.name && each.accepted == now)
+            {
+                return Ok(edited);
+            }
+        }
+    }
+    Err(format!(
+        "{} is this finding. To accept it again, give it `accepted: {now}`",
+        entry.name
+    ))
+    .usage_at(path)
+}
+
+/// Returns the text of a file with one more entry. Of an empty list, such as `[]`, only the comments remain.
+fn with_entry(text: &str, is_empty: bool, entry: &KnownFinding) -> Result<String> {
+    let mut earlier = text.trim_end().trim_end_matches("\n...").to_owned();
+    if is_empty {
+        earlier = text
+            .lines()
+            .filter_map(|line| Some(&line[line.find('#')?..]))
+            .join("\n");
+    }
+    if earlier.is_empty() {
+        HEADER.trim_end().clone_into(&mut earlier);
+    }
+    let first_item = earlier
+        .lines()
+        .find(|line| line.trim_start().starts_with("- "));
+    let indentation = first_item
+        .and_then(|line| line.split('-').next())
+        .unwrap_or_default();
+    let added = serde_yaml::to_string(&[entry])?
+        .lines()
+        .map(|line| format!("{indentation}{line}\n"))
+        .join("");
+    Ok(format!("{earlier}\n\n{added}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const OTHER: &str = "{name: b, title: t, issue: i, system: s, accepted: day-1, matches: {errors: [bad checksum]}}";
+
+    fn accept_on(day: u32, path: &Path) -> Result<bool> {
+        let entry = format!(
+            "{{name: a, title: t, issue: i, system: s, accepted: day-{day}, matches: {{errors: [bad index]}}}}"
+        );
+        let reproducer = Reproducer {
+            spec: TestSpec::default(),
+            scenario: None,
+        };
+        Ok(accept(path, serde_yaml::from_str(&entry)?, &reproducer)?.1)
+    }
+
+    #[test]
+    fn a_file_is_edited_through_a_link_and_keeps_its_comments_and_line_ends() {
+        for text in [
+            "[] # Ours.\n".to_owned(),
+            "---\n# Ours.\n~\n".into(),
+            format!("\u{feff}# Ours.\r\n- {OTHER}\r\n"),
+            format!("  - {OTHER} # Ours.\n...\n"),
+        ] {
+            let directory = tempfile::tempdir().unwrap();
+            let [link, file] = ["link.yaml", "shared.yaml"].map(|name| directory.path().join(name));
+            fs::write(&file, &text).unwrap();
+            std::os::unix::fs::symlink("shared.yaml", &link).unwrap();
+            assert!(accept_on(1, &link).unwrap() && !accept_on(2, &link).unwrap());
+            let edited = fs::read_to_string(&file).unwrap();
+            assert!(
+                edited.contains("# Ours.") && edited.contains("day-2\r\n") == text.contains('\r'),
+                "{edited}"
+            );
+            assert_eq!(
+                KnownFindings::read(&link)
+                    .unwrap()
+                    .entries("s")
+                    .pop()
+                    .unwrap()
+                    .accepted,
+                "day-2"
+            );
+        }
+    }
+
+    #[test]
+    fn a_file_that_cannot_be_edited_gets_no_reproducer() {
+        for (text, problem) in [
+            (format!("[{OTHER}]"), "cannot append"),
+            (
+                "# Ours.\n<<<<<<< HEAD\n".into(),
+                "2:1: an unresolved merge conflict",
+            ),
+        ] {
+            let directory = tempfile::tempdir().unwrap();
+            let file = directory.path().join("known.yaml");
+            fs::write(&file, text).unwrap();
+            let message = accept_on(1, &file).unwrap_err().to_string();
+            assert!(
+                message.contains(problem) && !file.with_extension("").exists(),
+                "{message}"
+            );
+        }
+    }
 }

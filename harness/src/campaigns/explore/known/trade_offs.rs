@@ -1,14 +1,12 @@
 //! Recognizes the violations that a store documents as the price of its design (`trade-offs` in its description).
 
-use super::super::cause;
-use checker::Validity;
+use super::super::{cause, outcome};
+
 use checker::history::faults::{FaultRecord, Step};
-use results::explore::{FaultEffect, KnownFinding, Story, StoryFault, ViolationKind};
+use results::explore::{FaultEffect, KnownFinding, Story, StoryFault, ViolationKind, kinds};
 use results::{Recorded, Results};
 use systems::System;
 use systems::internal::{TradeOff, trade_offs};
-
-const STALE_READ: &str = "Stale read";
 
 /// Returns the trade-offs of a store as known findings.
 pub(crate) fn entries(system: &dyn System) -> Vec<KnownFinding> {
@@ -18,6 +16,7 @@ pub(crate) fn entries(system: &dyn System) -> Vec<KnownFinding> {
             (trade_off.name, trade_off.about, trade_off.source);
         (known.system, known.is_trade_off) = (system.name().to_owned(), true);
         known.matches.symptom = "wrong-data".into();
+        known.matches.kinds = vec![kinds::STALE_READ.into()];
         known
     });
     entries.collect()
@@ -105,10 +104,8 @@ fn leader_before<'a>(fault: &'a FaultRecord, recorded: &'a Recorded) -> Option<&
 }
 
 fn has_only_stale_reads(results: &Results) -> bool {
-    let mut checks = results.checks.iter();
-    checks.all(|(check, verdict)| {
-        verdict.valid != Validity::Invalid || cause::message(check, verdict) == STALE_READ
-    })
+    // An outage counts as the consequence of any other violation, but a stale read causes none.
+    cause::signs(results).kinds == [kinds::STALE_READ] && outcome::symptoms(results).len() == 1
 }
 
 /// Returns those of its faults that were in force at this time, or had only just been healed.
@@ -142,22 +139,25 @@ mod tests {
 
     #[test]
     fn a_trade_off_excuses_stale_reads_and_nothing_beside_them() {
-        for (headlines, expected) in [
-            (&["Stale read on n1: a", "Stale read on n2: b"][..], true),
-            (&["Stale read on n1: a", "Lost write on n2: b"], false),
-            (&["Stale read on n1: a", "Replicas differ: b"], false),
+        for (check, anomaly, expected) in [
+            ("linearizable-2", "stale-read", true),
+            ("ledger", "lost-write", false),
+            ("availability", "outage", false),
         ] {
-            let verdicts = headlines.iter().map(|headline| {
-                (
-                    headline.to_string(),
-                    Verdict::invalid("wrong").with("headline", *headline),
-                )
-            });
+            let verdicts = [("linearizable", "stale-read"), (check, anomaly)]
+                .into_iter()
+                .map(|(check, anomaly)| {
+                    (
+                        check.to_owned(),
+                        Verdict::invalid("wrong")
+                            .with("violation", json!({"anomaly": anomaly, "description": ""})),
+                    )
+                });
             let results = results::measure(&Recorded {
                 verdicts: verdicts.collect(),
                 ..Recorded::default()
             });
-            assert_eq!(has_only_stale_reads(&results), expected, "{headlines:?}");
+            assert_eq!(has_only_stale_reads(&results), expected, "{check}");
         }
     }
 

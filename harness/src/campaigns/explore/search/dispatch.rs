@@ -4,7 +4,7 @@
 use super::next_job::{Job, Next, Stage, Status};
 use super::{Begun, Ended, Launcher, Search};
 use crate::campaigns::explore::activity::Activity;
-use crate::campaigns::explore::reduce;
+
 use crate::exit::{Failure, Result};
 use crate::progress::Progress;
 use crate::run::jobs::Jobs;
@@ -23,6 +23,9 @@ use tokio::sync::watch;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 /// An episode that is still running this long after the time of the search skips its remaining steps.
 const EPISODE_OVERTIME: Duration = Duration::from_secs(10);
+
+/// The verdict depends on a control, so it may outlast the search.
+const MAX_CONTROL_TIME: Duration = Duration::from_secs(180);
 
 /// Runs or resumes the exploration in a directory that the caller has locked, until its time is up or `is_done` holds.
 pub(in super::super) async fn run(
@@ -62,15 +65,24 @@ pub(in super::super) async fn reduce_remaining(
 ) -> Result<()> {
     let (launcher, _never_stopped) = Launcher::new(store, binary, session);
     let (mut search, deadline) = (Search::open(&launcher)?, Instant::now() + time);
+    search.header.reduces = true;
     search.unreduced = search.stored_violations()?;
-    while !search.unreduced.is_empty() && !session.interrupt().happened() {
-        let mut violation = search.unreduced.remove(0);
-        violation.deadline = Some(deadline);
-        let spent_before_s = violation.finding.share_s.unwrap_or_default();
-        let mut finding = reduce::reduce(&launcher, violation).await?;
-        finding.share_s = Some(spent_before_s + finding.reduction_s);
-        search.record_reduced(finding)?;
-        search.merge_duplicates()?;
+    while let Some(index) = search.next_turn() {
+        let violation = search.unreduced.remove(index);
+        let began = Instant::now();
+        let mut trials = search.begin_trials(violation, deadline);
+        trials.take_turn(&search.sites()).await?;
+        search.record_turn(trials, began.elapsed())?;
+        // Their reductions decide these.
+        search.unreduced.extend(
+            search
+                .unidentified
+                .drain(..)
+                .map(|(violation, _)| violation),
+        );
+        if session.interrupt().happened() || Instant::now() >= deadline {
+            break;
+        }
     }
     Ok(())
 }
@@ -81,10 +93,12 @@ struct Dispatcher<'a> {
     activity: Activity,
     /// The running jobs, by their numbers.
     jobs: BTreeMap<usize, Running>,
-    futures: FuturesUnordered<LocalBoxFuture<'a, (usize, Ended)>>,
+    futures: FuturesUnordered<LocalBoxFuture<'a, (usize, Ended<'a>)>>,
     jobs_begun: usize,
     /// The known findings whose reproducers have not begun.
     reproducers: Vec<KnownFinding>,
+    /// When the reproducer that is running must stop.
+    reproducer_deadline: Instant,
     has_answer: bool,
     /// The first error. The search ends with it.
     failure: Option<Failure>,
@@ -104,7 +118,8 @@ impl<'a> Dispatcher<'a> {
             jobs: BTreeMap::new(),
             futures: FuturesUnordered::new(),
             jobs_begun: 0,
-            reproducers: search.unreproduced(),
+            reproducers: search.due_reproducers(),
+            reproducer_deadline: Instant::now(),
             has_answer: false,
             failure: None,
             search,
@@ -115,8 +130,7 @@ impl<'a> Dispatcher<'a> {
         let search = &self.search;
         let running = Vec::from_iter(self.jobs.values().map(|running| running.job));
         // A violation counts as a finding until it is identified.
-        let is_deciding =
-            running.contains(&Job::Identification) || running.contains(&Job::Reproducer);
+        let is_deciding = running.contains(&Job::Identification);
         self.has_answer |= !is_deciding && search.unidentified.is_empty() && search.has_answer();
         let stage = if self.failure.is_some() || search.launcher.session.interrupt().happened() {
             Stage::Stopping
@@ -128,7 +142,11 @@ impl<'a> Dispatcher<'a> {
             Stage::Searching
         };
         let waiting = [
-            (Job::Reproducer, !self.reproducers.is_empty()),
+            (
+                Job::Reproducer,
+                !self.reproducers.is_empty()
+                    && search.time_for_reproducer(self.limit.limit()).is_some(),
+            ),
             (
                 Job::Identification,
                 !search.unidentified.is_empty() && self.failure.is_none(),
@@ -162,8 +180,11 @@ impl<'a> Dispatcher<'a> {
                 self.start_round(job, round, &launcher.rounds);
             }
             Job::Reproducer => {
-                if let Some(known) = self.reproducers.pop() {
-                    let round = search.begin_reproducer(&known)?;
+                if let Some(known) = self.reproducers.pop()
+                    && let Some(time) = search.time_for_reproducer(self.limit.limit())
+                {
+                    self.reproducer_deadline = Instant::now() + time;
+                    let round = search.begin_reproducer(&known, time)?;
                     self.start_round(job, round, &launcher.rounds);
                 }
             }
@@ -175,10 +196,12 @@ impl<'a> Dispatcher<'a> {
                 }
             }
             Job::Identification => {
-                if let Some((violation, found, control)) = search.identify()? {
+                if let Some((violation, entry)) = search.unidentified.pop() {
+                    let mut trials =
+                        search.begin_trials(violation, Instant::now() + MAX_CONTROL_TIME);
                     let work = async move {
-                        let passed = reduce::run_control(launcher, &violation, control).await;
-                        Ended::Control(Box::new((violation, found, passed)))
+                        let is_confirmed = trials.depends_on(&entry.matches).await;
+                        Ended::Control(Box::new((trials, entry)), is_confirmed)
                     };
                     self.add(Running { job, round: None }, None, work.boxed_local());
                 }
@@ -187,10 +210,13 @@ impl<'a> Dispatcher<'a> {
                 if let Some((index, deadline)) =
                     search.next_to_reduce(self.limit.limit(), self.has_answer)
                 {
-                    let mut violation = search.unreduced.remove(index);
-                    violation.deadline = Some(deadline);
-                    let work = reduce::reduce(launcher, violation);
-                    let work = work.map(|finding| Ended::Reduction(Box::new(finding)));
+                    let violation = search.unreduced.remove(index);
+                    let mut trials = search.begin_trials(violation, deadline);
+                    let sites = search.sites();
+                    let work = async move {
+                        let result = trials.take_turn(&sites).await;
+                        Ended::Turn(Box::new(trials), result)
+                    };
                     self.add(Running { job, round: None }, None, work.boxed_local());
                 }
             }
@@ -218,7 +244,7 @@ impl<'a> Dispatcher<'a> {
         &mut self,
         running: Running,
         watched: Option<(Arc<Explorer>, Progress)>,
-        work: LocalBoxFuture<'a, Ended>,
+        work: LocalBoxFuture<'a, Ended<'a>>,
     ) {
         let number = self.jobs_begun;
         self.jobs_begun += 1;
@@ -261,13 +287,20 @@ impl<'a> Dispatcher<'a> {
 
     fn end_overdue_rounds(&self) {
         let search = &self.search;
+        for Running { job, round } in self.jobs.values() {
+            if let (Job::Reproducer, Some((_, stop))) = (job, round)
+                && Instant::now() >= self.reproducer_deadline
+            {
+                stop.send_replace(true);
+            }
+        }
         let overtime = search.began.elapsed().saturating_sub(search.limit());
         for (number, step, waited) in self.activity.waits() {
             let Running { job, round } = &self.jobs[&number];
             let Some((explorer, stop)) = round else {
                 continue;
             };
-            // The other jobs decide the verdict, and have limits of their own.
+            // The other jobs have limits of their own.
             let overtime = if *job == Job::Round {
                 overtime
             } else {

@@ -19,7 +19,7 @@ pub(super) enum Job {
     Round,
     /// The steps of a known finding.
     Reproducer,
-    /// Compares the new violations with the known findings. Only a doubtful match needs a run.
+    /// The control that decides whether a violation is a known finding.
     Identification,
     /// The end of a round whose failure an overloaded machine may have caused.
     Repeat,
@@ -66,14 +66,9 @@ impl Status {
         match job {
             Job::Round => is_searching,
             _ if !self.waiting.contains(&job) => false,
-            // Reproducers and reductions change what is known.
-            Job::Identification => {
-                let deciding = [Job::Identification, Job::Reproducer, Job::Reduction];
-                !deciding.iter().any(|job| self.running.contains(job))
-                    && !self.wants(Job::Reproducer)
-            }
+            Job::Identification => !self.running.contains(&job),
             _ if self.stage == Stage::Stopping => false,
-            Job::Reproducer => self.stage != Stage::Answered,
+            Job::Reproducer => is_searching && !self.running.contains(&job),
             // Once there is a finding, no repeat can change the verdict of a search that is over.
             Job::Repeat => is_searching || !(self.has_findings && self.is_identified()),
             Job::Reduction => self.is_identified() && !self.running.contains(&Job::Reduction),
@@ -113,8 +108,9 @@ mod tests {
         let script: &[Line] = &[
             ("a search begins", Searching, &[], &[], Start(Round)),
             ("no job exceeds the limit", Searching, &[Round, Round], &[Identification, Reduction], Wait),
-            ("reproducers come first", Searching, &[], &[Reproducer, Identification], Start(Reproducer)),
-            ("a violation waits for a reproducer", Searching, &[Reproducer], &[Identification], Start(Round)),
+            ("reproducers come first", Searching, &[], &[Reproducer], Start(Reproducer)),
+            ("but one at a time", Searching, &[Reproducer], &[Reproducer], Start(Round)),
+            ("and none after the time", OutOfTime, &[], &[Reproducer], Finish),
             ("a violation is identified before any is reduced", Searching, &[Round], &[Reduction, Identification], Start(Identification)),
             ("a reduction runs beside the rounds", Searching, &[Round], &[Reduction], Start(Reduction)),
             ("only one does", Searching, &[Reduction], &[Reduction], Start(Round)),

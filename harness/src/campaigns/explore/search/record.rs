@@ -2,6 +2,7 @@
 
 use super::{Begun, Ended, Search, repeat};
 use crate::campaigns::explore::activity::Usage;
+use crate::campaigns::explore::violation::Violation;
 use crate::campaigns::explore::{fatal, outcome, retention};
 use crate::exit::{Failure, Result};
 use crate::run::evaluation::CheckedRun;
@@ -21,34 +22,40 @@ fn reproduction(name: Option<String>, passes: u32) -> Option<Reproduction> {
 
 impl Search<'_> {
     /// Records a job, and frees the disk space that is no longer needed.
-    pub(super) fn finish_job(&mut self, ended: Ended, usage: Usage) -> Result<()> {
+    pub(super) fn finish_job(&mut self, ended: Ended<'_>, usage: Usage) -> Result<()> {
         self.record(ended, usage)?;
-        self.merge_duplicates()?;
-        let waiting = self.unreduced.iter().chain(&self.unidentified);
-        let waiting = waiting.map(|each| &*each.finding.round);
+        // A repeat needs a turn after all if the reduction shows its finding to be narrower. Its run may have been removed by then.
+        self.unreduced
+            .retain(|each| self.launcher.store.path().join(&each.finding.run).exists());
+
+        let waiting = self
+            .unreduced
+            .iter()
+            .chain(self.unidentified.iter().map(|(violation, _)| violation));
+        let is_covered = |round: &String| {
+            self.summary
+                .findings
+                .iter()
+                .any(|merged| merged.finding.is_reproduced && merged.also_in.contains(round))
+        };
+        let waiting = waiting
+            .map(|each| &each.finding.round)
+            .filter(|round| !is_covered(round));
+        let waiting = waiting.chain(&self.in_trials).map(String::as_str);
         let waiting = waiting.chain(self.summary.statuses.iter().map(|status| &*status.run));
         let waiting = waiting.chain(self.summary.rounds_to_repeat().map(|round| &*round.run));
         retention::enforce(self.launcher.store.path(), &self.summary, waiting)
     }
 
-    fn record(&mut self, ended: Ended, usage: Usage) -> Result<()> {
+    fn record(&mut self, ended: Ended<'_>, usage: Usage) -> Result<()> {
         let (round, run) = match ended {
             Ended::Round(ended) => *ended,
-            Ended::Reduction(finding) => {
-                let mut finding = (*finding)?;
-                finding.share_s = Some(usage.share.as_secs_f64());
-                return self.record_reduced(finding);
+            Ended::Turn(trials, result) => {
+                return self.record_turn(*trials, usage.share).and(result);
             }
-            Ended::Control(ended) => {
-                let (mut violation, found, passed) = *ended;
-                let Some(attempt) = passed? else {
-                    violation.refuted.push(found.name);
-                    self.unidentified.insert(0, violation);
-                    return Ok(());
-                };
-                violation.finding.share_s = Some(usage.share.as_secs_f64());
-                violation.finding.attempts.push(attempt);
-                return self.record_known(violation.finding, found.name, found.cause);
+            Ended::Control(ended, is_confirmed) => {
+                let (trials, entry) = *ended;
+                return self.record_control(trials, entry, is_confirmed?, usage.share);
             }
         };
         let failure = match run {
@@ -125,6 +132,7 @@ impl Search<'_> {
         round.traffic_tallies = traffic::read(&checked.folder)?;
         round.digest_parts = replicas::compared_parts(&events::read(&checked.folder)?);
         round.avoided = begun.avoided;
+        round.avoided_for = begun.avoided_for;
         if let Some(reason) = outcome::overload(&checked, usage.exposure) {
             outcome::excuse(&mut round, reason);
             if suspects.is_empty() {
@@ -165,10 +173,22 @@ impl Search<'_> {
         round.reproduces = reproduction(begun.reproduces, passes as u32);
         if round.valid == Some(Validity::Invalid) {
             let syncs = nemesis::internal::added_syncs(&begun.explorer);
-            return self.record_violation(round, &checked, (begun.spec, syncs), suspects);
+            let mut violation = Violation::new(
+                self.launcher,
+                &checked,
+                self.setup(begun.spec, syncs),
+                suspects,
+            )?;
+            violation.reproduces = round.reproduces.as_ref().map(|run| run.name.clone());
+            self.record_violation(violation, &checked)?;
+            return self.append(Entry::Round(round));
         }
-        if round.valid == Some(Validity::Unknown) && !is_stopped {
-            let note = format!("round {} is undecided: {}", begun.index + 1, round.reason);
+        if round.valid == Some(Validity::Unknown) && !is_stopped && round.reproduces.is_none() {
+            let note = format!(
+                "round {} is undecided: {}",
+                self.summary.rounds.len() + 1,
+                round.reason
+            );
             self.launcher.session.progress().note(&note);
         }
         self.append(Entry::Round(round))?;

@@ -4,28 +4,31 @@
 
 use super::{Begun, Search};
 use crate::campaigns::explore::known::avoidance;
-use crate::campaigns::explore::reduce::{CONFIRMATION_BUDGET, MAX_RUNS};
 use crate::campaigns::explore::replay::Replay;
+use crate::campaigns::explore::trials::MIN_REPETITIONS;
 use crate::exit::{At as _, Result};
 use crate::spec::TestSpec;
 use nemesis::explore::{Episode, Explorer};
 use nemesis::internal::Avoided;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use testbed::disk::Point;
 
 const SPEC: &str = "repeat.yaml";
+const MIN_TIME: Duration = Duration::from_secs(15);
+/// Maximum number of repeats of one round while they prove nothing.
+const MAX_RUNS: usize = 2;
 /// Maximum share of the time for repeats in a search that has failed anyway. No other job runs beside them.
 const MAX_SHARE: f64 = 0.2;
 
 /// Writes the files that repeat these episodes into the directory of their round.
 pub(super) fn save(directory: &Path, round: &TestSpec, episodes: &[Episode]) -> Result<()> {
-    let (replay, (time, repetitions)) = (Replay::new(episodes, round), CONFIRMATION_BUDGET);
+    let replay = Replay::new(episodes, round);
     // A scenario is named after its file.
     let scenario = format!("repeat/{}.yaml", replay.scenario.name());
     std::fs::create_dir_all(directory.join("repeat")).harness_at(directory)?;
-    let spec = replay.spec(round, &scenario, time, repetitions);
+    let spec = replay.spec(round, &scenario, MIN_TIME, MIN_REPETITIONS);
     let mut files = vec![(SPEC, serde_yaml::to_string(&spec)?)];
     if !replay.scenario.is_empty() {
         files.push((&scenario, replay.scenario.to_yaml()));
@@ -60,15 +63,11 @@ impl Search<'_> {
 
     pub(super) fn begin_repeat(&mut self, run: String) -> Result<Begun> {
         let spec = TestSpec::read(&self.launcher.store.path().join(&run).join(SPEC))?;
-        let original = self.summary.rounds.iter().find(|round| round.run == run);
-        let reproduces = original.and_then(|round| Some(round.reproduces.as_ref()?.name.clone()));
-        let mut syncs = avoidance::syncs(&avoidance::triggers(&self.summary));
-        syncs.retain(|_| reproduces.is_none());
+        let syncs = avoidance::syncs(&self.summary);
         let progress = self.launcher.session.progress();
         progress.phase("repeat", &format!("the end of {run}, alone"));
         Ok(Begun {
             repeats: Some(run),
-            reproduces,
             ..self.begin_replay(spec, syncs)?
         })
     }
@@ -90,10 +89,9 @@ impl Search<'_> {
                 ..Avoided::default()
             },
         );
-        let index = self.rounds_begun;
-        self.rounds_begun += 1;
+        let index = self.summary.rounds.len();
         Ok(Begun {
-            index,
+            avoided_for: Default::default(),
             seed: workloads::seed::derive(self.header.seed, &format!("repeat {index}"))
                 % 1_000_000_000,
             spec,

@@ -1,38 +1,77 @@
-//! Runs the reproducers of the known findings, each as a round, before the search begins.
+//! Runs the reproducers of the known findings, one at a time beside the search. Those that get no time come first the next night.
 
 use super::{Begun, Search};
 use crate::campaigns::explore::known::{avoidance, file};
 use crate::exit::Result;
 use crate::spec::{Setting, Span, TestSpec};
-use results::explore::{FIXED_CHANCE, KnownFinding, Trigger};
+use results::explore::{FIXED_CHANCE, KnownFinding, Summary, has_effect_of};
 use std::time::Duration;
 
-/// Limits of the time of one reproducer. Together they get half of the search's time, if that is in between.
-const TIME_RANGE: (Duration, Duration) = (Duration::from_secs(20), Duration::from_secs(90));
-/// A reproducer that can show a fix in this many repetitions need not share that time. With the bug, it fails early.
-const QUICK_REPETITIONS: u32 = 15;
-/// The repetitions of a reproducer that has never failed.
-const DEFAULT_REPETITIONS: u32 = 5;
+/// Reproducers get one part in this many of the time, at most.
+const PARTS: u32 = 5;
+/// Limits of the time of one reproducer, with its deployment and its checks.
+const MIN_TIME: Duration = Duration::from_secs(4);
+const MAX_TIME: Duration = Duration::from_secs(90);
+/// A reproducer that has never failed runs in one night of this many, with this many repetitions.
+const UNPROVEN_PERIOD: u32 = 4;
+const UNPROVEN_REPETITIONS: u32 = 5;
+
+/// Returns the known findings whose reproducers are due, with the one that has waited longest at the end.
+fn due(summary: &Summary) -> Vec<&KnownFinding> {
+    // Without a history of the earlier nights, lots decide.
+    let lot = |known: &KnownFinding| {
+        workloads::seed::derive(
+            0,
+            &format!("{} {}", summary.exploration.started, known.name),
+        )
+    };
+    let history = |known| summary.history_of(known).cloned().unwrap_or_default();
+    let mut due = Vec::from_iter(summary.exploration.known.iter().filter(|known| {
+        let history = history(known);
+        // Tonight counts as skipped until it has run.
+        match history.skipped {
+            0 => false,
+            _ if known.total_failure_rate(&history).failed > 0 => true,
+            1 if history.passes == 0 => lot(known).is_multiple_of(UNPROVEN_PERIOD.into()),
+            nights => nights >= UNPROVEN_PERIOD,
+        }
+    }));
+    due.sort_by_key(|known| lot(known));
+    due.sort_by_key(|known| history(known).skipped);
+    due
+}
 
 impl Search<'_> {
-    /// Returns the known findings whose reproducers have not run.
-    pub(super) fn unreproduced(&self) -> Vec<KnownFinding> {
-        let has_run = |known: &KnownFinding| {
-            let mut rounds = self
-                .summary
-                .rounds
-                .iter()
-                .flat_map(|round| &round.reproduces);
-            rounds.any(|round| round.name == known.name)
-        };
-        let directory = self.launcher.store.path();
-        let known = self.header.known.iter().rev();
-        let open =
-            known.filter(|known| file::stored(directory, &known.name).exists() && !has_run(known));
-        open.cloned().collect()
+    pub(super) fn due_reproducers(&self) -> Vec<KnownFinding> {
+        let has_file =
+            |known: &&KnownFinding| file::stored(self.launcher.store.path(), &known.name).exists();
+        due(&self.summary)
+            .into_iter()
+            .filter(has_file)
+            .cloned()
+            .collect()
     }
 
-    pub(super) fn begin_reproducer(&mut self, known: &KnownFinding) -> Result<Begun> {
+    /// Returns how long a reproducer that begins now may run among this many jobs, or `None` if none may begin.
+    pub(super) fn time_for_reproducer(&self, jobs: usize) -> Option<Duration> {
+        let earlier = self
+            .summary
+            .rounds
+            .iter()
+            .filter(|round| round.reproduces.is_some());
+        let spent = earlier
+            .map(|round| Duration::from_secs_f64(round.share_s.unwrap_or(round.seconds)))
+            .sum();
+        let unspent = (self.limit() / PARTS).saturating_sub(spent) * jobs as u32;
+        let time = unspent.min(self.remaining()).min(MAX_TIME);
+        (time >= MIN_TIME + self.overhead.unwrap_or_default()).then_some(time)
+    }
+
+    pub(super) fn begin_reproducer(
+        &mut self,
+        known: &KnownFinding,
+        time: Duration,
+    ) -> Result<Begun> {
         let mut spec = TestSpec::read(&file::stored(self.launcher.store.path(), &known.name))?;
         // The exploration decides which build is tested, and where.
         let base = &self.spec;
@@ -48,30 +87,70 @@ impl Search<'_> {
         let repetitions = known
             .total_failure_rate(&history)
             .repetitions_for(FIXED_CHANCE / 2.0);
-        let is_quick =
-            history.fixed.is_none() && repetitions.is_some_and(|count| count <= QUICK_REPETITIONS);
-        let parts = if is_quick {
-            2
-        } else {
-            2 * self.header.known.len() as u32
-        };
-        let share = Duration::from_secs_f64(self.header.time_s) / parts;
-        (spec.time, spec.failure_rate) = (
-            Span::whole_seconds(share.clamp(TIME_RANGE.0, TIME_RANGE.1)),
-            None,
-        );
+        // The rest is for the deployment, the last repetition and the checks.
+        spec.time = Span::whole_seconds(time * 2 / 3);
+        spec.failure_rate = None;
 
-        // It must fail by its own cause.
-        let mut syncs = avoidance::syncs(&avoidance::triggers(&self.summary));
-        syncs.retain(|point| known.matches.trigger() != Trigger::MissingSync(&point.to_string()));
+        // It must be able to fail by its own cause, and by no other.
+        let hits = spec
+            .scenario()?
+            .map(|scenario| scenario.hits())
+            .unwrap_or_default();
+        let mut syncs = avoidance::syncs(&self.summary);
+        syncs.retain(|sync| {
+            let disarmed = avoidance::disarmed_point(sync);
+            let prevents_tear = hits.iter().any(|(site, action)| {
+                Some(&site.point) == disarmed.as_ref() && has_effect_of(action.name(), "torn-write")
+            });
+            known.matches.missing_sync != Some(sync.to_string()) && !prevents_tear
+        });
         let mut begun = self.begin_replay(spec, syncs)?;
         nemesis::internal::limit_repetitions(
             &begun.explorer,
-            repetitions.unwrap_or(DEFAULT_REPETITIONS),
+            repetitions.unwrap_or(UNPROVEN_REPETITIONS),
         );
         let what = format!("the reproducer of {}", known.name);
         self.launcher.session.progress().phase("explore", &what);
         begun.reproduces = Some(known.name.clone());
         Ok(begun)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use itertools::Itertools;
+    use results::explore::Exploration;
+    use serde_json::{from_value, json};
+
+    /// Returns the reproducers that run in twelve nights, each of which has time for one.
+    fn nights(failures: &[(&str, u32)]) -> Vec<String> {
+        let mut header = Exploration::default();
+        for (name, failed) in failures {
+            let entry = json!({"name": name, "title": "", "issue": "", "system": "", "matches": {}, "failure-rate": {"failed": failed, "repetitions": 1}});
+            header.known.push(from_value(entry).unwrap());
+        }
+        let nights = (0..12).filter_map(|_| {
+            let name = due(&Summary::new(&header, &[]))
+                .pop()
+                .map(|known| known.name.clone());
+            let round = name.as_ref().map(|name| {
+                from_value(json!({"entry": "round", "reproduces": {"name": name, "passes": 1}}))
+                    .unwrap()
+            });
+            header.history = Summary::new(&header, round.as_slice()).history;
+            name
+        });
+        nights.collect()
+    }
+
+    #[test]
+    fn reproducers_take_turns_and_one_that_has_never_failed_runs_every_fourth_night() {
+        let order = nights(&[("a", 1), ("b", 1), ("c", 1)]);
+        assert!(
+            order.len() == 12 && order.windows(3).all(|names| names.iter().all_unique()),
+            "{order:?}"
+        );
+        assert_eq!(nights(&[("a", 0)]).len(), 3);
     }
 }

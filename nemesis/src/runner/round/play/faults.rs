@@ -53,6 +53,9 @@ impl Play<'_, '_, '_> {
             }
             (step.kind, step.variant) = (Kind::Kill, None);
         }
+        if round.omitted.torn_writes && step.kind == Kind::PowerLoss {
+            step.variant = None;
+        }
         let mut planned = ScheduledFault::new(step.kind, Target::One, 0);
         planned.variant = step.variant.or_else(|| self.default_variant(step.kind));
         let mut peers = None;

@@ -88,7 +88,7 @@ impl Play<'_, '_, '_> {
         let mut window = self.window(step, &nodes).await;
         window.is_degraded = !self.active.is_empty() || step.phase == Phase::Join;
         if let Some(hits) = &mut step.hits {
-            hits.retain(|hit| !round.omitted.at_points.contains(&hit.action.kind()));
+            hits.retain(|hit| !round.omitted.has(hit.action));
         }
         let chain = Chain {
             actions: self.actions(step, window.is_degraded),

@@ -12,6 +12,7 @@ use crate::scenario::step::{self, ALL, FOLLOWERS, Inject, LEADER, Names, Values}
 use crate::{FaultTarget, Kind, ScheduledFault, Target};
 use std::sync::atomic::Ordering;
 use systems::internal::{Call, Task, TaskEffect, TaskTarget};
+use testbed::NodeId;
 use tokio::sync::{oneshot, watch};
 
 impl Play<'_, '_, '_> {
@@ -21,8 +22,14 @@ impl Play<'_, '_, '_> {
             (needs_target && task.target.is_none(), 0)
         })?;
         let call = self
-            .call(&task, step.target.as_ref(), &mut step.arguments)
+            .call(
+                &task,
+                step.target.as_ref(),
+                step.prefer.as_ref(),
+                &mut step.arguments,
+            )
             .await?;
+        step.prefer.clone_from(&call.target);
         let running = RunningTask::new(task.clone(), call.clone(), step.background);
         self.start_task(&task, &call, running, step.label.clone())
             .await?;
@@ -51,7 +58,10 @@ impl Play<'_, '_, '_> {
         if known.get(task.name) != Some(&true) {
             chain.actions.clear();
         }
-        let call = self.call(&task, None, &mut step.arguments).await?;
+        let call = self
+            .call(&task, None, step.prefer.as_ref(), &mut step.arguments)
+            .await?;
+        step.prefer.clone_from(&call.target);
         let ((done, is_done), (armed, is_armed)) = (watch::channel(false), oneshot::channel());
         let running = RunningTask::new(task.clone(), call.clone(), true).in_window(is_armed, done);
         self.start_task(&task, &call, running, None).await?;
@@ -107,6 +117,7 @@ impl Play<'_, '_, '_> {
         &mut self,
         task: &Task,
         target: Option<&Names>,
+        preferred: Option<&NodeId>,
         arguments: &mut Values,
     ) -> Played<Call> {
         let mut drawn = task.draw(|bound| self.round.stream.lock().below(bound));
@@ -125,7 +136,10 @@ impl Play<'_, '_, '_> {
             });
             let names = target.unwrap_or(&role);
             let nodes = self.servers(names).await?;
-            let node = self.round.stream.lock().pick(&nodes).cloned();
+            let preferred = preferred.filter(|node| nodes.contains(node));
+            let node = preferred
+                .or_else(|| self.round.stream.lock().pick(&nodes))
+                .cloned();
             call.target =
                 Some(node.ok_or_else(|| Halt::Abandoned(format!("{names} names no server")))?);
         }

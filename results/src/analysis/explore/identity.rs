@@ -1,0 +1,384 @@
+//! The one rule that decides whether a violation is a given finding.
+//!
+//! The identity of a finding is a [`Cause`] with only the fields that tell it from others. A violation matches if it shows nothing
+//! that the identity lacks, and has had everything that the identity needs. Merging, reductions and known findings all use that.
+
+use super::Trigger;
+use super::kinds::{self, SYMPTOMS};
+use crate::records::explore::Finding;
+use crate::records::known::{Cause, KnownFinding, Observation};
+use itertools::Itertools;
+use std::fmt;
+
+/// Why an identity does not match a violation. It is displayed as the edit that would make an entry match.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Difference {
+    Symptom(String),
+    Kind(String),
+    Error(String),
+    /// The violation has not had what this field needs.
+    Need(&'static str),
+}
+
+impl fmt::Display for Difference {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Symptom(symptom) => write!(f, "set its `symptom` to `{symptom}`"),
+            Self::Kind(kind) => write!(f, "add `{kind}` to its `kinds`"),
+            Self::Error(error) => write!(f, "add `{error}` to its `errors`"),
+            Self::Need(field) => write!(f, "remove its `{field}`"),
+        }
+    }
+}
+
+/// Returns whether an action does all that the needed one does.
+#[doc(hidden)]
+pub fn has_effect_of(action: &str, needed: &str) -> bool {
+    let [action, needed] = [action, needed].map(|name| name.trim_start_matches("witness-"));
+    // A held server may be crashed where it is held, and most servers exit at an I/O error.
+    let alike: &[&str] = match needed {
+        "kill" => &[
+            "kill-all",
+            "power-loss",
+            "power-loss-all",
+            "torn-write",
+            "hold",
+            "eio",
+            "enospc",
+        ],
+        "kill-all" => &["power-loss-all"],
+        "power-loss" => &["power-loss-all", "torn-write", "hold"],
+        "eio" | "enospc" => &["eio", "enospc"],
+        _ => &[],
+    };
+    action == needed || alike.contains(&action)
+}
+
+impl Cause {
+    #[doc(hidden)]
+    pub fn matches(&self, seen: &Observation) -> bool {
+        self.differences(seen).is_empty()
+    }
+
+    /// Returns whether a violation looks like this finding, whatever has led to it.
+    #[doc(hidden)]
+    pub fn looks_like(&self, seen: &Observation) -> bool {
+        self.other_signs(seen).is_empty()
+    }
+
+    fn differences(&self, seen: &Observation) -> Vec<Difference> {
+        [self.other_signs(seen), self.unmet_needs(seen)].concat()
+    }
+
+    fn other_signs(&self, seen: &Observation) -> Vec<Difference> {
+        let mut differences = Vec::new();
+        let rank = |symptom: &String| SYMPTOMS.iter().position(|other| other == symptom);
+        let is_other_symptom = match (self.symptom.is_empty(), self.kinds.is_empty()) {
+            // An error alone never excuses wrong data.
+            (true, true) => !self.errors.is_empty() && seen.symptom == kinds::WRONG_DATA,
+            (true, false) => false,
+            (false, true) => seen.symptom != self.symptom,
+            (false, false) => rank(&seen.symptom) < rank(&self.symptom),
+        };
+        if is_other_symptom {
+            differences.push(Difference::Symptom(seen.symptom.clone()));
+        }
+        if !self.kinds.is_empty() {
+            let others = seen.kinds.iter().filter(|kind| !self.kinds.contains(kind));
+            differences.extend(others.cloned().map(Difference::Kind));
+        }
+        if !self.errors.is_empty() {
+            let is_listed =
+                |error: &String| self.errors.iter().any(|listed| error.contains(listed));
+            let others = seen.errors.iter().filter(|error| !is_listed(error));
+            differences.extend(others.cloned().map(Difference::Error));
+            // If a finding is a crash and something else, its errors are those of the crash.
+            let needs_error = has_crash(&seen.kinds) || !has_crash(&self.kinds);
+            if needs_error && seen.errors.is_empty() && !seen.logged.iter().any(is_listed) {
+                differences.push(Difference::Need("errors"));
+            }
+        }
+        differences
+    }
+
+    fn unmet_needs(&self, seen: &Observation) -> Vec<Difference> {
+        let had = |fault: &str| seen.faults.contains(fault);
+        let has_conditions = match (self.needed_power_loss(), self.conditions.as_str()) {
+            (Some(fault), _) => had(fault),
+            (_, "" | "unknown" | "no-fault") => true,
+            (_, "io-error") => had("disk-error") || had("disk-full"),
+            (_, "slow-request") => had("disk-slow"),
+            (_, faults) => faults.split(", ").all(had),
+        };
+        let has_injection = self.injection.as_ref().is_none_or(|needed| {
+            seen.injections.iter().any(|hit| {
+                let is_at_point = hit.point == needed.point || self.also_at.contains(&hit.point);
+                is_at_point && has_effect_of(&hit.action, &needed.action)
+            })
+        });
+        let lacked_sync = |point| had("power-loss") && !seen.supplied_syncs.contains(point);
+        let has_responder = seen
+            .responder
+            .is_some_and(|state| self.responders.contains(&state));
+        let needs = [
+            ("conditions", has_conditions),
+            (
+                "faults",
+                self.faults.is_empty() || self.faults.iter().any(|fault| had(fault)),
+            ),
+            ("missing-sync", self.missing_sync.iter().all(lacked_sync)),
+            (
+                "short-interval",
+                self.short_interval.is_none() || seen.has_short_interval,
+            ),
+            ("injection", has_injection),
+            (
+                "traffic",
+                self.traffic.iter().all(|name| seen.traffic.contains(name)),
+            ),
+            (
+                "task",
+                self.task.iter().all(|name| seen.tasks.contains(name)),
+            ),
+            (
+                "situation",
+                self.situation
+                    .iter()
+                    .all(|name| seen.situations.contains(name)),
+            ),
+            (
+                "scenario",
+                self.scenario
+                    .iter()
+                    .all(|name| seen.scenarios.contains(name)),
+            ),
+            ("responders", self.responders.is_empty() || has_responder),
+        ];
+        let unmet = needs.into_iter().filter(|(_, is_met)| !is_met);
+        unmet.map(|(field, _)| Difference::Need(field)).collect()
+    }
+
+    /// Returns whether every violation that it matches has one of its errors, which few bugs share.
+    #[doc(hidden)]
+    pub fn is_identified_by_error(&self) -> bool {
+        let is_distinctive = self.errors.iter().all(|error| kinds::is_distinctive(error));
+        let apply_to_all_kinds = self
+            .kinds
+            .iter()
+            .map(|kind| kinds::is_crash(kind))
+            .all_equal();
+        !self.errors.is_empty() && is_distinctive && apply_to_all_kinds
+    }
+
+    /// Adds what `messages` stands for.
+    fn read_messages(&mut self) {
+        for message in &self.messages {
+            let (kind, error) = kinds::from_message(message);
+            if !self.kinds.contains(&kind) {
+                self.kinds.push(kind);
+            }
+            self.errors.extend(error);
+        }
+        self.errors = self
+            .errors
+            .iter()
+            .map(|error| kinds::mask(error))
+            .unique()
+            .collect();
+    }
+
+    /// Returns the fields that identify the finding which has this cause. The others only describe the run that showed it.
+    #[doc(hidden)]
+    pub fn identity(&self) -> Self {
+        let mut all = self.clone();
+        all.read_messages();
+        // A register shows a write that a disk has lost as a stale read.
+        let is_misread =
+            |kind: &String| [kinds::STALE_READ, kinds::NOT_LINEARIZABLE].contains(&kind.as_str());
+        if all.missing_sync.is_some() && all.kinds.iter().any(is_misread) {
+            all.kinds.push(kinds::LOST_WRITE.into());
+        }
+        let mut identity = Self {
+            symptom: all.symptom,
+            kinds: kinds::with_consequences(&all.kinds),
+            errors: all.errors,
+            faults: all.faults,
+            ..Self::default()
+        };
+        if self.needed_power_loss().is_some() || self.conditions == "io-error" {
+            identity.conditions.clone_from(&self.conditions);
+        }
+        match self.triggers().first() {
+            Some(Trigger::MissingSync(_)) => identity.missing_sync = all.missing_sync,
+            Some(Trigger::ShortInterval(_)) => identity.short_interval = all.short_interval,
+            _ if identity.is_identified_by_error() => {}
+            Some(Trigger::Injection { .. }) => {
+                identity.injection = all.injection;
+                identity.also_at = all.also_at;
+            }
+            Some(Trigger::Task(_) | Trigger::Traffic(_) | Trigger::Fault(_)) => {
+                identity.task = all.task;
+                identity.traffic = all.traffic;
+            }
+            // Several scenarios bring a leader into the same state.
+            _ if !all.responders.is_empty() => identity.responders = all.responders,
+            Some(Trigger::Situation(_)) => identity.situation = all.situation,
+            Some(Trigger::Scenario(_)) => identity.scenario = all.scenario,
+            None => identity.conditions = all.conditions,
+        }
+        identity
+    }
+
+    /// Returns whether both have the same identity.
+    pub fn is_same(&self, other: &Self) -> bool {
+        let [own, others] = [self, other].map(|cause| {
+            let mut identity = cause.identity();
+            identity.kinds.sort();
+            identity.errors.sort();
+            identity.also_at.clear();
+            identity
+        });
+        own == others
+    }
+
+    /// Returns the messages with which both have shown.
+    pub fn shared_messages<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a String> {
+        (self.messages.iter()).filter(|message| other.messages.contains(message))
+    }
+
+    /// Returns its first kind and its first error, as in `crash-loop: bad record #`.
+    #[doc(hidden)]
+    pub fn title(&self) -> String {
+        match (
+            self.kinds.first().unwrap_or(&self.symptom),
+            self.errors.first(),
+        ) {
+            (kind, Some(error)) if kinds::is_crash(kind) => format!("{kind}: {error}"),
+            (kind, _) => kind.clone(),
+        }
+    }
+}
+
+fn has_crash(kinds: &[String]) -> bool {
+    kinds.iter().any(|kind| kinds::is_crash(kind))
+}
+
+impl Observation {
+    /// Returns a cause that says how it has shown, and needs nothing.
+    pub fn signs(&self) -> Cause {
+        Cause {
+            symptom: self.symptom.clone(),
+            kinds: self.kinds.clone(),
+            errors: self.errors.clone(),
+            ..Cause::default()
+        }
+    }
+
+    /// Returns whether a repetition has failed in the same way. Either may have shown only the consequences of what the other has.
+    pub fn recurs_in(&self, other: &Self) -> bool {
+        let explains = |one: &Self, another| one.signs().identity().looks_like(another);
+        // The stale read of a deposed leader is no consequence of a lost write.
+        let is_alike = explains(self, other) || self.responder.is_none() && explains(other, self);
+        self.symptom == other.symptom && is_alike
+    }
+}
+
+impl KnownFinding {
+    /// Returns whether `accept` of 0.1.6 has written it.
+    #[doc(hidden)]
+    pub fn is_of_earlier_release(&self) -> bool {
+        !self.matches.messages.is_empty() && !self.accepted.is_empty()
+    }
+
+    /// Masks its errors, and converts an entry of 0.1.6, which has its whole cause under `matches`.
+    #[doc(hidden)]
+    pub fn normalize(&mut self) {
+        self.matches.read_messages();
+        if self.is_of_earlier_release() {
+            let cause = self.matches.clone();
+            self.matches = Cause {
+                messages: cause.messages.clone(),
+                ..cause.identity()
+            };
+            if self.triggers().is_empty() {
+                self.avoid.add(&cause);
+            }
+        }
+    }
+}
+
+impl Finding {
+    #[doc(hidden)]
+    pub fn identity(&self) -> Cause {
+        let identity = self.cause.as_ref().map(Cause::identity);
+        Cause {
+            symptom: self.symptom.clone(),
+            ..identity.unwrap_or_default()
+        }
+    }
+
+    /// Returns whether the other violation matches this finding.
+    #[doc(hidden)]
+    pub fn covers(&self, other: &Self) -> bool {
+        if let (Some(_), Some(seen)) = (&self.cause, &other.observation) {
+            return self.identity().matches(seen);
+        }
+        // Earlier releases recorded only where a violation was.
+        let is_at_same_place = match (&self.site, &other.site) {
+            (None, None) => self.scenario == other.scenario,
+            (Some(own), Some(others)) if own.point == others.point => true,
+            _ => self.needs_point == Some(false),
+        };
+        self.symptom == other.symptom && is_at_same_place
+    }
+
+    /// Returns whether either matches the other.
+    pub fn is_like(&self, other: &Self) -> bool {
+        self.covers(other) || other.covers(self)
+    }
+
+    /// Names the entry that comes closest to matching it, and the edits that would merge them.
+    pub(super) fn resemblance(&self, known: &[KnownFinding]) -> Option<String> {
+        let seen = self.observation.as_ref()?;
+        let is_similar = |entry: &&KnownFinding| {
+            let cause = &entry.matches;
+            let has_its_trigger =
+                !cause.triggers().is_empty() && cause.unmet_needs(seen).is_empty();
+            !entry.is_trade_off
+                && (has_its_trigger || seen.kinds.iter().any(|kind| cause.kinds.contains(kind)))
+        };
+        let entry = known
+            .iter()
+            .filter(is_similar)
+            .min_by_key(|entry| entry.matches.differences(seen).len())?;
+        let KnownFinding {
+            name,
+            matches: cause,
+            ..
+        } = entry;
+        let edits =
+            cause
+                .differences(seen)
+                .into_iter()
+                .map(|difference| match (difference, &self.site) {
+                    (Difference::Need("injection"), Some(site))
+                        if cause.injection.iter().any(|own| own.point != site.point) =>
+                    {
+                        format!("add `{}` to its `also-at`", site.point)
+                    }
+                    (difference, _) => difference.to_string(),
+                });
+        Some(match Vec::from_iter(edits).join(", and ") {
+            edits if edits.is_empty() => format!(
+                "{name}, but no control has shown that it needs {}",
+                cause.describe()
+            ),
+            edits => {
+                format!("{name}. If it is that bug, {edits}, or accept it with the same issue")
+            }
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,262 @@
+//! The stable names of the kinds of violation, and the form in which a store's error identifies a finding.
+
+use checker::explain::headline::anomalies;
+use checker::transactions::AnomalyKind;
+use itertools::Itertools;
+
+/// The symptoms, the worst first.
+pub const SYMPTOMS: [&str; 5] = [
+    WRONG_DATA,
+    "does-not-recover",
+    CRASH,
+    "wrong-status",
+    OUTAGE,
+];
+pub const WRONG_DATA: &str = "wrong-data";
+
+pub const CRASH: &str = "crash";
+pub const CRASH_LOOP: &str = "crash-loop";
+pub const DIVERGED: &str = "replicas-diverged";
+pub const LOST_WRITE: &str = "lost-write";
+pub const NOT_LINEARIZABLE: &str = "linearizability-violation";
+pub const OUTAGE: &str = "outage";
+pub const STALE_READ: &str = "stale-read";
+pub const STALLED: &str = "stalled";
+const BROKEN_DECLARATION: &str = "durability-violation";
+const CONTRADICTED_READ: &str = "contradicted-read";
+/// A check that names no anomaly has the kind `NAME-violation`.
+const OF_CHECK: &str = "-violation";
+
+/// The kinds that are seen on the servers. Those in a history are the checker's anomalies.
+const OF_SERVERS: [&str; 18] = [
+    CRASH,
+    CRASH_LOOP,
+    DIVERGED,
+    STALLED,
+    "late-join",
+    "log-gap",
+    "minority-write",
+    "needed-restart",
+    "no-failover",
+    "no-service",
+    "not-ready",
+    "slow-shutdown",
+    "snapshot-loop",
+    "stale-membership",
+    "stuck-task",
+    "term-regressed",
+    "two-leaders",
+    "unresponsive",
+];
+
+/// The rest of an error mostly names the data at hand.
+const MAX_ERROR_CHARS: usize = 100;
+/// Words that the errors of unrelated bugs share.
+const COMMON_WORDS: [&str; 15] = [
+    "at",
+    "call",
+    "error",
+    "exception",
+    "failed",
+    "fatal",
+    "in",
+    "last",
+    "most",
+    "panic",
+    "panicked",
+    "recent",
+    "runtime",
+    "thread",
+    "traceback",
+];
+/// An error needs this many letters besides those to tell one bug from the others.
+const MIN_DISTINCTIVE_LETTERS: usize = 6;
+
+pub fn names() -> Vec<String> {
+    let anomalies = anomalies()
+        .map(|(name, _)| name)
+        .filter(|name| name != "server-crash");
+    anomalies.chain(OF_SERVERS.map(String::from)).collect()
+}
+
+pub fn exists(kind: &str) -> bool {
+    kind.ends_with(OF_CHECK)
+        || names().iter().any(|name| name == kind)
+        || kind.parse::<AnomalyKind>().is_ok()
+}
+
+/// Returns the kind of a check that names no anomaly.
+pub fn from_check(check: &str) -> String {
+    // A round may have two workloads with the same check.
+    match check.trim_end_matches(|c: char| c.is_ascii_digit() || c == '-') {
+        "availability" => OUTAGE.into(),
+        "crashes" | "log-patterns" => CRASH.into(),
+        "digest" | "replicas" => DIVERGED.into(),
+        "linearizable" => NOT_LINEARIZABLE.into(),
+        name => format!("{name}{OF_CHECK}"),
+    }
+}
+
+/// Returns the kind and the error of an item of `messages`. 0.1.6 wrote the beginning of a headline there, or the name of a check.
+pub fn from_message(message: &str) -> (String, Option<String>) {
+    if let Some((name, error)) = message.split_once(": ") {
+        let kind = if name == CRASH_LOOP {
+            CRASH_LOOP
+        } else {
+            CRASH
+        };
+        return (
+            kind.into(),
+            Some(mask(error)).filter(|error| is_distinctive(error)),
+        );
+    }
+    if exists(message) {
+        return (message.into(), None);
+    }
+    let lowercase = message.to_lowercase();
+    let named = anomalies().filter(|(_, phrase)| lowercase.starts_with(phrase));
+    let kind = match (
+        lowercase.as_str(),
+        named.max_by_key(|(_, phrase)| phrase.len()),
+    ) {
+        ("server crash", _) => CRASH.into(),
+        (
+            "availability" | "backups" | "crashes" | "digest" | "durability" | "integrity"
+            | "linearizable" | "replicas",
+            _,
+        ) => from_check(&lowercase),
+        (_, Some((name, _))) => name,
+        _ => lowercase.replace(' ', "-"),
+    };
+    (kind, None)
+}
+
+pub fn is_crash(kind: &str) -> bool {
+    [CRASH, CRASH_LOOP].contains(&kind)
+}
+
+/// Adds the kinds as which other checks see the same damage. Which of them is first to see it is a matter of chance.
+pub fn with_consequences(kinds: &[String]) -> Vec<String> {
+    let mut all = Vec::from_iter(kinds.iter().unique().cloned());
+    let mut next = 0;
+    while let Some(kind) = all.get(next) {
+        let consequences: &[&str] = match kind.as_str() {
+            BROKEN_DECLARATION => &[LOST_WRITE],
+            LOST_WRITE => &[STALE_READ, CONTRADICTED_READ, DIVERGED],
+            STALE_READ => &["stale-list-read", NOT_LINEARIZABLE],
+            "duplicate-append" | "reordered-append" => &[CONTRADICTED_READ, DIVERGED],
+            CRASH_LOOP => &[CRASH],
+            _ => &[],
+        };
+        for consequence in consequences {
+            if all.iter().all(|kind| kind != consequence) {
+                all.push(consequence.to_string());
+            }
+        }
+        next += 1;
+    }
+    all
+}
+
+/// Removes from an error what varies between runs: times, directories, and each word with a digit, which becomes `#`.
+pub fn mask(error: &str) -> String {
+    let words = error
+        .split_whitespace()
+        .map(|word| mask_word(word.rsplit('/').next().unwrap_or(word)));
+    let has_no_letter = |word: &String| !word.contains(char::is_alphabetic);
+    let is_time = |word: &String| has_no_letter(word) && word.contains("#:#:#");
+    let masked = words
+        .skip_while(has_no_letter)
+        .filter(|word| !word.is_empty() && !is_time(word))
+        .join(" ");
+    String::from_iter(masked.chars().take(MAX_ERROR_CHARS))
+        .trim_end()
+        .to_owned()
+}
+
+fn mask_word(word: &str) -> String {
+    let mut masked = String::new();
+    for (_, part) in &word
+        .chars()
+        .chunk_by(|c| c.is_ascii_alphanumeric() || *c == '#')
+    {
+        let part = String::from_iter(part);
+        let varies = part.contains(|c: char| c.is_ascii_digit() || c == '#');
+        masked += if varies { "#" } else { &part };
+    }
+    masked
+}
+
+/// Returns whether a masked error says more than that something has failed.
+pub fn is_distinctive(error: &str) -> bool {
+    let lowercase = error.to_lowercase();
+    let words = lowercase.split(|c: char| !c.is_alphabetic());
+    let letters: usize = words
+        .filter(|word| !COMMON_WORDS.contains(word))
+        .map(str::len)
+        .sum();
+    letters >= MIN_DISTINCTIVE_LETTERS
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_loses_what_varies_between_runs() {
+        for (error, expected) in [
+            (
+                "2026/01/02 10:11:12 bad record 17 in /runs/a1/nodes/n2/wal-9",
+                "bad record # in wal-#",
+            ),
+            (
+                "[71] 2026-01-02T10:11:12.5Z FATAL peer 8e9e05c5 is gone",
+                "FATAL peer # is gone",
+            ),
+            ("# #:#:# walpb: crc mismatch", "walpb: crc mismatch"),
+        ] {
+            assert_eq!(mask(error), expected);
+            assert_eq!(mask(expected), expected);
+        }
+    }
+
+    #[test]
+    fn the_messages_of_the_earlier_release_keep_their_meaning() {
+        for (message, kind, error) in [
+            ("Lost write", LOST_WRITE, None),
+            ("Stale read", STALE_READ, None),
+            ("Stale reads", "stale-list-read", None),
+            ("Duplicate elements", "duplicate-append", None),
+            ("Appends out of order", "reordered-append", None),
+            (
+                "Reads that contradict the final list",
+                CONTRADICTED_READ,
+                None,
+            ),
+            (
+                "Failed appends that took effect",
+                "failed-append-survived",
+                None,
+            ),
+            ("Linearizability violation", NOT_LINEARIZABLE, None),
+            ("Lost record in log #", "lost-record", None),
+            ("Replicas diverged", DIVERGED, None),
+            ("digest", DIVERGED, None),
+            ("durability", BROKEN_DECLARATION, None),
+            ("Server crash", CRASH, None),
+            ("two-leaders", "two-leaders", None),
+            (
+                "crash-loop: # #:#:# bad record #",
+                CRASH_LOOP,
+                Some("bad record #"),
+            ),
+            ("panic: Traceback (most recent call last):", CRASH, None),
+        ] {
+            assert_eq!(
+                from_message(message),
+                (kind.to_owned(), error.map(String::from))
+            );
+            assert!(exists(kind), "{kind}");
+        }
+    }
+}
