@@ -124,7 +124,17 @@ fn histories_of_up_to_a_million_operations_get_no_wrong_verdict() {
     while Instant::now() < end {
         let parameters = parameters(seed, &sizes, &[2, 5, 10]);
         let time = Duration::from_millis(500 + parameters.operations as u64 / 200);
-        for verdict in check(&parameters, time) {
+        let mut verdicts = check(&parameters, time);
+        // The short limit must not be the reason why a violation is missed.
+        if parameters.planted.is_some()
+            && verdicts
+                .iter()
+                .any(|verdict| verdict.valid == Validity::Unknown)
+        {
+            verdicts = check(&parameters, time + Duration::from_secs(15));
+            println!("with more time, {parameters:?} is {}", verdicts[0].valid);
+        }
+        for verdict in verdicts {
             let truth = if parameters.planted.is_some() {
                 "planted"
             } else {

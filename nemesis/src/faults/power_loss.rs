@@ -18,6 +18,7 @@ use crate::{
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use futures::future::{join, try_join_all};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use testbed::NodeId;
 use testbed::disk::{Disk, TornWrite};
@@ -25,6 +26,8 @@ use testbed::disk::{Disk, TornWrite};
 const SECTOR: u64 = 512;
 /// Maximum number of lost name operations of one disk that the proof lists.
 const MAX_LISTED_OPERATIONS: usize = 50;
+/// Maximum number of unsynced files of one disk that the proof lists.
+const MAX_LISTED_FILES: usize = 20;
 
 pub static DEFINITION: Definition = Definition {
     name: "power-loss",
@@ -90,7 +93,20 @@ impl Nemesis for PowerLoss {
 
     async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
         disks::usage::await_first_write(ctx, &target.nodes).await;
+        let mut unsynced = unsynced_files(ctx, &target.nodes).await?;
         let mut effect = self.kill_servers(ctx, target).await?;
+        // Changes to mapped files may arrive only when a server exits.
+        for (file, _) in unsynced_files(ctx, &target.nodes).await? {
+            unsynced.entry(file).or_insert("open");
+        }
+        if !unsynced.is_empty() {
+            let lines = unsynced
+                .iter()
+                .map(|(file, state)| format!("{file} ({state})"));
+            effect
+                .proof
+                .insert("unsynced_files".into(), lines.collect());
+        }
         let mut operations = Vec::new();
         for (fault_index, node) in (0..).zip(&target.nodes) {
             let Some(disk) = ctx.node(node)?.disk() else {
@@ -150,6 +166,27 @@ impl Nemesis for PowerLoss {
         }
         Ok(effect)
     }
+}
+
+/// Returns the files that a power loss of these nodes is about to damage, as `n1: snap/7.db`, each with `open` or `closed`.
+async fn unsynced_files(ctx: &Context, nodes: &[NodeId]) -> Result<BTreeMap<String, &'static str>> {
+    let mut listed = BTreeMap::new();
+    for node in nodes {
+        let Some(disk) = ctx.node(node)?.disk() else {
+            continue;
+        };
+        // A disk without crash points cannot list them.
+        let files = disks::run_blocking(&disk, |disk| disk.unsynced_files())
+            .await?
+            .unwrap_or_default();
+        for (path, is_open) in files.into_iter().take(MAX_LISTED_FILES) {
+            listed.insert(
+                format!("{node}: {path}"),
+                if is_open { "open" } else { "closed" },
+            );
+        }
+    }
+    Ok(listed)
 }
 
 /// Lists the name operations that a disk has just lost, each with the name of the disk's owner.

@@ -6,14 +6,14 @@
 
 use super::request::FailedRequest;
 use super::{HeldOperation, PointSource, source};
-use crate::faults::disks::{self, DiskNemesis};
+use crate::faults::disks::DiskNemesis;
 use crate::{
     Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, ScheduledFault,
     Stream, Target, View, When, disk_slow,
 };
 use async_trait::async_trait;
 use bucket::RequestFault;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::time::Duration;
 use testbed::NodeId;
 use testbed::disk::{Point, PointAction};
@@ -26,8 +26,6 @@ const STALL_BEFORE_POWER_LOSS: Duration = Duration::from_millis(30);
 /// How long a thread is held at a function before its server crashes, so that the other threads can act on its half-done work.
 /// Periodic commits and flushes commonly run ten times a second.
 const HOLD_BEFORE_CRASH: Duration = Duration::from_millis(200);
-/// Maximum number of unsynced files of one disk that the proof lists.
-const MAX_LISTED_FILES: usize = 20;
 
 impl FaultTarget {
     /// Returns the node that is frozen at the fault's crash point.
@@ -176,10 +174,9 @@ impl Nemesis for AtPoint {
         if freeze.point.function().is_some() && self.action == PointAction::Crash {
             tokio::time::sleep(HOLD_BEFORE_CRASH.saturating_sub(freeze.elapsed)).await;
         }
-        let mut unsynced = Vec::new();
+
         if self.kind() == Kind::PowerLoss {
             tokio::time::sleep(STALL_BEFORE_POWER_LOSS).await;
-            unsynced = unsynced_files(ctx, &target.nodes).await?;
         }
         if self.action == PointAction::Crash {
             for node in &target.nodes {
@@ -193,31 +190,12 @@ impl Nemesis for AtPoint {
             ("operation", json!(freeze.operation)),
             ("last_operations", json!(freeze.recent_operations)),
         ]));
-        if !unsynced.is_empty() {
-            effect
-                .proof
-                .insert("unsynced_files".into(), unsynced.into());
-        }
         Ok(effect)
     }
 
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
         self.fault.heal(ctx).await
     }
-}
-
-/// Lists the files that a power loss of these nodes is about to damage, as `n1: snap/7.db (closed)`.
-async fn unsynced_files(ctx: &Context, nodes: &[NodeId]) -> Result<Vec<Value>> {
-    let mut listed = Vec::new();
-    for node in nodes {
-        let files = disks::run_blocking(&disks::for_node(ctx, node)?, |disk| disk.unsynced_files())
-            .await??;
-        for (path, is_open) in files.into_iter().take(MAX_LISTED_FILES) {
-            let state = if is_open { "open" } else { "closed" };
-            listed.push(format!("{node}: {path} ({state})").into());
-        }
-    }
-    Ok(listed)
 }
 
 #[cfg(test)]

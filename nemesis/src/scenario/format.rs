@@ -150,7 +150,10 @@ fn describe(step: &Step, show: Show<'_>) -> Vec<String> {
                 .collect();
         }
         Step::LoseUnsyncedFiles(loss) => format!(
-            "power-loss of {}, which has closed a file without a sync",
+            "{} after {} has closed a file without a sync",
+            loss.hit
+                .as_ref()
+                .map_or(Action::PowerLoss, |hit| hit.action),
             show(&Names::one(&loss.victim))
         ),
         Step::Load(Load::Pause) => "pause the load".into(),

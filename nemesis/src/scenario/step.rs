@@ -467,6 +467,18 @@ impl Step {
         }
     }
 
+    /// Returns whether it leaves no fault to the search.
+    pub fn is_filled_in(&self) -> bool {
+        match self {
+            Self::Inject(inject) => inject.hits.is_some(),
+            Self::LoseUnsyncedFiles(loss) => loss.hit.is_some(),
+            Self::Task(task) => task.name.is_some(),
+            Self::Stop(stop) => !matches!(stop.set, Some(NewSettings::Open(_))),
+            Self::RandomFault => false,
+            _ => true,
+        }
+    }
+
     /// Returns the injections that are filled in.
     pub fn hits(&self) -> &[PlannedHit] {
         match self {

@@ -12,6 +12,7 @@ use super::{cause, finding, missing_sync};
 use crate::campaigns::reducer::{Effort, Reducer, Reduction};
 use crate::exit::Result;
 use crate::spec::Setting;
+use itertools::Itertools;
 use nemesis::explore::Site;
 use results::explore::{Cause, FailureRate, Finding, ShortRetention, kinds};
 use std::time::{Duration, Instant};
@@ -41,12 +42,11 @@ const MILDER_STEPS: &[Reduction<Variant>] = &[
     ("no errors", |variant| variant.replay.without_errors()),
     ("milder conditions", |variant| variant.replay.milder()),
 ];
-const SIMPLER_SETUP: &[Reduction<Variant>] = &[
-    ("less traffic", |variant| variant.replay.with_less_traffic()),
-    ("no network faults", |variant| {
-        variant.replay.without_network_faults()
-    }),
-];
+const LESS_TRAFFIC: &[Reduction<Variant>] =
+    &[("less traffic", |variant| variant.replay.with_less_traffic())];
+const SIMPLER_SETUP: &[Reduction<Variant>] = &[("no network faults", |variant| {
+    variant.replay.without_network_faults()
+})];
 
 /// What the next turn of a violation does.
 #[derive(Default)]
@@ -56,7 +56,7 @@ pub(super) enum Stage {
     /// Tries to reproduce it in another way, after this many vain turns.
     Retry(u32),
     Simplify(Box<Failing>),
-    /// Finds the adjacent points at which it fails too.
+    /// Finds the adjacent points at which it fails too, and whether it does with the default snapshot interval.
     Delimit(Box<Replay>),
     Done,
 }
@@ -79,7 +79,11 @@ impl Trials<'_> {
             Stage::Reproduce => self.reproduce(0).await?,
             Stage::Retry(turn) => self.reproduce(turn).await?,
             Stage::Simplify(failing) => self.simplify(*failing).await?,
-            Stage::Delimit(replay) => self.delimit(&replay, sites).await?,
+            Stage::Delimit(replay) => {
+                self.find_adjacent_points(&replay, sites).await?;
+                self.try_default_interval(&replay).await?;
+                Stage::Done
+            }
             Stage::Done => Stage::Done,
         };
         let finding = &mut self.violation.finding;
@@ -167,30 +171,39 @@ impl Trials<'_> {
 
     /// What identifies the finding comes first, in case the time runs out.
     async fn simplify(&mut self, mut failing: Failing) -> Result<Stage> {
+        // This one short run may save all others.
+        if !failing.replay.scenario.is_empty() {
+            self.adopt(failing.replay.without_faults(), &mut failing)
+                .await?;
+        }
+        // The guilty link of a chain most likely fails as soon as the chain has, so the innocent ones need not pass in full.
+        for link in failing.replay.with_one_link() {
+            if !self.has_passed(&link.change)
+                && let Trial::Failed(alone) = self
+                    .repeat(link, failing.repetitions, REPRODUCTION_TIME)
+                    .await?
+            {
+                failing = *alone;
+                break;
+            }
+        }
         let has_fewest_injections = self.apply(FEWER_INJECTIONS, &mut failing).await?;
         let mut controls = Controls {
             has_fewest_injections,
             ..Controls::default()
         };
-        self.apply(MILDER_STEPS, &mut failing).await?;
-        controls.missing_sync = self.find_missing_sync(&failing).await?;
-        controls.needs_point = match failing.replay.without_points() {
-            // The spec keeps its crash point, where the violation is most likely.
-            Some(anywhere) => self.decide(anywhere).await?.has_passed(),
-            None if failing.replay.hits().is_empty() => Some(false),
-            None => None,
-        };
-        if controls.needs_point == Some(false) && !failing.replay.scenario.is_empty() {
-            self.adopt(failing.replay.without_faults(), &mut failing)
-                .await?;
-        }
-        for task in nemesis::internal::tasks(&failing.replay.scenario) {
-            if controls.needs_point == Some(false)
-                && let Some(variant) = failing.replay.without_task(&task)
-            {
+        self.apply(LESS_TRAFFIC, &mut failing).await?;
+        for task in nemesis::internal::tasks(&failing.replay.scenario)
+            .into_iter()
+            .unique()
+        {
+            if let Some(variant) = failing.replay.without_task(&task) {
                 self.adopt(variant, &mut failing).await?;
             }
         }
+        self.apply(MILDER_STEPS, &mut failing).await?;
+        controls.missing_sync = self.find_missing_sync(&failing).await?;
+        controls.needs_point = self.needs_point(&failing.replay).await?;
         self.apply(SIMPLER_SETUP, &mut failing).await?;
         self.restore_defaults(&mut failing).await?;
 
@@ -213,14 +226,11 @@ impl Trials<'_> {
         {
             controls.short_interval = Some(longer.0);
         }
-        let has_window = controls.needs_point == Some(true) && controls.missing_sync.is_none();
         self.update_finding(&failing, controls)?;
         Ok(if self.is_cut_short {
             Stage::Simplify(Box::new(failing))
-        } else if has_window {
-            Stage::Delimit(Box::new(failing.replay))
         } else {
-            Stage::Done
+            Stage::Delimit(Box::new(failing.replay))
         })
     }
 
@@ -254,13 +264,27 @@ impl Trials<'_> {
         Ok(true)
     }
 
+    /// Returns whether the same faults pass at other moments. The spec keeps its point anyway, where the violation is most likely.
+    async fn needs_point(&mut self, replay: &Replay) -> Result<Option<bool>> {
+        let Some(mut anywhere) = replay.without_points() else {
+            return Ok(replay.hits().is_empty().then_some(false));
+        };
+        let first = self.decide(anywhere.clone()).await?.has_passed();
+        if first != Some(false) {
+            return Ok(first);
+        }
+        // A fault at any moment now and then falls into a narrow window too.
+        anywhere.change += ", once more";
+        Ok(matches!(self.decide(anywhere).await?, Trial::Failed(_)).then_some(false))
+    }
+
     /// Drops the drawn settings that the failure does not need, by halving them.
     async fn restore_defaults(&mut self, failing: &mut Failing) -> Result<()> {
-        // Most failures need the short snapshot interval, so that is tried by itself, and last.
+        // A short snapshot interval stays even if it is not needed, since it brings many points within reach.
         let names = failing.replay.settings.keys().cloned();
-        let (interval, others): (Vec<_>, Vec<_>) =
-            names.partition(|name| self.violation.setup.interval == Some(name));
-        let mut groups = vec![interval, others];
+        let mut groups = vec![Vec::from_iter(
+            names.filter(|name| self.violation.setup.interval != Some(name)),
+        )];
         while let Some(mut names) = groups.pop() {
             let is_needed = !names.is_empty()
                 && !self
@@ -297,21 +321,29 @@ impl Trials<'_> {
     }
 
     /// Moves the injection to the earlier and to the later points of its phase, as long as it fails there too.
-    async fn delimit(&mut self, replay: &Replay, sites: &[Site]) -> Result<Stage> {
-        let named = self.violation.finding.site.clone();
+    async fn find_adjacent_points(&mut self, replay: &Replay, sites: &[Site]) -> Result<()> {
+        let finding = &self.violation.finding;
+        if finding
+            .cause
+            .iter()
+            .all(|cause| cause.injection.is_none() || cause.missing_sync.is_some())
+        {
+            return Ok(());
+        }
+        let named = finding.site.clone();
         let hit = replay
             .hits()
             .into_iter()
             .rfind(|(site, _)| Some(super::outcome::site(site)) == named);
         let Some((own, action)) = hit else {
-            return Ok(Stage::Done);
+            return Ok(());
         };
         let is_comparable = |site: &&Site| {
             site.phase == own.phase && site.role == own.role && action.applies_at(site)
         };
         let sites = Vec::from_iter(sites.iter().filter(is_comparable));
         let Some(position) = sites.iter().position(|site| **site == own) else {
-            return Ok(Stage::Done);
+            return Ok(());
         };
         let earlier = Vec::from_iter(sites[..position].iter().rev().copied());
         let mut points = Vec::new();
@@ -330,7 +362,24 @@ impl Trials<'_> {
             cause.also_at = points;
             cause.kinds.clone_from(&self.seen.kinds);
         }
-        Ok(Stage::Done)
+        Ok(())
+    }
+
+    async fn try_default_interval(&mut self, replay: &Replay) -> Result<()> {
+        if let Some(name) = self
+            .violation
+            .setup
+            .interval
+            .filter(|name| replay.settings.contains_key(*name))
+        {
+            self.repeat(
+                replay.with_defaults_of(&[name.into()]),
+                MIN_REPETITIONS,
+                REPRODUCTION_TIME,
+            )
+            .await?;
+        }
+        Ok(())
     }
 
     /// Describes the finding by the simplest run that has failed.

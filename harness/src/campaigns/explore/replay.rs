@@ -276,7 +276,7 @@ impl Replay {
             .iter()
             .all(|kind| *kind == Kind::Transfer)
         {
-            variant.replay = self.without_faults().replay;
+            variant = self.without_faults();
         }
         vec![variant]
     }

@@ -87,8 +87,14 @@ impl<'a> Trials<'a> {
 
     /// Returns whether the variant with this change has passed.
     pub fn has_passed(&self, change: &str) -> bool {
-        let mut attempts = self.violation.finding.attempts.iter();
-        attempts.any(|attempt| attempt.change == change && !attempt.failed && !attempt.is_undecided)
+        let attempts = &self.violation.finding.attempts;
+        // A run without steps counts no repetitions.
+        let is_conclusive = |attempt: &Attempt| {
+            !attempt.is_undecided && !(1..MIN_REPETITIONS).contains(&attempt.repetitions)
+        };
+        attempts
+            .iter()
+            .any(|attempt| attempt.change == change && !attempt.failed && is_conclusive(attempt))
     }
 
     /// Repeats a variant until it fails, or has passed too often for that to be luck.

@@ -168,7 +168,7 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             self.is_unchanged &= self.keeps_data(&step);
             let situations = self.round.episode.lock().situations.len();
             let played = self.step(&mut step).await;
-            if matches!(played, Ok(Acted::Yes) | Err(Halt::Stopped)) {
+            if matches!(played, Ok(Acted::Yes)) {
                 self.narration.add(&step, &self.names);
             }
             for situation in &self.round.episode.lock().situations[situations..] {
@@ -183,7 +183,8 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
                     is_skipping = true;
                 }
                 Err(Halt::Stopped) => {
-                    filled.push(step);
+                    // A repetition would fill in what is still open with a new draw.
+                    filled.extend(step.is_filled_in().then_some(step));
                     is_stopped = true;
                     break;
                 }
