@@ -134,10 +134,13 @@ fn describe(step: &Step, show: Show<'_>) -> Vec<String> {
         ),
         Step::Heal(names) => format!("heal {}", show(names)),
         Step::Inject(inject) => {
-            let task = inject
-                .task
-                .iter()
-                .map(|task| describe_task(task, &inject.arguments));
+            let task = inject.task.iter().map(|task| {
+                let target = inject
+                    .prefer
+                    .as_ref()
+                    .map(|node| format!(", aimed at {node}"));
+                describe_task(task, &inject.arguments) + &target.unwrap_or_default()
+            });
             let stop = (inject.phase == Phase::Shutdown)
                 .then(|| format!("graceful stop of {}", show(&inject.on)));
             let on = Some(&inject.on).filter(|on| !on.is_all());

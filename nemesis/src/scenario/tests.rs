@@ -264,3 +264,39 @@ fn a_value_of_the_wrong_type_gets_the_list_of_choices() {
         assert!(error.contains(choice) && !error.contains("enum"), "{error}");
     }
 }
+
+#[test]
+fn a_variant_without_its_injections_or_its_task_is_valid_and_draws_nothing_anew() {
+    let steps = "steps:
+      - inject: {phase: maintenance, task: backup, as: victim, survivor: survivor, hits: []}
+      - inject: {phase: maintenance, task: backup, as: victim, survivor: survivor, hits: [{action: kill, at: after write a}]}
+      - lose-unsynced-files: {as: victim, unless: survivor, hit: {action: power-loss, at: before write b}}";
+    let scenario = Scenario::parse("s", steps, "test").unwrap();
+    for (variant, hits, tasks) in [
+        (scenario.retaining_hits(|_| false), 0, 2),
+        (scenario.without_task("backup"), 1, 0),
+        (scenario.with_one_link().remove(0).scenario, 2, 1),
+    ] {
+        assert!(
+            variant.is_valid() && variant.steps.iter().all(Step::is_filled_in),
+            "{variant:?}"
+        );
+        assert_eq!((variant.hits().len(), variant.tasks().len()), (hits, tasks));
+    }
+}
+
+#[test]
+fn the_steps_of_an_episode_name_its_nodes_and_its_waits() {
+    let steps = "steps: [{name: {as: victim}}, {load: pause}, {fault: {kind: kill, target: victim}}, {load: pause}, {wait: {ms: 2500}}]";
+    let mut narration = format::Narration::default();
+    for step in &Scenario::parse("s", steps, "test").unwrap().steps {
+        narration.add(
+            step,
+            &[("victim".into(), vec![testbed::NodeId::new("n2")])].into(),
+        );
+    }
+    assert_eq!(
+        narration.lines,
+        ["pause the load", "kill of n2 (`victim`)", "wait 2500 ms"]
+    );
+}

@@ -6,6 +6,7 @@ use super::step::{Count, FOLLOWERS, Fault, Inject, LEADER, Names, Naming, Planne
 use crate::explore::{Action, Phase, Role, Site};
 use crate::{Kind, Variant as FaultVariant};
 use itertools::Itertools;
+use std::collections::BTreeSet;
 use std::ops::Range;
 use testbed::disk::Point;
 
@@ -92,7 +93,9 @@ impl Scenario {
     /// its chain, and delays come last.
     pub(crate) fn with_one_link(&self) -> Vec<Variant> {
         let mut links = self.links();
-        if links.len() < 2 {
+        // A link may also have run a task without an injection.
+        let is_link = |step: &Step| matches!(step, Step::Inject(inject) if inject.is_link() && (inject.task.is_some() || !step.hits().is_empty()));
+        if self.steps.iter().filter(|step| is_link(step)).count() < 2 {
             return Vec::new();
         }
         let first_hit = |link: usize| &self.steps[link].hits()[0];
@@ -101,7 +104,7 @@ impl Scenario {
         let variants = links.iter().map(|&kept| {
             let mut steps = Vec::new();
             for (index, step) in self.steps.iter().enumerate() {
-                if index == kept || !links.contains(&index) {
+                if index == kept || !is_link(step) {
                     steps.push(step.clone());
                 }
             }
@@ -170,6 +173,40 @@ impl Scenario {
                 _ => {}
             }
         }
+        // Without its hit, such a step would choose a new one.
+        self.with_steps(steps).without_steps(
+            |step| matches!(step, Step::LoseUnsyncedFiles(loss) if loss.hit.is_none()),
+        )
+    }
+
+    /// Removes some steps. A name that only they have defined then stands for no server.
+    fn without_steps(&self, mut is_removed: impl FnMut(&Step) -> bool) -> Self {
+        let mut steps = Vec::new();
+        let mut defined = BTreeSet::new();
+        for step in &self.steps {
+            let names = match step {
+                Step::Name(naming) => vec![&naming.name],
+                Step::Wait(Wait::Leader { name, .. }) => Vec::from_iter(name),
+                Step::Inject(inject) => inject.victim.iter().chain(&inject.survivor).collect(),
+                Step::LoseUnsyncedFiles(loss) => vec![&loss.victim],
+                _ => Vec::new(),
+            };
+            let new = Vec::from_iter(names.into_iter().filter(|name| defined.insert(*name)));
+            if !is_removed(step) {
+                steps.push(step.clone());
+                continue;
+            }
+            steps.extend(new.into_iter().map(|name| {
+                Step::Name(Naming {
+                    name: name.clone(),
+                    from: Names::all(),
+                    except: Names::all(),
+                    with: Names::default(),
+                    count: Count::One,
+                    prefer: Vec::new(),
+                })
+            }));
+        }
         self.with_steps(steps)
     }
 
@@ -196,20 +233,15 @@ impl Scenario {
     }
 
     pub(crate) fn without_task(&self, name: &str) -> Self {
-        let (mut steps, mut label) = (Vec::new(), None);
-        for step in &self.steps {
-            match step {
-                Step::Task(task) if task.name.as_deref() == Some(name) => {
-                    label = task.label.as_deref()
-                }
-                Step::Heal(names) if label.is_some_and(|label| *names == Names::one(label)) => {
-                    label = None
-                }
-                _ if task_of(step).is_some_and(|task| task == name) => {}
-                _ => steps.push(step.clone()),
+        let mut label = None;
+        self.without_steps(|step| match step {
+            Step::Task(task) if task.name.as_deref() == Some(name) => {
+                label = task.label.as_deref().map(Names::one);
+                true
             }
-        }
-        self.with_steps(steps)
+            Step::Heal(names) => label.take_if(|label| label == names).is_some(),
+            _ => task_of(step).is_some_and(|task| task == name),
+        })
     }
 
     /// Returns the variants that keep all steps but only some injections, fewest first. A prefix would lack the hand-over.

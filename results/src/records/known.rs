@@ -108,6 +108,8 @@ pub struct Observation {
     pub kinds: Vec<String>,
     /// The errors with which servers have crashed.
     pub errors: Vec<String>,
+    /// The line that follows the error of a crash, if it is forbidden too. An entry may quote either.
+    pub continuation: Option<String>,
     /// Other errors that servers have logged. They need not be related.
     pub logged: Vec<String>,
     pub responder: Option<Responder>,

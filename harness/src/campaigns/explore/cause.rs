@@ -110,10 +110,7 @@ pub(crate) fn signs(results: &Results) -> Observation {
             // These only see the consequences of a worse violation.
             "availability" if !seen.kinds.is_empty() => {}
             "crashes" | "log-patterns" if seen.kinds.iter().any(|kind| kinds::is_crash(kind)) => {}
-            "crashes" | "log-patterns" => {
-                seen.kinds.push(kinds::CRASH.into());
-                seen.errors.extend(error_of_crash(results));
-            }
+            "crashes" | "log-patterns" => add_crash(&mut seen, results),
             "recovery" => add_failures(&mut seen, verdict),
             _ => seen.kinds.push(kind(check, verdict)),
         }
@@ -152,8 +149,8 @@ fn add_failures(seen: &mut Observation, recovery: &Verdict) {
     }
 }
 
-/// Returns the forbidden line of a log or, if that says too little, the cause of the first exit.
-fn error_of_crash(results: &Results) -> Option<String> {
+/// The error of a crash is the first forbidden line of a log or, if that says too little, the cause of the first exit.
+fn add_crash(seen: &mut Observation, results: &Results) {
     let of = |check: &str, name| {
         results
             .checks
@@ -164,12 +161,29 @@ fn error_of_crash(results: &Results) -> Option<String> {
         .as_object()
         .into_iter()
         .flatten();
-    let logged = categories.filter_map(|(_, lines)| lines[0]["text"].as_str());
-    let errors = logged.chain(of("crashes", "crashes")[0]["error"].as_str());
-    let masked = errors.map(|error| kinds::mask(&systems::log_excerpt::readable(error)));
-    masked
-        .filter(|error| !error.is_empty())
-        .find_or_last(|error| kinds::is_distinctive(error))
+    let lines = Vec::from_iter(
+        categories
+            .map(|(_, lines)| &lines[0])
+            .sorted_by_key(|line| line["line"].as_u64()),
+    );
+    let mask = |error: &Value| {
+        Some(kinds::mask(&systems::log_excerpt::readable(
+            error.as_str()?,
+        )))
+    };
+    let errors = lines
+        .iter()
+        .map(|line| &line["text"])
+        .chain([&of("crashes", "crashes")[0]["error"]]);
+    let errors = errors.filter_map(mask).filter(|error| !error.is_empty());
+    seen.kinds.push(kinds::CRASH.into());
+    seen.errors
+        .extend(errors.find_or_last(|error| kinds::is_distinctive(error)));
+    if let [first, second, ..] = lines[..]
+        && first["line"].as_u64().map(|number| number + 1) == second["line"].as_u64()
+    {
+        seen.continuation = mask(&second["text"]);
+    }
 }
 
 /// Masks an error that may end in its location.

@@ -52,9 +52,19 @@ pub(super) fn describe(
     finding.scenario = Some(replay.scenario.name().to_owned());
     finding.situations = episodes::record(episode).situations;
     finding.story = Story::new(&failed.recorded, first.number);
+    if let Some(violation) = finding
+        .story
+        .as_mut()
+        .and_then(|story| story.violation.as_mut())
+    {
+        violation.description = shorten_keys(&violation.description);
+    }
     let logs = ServerLogs::new(&failed.folder, failed.results.marks.load_end);
     let first_error = Quotations::new(&logs).first_new_error(first.start_ms * 1_000_000);
-    finding.first_error = first_error.filter(|error| !finding.reason.contains(error));
+    finding.first_error = first_error.filter(|error| {
+        let location = error.rsplit(' ').next().unwrap_or_default();
+        !finding.reason.contains(location)
+    });
 
     let effective = || {
         failed.recorded.faults.iter().rev().filter(|record| {

@@ -75,6 +75,7 @@ impl Trials<'_> {
     /// Takes the next turn, and updates the finding. `sites` are in the order of the store's operations.
     pub async fn take_turn(&mut self, sites: &[Site]) -> Result<()> {
         let began = Instant::now();
+        let is_last_turn = matches!(self.violation.stage, Stage::Delimit(_));
         let next = match std::mem::take(&mut self.violation.stage) {
             Stage::Reproduce => self.reproduce(0).await?,
             Stage::Retry(turn) => self.reproduce(turn).await?,
@@ -87,7 +88,7 @@ impl Trials<'_> {
             Stage::Done => Stage::Done,
         };
         let finding = &mut self.violation.finding;
-        let has_more_to_reduce = matches!(next, Stage::Simplify(_) | Stage::Delimit(_));
+        let has_more_to_reduce = finding.is_reproduced && !is_last_turn;
         finding.is_reduction_unfinished = self.is_cut_short || has_more_to_reduce;
         finding.turns += 1;
         finding.reduction_s += began.elapsed().as_secs_f64();

@@ -462,14 +462,18 @@ impl Round<'_, '_> {
         mut hit: PlannedHit,
     ) -> Result<Armed> {
         let mut nodes = window.nodes.clone();
+        let is_preferred = |(node, _): &(NodeId, Role)| hit.prefer.as_ref() == Some(node);
         if nodes.iter().any(|(_, role)| *role == hit.role) {
-            nodes.retain(|(_, role)| *role == hit.role);
+            // A task may always run on the same node, whatever its role.
+            nodes.retain(|node| {
+                node.1 == hit.role || window.phase == Phase::Maintenance && is_preferred(node)
+            });
         }
         // Otherwise, which server passes the point is not up to the scenario.
         let all_pass_it = window.phase == Phase::Steady
             && !self.conditions.promises.is_partial
             && hit.at.function().is_none();
-        let is_preferred = |(node, _): &(NodeId, Role)| hit.prefer.as_ref() == Some(node);
+
         if all_pass_it && nodes.iter().any(is_preferred) {
             nodes.retain(is_preferred);
         }

@@ -90,8 +90,10 @@ impl Cause {
         if !self.errors.is_empty() {
             let is_listed =
                 |error: &String| self.errors.iter().any(|listed| error.contains(listed));
-            let others = seen.errors.iter().filter(|error| !is_listed(error));
-            differences.extend(others.cloned().map(Difference::Error));
+            if !seen.continuation.iter().any(is_listed) {
+                let others = seen.errors.iter().filter(|error| !is_listed(error));
+                differences.extend(others.cloned().map(Difference::Error));
+            }
             // If a finding is a crash and something else, its errors are those of the crash.
             let needs_error = has_crash(&seen.kinds) || !has_crash(&self.kinds);
             if needs_error && seen.errors.is_empty() && !seen.logged.iter().any(is_listed) {

@@ -312,6 +312,8 @@ pub(super) fn new_finding(
         (_, true) => "not tried, so a pass of its spec proves nothing".into(),
         (_, false) => "no, so a pass of its spec proves nothing".into(),
     };
+    let is_proved = finding.is_reproduced
+        && (!finding.is_reduction_unfinished || finding.needs_point.is_some());
     let identity = finding.identity();
     let status = FindingStatus {
         name: if identity.is_identified_by_error() && identity.missing_sync.is_none() {
@@ -322,7 +324,7 @@ pub(super) fn new_finding(
         title: finding.reason.clone(),
         symptom: finding.symptom.clone(),
         since: history.first_seen.clone(),
-        trigger: if finding.is_reproduced {
+        trigger: if is_proved {
             trigger
         } else {
             format!("perhaps {trigger}")

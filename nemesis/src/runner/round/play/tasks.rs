@@ -10,6 +10,7 @@ use crate::faults::task::{RunningTask, TRANSFER_TASK};
 use crate::runner::injection::Injection;
 use crate::scenario::step::{self, ALL, FOLLOWERS, Inject, LEADER, Names, Values};
 use crate::{FaultTarget, Kind, ScheduledFault, Target};
+use itertools::Itertools;
 use std::sync::atomic::Ordering;
 use systems::internal::{Call, Task, TaskEffect, TaskTarget};
 use testbed::NodeId;
@@ -57,6 +58,19 @@ impl Play<'_, '_, '_> {
         // A task is only observed until it has shown sites of its own.
         if known.get(task.name) != Some(&true) {
             chain.actions.clear();
+        }
+        // If the target itself was hit, its role matters more than its name.
+        if let Some(hit) = step.hits.iter().flatten().next()
+            && hit.prefer == step.prefer
+        {
+            let with_role = window
+                .nodes
+                .iter()
+                .filter(|(_, role)| *role == hit.role)
+                .map(|(node, _)| node);
+            step.prefer = with_role
+                .find_or_first(|node| hit.prefer.as_ref() == Some(node))
+                .cloned();
         }
         let call = self
             .call(&task, None, step.prefer.as_ref(), &mut step.arguments)
