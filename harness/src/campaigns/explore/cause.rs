@@ -11,6 +11,16 @@ use results::Results;
 use results::explore::{Cause, Finding, NeededInjection, Observation, Responder, kinds};
 use serde_json::Value;
 
+/// Most bugs show as one of these.
+pub(super) const COMMON_KINDS: [&str; 6] = [
+    kinds::LOST_WRITE,
+    kinds::STALE_READ,
+    kinds::NOT_LINEARIZABLE,
+    kinds::DIVERGED,
+    kinds::CRASH,
+    kinds::CRASH_LOOP,
+];
+
 /// Returns the cause of a finding as far as its record tells it.
 pub(crate) fn from_record(finding: &Finding, seen: &Observation) -> Cause {
     let mut cause = seen.signs();
@@ -23,17 +33,34 @@ pub(crate) fn from_record(finding: &Finding, seen: &Observation) -> Cause {
     if cause.conditions == "no-fault" {
         return cause;
     }
-    // A chain is nothing but its injections. In the other scenarios, an injection is often incidental.
-    let is_chain = finding.scenario.as_deref().is_none_or(is_chain);
-    let has_only_injections = is_chain || finding.situations.is_empty();
-    let is_point_likely = has_only_injections || cause.is_identified_by_error();
-    if finding.needs_point.unwrap_or(is_point_likely) {
+    if finding
+        .needs_point
+        .unwrap_or_else(|| is_located_by_point(finding, &cause))
+    {
         let hit = finding.site.as_ref().zip(finding.action.as_ref());
         cause.injection = hit.map(|(site, action)| injection(action, &site.phase, &site.point));
     }
     cause.situation = finding.situations.last().map(|each| each.name.clone());
     cause.scenario.clone_from(&finding.scenario);
     cause
+}
+
+/// Returns whether a finding whose point has not been tested is better described by that than by its scenario.
+fn is_located_by_point(finding: &Finding, signs: &Cause) -> bool {
+    // The point then only steers what is avoided.
+    if signs.is_identified_by_error() {
+        return true;
+    }
+    let is_chain = finding.scenario.as_deref().is_none_or(is_chain);
+    if finding.is_reproduced {
+        // In a scenario that aims at a situation, an injection is often incidental.
+        return is_chain || finding.situations.is_empty();
+    }
+    // The point is a guess. But the chains are half of the search, so a common kind in any of them would be far too broad.
+    is_chain
+        && kinds::with_consequences(&signs.kinds)
+            .iter()
+            .any(|kind| COMMON_KINDS.contains(&kind.as_str()))
 }
 
 pub(super) fn is_chain(scenario: &str) -> bool {

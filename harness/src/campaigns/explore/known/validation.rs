@@ -1,5 +1,6 @@
 //! Refuses an entry that has an unknown word, or that would match nearly everything. Either would make a night green in silence.
 
+use super::super::cause::COMMON_KINDS;
 use nemesis::Kind;
 use nemesis::explore::{Action, Phase};
 use results::explore::{Cause, KnownFinding, kinds};
@@ -28,15 +29,6 @@ const COMMON_FAULTS: [&str; 7] = [
     "transfer",
     "maintenance",
     "stop",
-];
-/// Most bugs show as one of these.
-const COMMON_KINDS: [&str; 6] = [
-    kinds::LOST_WRITE,
-    kinds::STALE_READ,
-    kinds::NOT_LINEARIZABLE,
-    kinds::DIVERGED,
-    kinds::CRASH,
-    kinds::CRASH_LOOP,
 ];
 
 /// Checks a normalized entry.
