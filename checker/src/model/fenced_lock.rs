@@ -1,6 +1,7 @@
 //! The model of a lock with fencing tokens.
 
 use super::{Model, Mutex};
+use crate::history::Operation;
 use crate::{Op, Ret, Value};
 
 /// A [`Mutex`](super::Mutex) that gives each holder a greater fencing token than all earlier holders, so that the
@@ -54,6 +55,12 @@ impl Model for FencedLock {
             }
             _ => true,
         }
+    }
+
+    fn refute_by_counting(&self, operations: &[Operation<'_>]) -> Option<usize> {
+        self.lock
+            .refute_by_counting(operations)
+            .or_else(|| super::permits::stale_token(operations))
     }
 
     fn describe(&self) -> String {

@@ -48,6 +48,7 @@ mod key_value;
 mod log;
 mod multi_register;
 mod mutex;
+mod permits;
 mod register;
 mod semaphore;
 mod set;
@@ -145,6 +146,12 @@ pub trait Model: Clone + Eq + Hash + Debug + Send + Sync {
     /// [`special`](crate::special)). Only events before position `end` of the history count. `None` falls back to the
     /// search.
     fn decide(&self, _operations: &[Operation<'_>], _end: u32) -> Option<Decision> {
+        None
+    }
+
+    /// Returns the index of an operation that no order allows, if counting shows one. It is only called when the search is slow.
+    #[doc(hidden)]
+    fn refute_by_counting(&self, _operations: &[Operation<'_>]) -> Option<usize> {
         None
     }
 

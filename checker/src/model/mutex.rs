@@ -1,6 +1,7 @@
 //! The model of a mutual exclusion lock.
 
 use super::{Footprint, Model};
+use crate::history::Operation;
 use crate::{Op, Ret, Value};
 
 /// A non-reentrant lock that only its holder can release. If a history does not identify owners, all clients share the
@@ -49,6 +50,10 @@ impl Model for Mutex {
 
     fn value(&self) -> Option<Value> {
         Some(self.holder.as_ref().map_or(Value::Nil, held_state))
+    }
+
+    fn refute_by_counting(&self, operations: &[Operation<'_>]) -> Option<usize> {
+        super::permits::miscount(self.holder.as_slice(), 1, operations)
     }
 
     fn describe(&self) -> String {

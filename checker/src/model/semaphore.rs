@@ -1,6 +1,7 @@
 //! The model of a counting semaphore.
 
 use super::Model;
+use crate::history::Operation;
 use crate::{Op, Ret, Value};
 
 /// A counting semaphore. An owner may hold several permits, and can release only its own. If a history does not
@@ -42,6 +43,10 @@ impl Model for Semaphore {
 
     fn memory(&self) -> usize {
         size_of::<Self>() + self.holders.capacity() * size_of::<Value>()
+    }
+
+    fn refute_by_counting(&self, operations: &[Operation<'_>]) -> Option<usize> {
+        super::permits::miscount(&self.holders, self.permits, operations)
     }
 
     fn describe(&self) -> String {

@@ -203,6 +203,11 @@ impl<M: Model> Linearizable<M> {
         round: Round,
     ) {
         for (found, object) in expensive_objects(objects, results, round) {
+            if let Some(culprit) = self.initial.refute_by_counting(&object.operations) {
+                found.outcome = SearchOutcome::NotLinearizable;
+                found.near = vec![position(culprit)];
+                return;
+            }
             let [stuck] = found.near[..] else { continue };
             let traces = Traces::under::<M>(&object.operations);
             let limits = round.limits(object.operations.len());
