@@ -85,17 +85,22 @@ impl<'a> Launcher<'a> {
         (launcher, stop_rounds)
     }
 
-    /// Executes one run without showing its progress.
+    /// Executes one run without showing its progress, and stops it at the deadline.
     pub async fn run_once(
         &self,
         spec: TestSpec,
         seed: u64,
         explorer: Option<Arc<Explorer>>,
+        deadline: Instant,
     ) -> Result<CheckedRun> {
         let (binary, runs, silent) = (self.binary.clone(), self.store.runs(), Progress::new(true));
-        self.session
-            .run_beside(spec, seed, binary, runs, silent, explorer)
-            .await
+        let (session, stop) = self.session.with_trigger();
+        let mut run = Box::pin(session.run_beside(spec, seed, binary, runs, silent, explorer));
+        if let Ok(ended) = tokio::time::timeout_at(deadline.into(), &mut run).await {
+            return ended;
+        }
+        stop.send_replace(true);
+        run.await
     }
 
     /// Returns a path relative to the exploration's directory, as the records store it.

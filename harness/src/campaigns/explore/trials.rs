@@ -27,6 +27,8 @@ const LOAD_PER_REPETITION: Duration = Duration::from_secs(1);
 /// Limits of the duration of one run.
 const MIN_TIME: Duration = Duration::from_secs(4);
 const MAX_TIME: Duration = Duration::from_secs(180);
+/// A run may take this long after the deadline to finish its last repetition, or the proof of a failure.
+const OVERTIME: Duration = Duration::from_secs(15);
 
 /// A replay, with the run and the episode in which it has failed.
 pub(super) struct Failing {
@@ -230,7 +232,12 @@ impl<'a> Trials<'a> {
             .join("attempt.yaml");
         let spec = replay.spec(&setup.spec, &file.display().to_string(), time, 0);
         if replay.scenario.is_empty() {
-            return Ok((self.launcher.run_once(spec, seed, None).await?, Vec::new()));
+            return Ok((
+                self.launcher
+                    .run_once(spec, seed, None, self.deadline + OVERTIME)
+                    .await?,
+                Vec::new(),
+            ));
         }
         std::fs::write(&file, replay.scenario.to_yaml()).harness_at(&file)?;
         let explorer = Arc::new(Explorer::repeating(replay.scenario.clone()));
@@ -245,7 +252,7 @@ impl<'a> Trials<'a> {
         nemesis::internal::limit_repetitions(&explorer, repetitions);
         let run = self
             .launcher
-            .run_once(spec, seed, Some(explorer.clone()))
+            .run_once(spec, seed, Some(explorer.clone()), self.deadline + OVERTIME)
             .await;
         std::fs::remove_file(&file).harness_at(&file)?;
         Ok((run?, explorer.episodes()))

@@ -6,7 +6,7 @@
 use super::super::replay::{NO_POWER_LOSS, Replay, Variant};
 use super::super::violation::{Setup, Violation};
 use nemesis::Kind;
-use results::explore::{Cause, KnownFinding, Trigger, has_effect_of};
+use results::explore::{Cause, KnownFinding, Observation, Trigger, has_effect_of, kinds};
 
 #[derive(Debug, PartialEq)]
 pub(in super::super) enum Match<'k> {
@@ -24,7 +24,11 @@ pub(in super::super) fn find<'k>(violation: &Violation, known: &'k [KnownFinding
     let own = known
         .iter()
         .find(|entry| violation.reproduces.as_ref() == Some(&entry.name));
-    if let Some(entry) = own.filter(|entry| entry.matches.looks_like(seen)) {
+    if let Some(entry) = own.filter(|entry| {
+        entry
+            .matches
+            .looks_like(&without_aftermath(&entry.matches, seen))
+    }) {
         return Match::Certain(entry);
     }
     for entry in known
@@ -39,6 +43,18 @@ pub(in super::super) fn find<'k>(violation: &Violation, known: &'k [KnownFinding
         }
     }
     best
+}
+
+/// Removes the kinds that follow by chance when a reproducer destroys a server's state. The search reports these as new, but in a
+/// reproducer they would fail one night after the other. Other wrong data and any crash remain.
+pub(in super::super) fn without_aftermath(known: &Cause, seen: &Observation) -> Observation {
+    const AFTERMATH: [&str; 4] = [kinds::OUTAGE, "log-gap", "term-regressed", "two-leaders"];
+    let mut seen = seen.clone();
+    if known.symptom == kinds::WRONG_DATA && seen.faults.contains("power-loss") {
+        seen.kinds
+            .retain(|kind| known.kinds.contains(kind) || !AFTERMATH.contains(&kind.as_str()));
+    }
+    seen
 }
 
 /// A user who lists `faults` has accepted whatever follows them. A scenario cannot be taken out of its own steps.
@@ -116,6 +132,24 @@ mod tests {
             violation.reproduces = is_own.then(|| "a".into());
             violation.refuted.extend(is_refuted.then(|| "a".into()));
             assert_eq!(find(&violation, &known), expected);
+        }
+    }
+
+    #[test]
+    fn only_the_status_after_a_known_loss_of_data_is_aftermath() {
+        for (symptom, fault, kind, is_aftermath) in [
+            ("wrong-data", "power-loss", "log-gap", true),
+            ("wrong-data", "kill", "log-gap", false),
+            ("crash", "power-loss", "log-gap", false),
+            ("wrong-data", "power-loss", "crash", false),
+            ("wrong-data", "power-loss", "duplicate-append", false),
+        ] {
+            let known = from_value(json!({"symptom": symptom})).unwrap();
+            let seen = from_value(json!({"kinds": [kind], "faults": [fault]})).unwrap();
+            assert_eq!(
+                without_aftermath(&known, &seen).kinds.is_empty(),
+                is_aftermath
+            );
         }
     }
 }

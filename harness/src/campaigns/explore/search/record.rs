@@ -2,15 +2,16 @@
 
 use super::{Begun, Ended, Search, repeat};
 use crate::campaigns::explore::activity::Usage;
+use crate::campaigns::explore::known::matching::without_aftermath;
 use crate::campaigns::explore::violation::Violation;
-use crate::campaigns::explore::{fatal, outcome, retention};
+use crate::campaigns::explore::{cause, fatal, outcome, retention};
 use crate::exit::{Failure, Result};
 use crate::run::evaluation::CheckedRun;
 use crate::run::recovery::events;
 use crate::run::{replicas, traffic};
 use crate::run_store::remove_data;
 use checker::Validity;
-use nemesis::explore::RoundLog;
+use nemesis::explore::{Episode, RoundLog};
 use results::explore::{Entry, EpisodeRecord, Outcome, Reproduction, Round};
 use std::time::Duration;
 
@@ -171,6 +172,11 @@ impl Search<'_> {
             passes => passes,
         };
         round.reproduces = reproduction(begun.reproduces, passes as u32);
+        if round.valid == Some(Validity::Invalid)
+            && self.shows_only_aftermath(&round, &checked, &suspects)
+        {
+            round.valid = Some(Validity::Unknown);
+        }
         if round.valid == Some(Validity::Invalid) {
             let syncs = nemesis::internal::added_syncs(&begun.explorer);
             let mut violation = Violation::new(
@@ -193,6 +199,22 @@ impl Search<'_> {
         }
         self.append(Entry::Round(round))?;
         remove_data(checked.folder.path())
+    }
+
+    /// Returns whether a reproducer has ended before it could show its own bug or another.
+    fn shows_only_aftermath(
+        &self,
+        round: &Round,
+        checked: &CheckedRun,
+        suspects: &[Episode],
+    ) -> bool {
+        let mut known = self.summary.exploration.known.iter();
+        let own = known.find(|entry| round.reproduces.iter().any(|run| run.name == entry.name));
+        own.is_some_and(|entry| {
+            without_aftermath(&entry.matches, &cause::observe(checked, suspects))
+                .kinds
+                .is_empty()
+        })
     }
 
     /// Counts what a round has survived and what has ended it, and announces a trigger that is avoided from now on.
