@@ -16,8 +16,8 @@ pub use triggers::Trigger;
 
 use crate::amounts::pluralize;
 use crate::records::explore::{
-    Entry, Exploration, Finding, Outcome, Round, ScenarioRecord, Site, SiteCoverage, StepTime,
-    Store, Tally,
+    Entry, Exploration, Finding, Injection, Outcome, Round, ScenarioRecord, Site, SiteCoverage,
+    StepTime, Store, Tally,
 };
 use crate::records::known::{Cause, FindingHistory, KnownFinding};
 use crate::records::run_dir::Result;
@@ -549,24 +549,26 @@ fn move_blame(round: &mut Round, finding: &Finding) {
                 *outcome(later) = Outcome::Undecided;
             }
         }
-        for (index, other) in items.iter_mut().enumerate() {
-            if index != guilty && *outcome(other) == Outcome::Failed {
-                *outcome(other) = Outcome::Undecided;
-            }
+    }
+    // The reduction may have made the action milder.
+    let is_guilty = |each: &Injection| {
+        Some(&each.site) == finding.site.as_ref()
+            && finding
+                .action
+                .iter()
+                .any(|needed| has_effect_of(&each.action, needed))
+    };
+    blame(&mut round.injections, is_guilty, |each| &mut each.outcome);
+    // The records of earlier releases, which had no turns, keep their tables.
+    if finding.turns > 0 && round.injections.iter().any(is_guilty) {
+        for innocent in round
+            .injections
+            .iter_mut()
+            .filter(|each| each.outcome == Outcome::Failed && !is_guilty(each))
+        {
+            innocent.outcome = Outcome::Undecided;
         }
     }
-    blame(
-        &mut round.injections,
-        |each| {
-            // The reduction may have made the action milder.
-            Some(&each.site) == finding.site.as_ref()
-                && finding
-                    .action
-                    .iter()
-                    .any(|needed| has_effect_of(&each.action, needed))
-        },
-        |each| &mut each.outcome,
-    );
     blame(
         &mut round.episodes,
         |each| Some(&each.scenario) == finding.scenario.as_ref(),

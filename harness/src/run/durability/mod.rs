@@ -268,9 +268,10 @@ fn read_server_records(
     declared: &[PermittedLoss],
 ) -> Result<ServerRecords, results::Error> {
     use systems::durability::HitServers::{Leader, ReturningLeader};
-    let needs_leaders = declared
-        .iter()
-        .any(|loss| matches!(loss.servers, Leader | ReturningLeader));
+    let needs_leaders = declared.iter().any(|loss| {
+        matches!(loss.servers, Leader | ReturningLeader)
+            || loss.at.contains(&systems::durability::LossCause::Failover)
+    });
     Ok(ServerRecords {
         nodes,
         faults: directory.read_faults()?.items,

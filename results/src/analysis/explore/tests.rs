@@ -325,6 +325,7 @@ fn the_injections_of_a_reproducer_are_no_search() {
 #[test]
 fn the_innocent_injections_of_a_failed_chain_have_not_failed() {
     let confirmed = Finding {
+        turns: 1,
         is_reproduced: true,
         ..finding("runs/round/1", "b")
     };
