@@ -12,6 +12,8 @@ use std::collections::HashMap;
 struct Held {
     min: i64,
     max: i64,
+    /// The operations that may still lower `min`, or be counted in it late: open releases, and open acquires that will succeed.
+    open: i64,
 }
 
 /// Returns the first operation at whose completion more than `permits` are out, or an owner has released more than it can have held.
@@ -40,6 +42,15 @@ pub(super) fn miscount(
             (_, true) => held.min -= 1,
             (_, false) => held.max -= 1,
         }
+        if operation.is_ok() || matches!(operation.op(), Op::Release { .. }) {
+            held.open += if position == operation.invoked_at {
+                1
+            } else {
+                -1
+            };
+        }
+        // Nobody holds fewer than none, so a release of what a timed-out acquire has taken leaves no debt.
+        held.min = held.min.max(-held.open);
         surely_out += held.min.max(0);
         if held.max < 0 || surely_out > permits as i64 {
             return Some(index);
@@ -93,11 +104,17 @@ mod tests {
                     Some(Planted::ForeignRelease),
                     Some(Planted::TooManyHolders),
                 ] {
+                    // After a release that has timed out, counting cannot tell that its owner holds nothing.
+                    let crashed = if planted == Some(Planted::ForeignRelease) {
+                        0.0
+                    } else {
+                        0.05
+                    };
                     let parameters = History {
                         model,
                         operations: 1_000,
                         keys: 1,
-                        crashed: 0.05,
+                        crashed,
                         planted,
                         seed,
                         ..History::default()
