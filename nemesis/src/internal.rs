@@ -8,7 +8,7 @@ pub use crate::faults::task::TaskOutcome;
 pub use crate::faults::task::{TRANSFER_TASK, TaskResult};
 
 use crate::Kind;
-use crate::explore::{Action, Explorer, Hit, Site};
+use crate::explore::{Action, Explorer, Hit, Phase, Site};
 use crate::scenario::Scenario;
 use crate::scenario::draw::SnapshotRate;
 use std::sync::Arc;
@@ -44,6 +44,8 @@ pub struct Avoided {
     /// The points after which the disks sync for the store.
     pub syncs: Vec<Point>,
     pub injections: Vec<(Action, Point)>,
+    /// These are still made in the steady phase, in which other code passes the same points.
+    pub injections_in_recovery: Vec<(Action, Point)>,
     pub torn_writes: bool,
     pub kinds: Vec<Kind>,
     /// The kinds that are only left out at crash points. A store may fail whenever a write is torn, and yet survive the power
@@ -56,8 +58,13 @@ pub struct Avoided {
 }
 
 impl Avoided {
-    pub(crate) fn has_injection(&self, action: Action, point: &Point) -> bool {
-        (self.injections.iter()).any(|(other, at)| *other == action && at == point)
+    pub(crate) fn has_injection(&self, action: Action, phase: Phase, point: &Point) -> bool {
+        let is_in = |injections: &[(Action, Point)]| {
+            injections
+                .iter()
+                .any(|(other, at)| *other == action && at == point)
+        };
+        is_in(&self.injections) || phase != Phase::Steady && is_in(&self.injections_in_recovery)
     }
 
     pub(crate) fn synced_writes(&self) -> impl Iterator<Item = &Point> {

@@ -171,7 +171,9 @@ impl Sites {
         let is_better = |sync: Point| sync != site.point && self.is_known_in(site.phase, &sync);
         site.point.is_at_file()
             && !self.failed_files.contains(&(site.phase, file.clone()))
-            && !self.avoided.has_injection(Action::IoError, &site.point)
+            && !self
+                .avoided
+                .has_injection(Action::IoError, site.phase, &site.point)
             && !format!("before sync {file}").parse().is_ok_and(is_better)
     }
 

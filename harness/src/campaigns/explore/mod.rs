@@ -25,6 +25,7 @@
 //! | `retention` | which runs stay on the disk |
 
 mod activity;
+mod adjacent_points;
 pub(crate) mod cause;
 mod fatal;
 mod finding;

@@ -21,8 +21,6 @@ use std::time::{Duration, Instant};
 const REPRODUCTION_TURNS: u32 = 3;
 /// In one attempt of the first of those turns, no repetition begins after this time. Each further turn adds as much.
 const REPRODUCTION_TIME: Duration = Duration::from_secs(25);
-/// Maximum number of points that are tried on each side of the one that has failed.
-const MAX_NEIGHBOURS: usize = 12;
 
 const FEWER_INJECTIONS: &[Reduction<Variant>] = &[
     ("one link", |variant| variant.replay.with_one_link()),
@@ -319,51 +317,6 @@ impl Trials<'_> {
             }
         }
         Ok(None)
-    }
-
-    /// Moves the injection to the earlier and to the later points of its phase, as long as it fails there too.
-    async fn find_adjacent_points(&mut self, replay: &Replay, sites: &[Site]) -> Result<()> {
-        let finding = &self.violation.finding;
-        if finding
-            .cause
-            .iter()
-            .all(|cause| cause.injection.is_none() || cause.missing_sync.is_some())
-        {
-            return Ok(());
-        }
-        let named = finding.site.clone();
-        let hit = replay
-            .hits()
-            .into_iter()
-            .rfind(|(site, _)| Some(super::outcome::site(site)) == named);
-        let Some((own, action)) = hit else {
-            return Ok(());
-        };
-        let is_comparable = |site: &&Site| {
-            site.phase == own.phase && site.role == own.role && action.applies_at(site)
-        };
-        let sites = Vec::from_iter(sites.iter().filter(is_comparable));
-        let Some(position) = sites.iter().position(|site| **site == own) else {
-            return Ok(());
-        };
-        let earlier = Vec::from_iter(sites[..position].iter().rev().copied());
-        let mut points = Vec::new();
-        for side in [&earlier[..], &sites[position + 1..]] {
-            for site in side.iter().take(MAX_NEIGHBOURS) {
-                let Trial::Failed(failing) =
-                    self.decide(replay.moved(&own.point, &site.point)).await?
-                else {
-                    break;
-                };
-                crate::run_store::remove_data(failing.run.folder.path())?;
-                points.push(site.point.to_string());
-            }
-        }
-        if let Some(cause) = &mut self.violation.finding.cause {
-            cause.also_at = points;
-            cause.kinds.clone_from(&self.seen.kinds);
-        }
-        Ok(())
     }
 
     async fn try_default_interval(&mut self, replay: &Replay) -> Result<()> {

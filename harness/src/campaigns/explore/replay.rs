@@ -281,12 +281,16 @@ impl Replay {
         vec![variant]
     }
 
-    /// Returns the variant that injects at another point.
-    pub fn moved(&self, from: &Point, to: &Point) -> Variant {
-        let scenario = nemesis::internal::replacing_hits(&self.scenario, |site, action| {
-            (site.point == *from).then(|| (to.clone(), action))
+    /// Returns the variant that makes one injection at another point, and possibly with another action.
+    pub fn moved(&self, from: &Site, to: &Point, action: Action) -> Variant {
+        let scenario = nemesis::internal::replacing_hits(&self.scenario, |site, _| {
+            (site == from).then(|| (to.clone(), action))
         });
-        self.variant(&format!("at `{to}` instead"), scenario, self.filesystem)
+        self.variant(
+            &format!("{action} at `{to}` instead"),
+            scenario,
+            self.filesystem,
+        )
     }
 
     pub fn with_defaults_of(&self, names: &[String]) -> Variant {

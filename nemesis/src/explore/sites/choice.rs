@@ -147,7 +147,7 @@ impl Sites {
 
     /// Returns the cost of an action at a site, or `None` if it does not apply there.
     fn cost(&self, site: &Site, action: Action) -> Option<Cost> {
-        if !action.applies_at(site) || self.avoided.has_injection(action, &site.point) {
+        if !action.applies_at(site) || self.avoided.has_injection(action, site.phase, &site.point) {
             return None;
         }
         let known = self.known.get(site);
@@ -227,7 +227,12 @@ impl Sites {
         {
             return Selection::Only(armed);
         }
-        let avoided = self.avoided.injections.iter().map(|(_, point)| point);
+        let avoided = self
+            .avoided
+            .injections
+            .iter()
+            .chain(&self.avoided.injections_in_recovery)
+            .map(|(_, point)| point);
         // In a costly state, a point that only other phases have had so far is not left for the next time.
         let is_new_here = |point: &Point| {
             let site = self.site(choice.phase, role, point);

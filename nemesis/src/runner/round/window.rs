@@ -228,7 +228,13 @@ impl Round<'_, '_> {
             let functions = &self.explorer.state().functions;
             functions.choose(&reached, window.phase, action, &mut self.stream.lock())
         };
-        points.retain(|point| !self.explorer.round().avoided.has_injection(action, point));
+        points.retain(|point| {
+            !self
+                .explorer
+                .round()
+                .avoided
+                .has_injection(action, window.phase, point)
+        });
         let mut nodes = &window.nodes[..];
         if window.phase == Phase::Steady && self.load.is_in_bursts() {
             // The leader enters most functions first, and each of its crashes costs an election.
@@ -334,7 +340,7 @@ impl Round<'_, '_> {
             Armed::Nothing => return Ok(None),
         };
         // A point may have been armed by a pattern.
-        if sites.avoided.has_injection(action, &site.point) {
+        if sites.avoided.has_injection(action, site.phase, &site.point) {
             return Ok(None);
         }
         let node = node.clone();

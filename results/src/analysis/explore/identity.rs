@@ -112,12 +112,11 @@ impl Cause {
             (_, "slow-request") => had("disk-slow"),
             (_, faults) => faults.split(", ").all(had),
         };
-        let has_injection = self.injection.as_ref().is_none_or(|needed| {
-            seen.injections.iter().any(|hit| {
-                let is_at_point = hit.point == needed.point || self.also_at.contains(&hit.point);
-                is_at_point && has_effect_of(&hit.action, &needed.action)
-            })
-        });
+        let has_injection = self.injection.is_none()
+            || seen
+                .injections
+                .iter()
+                .any(|hit| self.needs_injection(&hit.action, &hit.phase, &hit.point));
         let lacked_sync = |point| had("power-loss") && !seen.supplied_syncs.contains(point);
         let has_responder = seen
             .responder
@@ -214,7 +213,7 @@ impl Cause {
             Some(Trigger::MissingSync(_)) => identity.missing_sync = all.missing_sync,
             Some(Trigger::ShortInterval(_)) => identity.short_interval = all.short_interval,
             _ if identity.is_identified_by_error() => {}
-            Some(Trigger::Injection { .. }) => {
+            Some(Trigger::Injection { .. } | Trigger::InjectionInRecovery { .. }) => {
                 identity.injection = all.injection;
                 identity.also_at = all.also_at;
             }

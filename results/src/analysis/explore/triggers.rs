@@ -1,7 +1,7 @@
 //! What a search must leave out so that it does not meet a bug again.
 
-use super::MergedFinding;
-use crate::records::known::{Avoid, Cause, KnownFinding};
+use super::{MergedFinding, has_effect_of};
+use crate::records::known::{Avoid, Cause, KnownFinding, NeededInjection};
 use itertools::Itertools;
 use std::fmt;
 
@@ -11,6 +11,11 @@ pub enum Trigger<'a> {
     MissingSync(&'a str),
     ShortInterval(&'a str),
     Injection {
+        action: &'a str,
+        point: &'a str,
+    },
+    /// The same, except in the steady phase.
+    InjectionInRecovery {
         action: &'a str,
         point: &'a str,
     },
@@ -28,6 +33,9 @@ impl fmt::Display for Trigger<'_> {
             Self::MissingSync(point) => write!(f, "no sync `{point}`"),
             Self::ShortInterval(name) => write!(f, "a very low `{name}`"),
             Self::Injection { action, point } => write!(f, "{action} at `{point}`"),
+            Self::InjectionInRecovery { action, point } => {
+                write!(f, "{action} at `{point}` during a recovery")
+            }
             Self::Task(name) => write!(f, "the task `{name}`"),
             Self::Traffic(name) => write!(f, "the traffic `{name}`"),
             Self::Fault(kind) => write!(f, "{kind} at any moment"),
@@ -41,13 +49,19 @@ impl Cause {
     /// Returns the triggers of its most specific need, whose absence hides the fewest other bugs.
     #[doc(hidden)]
     pub fn triggers(&self) -> Vec<Trigger<'_>> {
-        let injections = self.injection.iter().flat_map(|injection| {
-            let points = [&injection.point].into_iter().chain(&self.also_at);
-            points.map(|point| Trigger::Injection {
-                action: &injection.action,
-                point,
-            })
-        });
+        let mut injections = Vec::new();
+        if let Some(NeededInjection {
+            action,
+            phase,
+            point,
+        }) = &self.injection
+        {
+            injections.push(Trigger::Injection { action, point });
+            injections.extend(self.also_at.iter().map(|point| match phase.as_str() {
+                "recovery" => Trigger::InjectionInRecovery { action, point },
+                _ => Trigger::Injection { action, point },
+            }));
+        }
         let faults = self
             .faults
             .iter()
@@ -56,7 +70,7 @@ impl Cause {
         let needs = [
             Vec::from_iter(self.missing_sync.as_deref().map(Trigger::MissingSync)),
             Vec::from_iter(self.short_interval.as_deref().map(Trigger::ShortInterval)),
-            injections.collect(),
+            injections,
             Vec::from_iter(self.task.as_deref().map(Trigger::Task)),
             self.traffic
                 .iter()
@@ -70,6 +84,18 @@ impl Cause {
             .into_iter()
             .find(|triggers| !triggers.is_empty())
             .unwrap_or_default()
+    }
+
+    /// Returns whether an injection is the one that it needs. The points that adjoin one of a recovery are often those of any
+    /// write to the log, so they do not count in the steady phase.
+    #[doc(hidden)]
+    pub fn needs_injection(&self, action: &str, phase: &str, point: &str) -> bool {
+        let Some(needed) = &self.injection else {
+            return false;
+        };
+        let is_other_code = needed.phase == "recovery" && phase == "steady";
+        let is_adjacent = !is_other_code && self.also_at.iter().any(|other| other == point);
+        (point == needed.point || is_adjacent) && has_effect_of(action, &needed.action)
     }
 
     pub(super) fn needed_power_loss(&self) -> Option<&'static str> {
@@ -102,7 +128,8 @@ impl Avoid {
     pub fn add(&mut self, cause: &Cause) {
         for trigger in cause.triggers() {
             let (list, name) = match trigger {
-                Trigger::Injection { action, point } => (
+                Trigger::Injection { action, point }
+                | Trigger::InjectionInRecovery { action, point } => (
                     self.injections.entry(action.into()).or_default(),
                     Some(point),
                 ),

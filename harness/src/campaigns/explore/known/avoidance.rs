@@ -105,7 +105,12 @@ pub(in super::super) fn disarmed_point(sync: &Point) -> Option<Point> {
 /// Returns what the round with this index leaves out.
 pub(in super::super) fn for_round(present: &[KnownFinding], index: usize) -> LeftOut {
     let is_broad = |trigger: &Trigger<'_>| {
-        !matches!(trigger, Trigger::MissingSync(_) | Trigger::Injection { .. })
+        !matches!(
+            trigger,
+            Trigger::MissingSync(_)
+                | Trigger::Injection { .. }
+                | Trigger::InjectionInRecovery { .. }
+        )
     };
     let broad = Vec::from_iter(
         present
@@ -145,14 +150,26 @@ impl LeftOut {
                 let point: Point = text.parse().ok()?;
                 let mut description = format!("the loss of what a sync `{point}` saves");
                 if let Some(disarmed) = disarmed_point(&point) {
-                    description +=
-                        &format!(", and {}", self.add_injection("torn-write", &disarmed));
+                    description += &format!(
+                        ", and {}",
+                        add_injection(&mut self.faults.injections, "torn-write", &disarmed)
+                    );
                 }
                 self.faults.syncs.push(point);
                 return Some(description);
             }
             Trigger::Injection { action, point } => {
-                return Some(self.add_injection(action, &point.parse().ok()?));
+                return Some(add_injection(
+                    &mut self.faults.injections,
+                    action,
+                    &point.parse().ok()?,
+                ));
+            }
+            Trigger::InjectionInRecovery { action, point } => {
+                let injections = &mut self.faults.injections_in_recovery;
+                return Some(
+                    add_injection(injections, action, &point.parse().ok()?) + " during a recovery",
+                );
             }
             Trigger::ShortInterval(_) => self.short_interval = true,
             Trigger::Fault("torn-write") => self.faults.torn_writes = true,
@@ -170,22 +187,21 @@ impl LeftOut {
         }
         Some(trigger.to_string())
     }
+}
 
-    fn add_injection(&mut self, needed: &str, point: &Point) -> String {
-        let actions = Action::ALL
-            .into_iter()
-            .filter(|action| has_effect_of(action.name(), needed));
-        self.faults
-            .injections
-            .extend(actions.map(|action| (action, point.clone())));
-        let what = match needed.trim_start_matches("witness-") {
-            "kill" => "crashes, holds and errors",
-            "power-loss" => "power losses and holds",
-            "eio" | "enospc" => "errors",
-            other => other,
-        };
-        format!("{what} at `{point}`")
-    }
+/// Adds every action that has the effect of the needed one, and describes them.
+fn add_injection(injections: &mut Vec<(Action, Point)>, needed: &str, point: &Point) -> String {
+    let actions = Action::ALL
+        .into_iter()
+        .filter(|action| has_effect_of(action.name(), needed));
+    injections.extend(actions.map(|action| (action, point.clone())));
+    let what = match needed.trim_start_matches("witness-") {
+        "kill" => "crashes, holds and errors",
+        "power-loss" => "power losses and holds",
+        "eio" | "enospc" => "errors",
+        other => other,
+    };
+    format!("{what} at `{point}`")
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@
 use super::super::replay::{NO_POWER_LOSS, Replay, Variant};
 use super::super::violation::{Setup, Violation};
 use nemesis::Kind;
-use results::explore::{Cause, KnownFinding, Observation, Trigger, has_effect_of, kinds};
+use results::explore::{Cause, KnownFinding, Observation, Trigger, kinds};
 
 #[derive(Debug, PartialEq)]
 pub(in super::super) enum Match<'k> {
@@ -24,11 +24,12 @@ pub(in super::super) fn find<'k>(violation: &Violation, known: &'k [KnownFinding
     let own = known
         .iter()
         .find(|entry| violation.reproduces.as_ref() == Some(&entry.name));
-    if let Some(entry) = own.filter(|entry| {
-        entry
-            .matches
-            .looks_like(&without_aftermath(&entry.matches, seen))
-    }) {
+    if let Some(entry) = own
+        && entry.matches.looks_like(&without_aftermath(
+            &entry.matches,
+            &without_known_crash(entry, seen, known),
+        ))
+    {
         return Match::Certain(entry);
     }
     for entry in known
@@ -43,6 +44,28 @@ pub(in super::super) fn find<'k>(violation: &Violation, known: &'k [KnownFinding
         }
     }
     best
+}
+
+/// Removes a crash whose error another entry has. One bug can both lose data and prevent a start, and then has two entries.
+fn without_known_crash(
+    own: &KnownFinding,
+    seen: &Observation,
+    known: &[KnownFinding],
+) -> Observation {
+    let mut crash = seen.clone();
+    crash.symptom = kinds::CRASH.into();
+    crash.kinds.retain(|kind| kinds::is_crash(kind));
+    let has_crash = |entry: &KnownFinding| {
+        entry.name != own.name
+            && entry.matches.is_identified_by_error()
+            && entry.matches.matches(&crash)
+    };
+    let mut rest = seen.clone();
+    if !crash.kinds.is_empty() && crash.kinds != seen.kinds && known.iter().any(has_crash) {
+        rest.kinds.retain(|kind| !kinds::is_crash(kind));
+        rest.errors.clear();
+    }
+    rest
 }
 
 /// Removes the kinds that follow by chance when a reproducer destroys a server's state. The search reports these as new, but in a
@@ -86,16 +109,11 @@ pub(in super::super) fn control(known: &Cause, replay: &Replay, setup: &Setup) -
         Trigger::ShortInterval(_) => Some(replay.with_setting(setup.longer_interval.as_ref()?)),
         Trigger::Task(name) => replay.without_task(name),
         Trigger::Traffic(_) => replay.without_traffic(&known.traffic),
-        Trigger::Injection {
-            action: needed,
-            point,
-        } => {
+        Trigger::Injection { .. } => {
             let without = replay.without_hits(
                 &format!("without the {}", known.describe()),
                 |site, action| {
-                    let at = site.point.to_string();
-                    (at == point || known.also_at.contains(&at))
-                        && has_effect_of(action.name(), needed)
+                    known.needs_injection(action.name(), site.phase.name(), &site.point.to_string())
                 },
             );
             (without.replay.scenario != replay.scenario).then_some(without)
@@ -150,6 +168,36 @@ mod tests {
                 without_aftermath(&known, &seen).kinds.is_empty(),
                 is_aftermath
             );
+        }
+    }
+
+    #[test]
+    fn a_reproducer_may_also_meet_the_crash_of_another_entry_but_nothing_else() {
+        let entry = |name, matches| {
+            from_value(
+                json!({"name": name, "title": "", "issue": "", "system": "", "matches": matches}),
+            )
+            .unwrap()
+        };
+        let known = [
+            entry("loss", json!({"kinds": ["lost-write"], "task": "move"})),
+            entry(
+                "gap",
+                json!({"symptom": "does-not-recover", "kinds": ["crash-loop"], "errors": ["the log has a gap"]}),
+            ),
+        ];
+        for (kind, error, expected) in [
+            ("lost-write", "the log has a gap", Match::Certain(&known[0])),
+            ("lost-write", "bad checksum", Match::None),
+            ("duplicate-append", "the log has a gap", Match::None),
+        ] {
+            let mut violation = Violation::default();
+            violation.finding.observation = from_value(
+                json!({"symptom": "wrong-data", "kinds": [kind, "crash-loop"], "errors": [error]}),
+            )
+            .unwrap();
+            violation.reproduces = Some("loss".into());
+            assert_eq!(find(&violation, &known), expected);
         }
     }
 }

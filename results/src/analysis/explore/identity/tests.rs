@@ -43,6 +43,10 @@ fn an_entry_matches_only_if_each_of_its_fields_does() {
             json!({"injection": at("kill", "b"), "also-at": ["a"]}),
             true,
         ),
+        (
+            json!({"injection": {"action": "kill", "phase": "recovery", "point": "b"}, "also-at": ["a"]}),
+            false,
+        ),
         (json!({"conditions": "lost-data"}), true),
         (json!({"conditions": "io-error"}), false),
         (json!({"faults": ["disk-error", "power-loss"]}), true),
