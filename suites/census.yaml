@@ -34,7 +34,6 @@ tests:
     source: https://github.com/nats-io/nats-server/pull/8488
     system: nats
     release: 2.14.4
-    settings: {push-consumer: true, sync: always, replicas: all, retention: limits, compression: none}
     explore: 5m
     without: [disk-error, disk-full]
     finds: recovery
@@ -45,7 +44,6 @@ tests:
     source: https://github.com/nats-io/nats-server/pull/8475
     system: nats
     release: 2.14.4
-    settings: {sync: always, replicas: 1, retention: limits, compression: none}
     explore: 5m
     without: [move, scale, disk-error, disk-full]
     finds: linearizable
@@ -56,7 +54,6 @@ tests:
     source: https://github.com/databendlabs/openraft/commit/511f33c7
     system: ../systems/examples/openraft/openraft.yaml
     release: 0.10.0-alpha.30
-    settings: {pre-vote: true, election.ms: 30}
     explore: 5m
     finds: crashes
     signature: [requires leadership to be relinquished]
@@ -66,7 +63,6 @@ tests:
     source: https://github.com/databendlabs/openraft/commit/d0e245a2
     system: ../systems/examples/openraft/openraft.yaml
     release: 0.10.0-alpha.27
-    settings: {snapshot.entries: 2}
     explore: 5m
     finds: digest
     signature: [snapshot-due]
@@ -85,7 +81,6 @@ tests:
     source: https://github.com/apache/zookeeper/pull/2211
     system: zookeeper
     release: 3.9.2
-    settings: {quorum-sasl: true, observers: true}
     explore: 5m
     without: [power-loss, disk-error, disk-full]
     finds: recovery
@@ -96,7 +91,6 @@ tests:
     source: https://github.com/apache/zookeeper/pull/2210
     system: zookeeper
     release: 3.9.2
-    settings: {admin-server: true}
     explore: 5m
     without: [power-loss, disk-error, disk-full]
     finds: ledger
@@ -107,7 +101,6 @@ tests:
     source: https://github.com/apache/zookeeper/pull/2152
     system: zookeeper
     release: 3.9.2
-    settings: {null-pointers: forbidden}
     explore: 5m
     without: [power-loss, disk-error, disk-full]
     finds: log-patterns
@@ -119,7 +112,6 @@ tests:
     system: ../systems/examples/java/ratis.yaml
     release: 3.2.2
     nodes: 1
-    settings: {snapshot.in-place: true}
     explore: 5m
     without: [power-loss]
     finds: recovery
@@ -141,7 +133,6 @@ tests:
     source: https://github.com/apache/ratis/pull/1519
     system: ../systems/examples/java/ratis.yaml
     release: 3.2.1
-    settings: {transport: NETTY}
     explore: 5m
     without: [power-loss]
     finds: ledger
@@ -180,7 +171,6 @@ tests:
     source: https://github.com/benbjohnson/litestream/pull/1361
     system: litestream
     release: 0.5.10
-    settings: {replica: nats}
     explore: 5m
     finds: log-patterns
     signature: [nil pointer dereference]

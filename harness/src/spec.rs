@@ -81,6 +81,9 @@ pub(crate) struct TestSpec {
     /// The kinds of traffic of the description to send during the load. An exploration draws them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub traffic: Vec<String>,
+    /// Whether errors that a server logs and survives fail the run, as they do in an exploration.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub strict_logs: bool,
     /// Unchecked bulk writes during the load.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub background: Option<Background>,
@@ -194,6 +197,7 @@ impl Default for TestSpec {
             overwrites: None,
             maintenance: None,
             traffic: Vec::new(),
+            strict_logs: false,
             background: None,
             upgrade_to: None,
             upgrade_once: false,

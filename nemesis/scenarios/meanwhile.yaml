@@ -1,6 +1,7 @@
 about: acts on the cluster while `victim` is held at a point, releases or crashes it, and restarts it to see what its disk has
 steps:
   - try: [{repeat: {times: 3, steps: [{task: {}}]}}]
+  - include: new-pairs
   - choose:
       - []
       - - needs: [leader, three-nodes]

@@ -1,5 +1,5 @@
 about: a writer hangs at a request to the bucket, and continues after a successor has written, compacted and cleaned up
-weight: 48
+weight: 36
 steps:
   - needs: [bucket, frequent-snapshots]
   - inject: {phase: steady, actions: [hold-request, hold-response], as: victim}

@@ -2,12 +2,13 @@ about: a task is aimed at a server that is dead or isolated
 weight: 3
 steps:
   - needs: [three-nodes]
-  - name: {as: unreachable, from: followers}
+  - name: {as: victim, from: followers}
   - choose:
-      - [{fault: {kind: kill, target: unreachable}}]
-      - [{fault: {kind: partition, target: unreachable}}]
-  - task: {target: unreachable}
+      - [{fault: {kind: kill, target: victim}}]
+      - [{fault: {kind: partition, target: victim}}]
+  - task: {target: victim}
+  - include: new-pairs
   - wait: {ms: 300}
-  - heal: unreachable
+  - heal: victim
   - verify
   - write: {to: all, count: 3}

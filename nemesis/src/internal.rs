@@ -3,6 +3,7 @@
 pub use crate::explore::pace::WARM_UP;
 pub use crate::explore::scheduler::FIRST_PASS;
 pub use crate::explore::scheduler::RoundNeeds;
+pub use crate::explore::target_state::TargetState;
 pub use crate::faults::task::TaskOutcome;
 
 pub use crate::faults::task::{TRANSFER_TASK, TaskResult};
@@ -177,9 +178,9 @@ pub fn leave_alone(explorer: &Explorer, names: impl IntoIterator<Item = String>)
     explorer.state().untouchable.extend(names);
 }
 
-/// Declares that an explorer's round has a node more than the others. Its snapshots are then not rare.
-pub fn mark_as_enlarged(explorer: &Explorer) {
-    explorer.round().is_enlarged = true;
+/// Declares that an explorer's round has another number of nodes than the others. Its snapshots are then not rare.
+pub fn mark_as_resized(explorer: &Explorer) {
+    explorer.round().is_resized = true;
 }
 
 /// Returns the variants of a scenario that lack one task, or one fault beside a task or a hold.
@@ -190,6 +191,10 @@ pub fn with_fewer_side_steps(scenario: &Scenario) -> Vec<crate::scenario::Varian
 /// Returns a variant for each link of a chain, without the others.
 pub fn with_one_link(scenario: &Scenario) -> Vec<crate::scenario::Variant> {
     scenario.with_one_link()
+}
+
+pub fn with_last_hit_in_steady(scenario: &Scenario) -> Option<crate::scenario::Variant> {
+    scenario.with_last_hit_in_steady()
 }
 
 /// Returns the injection that most likely led to a failure of these steps.
@@ -222,7 +227,7 @@ pub fn plan_round(
 ) -> RoundNeeds {
     let state = explorer.state();
     let mut needs = (state.scheduler).round_needs(other_faults, &explorer.round().avoided);
-    needs.has_rare_snapshots &= can_vary_snapshots && !explorer.round().is_enlarged;
+    needs.has_rare_snapshots &= can_vary_snapshots && !explorer.round().is_resized;
     explorer.round().is_quiet = is_quiet;
     explorer.round().snapshots = match (can_vary_snapshots, needs.has_rare_snapshots) {
         (false, _) => SnapshotRate::Fixed,
@@ -254,4 +259,35 @@ pub fn is_inapplicable(explorer: &Explorer, scenario: &crate::scenario::Scenario
 pub fn is_first_pass_late(explorer: &Explorer) -> bool {
     let scheduler = &explorer.state().scheduler;
     scheduler.is_first_pass_late(&scheduler.conditions, &Avoided::default())
+}
+
+/// Returns the states in which a task can meet a server of the explored cluster.
+pub fn possible_target_states(explorer: &Explorer) -> Vec<TargetState> {
+    let conditions = &explorer.state().scheduler.conditions;
+    TargetState::ALL
+        .into_iter()
+        .filter(|state| state.is_possible(conditions))
+        .collect()
+}
+
+/// Returns the points that were seen to be passed exactly once, apart from the first starts.
+pub fn points_passed_once(explorer: &Explorer) -> Vec<Point> {
+    explorer.state().sites.passed_once()
+}
+
+/// Starts a second writer beside the one on this node, and then ends the first.
+pub async fn take_over(
+    ctx: &crate::Context,
+    node: &testbed::NodeId,
+    view: &crate::View,
+) -> crate::Result<()> {
+    use crate::Nemesis as _;
+    let mut takeover = crate::faults::takeover::Takeover::default();
+    let injected = takeover
+        .inject(
+            ctx,
+            &crate::FaultTarget::for_serving_nodes(vec![node.clone()], view),
+        )
+        .await;
+    injected.and(takeover.heal(ctx).await).map(drop)
 }

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from typing import Any
 
 LIST_KEYS = range(1 << 40, 1 << 44)
+THREADS = 16
 
 
 class Refused(Exception):
@@ -23,6 +24,8 @@ class Refused(Exception):
 
 class Engine:
     """Registers and lists. Each element of a list is a record of its own, so that no append hides the loss of an earlier one."""
+
+    is_thread_safe = False
 
     def get(self, key: int) -> str | None:
         raise NotImplementedError
@@ -85,7 +88,37 @@ def stop(message: str) -> None:
 
 
 def respond(response: dict[str, object]) -> None:
-    print(json.dumps(response), flush=True)
+    # One write, so that the responses of several threads do not mix.
+    sys.stdout.buffer.write(json.dumps(response).encode() + b"\n")
+    sys.stdout.buffer.flush()
+
+
+def serve_in_threads(serve_one: Callable[[dict[str, Any]], None]) -> None:
+    """Serves the requests side by side. Each waits only for those that share a key with it."""
+    import queue
+    import threading
+    import traceback
+    from contextlib import ExitStack
+
+    locks: dict[int, threading.Lock] = {}
+    lines: queue.SimpleQueue[str] = queue.SimpleQueue()
+
+    def serve_locked(request: dict[str, Any]) -> None:
+        keys = {key for _, key, _ in request["value"]} if request["f"] == "txn" else {request.get("key")} - {None}
+        with ExitStack() as held:
+            for key in sorted(keys):
+                held.enter_context(locks.setdefault(key, threading.Lock()))
+            serve_one(request)
+
+    def work() -> None:
+        while True:
+            serve_locked(json.loads(lines.get()))
+
+    threading.excepthook = lambda _: stop(traceback.format_exc())
+    for _ in range(THREADS):
+        threading.Thread(target=work, daemon=True).start()
+    for line in sys.stdin:
+        lines.put(line)
 
 
 def serve(open_engine: Callable[[], Engine], errors: tuple[type[Exception], ...], send: Callable[[dict[str, object]], None] = respond) -> None:
@@ -94,8 +127,8 @@ def serve(open_engine: Callable[[], Engine], errors: tuple[type[Exception], ...]
         engine = open_engine()
     except errors as error:
         return stop(f"cannot open the store: {error}")
-    for line in sys.stdin:
-        request = json.loads(line)
+
+    def serve_one(request: dict[str, Any]) -> None:
         try:
             response = {"type": "ok", "value": perform(engine, request["f"], request.get("key"), request["value"])}
         except Refused as error:
@@ -105,4 +138,9 @@ def serve(open_engine: Callable[[], Engine], errors: tuple[type[Exception], ...]
                 stop(f"{request['f']} failed: {error}")
             response = {"type": "info", "error": f"engine: {error}"}
         send({"id": request["id"], **response})
+
+    if engine.is_thread_safe:
+        return serve_in_threads(serve_one)
+    for line in sys.stdin:
+        serve_one(json.loads(line))
     return None

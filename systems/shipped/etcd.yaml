@@ -25,6 +25,11 @@ settings:
   batch.limit: {default: "", draw: [10, 10000], help: maximum number of operations in one commit of the database}
   kept-files: {default: "", draw: [1, 5], help: number of old snapshots and log files to keep}
   feature-gates: {default: "", draw: ["LeaseCheckpoint=true,CompactHashCheck=true"], help: optional features of 3.6 and newer}
+  auto-compaction: {default: "", draw: [3s], help: age at which etcd compacts old revisions by itself}
+  compaction.batch: {default: "", draw: [10], draw-since: "3.6", help: maximum number of revisions that a compaction deletes in one commit}
+  corruption-check: {default: "", draw: [2s], draw-since: "3.6", help: time between two comparisons of the members' hashes by the leader}
+  start-defrag.mb: {default: "", draw: [1], draw-since: "3.6", help: free space from which a starting server defragments its database}
+  freelist: {default: "", draw: [array], draw-since: "3.5", help: how the database keeps its free pages}
 
 server:
   version: [etcd, --version]
@@ -53,6 +58,11 @@ server:
     ETCD_MAX_WALS: "{set.kept-files}"
     ETCD_FEATURE_GATES: "{set.feature-gates}"
     ETCD_COMPACT_HASH_CHECK_TIME: 5s
+    ETCD_AUTO_COMPACTION_RETENTION: "{set.auto-compaction}"
+    ETCD_COMPACTION_BATCH_LIMIT: "{set.compaction.batch}"
+    ETCD_CORRUPT_CHECK_TIME: "{set.corruption-check}"
+    ETCD_BOOTSTRAP_DEFRAG_THRESHOLD_MEGABYTES: "{set.start-defrag.mb}"
+    ETCD_BACKEND_BBOLT_FREELIST_TYPE: "{set.freelist}"
   lists:
     members: {each: "{peer}=http://{peer:2380}"}
   ready: {get: /health, ok: {json.health: "true"}}
@@ -100,6 +110,7 @@ logs:
   # A removed server that is asked for its status while it shuts down panics (etcd #21966). In any other server, this exit
   # still fails the check `crashes`.
   allow: ["failed to find local ID in cluster members"]
+  alarms: ["found different hash values", "same compact revision then hashes must match", "failed compaction hash check", '"alarm":"CORRUPT"']
 
 backup:
   package: etcd-client
@@ -144,6 +155,9 @@ maintenance:
   update-member:
     target: any
     requests: {post: /v3/cluster/member/update, body: {ID: "{target.id}", peerURLs: ["http://{target:2380}"]}}
+  disarm-alarm:
+    target: any
+    requests: {post: /v3/maintenance/alarm, body: {action: DEACTIVATE, alarm: NOSPACE, memberID: "{target.id}"}}
   hash-and-watch:
     target: any
     servers: target
@@ -196,6 +210,13 @@ traffic:
       post: /v3/auth/role/{change}
       body: {name: "{name}", role: "{name}"}
       ok: {json.message: [null, "*role name*"]}
+  grant:
+    draw: {user: [ann, bob], role: [reader, writer], key: [t/a, t/b], permission: [READ, WRITE]}
+    requests:
+      - post: /v3/auth/role/grant
+        body: {name: "{role}", perm: {permType: "{permission}", key: "{key|base64}"}}
+        ok: {json.message: [null, "*name not found"]}
+      - {post: /v3/auth/user/grant, body: {user: "{user}", role: "{role}"}, ok: {json.message: [null, "*name not found"]}}
 
 digest:
   revision: {post: /v3/maintenance/status, body: {}, value: json.header.revision}
@@ -205,6 +226,10 @@ digest:
   users: {post: /v3/auth/user/list, body: {}, value: json.users}
   roles: {post: /v3/auth/role/list, body: {}, value: json.roles}
   members: {post: /v3/cluster/member/list, body: {}, value: json.members.*.ID}
+  learners: {post: /v3/cluster/member/list, body: {}, value: json.members.*.isLearner}
+  addresses: {post: /v3/cluster/member/list, body: {}, value: json.members.*.peerURLs}
+  grants: {post: /v3/auth/user/get, body: {name: ann}, ok: {json.message: [null, "*name not found"]}, value: json.roles|or-zero}
+  permissions: {post: /v3/auth/role/get, body: {role: reader}, ok: {json.message: [null, "*name not found"]}, value: json.perm|or-zero}
 
 # A build from the Go module has another main module. The proxies, the clients and the old API are in the program too.
 functions:
@@ -213,7 +238,7 @@ functions:
 
 # A request may have 1.5 MiB. etcd states no times, so these are many times what it needs.
 limits: {value-size: 1MiB, shutdown: 30s, failover: 20s}
-cluster: {quorum: majority}
+cluster: {quorum: majority, single-server: true}
 
 tuning:
   store-defaults: {snapshot.count: 100000}

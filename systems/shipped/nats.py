@@ -485,6 +485,7 @@ PROCEDURES = {
     "check-push": check_push,
     "purge": lambda connection, subject: call(connection, "STREAM.PURGE.KV_b", {"filter": f"$KV.b.t.{subject}"}),
     "delete-message": delete_message,
+    "create-again": lambda connection: call(connection, "STREAM.CREATE.KV_b", call(connection, "STREAM.INFO.KV_b")["config"]),
     "inspect": inspect,
     "consume": consume,
     "delete-consumer": lambda connection, name: call(connection, f"CONSUMER.DELETE.KV_b.traffic-{name}", None, (NO_SUCH_CONSUMER,)),

@@ -6,13 +6,13 @@ port: 4222
 
 settings:
   reads: {default: leader, one-of: [leader, any], help: "which servers serve reads from their own state; any server may be stale, and a leader may be for the 10 s until it notices a partition"}
-  lists: {default: value, one-of: [value, messages], help: "a list is one value that is replaced, or a message for each element, which the leader reads"}
-  sync: {default: late, one-of: [late, always], help: "always: before a write is acknowledged (NATS 2.10 and newer); late: every 2 minutes"}
+  lists: {default: value, one-of: [value, messages], draw: [value, messages], help: "a list is one value that is replaced, or a message for each element, which the leader reads"}
+  sync: {default: late, one-of: [late, always], draw: [always], draw-since: "2.10", help: "always: before a write is acknowledged (NATS 2.10 and newer); late: every 2 minutes"}
   replicas: {default: all, one-of: [all, 1, 2, 3], draw: [1, 2], help: "servers that hold the stream; all: each server, up to five"}
   retention: {default: limits, one-of: [limits, interest], draw: [interest], help: "interest: a message is kept until every consumer has acknowledged it, which one consumer never does"}
   compression: {default: none, one-of: [none, s2], draw: [none, s2], help: how full blocks of messages are compressed (NATS 2.10 and newer)}
-  push-consumer: {default: false, one-of: [false, true], help: "adds a slow task for a push consumer with flow control, which stalls in NATS 2.9.10 and 2.14.4"}
-  encryption: {default: none, one-of: [none, chacha], draw: [none, chacha], help: how the files are encrypted}
+  push-consumer: {default: false, one-of: [false, true], draw: [false, true], help: "adds a slow task for a push consumer with flow control, which stalls in NATS 2.9.10 and 2.14.4"}
+  encryption: {default: none, one-of: [none, chacha, aes], draw: [none, chacha, aes], help: how the files are encrypted}
 
 server:
   version: [nats-server, --version]
@@ -31,6 +31,7 @@ server:
     sync-always.conf: "sync_interval: always"
     none.conf: "# No encryption."
     chacha.conf: "key: not-a-secret"
+    aes.conf: "key: not-a-secret, cipher: aes"
   lists:
     routes: {of: others, each: "nats://{peer:6222}"}
     # A stream is moved off n1 by requiring the tag `not-n1`.
@@ -112,6 +113,9 @@ traffic:
   delete-message:
     draw: {subject: {from: 1, to: 20}, how: [erase, unlink]}
     requests: {client: [delete-message, "{subject}", "{how}"]}
+  create-again:
+    # Applications create their stream at every start.
+    requests: {client: [create-again]}
   inspect:
     requests: {client: [inspect]}
   consume:
@@ -126,6 +130,8 @@ digest:
   messages: {port: 8222, get: "/jsz?accounts=true&streams=true", value: json.account_details.0.stream_detail.0.state.messages}
   bytes: {port: 8222, get: "/jsz?accounts=true&streams=true", value: json.account_details.0.stream_detail.0.state.bytes}
   last-sequence: {port: 8222, get: "/jsz?accounts=true&streams=true", value: json.account_details.0.stream_detail.0.state.last_seq}
+  first-sequence: {port: 8222, get: "/jsz?accounts=true&streams=true", value: json.account_details.0.stream_detail.0.state.first_seq}
+  subjects: {port: 8222, get: "/jsz?accounts=true&streams=true", value: json.account_details.0.stream_detail.0.state.num_subjects}
   consumers: {client: [consumer-names], value: json}
 
 # A message may have 1 MiB with its headers, but a read of the leader returns it in Base64.

@@ -7,7 +7,7 @@ package: redis-server
 port: 6379
 
 settings:
-  appendfsync: {default: everysec, one-of: [always, everysec, "no"], help: when the append-only file is synced}
+  appendfsync: {default: everysec, one-of: [always, everysec, "no"], draw: [always], help: when the append-only file is synced}
   save: {default: "", help: "when an RDB snapshot is written: SECONDS CHANGES, as in redis.conf; empty: never", means: interval-seconds-changes}
   auto-aof-rewrite-percentage:
     default: 100
@@ -15,9 +15,10 @@ settings:
     to: 100000
     help: "growth of the append-only file, from which Redis starts, until it is rewritten; 0: never"
     means: interval-percent
-  auto-aof-rewrite-min-size: {default: 8mb, help: "a smaller append-only file is not rewritten; Redis' own default is 64mb"}
+  auto-aof-rewrite-min-size: {default: 8mb, draw: [16kb], help: "a smaller append-only file is not rewritten; Redis' own default is 64mb"}
   repl-backlog-size: {default: 1048576, from: 16384, to: 1073741824, draw: [16384], help: bytes of recent writes kept for replicas; one that misses more needs a full resynchronization}
-  repl-diskless-load: {default: disabled, one-of: [disabled, on-empty-db, swapdb], help: "whether a replica loads a snapshot straight from the socket, which Redis calls experimental"}
+  repl-diskless-load: {default: disabled, one-of: [disabled, on-empty-db, swapdb], draw: [on-empty-db, swapdb], help: "whether a replica loads a snapshot straight from the socket, which Redis calls experimental"}
+  repl-diskless-sync: {default: "yes", one-of: ["yes", "no"], draw: ["yes", "no"], help: whether a master sends a snapshot without writing it to its disk}
   aof-use-rdb-preamble: {default: "yes", one-of: ["yes", "no"], draw: ["yes", "no"], help: whether a rewritten append-only file begins with an RDB snapshot}
   down-after.ms: {default: 1000, from: 100, to: 600000, help: time without a response before a Sentinel considers a server down}
   min-replicas-to-write:
@@ -43,6 +44,7 @@ server:
       repl-diskless-load {set.repl-diskless-load}
       aof-use-rdb-preamble {set.aof-use-rdb-preamble}
       repl-backlog-size {set.repl-backlog-size}
+      repl-diskless-sync {set.repl-diskless-sync}
       repl-diskless-sync-delay 0
       crash-memcheck-enabled no
       replica-announce-ip {addr}
@@ -97,6 +99,12 @@ server:
       reports: {leader: json.0}
   transfer: {port: 26379, redis: [SENTINEL, FAILOVER, main]}
 
+logs:
+  alarms: ["== CRITICAL =="]
+  background:
+    - {failed: Background AOF rewrite terminated with error, succeeded: Background AOF rewrite finished successfully}
+    - {failed: Background saving error, succeeded: Background saving terminated with success}
+
 snapshots:
   # The line begins with MASTER in Redis, and with PRIMARY in Valkey.
   installed: ["<-> REPLICA sync: Finished with success"]
@@ -132,6 +140,19 @@ traffic:
   random-removal:
     draw: {member: {from: 1, to: 50}}
     requests: [{redis: [SADD, "t:set", "{member}", "-{member}"]}, {redis: [SPOP, "t:set"]}]
+  expiry:
+    # Nothing expires during a run, since that would change an idle cluster.
+    draw: {seconds: {from: 86400, to: 99999}}
+    requests: {redis: [SET, "t:expiring", "{seconds}", EX, "{seconds}"]}
+  consumer-group:
+    draw: {consumer: [a, b]}
+    requests:
+      - {redis: [XGROUP, CREATE, "t:stream", group, 0, MKSTREAM], ok: {error: [null, BUSYGROUP]}}
+      - {redis: [XADD, "t:stream", MAXLEN, 20, "*", for, "{consumer}"]}
+      - {redis: [XREADGROUP, GROUP, group, "{consumer}", COUNT, 1, STREAMS, "t:stream", ">"]}
+  function:
+    draw: {result: [1, 2]}
+    requests: {redis: [FUNCTION, LOAD, REPLACE, "#!lua name=traffic\nredis.register_function('f', function() return {result} end)"]}
   script:
     # Half of them fail after their first writes, which stay. The hash must exist, or INCR would make it a string.
     draw: {key: ["t:counter", "t:hash"]}
@@ -145,9 +166,13 @@ digest:
   sorted-set: {redis: [ZRANGE, "t:scores", 0, -1, WITHSCORES], value: json}
   set: {redis: [SMEMBERS, "t:set"], value: json}
   counter: {redis: [GET, "t:counter"], value: json}
+  expiry: {redis: [PEXPIRETIME, "t:expiring"], ok: {error: [null, ERR]}, value: json}
+  stream: {redis: [XRANGE, "t:stream", "-", "+"], value: json}
+  functions: {redis: [FUNCTION, LIST, WITHCODE], ok: {error: [null, ERR]}, value: json}
 
 # A master waits for up to 10 s for its replicas when it stops. A value may have 512 MiB.
 limits: {value-size: 1MiB, shutdown: 30s}
+cluster: {single-server: true}
 
 # A failover is not declared: a master that has been replaced goes on acknowledging writes, for no stated time.
 durability:

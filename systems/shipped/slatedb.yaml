@@ -11,6 +11,8 @@ settings:
   flush.ms: {default: 5, from: 1, to: 10000, help: "time between two uploads of the log; SlateDB's own default is 100"}
   memtable.bytes: {default: 65536, from: 1024, to: 10000000000, means: interval-bytes, help: "size at which the memtable is uploaded; SlateDB's own default is 64 MiB"}
   table.bytes: {default: 268435456, from: 1024, to: 10000000000, draw: [1024], help: maximum size of a compacted table}
+  l0.tables: {default: 8, from: 5, to: 1000, draw: [5], help: number of tables in level 0 at which flushes wait for a compaction}
+  filter.keys: {default: 1000, from: 0, to: 1000000, draw: [1], help: number of keys from which a table has a Bloom filter}
   lib: {default: "", variable: PYTHONPATH, help: "the directory that SlateDB is installed in; PYTHONPATH if that is set"}
   min-age.seconds: {default: 0, from: 0, to: 86400, help: age from which the collector deletes obsolete logs and manifests}
 
@@ -19,12 +21,12 @@ bucket:
   retention: {setting: min-age.seconds, store-default: 300}
 
 library:
-  program: [python3, "{dir}/slatedb_store.py", "{set.flush.ms}", "{set.memtable.bytes}", "{set.min-age.seconds}", "{set.table.bytes}"]
+  program: [python3, "{dir}/slatedb_store.py", "{set.flush.ms}", "{set.memtable.bytes}", "{set.min-age.seconds}", "{set.table.bytes}", "{set.l0.tables}", "{set.filter.keys}"]
   operations: [read, write, cas, append, list, txn]
 
 server:
   version: [python3, -c, "import importlib.metadata as m, sys; sys.path[:1] = sys.argv[1].split(':'); print('SlateDB', m.version('slatedb'))", "{set.lib}"]
-  environment: {PYTHONPATH: "{set.lib}", CLOUD_PROVIDER: aws, SLATEDB_UNIFFI_RUNTIME_THREADS: "2"}
+  environment: {PYTHONPATH: "{set.lib}", CLOUD_PROVIDER: aws, NO_COLOR: "1", SLATEDB_UNIFFI_RUNTIME_THREADS: "2"}
   slow-response-threshold: 500ms
 
 maintenance:
@@ -37,6 +39,9 @@ traffic:
   clone-range:
     # The range begins at this percentile of the keys, and has that many of them.
     draw: {start: {from: 0, to: 99}, keys: [0, 20]}
-    requests: {client: [clone, writer, "{start}", "{keys}"]}
+    requests: {client: [clone-range, writer, "{start}", "{keys}"]}
+  reader:
+    draw: {through: [reader, snapshot]}
+    requests: {client: [read-apart, "{through}"]}
 
-logs: {forbid: ["wrong clone:"]}
+logs: {forbid: ["wrong clone:", "wrong read:"]}

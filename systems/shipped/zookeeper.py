@@ -9,6 +9,8 @@ fresh = sys.argv[1] == "sync"
 CREATE, GET, SET, SYNC = 1, 4, 5, 9
 DELETE, GET_ACL, SET_ACL, CHILDREN, MULTI = 2, 6, 7, 12, 14
 RECONFIG, AUTH = 16, 100
+CREATE_CONTAINER, CLOSE_SESSION = 19, -11
+EPHEMERAL_SEQUENTIAL, CONTAINER = 3, 4
 AUTH_XID = -4
 NO_NODE, BAD_VERSION, EXISTS, NOT_EMPTY = -101, -103, -110, -111
 TRAFFIC = "/traffic"
@@ -147,6 +149,17 @@ def send_traffic(connection: Connection, kind: str, name: str, *arguments: str) 
         connection.attempt(MULTI, b"".join(struct.pack("!i?i", kind, kind == -1, -1) + data for kind, data in steps))
 
 
+def create_ephemeral(connection: Connection, name: str) -> None:
+    """Creates an ephemeral node in a container, from a session that then ends. The server must delete both."""
+    session = Connection(*connection.socket.getpeername(), connection.socket.gettimeout())
+    try:
+        session.attempt(CREATE_CONTAINER, new_node(f"/container-{name}", CONTAINER))
+        session.attempt(CREATE, new_node(f"/container-{name}/lock-", EPHEMERAL_SEQUENTIAL))
+        session.ask(CLOSE_SESSION, b"")
+    finally:
+        session.close()
+
+
 def check_serving(node: str, request: dict) -> None:
     """Fails unless the server accepts a session, which it does only once it has caught up with the leader."""
     host, port = request["addresses"][node].rsplit(":", 1)
@@ -156,6 +169,8 @@ def check_serving(node: str, request: dict) -> None:
 def perform(connection, request):
     if request["f"] in ("create", "delete-node", "set-acl", "multi"):
         return send_traffic(connection, request["f"], *request["value"])
+    if request["f"] == "create-ephemeral":
+        return create_ephemeral(connection, *request["value"])
     if request["f"] == "dump":
         return connection.dump(TRAFFIC)
     if request["f"] == "members":

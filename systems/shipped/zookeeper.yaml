@@ -12,10 +12,14 @@ settings:
   log-limit.kib: {default: "-1", draw: [128, "-1"], help: "txnLogSizeLimitInKb: the size at which a new log file begins; -1: none"}
   snapshot.size-factor: {default: "0.33", draw: ["0.33", "10"], help: "snapshotSizeFactor: a follower gets entries from the leader's files, up to this multiple of a snapshot's size"}
   async-sending: {default: false, one-of: [false, true], draw: [false, true], help: "learner.asyncSending: a follower sends from a thread of its own"}
-  admin-server: {default: false, one-of: [false, true], help: "admin.enableServer, for the task `snapshot` (3.9 and newer); it slows each start"}
-  quorum-sasl: {default: false, one-of: [false, true], help: "quorum.auth.enableSasl: servers must authenticate to each other, with DIGEST-MD5"}
-  observers: {default: false, one-of: [false, true], help: "enables the task `demote`, which makes a voter an observer for a while"}
-  null-pointers: {default: allowed, one-of: [allowed, forbidden], help: "whether a server may log a NullPointerException that it has caught, as 3.8.0 does"}
+  snapshot.compression: {default: "", one-of: ["", gz], draw: ["", gz], help: "snapshot.compression.method; a backup needs uncompressed snapshots"}
+  flush-delay.ms: {default: 0, from: 0, to: 1000, draw: [0, 5], help: "flushDelay: how long a sync of the log waits for more entries"}
+  batch.size: {default: 1000, from: 1, to: 100000, draw: [2, 1000], help: "maxBatchSize: maximum number of entries in one sync of the log"}
+  local-sessions: {default: false, one-of: [false, true], draw: [false, true], help: "localSessionsEnabled: a session is replicated only once it creates an ephemeral node; a backup needs global ones"}
+  admin-server: {default: false, one-of: [false, true], draw: [true], draw-since: "3.9", help: "admin.enableServer, for the task `snapshot` (3.9 and newer); it slows each start"}
+  quorum-sasl: {default: false, one-of: [false, true], draw: [true], help: "quorum.auth.enableSasl: servers must authenticate to each other, with DIGEST-MD5"}
+  observers: {default: false, one-of: [false, true], draw: [true], help: "enables the task `demote`, which makes a voter an observer for a while"}
+  null-pointers: {default: allowed, one-of: [allowed, forbidden], help: "whether a server may log a NullPointerException that it has caught, in a run without `strict_logs`"}
   heap.mib: {default: 256, from: 64, to: 1000000, help: heap size of each server}
   jit.tier: {default: 1, one-of: [1, 4], help: "highest tier of Java's compiler: 1 takes the least CPU time for each restart, and 4, Java's default, suits measurements"}
   home: {default: /usr/share/java, help: "where Debian's package puts zookeeper.jar, or the directory of a release on this machine, with its lib/"}
@@ -38,6 +42,8 @@ server:
       maxClientCnxns=0
       reconfigEnabled=true
       standaloneEnabled=false
+      localSessionsEnabled={set.local-sessions}
+      localSessionsUpgradingEnabled=true
       quorum.auth.enableSasl={set.quorum-sasl}
       quorum.auth.learnerRequireSasl={set.quorum-sasl}
       quorum.auth.serverRequireSasl={set.quorum-sasl}
@@ -141,6 +147,10 @@ server:
     - -Dzookeeper.txnLogSizeLimitInKb={set.log-limit.kib}
     - -Dzookeeper.snapshotSizeFactor={set.snapshot.size-factor}
     - -Dzookeeper.learner.asyncSending={set.async-sending}
+    - -Dzookeeper.snapshot.compression.method={set.snapshot.compression}
+    - -Dzookeeper.flushDelay={set.flush-delay.ms}
+    - -Dzookeeper.maxBatchSize={set.batch.size}
+    - -Dznode.container.checkIntervalMs=1000
     # Only the superuser may change the members. This is the digest of super:shakedown.
     - -Dzookeeper.DigestAuthenticationProvider.superDigest=super:4/EpCOdKu1inxoGl9KAGwIyywd8=
     # For `quorum-sasl`. Newer releases refuse DIGEST-MD5 in FIPS mode, which is their default.
@@ -166,7 +176,10 @@ server:
       is-leader: {field.Mode: leader}
   startup-timeout: 30s
 
-logs: {forbid: [java.lang.NullPointerException], when: {null-pointers: forbidden}}
+logs:
+  alarms: [First digest mismatch on txn]
+  forbid: [java.lang.NullPointerException]
+  when: {null-pointers: forbidden}
 
 snapshots:
   installed: ["Getting a snapshot from leader"]
@@ -220,6 +233,10 @@ traffic:
     # It fails unless the version is right.
     draw: {path: [a, b], child: [x, y], version: [-1, 0, 1]}
     requests: {client: [multi, "{path}", "{child}", "{version}"]}
+  ephemeral:
+    # These go away by themselves, so they are outside the digest.
+    draw: {container: [a, b]}
+    requests: {client: [create-ephemeral, "{container}"]}
 
 digest:
   tree: {client: [dump], value: json}
@@ -227,7 +244,7 @@ digest:
 
 # A node may hold 1 MiB, but a leader keeps its last 500 entries on its heap. ZooKeeper states no times.
 limits: {value-size: 64KiB, shutdown: 30s, failover: 45s}
-cluster: {quorum: majority}
+cluster: {quorum: majority, single-server: true}
 
 trade-offs:
   stale-leader:

@@ -50,4 +50,7 @@ pub(crate) struct Section {
     pub quorum: Option<Quorum>,
     /// `all`, or a number if only some servers hold the data, and tasks may change which.
     pub replicas: Option<Template>,
+    /// Whether one server alone is a supported deployment too. Some rounds of an exploration then have only one.
+    #[serde(rename = "single-server")]
+    pub runs_alone: bool,
 }

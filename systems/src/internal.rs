@@ -93,6 +93,10 @@ pub struct Promises {
     pub is_partial: bool,
     /// In that case, the number of servers that must hold them.
     pub min_replicas: usize,
+    /// Whether a new member runs without a vote until it is promoted.
+    pub has_learners: bool,
+    /// Whether one server alone is a supported deployment too.
+    pub runs_alone: bool,
 }
 
 /// What a store does with the bucket of its run.
@@ -127,6 +131,16 @@ pub enum Writers {
     Fenced,
     /// Several may write side by side.
     Concurrent,
+}
+
+/// How a server logs the result of one kind of background work.
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct BackgroundWork {
+    /// A part of the line that reports a failure.
+    pub failed: String,
+    /// A part of the line that reports a success.
+    pub succeeded: String,
 }
 
 /// Stale reads that a store documents.
@@ -187,6 +201,8 @@ pub trait Operator: Send + Sync {
     async fn replace_machine(&self, _node: &NodeId, _is_takeover: bool) -> Result<()> {
         Ok(())
     }
+    /// Sends the requests for this node to the server that a takeover has replaced. `None` ends that.
+    fn route_to_predecessor(&self, _node: Option<&NodeId>) {}
     /// Makes the runtimes of the servers use less CPU time to start, for a run that looks for bugs.
     fn shorten_starts(&self) {}
     /// Writes the files that shorten the starts of later runs, if they are missing. The servers should have served clients.

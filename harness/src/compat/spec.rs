@@ -82,7 +82,7 @@ macro_rules! convert_spec {
                 Self {
                     filesystem,
                     maintenance: spec.upkeep,
-                    traffic: Vec::new(),
+                    traffic: Vec::new(),strict_logs: false,
                     failure_rate: None,
                     fault_time_scale: spec.stretch,
                     quiet_period: spec.quiet,

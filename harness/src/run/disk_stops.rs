@@ -6,7 +6,7 @@
 
 use super::consequences::{Consequences, DiskEffect};
 use super::recovery::SECOND;
-use super::server_logs::ServerLogs;
+use super::server_logs::{ServerLogs, complaints};
 use checker::fault_windows::FaultWindow;
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -104,7 +104,7 @@ impl DiskStops {
 /// mentions a disk error.
 pub fn can_be_deliberate(category: &str, line: &str) -> bool {
     match category {
-        "panic" | "fatal" | "assertion" => !line.contains("runtime error:"),
+        "panic" | "fatal" | "assertion" | complaints::CAUGHT => !line.contains("runtime error:"),
         "forbidden" => names_disk_error(line),
         _ => false,
     }

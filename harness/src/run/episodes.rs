@@ -37,12 +37,11 @@ pub(crate) fn record(episode: &Episode) -> EpisodeRecord {
     record.seconds = episode.took.as_secs_f64();
     record.abandoned.clone_from(&episode.abandoned);
     record.unchecked.clone_from(&episode.unchecked);
-    record.tasks = Vec::from_iter(
-        episode
-            .tasks
-            .iter()
-            .map(|task| TaskRecord::new(task.name, task.error.clone())),
-    );
+    record.tasks = Vec::from_iter(episode.tasks.iter().map(|task| {
+        let mut record = TaskRecord::new(task.name, task.error.clone());
+        record.target_state = Some(task.target_state.to_string());
+        record
+    }));
     let situations = episode.situations.iter();
     record.situations = situations
         .map(|each| Situation::new(&each.name, &each.proof))

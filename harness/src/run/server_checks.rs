@@ -7,7 +7,7 @@ use super::disk_stops::{self, DiskStops};
 use super::prepare::PreparedRun;
 use super::recovery::events::{self, Event, EventKind};
 use super::recovery::integrity;
-use super::server_logs::{Quotations, ServerLogs};
+use super::server_logs::{Quotations, ServerLogs, complaints};
 use super::suspect::{Evidence, Fault};
 use super::{backups, client_errors, episodes, failed_steps, recovery, replicas};
 use crate::exit::Result;
@@ -22,6 +22,7 @@ use checker::{History, Validity, Verdict};
 use results::diagnosis::ClientError;
 use results::observe::Probe;
 use results::{Run, RunDir};
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::BufReader;
@@ -160,7 +161,7 @@ pub fn check(
         ),
         (
             LOG_PATTERNS,
-            expected(LOG_PATTERNS).then(|| search_logs(directory, run, &logs, &stops)),
+            expected(LOG_PATTERNS).then(|| search_logs(directory, run, &logs, &stops, &windows)),
         ),
         (AVAILABILITY, expected(AVAILABILITY).then(availability)),
     ];
@@ -199,7 +200,16 @@ pub async fn await_logged_violation(directory: RunDir, run: Run, clock: Clock) {
             let (directory, run) = &*inputs;
             let windows = FaultWindow::from_records(&directory.read_faults().ok()?.items);
             let logs = ServerLogs::new(directory, clock.now());
-            Some(search_logs(directory, run, &logs, &disk_stops(run, &windows, &logs)).valid)
+            Some(
+                search_logs(
+                    directory,
+                    run,
+                    &logs,
+                    &disk_stops(run, &windows, &logs),
+                    &windows,
+                )
+                .valid,
+            )
         });
         if let Ok(Some(Validity::Invalid)) = search.await {
             return;
@@ -348,27 +358,33 @@ fn attempts(history: &History, probes: &[Probe]) -> Vec<Attempt> {
     probes.chain(operations).collect()
 }
 
-/// Returns the built-in log patterns, adjusted by the `logs` rules of the run's stored system description.
-fn log_patterns(directory: &RunDir) -> systems::Result<LogPatterns> {
+/// Returns the `logs` rules of the run's stored system description.
+fn log_rules(directory: &RunDir) -> systems::Result<LogRules> {
     let Ok(description) = fs::read_to_string(directory.path().join("system.yaml")) else {
-        return Ok(LogPatterns::standard());
+        return Ok(LogRules::default());
     };
-    let rules = LogRules::for_run(&description, "system.yaml", || {
+    LogRules::for_run(&description, "system.yaml", || {
         let saved = SavedSpec::read(directory)
             .map_err(|error| systems::Error::Setting(error.to_string()))?;
         let settings = saved.spec.settings.into_iter();
         Ok(settings.map(|(name, value)| (name, value.0)).collect())
-    })?;
-    let patterns = rules
+    })
+}
+
+fn log_patterns(directory: &RunDir, rules: &LogRules) -> LogPatterns {
+    let mut patterns = rules
         .forbid
         .iter()
         .fold(LogPatterns::standard(), |patterns, text| {
             patterns.with("forbidden", text)
         });
-    Ok(rules
+    if SavedSpec::read(directory).is_ok_and(|saved| saved.spec.strict_logs) {
+        patterns = complaints::add_patterns(patterns, rules);
+    }
+    rules
         .allow
         .iter()
-        .fold(patterns, |patterns, text| patterns.except(text)))
+        .fold(patterns, |patterns, text| patterns.except(text))
 }
 
 fn search_logs(
@@ -376,24 +392,33 @@ fn search_logs(
     run: &Run,
     logs: &ServerLogs,
     stops: &BTreeMap<&str, DiskStops>,
+    faults: &[FaultWindow],
 ) -> Verdict {
     // A helper that fails to start is reported by its own check, and is not a crash of the store.
     let is_checked = |log: &&PathBuf| {
         !run.failed_helpers
             .contains_key(&*log.file_stem().unwrap_or_default().to_string_lossy())
     };
-    let patterns = match log_patterns(directory) {
-        Ok(patterns) => patterns,
+    let rules = match log_rules(directory) {
+        Ok(rules) => rules,
         Err(error) => return Verdict::unknown(error.to_string()),
     };
+    let patterns = log_patterns(directory, &rules);
     let mut search = patterns.search();
     for node in &run.nodes {
         let read = logs.files(node).and_then(|files| {
             files.iter().filter(is_checked).try_for_each(|path| {
                 let shutdown_lines = stops[node.as_str()].lines(node, path, logs);
+                let context = LazyCell::new(|| {
+                    let mut context = complaints::Context::new(&rules.background, faults);
+                    // The search itself reports a log that cannot be read.
+                    let _ = logs.read(node, path, |line| context.add(line));
+                    context
+                });
                 let is_excused = |number: u64, category: &str, line: &str| {
-                    shutdown_lines.iter().any(|lines| lines.contains(&number))
-                        && disk_stops::can_be_deliberate(category, line)
+                    let is_stopping = shutdown_lines.iter().any(|lines| lines.contains(&number));
+                    is_stopping && disk_stops::can_be_deliberate(category, line)
+                        || context.excuses(number, category)
                 };
                 let log = BufReader::new(File::open(path)?);
                 search.read_except(node, &logs.name(path), log, is_excused)
@@ -412,7 +437,7 @@ fn search_logs(
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use checker::history::faults::UNEXPECTED_EXIT;
     use results::observe::Connection;
@@ -425,7 +450,7 @@ mod tests {
         }
     }
 
-    fn run_dir(root: &std::path::Path) -> RunDir {
+    pub fn run_dir(root: &std::path::Path) -> RunDir {
         RunDir::create(root, "evidence", 1).unwrap()
     }
 

@@ -2,11 +2,12 @@
 //!
 //! Logs have no common timestamp format, and faults set the servers' clocks wrong. So the size of each log is recorded
 //! in `log-offsets.jsonl` whenever it has grown, and a line's time is that of the first record that includes it.
-//! `quotation` chooses the line that explains a failure.
+//! `quotation` chooses the line that explains a failure, and `complaints` those that are findings although the server goes on.
 
+pub(super) mod complaints;
 mod quotation;
 
-pub use quotation::Quotations;
+pub use quotation::{Quotations, errors_only_after};
 
 use super::MAX_REMOTE_LOG_BYTES;
 use super::recovery::events::Finding;

@@ -43,7 +43,7 @@ fn assert_fails(mistake: &str, flags: &str, check: &str, words: &str) {
 #[test]
 fn a_correct_store_survives_its_operator_and_the_report_says_what_was_done_and_what_was_not() {
     let Some(sandbox) = sandbox() else { return };
-    let only = "task,task-unreachable,shutdown,reconfigure,idle-catch-up";
+    let only = "task,task-unreachable,task-restarts,shutdown,reconfigure,idle-catch-up";
     let summary = run(
         &sandbox,
         "none",
@@ -60,8 +60,20 @@ fn a_correct_store_survives_its_operator_and_the_report_says_what_was_done_and_w
         .join("report.html");
     let page = std::fs::read_to_string(page).unwrap();
     let text = format!("{summary}{page}");
-    for expected in [">Tasks<", "rebalance", "(`members`)", "(`--upgrade-to`)"] {
+    for expected in [
+        ">Tasks<",
+        "rebalance (installing)",
+        "rebalance",
+        "(`members`)",
+        "(`--upgrade-to`)",
+    ] {
         assert!(text.contains(expected), "{expected}: {text}");
+    }
+    for state in ["down", "stopping", "recovering"] {
+        assert!(
+            !page.contains(&format!("rebalance ({state})")),
+            "{state}: {page}"
+        );
     }
     assert!(
         !text.contains("(`limits.") && !text.contains("(`digest`)"),

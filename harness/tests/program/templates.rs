@@ -123,3 +123,47 @@ fn a_copy_of_a_shipped_library_runs_its_own_program() {
         assert!(run(&sandbox, "system try mine/sqlite.yaml", 0).contains("restore: ok"));
     }
 }
+
+#[test]
+fn the_library_on_a_bucket_works_as_written_and_with_a_second_writer() {
+    if has(&["python3"]) {
+        let sandbox = Sandbox::new();
+        run(&sandbox, "system new db.yaml --bucket", 0);
+        assert!(run(&sandbox, "system try db.yaml", 0).contains("second writer: ok"));
+    }
+}
+
+#[test]
+fn a_caught_error_and_an_alarm_fail_only_a_run_with_strict_logs() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
+    run(&sandbox, "system new db.yaml --bucket", 0);
+    edit(
+        &sandbox,
+        "db.yaml",
+        "library:",
+        "logs: {alarms: [digest mismatch]}\nlibrary:",
+    );
+    edit(
+        &sandbox,
+        "db-library.py",
+        "def main(",
+        "print('java.lang.AssertionError\\ndigest mismatch', file=sys.stderr)\ndef main(",
+    );
+    for (is_strict, matches) in [(false, 0), (true, 2)] {
+        sandbox.write(
+            "spec.yaml",
+            &format!(
+                "{{system: db.yaml, nemesis: [], time: 2s, quiet: 0s, strict_logs: {is_strict}}}"
+            ),
+        );
+        let (_, stdout, stderr) = sandbox.run(&["test", "spec.yaml", "--json"]);
+        let results: serde_json::Value = serde_json::from_str(&stdout).expect(&stderr);
+        assert_eq!(
+            results["checks"]["log-patterns"]["matches"], matches,
+            "{stdout}"
+        );
+    }
+}

@@ -12,6 +12,7 @@
 //! | `scheduler` | which scenario runs next |
 //! | `sites` | the known sites, how often each was tried, and which to arm |
 //! | `functions` | which functions of a traced server to arm |
+//! | `target_state` | the states in which a task can meet a server |
 //! | `action` | the table of the actions |
 //! | `pace` | how long the steps wait, by how long the store takes to start, to elect a leader and to compact its log |
 
@@ -20,6 +21,7 @@ mod functions;
 pub(crate) mod pace;
 pub(crate) mod scheduler;
 pub(crate) mod sites;
+pub(crate) mod target_state;
 
 pub use action::Action;
 
@@ -187,6 +189,8 @@ pub(crate) struct State {
     pub tasks: BTreeMap<String, bool>,
     /// How often each scenario has started each task.
     pub task_tries: BTreeMap<(String, &'static str), u32>,
+    /// How often each task has met each state.
+    pub task_pairs: BTreeMap<(&'static str, target_state::TargetState), u32>,
     pub is_upgrade_rehearsed: bool,
     /// The tasks and settings that the search leaves alone.
     pub untouchable: BTreeSet<String>,
@@ -203,8 +207,8 @@ pub(crate) struct RoundState {
     pub snapshots: SnapshotRate,
     /// Whether its load pauses during recoveries, and so may rest whenever no step needs it.
     pub is_quiet: bool,
-    /// Whether it has a node more than the other rounds.
-    pub is_enlarged: bool,
+    /// Whether it has another number of nodes than the other rounds.
+    pub is_resized: bool,
     pub log: RoundLog,
     /// The step that it is taking.
     pub activity: String,
@@ -231,6 +235,7 @@ impl Explorer {
             excluded: Vec::new(),
             tasks: BTreeMap::new(),
             task_tries: BTreeMap::new(),
+            task_pairs: BTreeMap::new(),
             is_upgrade_rehearsed: false,
             untouchable: BTreeSet::new(),
             unavailable: BTreeMap::new(),

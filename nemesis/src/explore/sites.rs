@@ -146,6 +146,19 @@ impl Sites {
         }
     }
 
+    pub fn passed_once(&self) -> Vec<Point> {
+        let mut passes = BTreeMap::<&Point, u64>::new();
+        for (site, known) in self
+            .known
+            .iter()
+            .filter(|(site, _)| site.phase != Phase::Start)
+        {
+            *passes.entry(&site.point).or_default() += known.passes;
+        }
+        passes.retain(|_, count| *count == 1);
+        passes.into_keys().cloned().collect()
+    }
+
     pub fn record_try(&mut self, site: &Site, action: Action) {
         let is_first_error = action.is_error() && self.lacks_error(site);
         let Some(known) = self.known.get_mut(site) else {

@@ -159,6 +159,13 @@ impl Nemesis for Members {
         self.breach.take()
     }
 
+    async fn prepare_healing(&mut self, ctx: &Context) -> Result<()> {
+        match &mut self.absent {
+            Some(absent) => absent.prepare(ctx).await,
+            None => Ok(()),
+        }
+    }
+
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
         let needs_snapshot = self.needs_snapshot(ctx);
         let Some(absent) = &mut self.absent else {

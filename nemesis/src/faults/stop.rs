@@ -13,6 +13,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::sync::Arc;
 use std::time::Duration;
 use testbed::{Process, ProcessState, Signal};
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 /// How long a scenario waits for a server whose store states no limit. Some ignore the signal.
@@ -40,15 +41,22 @@ pub(crate) struct GracefulStop {
     /// The servers that have got an I/O error, at which they may abort. One may get it during its stop.
     damaged: Arc<Mutex<Vec<Process>>>,
     breach: Option<Breach>,
+    /// The tasks that begin with the signal, when these are dropped.
+    waiting_tasks: Vec<oneshot::Sender<()>>,
 }
 
 impl GracefulStop {
-    pub fn new(limit: Option<Duration>, damaged: Arc<Mutex<Vec<Process>>>) -> Self {
+    pub fn new(
+        limit: Option<Duration>,
+        damaged: Arc<Mutex<Vec<Process>>>,
+        waiting_tasks: Vec<oneshot::Sender<()>>,
+    ) -> Self {
         Self {
             restart: Kill::default(),
             limit,
             damaged,
             breach: None,
+            waiting_tasks,
         }
     }
 }
@@ -116,6 +124,7 @@ impl Nemesis for GracefulStop {
         self.restart.killed = Servers::on_nodes(ctx, &target.nodes)?;
         // The signal may affect clients immediately.
         let (at, timeout) = (ctx.clock.now(), self.limit.unwrap_or(DEFAULT_TIMEOUT));
+        self.waiting_tasks.clear();
         let servers = &self.restart.killed;
         let times =
             try_join_all(servers.iter().map(|server| terminate(ctx, server, timeout))).await?;

@@ -1,12 +1,14 @@
-//! Starts a successor beside a writer that only seems dead. The bucket holds the requests of this zombie until the fault is healed.
+//! Starts a successor beside a writer that only seems dead. One of them stalls, and whatever either acknowledges must last.
 //!
-//! New operations go to the successor. Those that the zombie has received stay there, and whatever it acknowledges must last. The
-//! fault is recorded as a `hold`. Proof: both processes have started, and the successor responds.
+//! The fault is recorded as a `hold`. Proof: both processes have started, and the successor responds.
 
 use crate::cluster::servers::{STATE_TIMEOUT, await_response};
+use crate::explore::pace::SETTLING_TIME;
+use crate::scenario::load::{Goal, LoadControl, RequestKind};
 use crate::{Context, Effect, FaultTarget, Kind, Nemesis, Result, proof_from};
 use async_trait::async_trait;
 use serde_json::json;
+use std::sync::Arc;
 use std::time::Duration;
 use testbed::{Process, ProcessState, Signal};
 
@@ -14,9 +16,39 @@ pub(crate) const VARIANT: &str = "takeover";
 /// How long a released zombie runs, unless it exits. The SDKs retry a failed request within this time.
 const ZOMBIE_TIME: Duration = Duration::from_secs(1);
 
+/// Number of writes that a stalled predecessor gets. The other clients remain for the successor.
+const WRITES_TO_ZOMBIE: u64 = 2;
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Stalled {
+    /// The bucket holds the requests of this zombie until the healing. It gets some last writes, and later ones go to the successor.
+    #[default]
+    Predecessor,
+    /// Another step holds it during its start. The predecessor serves the clients until the healing.
+    Successor,
+}
+
 #[derive(Default)]
 pub(crate) struct Takeover {
+    stalled: Stalled,
+    load: Arc<LoadControl>,
     zombie: Option<Process>,
+}
+
+impl Takeover {
+    pub fn new(stalled: Stalled, load: Arc<LoadControl>) -> Self {
+        Self {
+            stalled,
+            load,
+            zombie: None,
+        }
+    }
+}
+
+fn route_to_predecessor(ctx: &Context, node: Option<&testbed::NodeId>) {
+    if let Some(operator) = ctx.system.operator() {
+        operator.route_to_predecessor(node);
+    }
 }
 
 #[async_trait]
@@ -33,15 +65,29 @@ impl Nemesis for Takeover {
         let (node, at) = (&target.nodes[0], ctx.clock.now());
         let zombie = self.zombie.insert(ctx.server(node)?).pid;
         ctx.bucket()?.replace_key(node.as_str());
+        if self.stalled == Stalled::Predecessor {
+            self.load.order(
+                vec![node.clone()],
+                RequestKind::Write,
+                Goal::Sent(WRITES_TO_ZOMBIE),
+            );
+            tokio::time::sleep(2 * SETTLING_TIME).await;
+            self.load.cancel();
+        }
         ctx.replace_machine(node, true).await?;
         ctx.forget(node);
         let successor = ctx.start_server(node).await?.pid;
-        await_response(ctx, node).await?;
+        if self.stalled == Stalled::Successor {
+            ctx.bucket()?.release_replaced_keys();
+            route_to_predecessor(ctx, Some(node));
+        } else {
+            await_response(ctx, node).await?;
+        }
         Ok(Effect {
             at,
             proof: proof_from([(
                 node.as_str(),
-                json!(format!("process {successor} has taken over from {zombie}")),
+                json!(format!("process {successor} takes over from {zombie}")),
             )]),
         })
     }
@@ -61,6 +107,14 @@ impl Nemesis for Takeover {
             let _ = node.signal(zombie, Signal::Kill).await;
             node.await_state(zombie, ProcessState::Gone, STATE_TIMEOUT)
                 .await?;
+        }
+        if self.stalled == Stalled::Successor {
+            route_to_predecessor(ctx, None);
+            // It may have lost the contest.
+            if await_response(ctx, &zombie.node).await.is_err() {
+                ctx.running_or_started(&zombie.node).await?;
+                await_response(ctx, &zombie.node).await?;
+            }
         }
         let end = if has_exited {
             "has exited"

@@ -4,7 +4,7 @@
 //! until it has settled, and then undoes it.
 
 use super::maintenance::{RETRY_PAUSE, RETRY_TIMEOUT};
-use crate::internal::{Breach, BreachKind};
+use crate::internal::{Breach, BreachKind, TargetState};
 use crate::{Context, Effect, Error, FaultTarget, Kind, Nemesis, Result, proof_from};
 use async_trait::async_trait;
 use parking_lot::Mutex;
@@ -25,12 +25,15 @@ pub const TRANSFER_TASK: &str = "transfer";
 const BLOCKED_AFTER: Duration = Duration::from_secs(1);
 /// A transfer to a server that cannot take over is given up after this time.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
+/// A request that has met a faulty server may never get a response. Its healing waits this long.
+const LOST_AFTER: Duration = Duration::from_secs(8);
 const SETTLE_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// What has become of a task.
 #[derive(Clone, Debug)]
 pub struct TaskResult {
     pub name: &'static str,
+    pub target_state: TargetState,
     /// Why it was skipped, has failed or has not responded.
     pub error: Option<String>,
 }
@@ -93,9 +96,10 @@ pub(crate) struct RunningTask {
 }
 
 impl RunningTask {
-    pub fn new(task: Task, call: Call, is_in_background: bool) -> Self {
+    pub fn new(task: Task, call: Call, target_state: TargetState, is_in_background: bool) -> Self {
         let result = TaskResult {
             name: task.name,
+            target_state,
             error: Some("it has not responded".into()),
         };
         Self {
@@ -242,7 +246,11 @@ impl Nemesis for RunningTask {
     }
 
     async fn heal(&mut self, ctx: &Context) -> Result<Effect> {
-        let _ = timeout(RETRY_TIMEOUT, self.running.join_next()).await;
+        let max_wait = match self.state.result.lock().target_state {
+            TargetState::Healthy => RETRY_TIMEOUT,
+            _ => LOST_AFTER,
+        };
+        let _ = timeout(max_wait, self.running.join_next()).await;
         self.running.shutdown().await;
         let mut proof = proof_from([
             ("result", json!(self.result())),

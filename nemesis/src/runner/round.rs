@@ -227,7 +227,7 @@ impl<'r, 'a> Round<'r, 'a> {
             has_other_faults: !state.is_repeating,
             ..self.conditions.clone()
         };
-        let is_unusual = conditions.promises.is_partial || self.explorer.round().is_enlarged;
+        let is_unusual = conditions.promises.is_partial || self.explorer.round().is_resized;
         if !is_unusual || state.unavailable.is_empty() {
             state.scheduler.conditions = conditions.clone();
         }

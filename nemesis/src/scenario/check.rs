@@ -82,6 +82,8 @@ fn expanded_length(steps: &[Step]) -> u64 {
 struct Scope {
     servers: BTreeSet<String>,
     labels: BTreeSet<String>,
+    /// Whether a successor may be starting, whose recovery no healing begins.
+    has_successor: bool,
 }
 
 impl Scope {
@@ -136,7 +138,9 @@ impl Scope {
             Step::Takeover(takeover) => {
                 self.servers(&[&takeover.from])?;
                 self.labels.insert(takeover.label.clone());
+                self.has_successor |= takeover.background;
             }
+            Step::Join(names) => self.servers(&[names])?,
             Step::Heal(names) => self.faults(names)?,
             Step::Inject(inject) => self.inject(inject)?,
             Step::LoseUnsyncedFiles(loss) => {
@@ -186,10 +190,11 @@ impl Scope {
         self.servers(&[&inject.on])?;
         self.faults(&inject.healing)?;
         let phase = inject.phase;
+        let begins_by_itself = phase == Phase::Recovery && self.has_successor;
         match phase {
             Phase::Start => return Err("nothing can be injected in the phase `start`".into()),
             Phase::CatchUp | Phase::Join | Phase::Recovery | Phase::Truncation
-                if inject.healing.is_empty() =>
+                if inject.healing.is_empty() && !begins_by_itself =>
             {
                 return Err(format!(
                     "the phase `{phase}` begins when a fault is healed. Name it under `healing`"

@@ -203,9 +203,11 @@ impl Conditions {
             {
                 Some("the store does not restore itself from a bucket".into())
             }
-            Step::Task(task) => {
-                self.why_no_task(task.name.as_deref(), &task.arguments, task.target.is_some())
-            }
+            Step::Task(task) => self.why_no_task(
+                task.name.as_deref(),
+                &task.arguments,
+                task.target.is_some() && task.pair.is_none(),
+            ),
             Step::Inject(inject) if inject.task.is_some() => {
                 self.why_no_task(inject.task.as_deref(), &inject.arguments, false)
             }

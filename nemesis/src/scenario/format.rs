@@ -111,7 +111,12 @@ fn describe(step: &Step, show: Show<'_>) -> Vec<String> {
                 .map(NodeId::to_string)
                 .or(task.target.as_ref().map(show))
                 .map(|target| format!(", aimed at {target}"));
-            format!("start {name}{}", target.unwrap_or_default())
+            let when = if task.at_stop {
+                ", with the next stop"
+            } else {
+                ""
+            };
+            format!("start {name}{}{when}", target.unwrap_or_default())
         }
         Step::Converge => "compare the idle replicas".into(),
         Step::Scheduled(fault) => {
@@ -127,6 +132,12 @@ fn describe(step: &Step, show: Show<'_>) -> Vec<String> {
                 hold.label
             )
         }
+        Step::Join(names) => format!("start {} as a new member", show(names)),
+        Step::Takeover(takeover) if takeover.background => format!(
+            "a successor starts beside {} (`{}`), which keeps its clients",
+            show(&takeover.from),
+            takeover.label
+        ),
         Step::Takeover(takeover) => format!(
             "a successor takes over from {} (`{}`)",
             show(&takeover.from),

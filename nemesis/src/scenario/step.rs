@@ -30,6 +30,8 @@ pub(crate) enum Step {
     Task(Task),
     HoldRequests(HoldRequests),
     Takeover(Takeover),
+    /// Starts servers that were removed or wiped. Only the healing makes them full members.
+    Join(Names),
     /// Heals the faults with these labels, and the unlabelled faults of these servers.
     Heal(Names),
     Inject(Inject),
@@ -198,8 +200,23 @@ pub(crate) struct Task {
     /// Whether the next step begins at once. Otherwise it waits briefly for the response.
     #[serde(skip_serializing_if = "Not::not")]
     pub background: bool,
+    /// Whether it waits for the next `stop`, and begins with its signal.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub at_stop: bool,
+    /// Makes the search choose the task by how often each has met the present state of `target`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pair: Option<Pair>,
     #[serde(rename = "as", skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
+}
+
+/// Which pair of a task and a state is chosen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Pair {
+    Rarest,
+    /// One that the search has not had. If there is none, the step is skipped.
+    New,
 }
 
 /// Holds the next requests from one server to another until it is healed, and lets their repetitions pass.
@@ -224,6 +241,9 @@ pub(crate) struct HoldRequests {
 #[serde(deny_unknown_fields)]
 pub(crate) struct Takeover {
     pub from: Names,
+    /// Whether the successor is not waited for. The predecessor then keeps its clients and its access to the bucket.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub background: bool,
     #[serde(rename = "as")]
     pub label: String,
 }

@@ -8,7 +8,7 @@ use std::fmt;
 use text::units::Unit;
 
 /// The steps that have a value: the name, what the value is, and an example.
-const VALUES: [(&str, &str, &str); 21] = [
+const VALUES: [(&str, &str, &str); 22] = [
     ("needs", "a list of requirements", "[three-nodes]"),
     (
         "name",
@@ -28,6 +28,7 @@ const VALUES: [(&str, &str, &str); 21] = [
         "a server and a label",
         "{from: leader, as: zombie}",
     ),
+    ("join", "servers", "removed"),
     ("heal", "the servers or the label of a fault", "all"),
     ("inject", "a phase", "{phase: steady}"),
     (

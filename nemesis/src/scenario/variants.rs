@@ -118,6 +118,33 @@ impl Scenario {
         Vec::from_iter(variants.filter(|variant| variant.scenario.is_valid()))
     }
 
+    /// Returns the last injection of a chain alone in the steady phase, if it has hit a recovery. The server may have been serving
+    /// its first request by then, which a repetition of that recovery rarely meets.
+    pub(crate) fn with_last_hit_in_steady(&self) -> Option<Variant> {
+        let links = self.links();
+        let mut steps = self.steps.clone();
+        let Step::Inject(Inject {
+            hits: Some(hits),
+            phase: Phase::Steady,
+            ..
+        }) = &mut steps[*links.last()?]
+        else {
+            return None;
+        };
+        let last = hits.pop_if(|hit| hit.phase == Phase::Recovery)?;
+        let change = format!(
+            "only the {} at `{}`, in the steady phase",
+            last.action, last.at
+        );
+        *hits = vec![PlannedHit {
+            phase: Phase::Steady,
+            skip: 0,
+            ..last
+        }];
+        steps.drain(links[0]..*links.last()?);
+        Some(self.variant(change, steps)).filter(|variant| variant.scenario.is_valid())
+    }
+
     /// Returns a variant without each task, and without each labelled fault that runs beside a hold or a task.
     pub(crate) fn with_fewer_side_steps(&self) -> Vec<Variant> {
         let stays_under_way = |step: &Step| {

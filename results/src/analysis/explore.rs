@@ -72,6 +72,9 @@ pub struct Summary {
     /// The tasks of all episodes, which `rounds` does not keep.
     #[serde(skip)]
     pub(crate) tasks: Vec<crate::records::explore::TaskRecord>,
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub reach: crate::records::explore::Reach,
     /// The latest record of each violation, known or not.
     #[doc(hidden)]
     #[serde(skip)]
@@ -111,6 +114,7 @@ impl Summary {
         let (mut rounds, mut findings) = (Vec::new(), Vec::<Finding>::new());
         let mut sites = exploration.earlier.clone();
         let mut functions = FunctionCoverage::default();
+        let mut reach = None;
         let mut known_scenarios = Vec::<ScenarioRecord>::new();
         for entry in entries {
             match entry {
@@ -133,6 +137,7 @@ impl Summary {
                         None => findings.push((**finding).clone()),
                     }
                 }
+                Entry::Reach(newer) => reach = Some(newer),
                 Entry::Other => {}
             }
         }
@@ -185,6 +190,7 @@ impl Summary {
             steps: BTreeMap::new(),
             findings: Vec::new(),
             statuses: Vec::new(),
+            reach: reach.cloned().unwrap_or_default(),
             violations: Vec::new(),
             history: Vec::new(),
             rounds: Vec::new(),

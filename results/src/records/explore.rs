@@ -132,9 +132,24 @@ pub enum Entry {
     Functions {
         packages: BTreeMap<String, BTreeMap<String, bool>>,
     },
+    /// A later line replaces an earlier one.
+    #[doc(hidden)]
+    Reach(Reach),
     /// A line of a later release.
     #[serde(other)]
     Other,
+}
+
+/// What the search could have reached, or has barely reached.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[doc(hidden)]
+pub struct Reach {
+    /// The states in which a task can meet a server.
+    pub target_states: Vec<String>,
+    pub points_passed_once: Vec<String>,
+    /// The number of functions in each module of the server that is not traced.
+    pub untraced: BTreeMap<String, usize>,
 }
 
 /// A crash point in one phase and role, displayed as `follower, catch-up, after rename snap/*.tmp -> snap/*.db`.
@@ -217,6 +232,10 @@ pub struct Round {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub digest_parts: BTreeMap<String, bool>,
+    /// The first line of each kind of error that the servers have logged only after a fault, by its fixed words.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub logged_errors: BTreeMap<String, String>,
     /// Unknown only if a check could not decide. A fault that had no effect is merely not counted.
     pub valid: Option<Validity>,
     pub reason: String,
@@ -335,6 +354,10 @@ pub struct EpisodeRecord {
 #[non_exhaustive]
 pub struct TaskRecord {
     pub name: String,
+    /// The state of its target, such as `learner`.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub target_state: Option<String>,
     /// Why it was skipped, has failed or has not responded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
@@ -343,7 +366,11 @@ pub struct TaskRecord {
 impl TaskRecord {
     pub fn new(name: &str, error: Option<String>) -> Self {
         let name = name.to_owned();
-        Self { name, error }
+        Self {
+            name,
+            target_state: None,
+            error,
+        }
     }
 }
 

@@ -123,6 +123,7 @@ public class RatisStore extends BaseStateMachine {
   public static void main(String[] args) throws Exception {
     KeyValue.exitWithMainThread();
     var properties = new RaftProperties();
+    properties.set("raft.rpc.type", System.getProperty("raft.rpc.type", "GRPC"));
     properties.set("raft.server.storage.dir", args[2]);
     properties.set("raft.grpc.server.host", args[1]);
     properties.set("raft.grpc.server.port", "9000");

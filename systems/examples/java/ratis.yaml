@@ -9,13 +9,19 @@ defaults: {nodes: 3, rate: 100, clients: 10, min_ops: 300, fault_time_scale: 2, 
 settings:
   lib: {default: "{here}/lib/ratis", help: the directory with Ratis' archives and the compiled wrapper}
   snapshot.entries: {default: 100, from: 2, to: 1000000, means: interval-entries, help: entries between two snapshots}
-  snapshot.in-place: {default: false, one-of: [false, true], help: "write snapshots under their final name, as Ratis' own examples do"}
-  transport: {default: GRPC, one-of: [GRPC, NETTY], help: the protocol between servers}
-  chunk: {default: 16MB, one-of: [16MB, 16KB], help: maximum size of one request of a snapshot transfer}
+  snapshot.in-place: {default: false, one-of: [false, true], draw: [true], help: "write snapshots under their final name, as Ratis' own examples do"}
+  transport: {default: GRPC, one-of: [GRPC, NETTY], draw: [NETTY], help: the protocol between servers}
+  chunk: {default: 16MB, one-of: [16MB, 16KB], draw: [16KB], help: maximum size of one request of a snapshot transfer}
+  pre-vote: {default: true, one-of: [true, false], draw: [true, false], help: whether a server asks for votes before it raises its term}
+  cached-segments: {default: 6, from: 2, to: 1000, draw: [2], help: number of log segments that stay in memory}
+  batch.entries: {default: 0, from: 0, to: 100000, draw: [0, 2], help: "maximum number of entries in one request to a follower; 0: no limit"}
 
 server:
   jar: ["{set.lib}/ratis-common-*.jar"]
   environment: {CLASSPATH: "{set.lib}:{set.lib}/*"}
+  files:
+    # All servers must agree on this. A setting on the command line would also be changed for one server alone.
+    cluster.options: -Draft.rpc.type={set.transport}
   start:
     - java
     - -Xmx192m
@@ -26,12 +32,15 @@ server:
     - -Dorg.slf4j.simpleLogger.showDateTime=true
     - -Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS
     - -Dsnapshot.in-place={set.snapshot.in-place}
+    - "@{dir}/cluster.options"
     - RatisStore
     - "{node}"
     - "{addr}"
     - "{data}"
     - "{peers}"
-    - raft.rpc.type={set.transport}
+    - raft.server.leaderelection.pre-vote={set.pre-vote}
+    - raft.server.log.segment.cache.num.max={set.cached-segments}
+    - raft.server.log.appender.buffer.element-limit={set.batch.entries}
     - raft.netty.server.host={addr}
     - raft.netty.server.port=9000
     - raft.server.read.option=LINEARIZABLE
@@ -70,7 +79,7 @@ maintenance:
 
 digest:
   state: {post: /own-digest, value: json}
-cluster: {quorum: majority}
+cluster: {quorum: majority, single-server: true}
 
 operations:
   read: {post: "/read/{key|url}", value: json}

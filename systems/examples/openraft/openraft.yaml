@@ -7,7 +7,7 @@ defaults: {nodes: 3, rate: 300}
 
 settings:
   snapshot.entries: {default: 100, from: 2, to: 1000000, means: interval-entries, help: entries between two snapshots}
-  election.ms: {default: 300, from: 12, to: 10000, help: "minimum election timeout, which is six heartbeats"}
+  election.ms: {default: 300, from: 12, to: 10000, draw: [30], help: "minimum election timeout, which is six heartbeats"}
   pre-vote: {default: false, one-of: [false, true], draw: [false, true], help: "enable_pre_vote: a server asks whether it could win before it campaigns"}
 
 server:
@@ -32,7 +32,7 @@ digest:
   # An idle server has written every snapshot that its policy demands, so this is false on all of them.
   snapshot-due: {post: /snapshot-due, value: json}
 limits: {value-size: 256KiB}
-cluster: {quorum: majority}
+cluster: {quorum: majority, single-server: true}
 
 operations:
   read: {post: "/read/{key|url}", value: json}

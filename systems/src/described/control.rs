@@ -122,9 +122,13 @@ impl Described {
                 node_addr if node_addr.is_loopback() => (node_addr, context.port()).into(),
                 _ => context.server(None),
             };
-            connect(server, limit)
-                .await
-                .map_err(|_| format!("cannot connect to {server}"))?;
+            connect(server, limit).await.map_err(|_| {
+                if self.description.is_library() {
+                    "the program has not responded to `ping`".to_owned()
+                } else {
+                    format!("cannot connect to {server}")
+                }
+            })?;
         }
         // The uptime is how readers of the counters notice that a restart has reset them.
         if let (0, Some(started)) = (reported.status.uptime_ms, started) {

@@ -33,6 +33,8 @@ pub(super) struct State {
     pub(super) bucket: Option<Arc<bucket::Bucket>>,
     /// How often a successor has replaced each node's server.
     pub(super) takeovers: BTreeMap<NodeId, u32>,
+    /// The node whose clients stay with the server that has been replaced.
+    pub(super) served_by_predecessor: Option<NodeId>,
     /// Nodes whose data has been removed. Their servers join the existing cluster.
     pub(super) wiped: BTreeSet<NodeId>,
     /// The node that the cluster has formed without, until it joins.

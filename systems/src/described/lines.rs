@@ -133,7 +133,11 @@ impl LinesClient {
             let request = format!("{{\"id\":{id},{operation}}}\n");
             let response = self
                 .connection
-                .send(self.node.server(None), &request, deadline)
+                .send(
+                    self.node.server(Some(self.node.serving_port())),
+                    &request,
+                    deadline,
+                )
                 .await;
             return Ok((request, response.map(|response| Some(Ok(response)))));
         }

@@ -346,7 +346,18 @@ impl System for Described {
     }
 
     fn small_sizes(&self) -> Vec<(&'static str, Vec<String>)> {
-        let settings = self.description.settings.iter();
+        let version = || {
+            self.versions()
+                .into_iter()
+                .next()
+                .map(|(_, version)| version)
+                .unwrap_or_default()
+        };
+        let settings = self
+            .description
+            .settings
+            .iter()
+            .filter(|(_, setting)| setting.can_be_drawn(version));
         let named = settings.map(|(key, setting)| (key.as_str(), setting.values_to_draw()));
         named.filter(|(_, values)| !values.is_empty()).collect()
     }

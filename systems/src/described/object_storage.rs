@@ -204,6 +204,17 @@ impl NodeContext {
         self.deployment.description.port ^ (self.takeovers() % 2) as u16
     }
 
+    /// Returns the port to which the clients of a library send their requests.
+    pub(super) fn serving_port(&self) -> u16 {
+        let is_predecessor =
+            self.deployment.state.lock().served_by_predecessor.as_ref() == Some(self.node.id());
+        if is_predecessor {
+            self.port() ^ 1
+        } else {
+            self.port()
+        }
+    }
+
     /// Returns the value of `{data}`. A successor starts with an empty directory.
     pub(super) fn data_dir(&self) -> PathBuf {
         match self.takeovers() {

@@ -192,6 +192,12 @@ impl Operator for Described {
             failover: limits.failover.map(|limit| limit.0),
             needs_majority: cluster.quorum == Some(Quorum::Majority),
             is_partial: replicas.is_some(),
+            has_learners: self
+                .extensions
+                .members
+                .iter()
+                .any(|members| !members.promote.0.is_empty()),
+            runs_alone: cluster.runs_alone,
         }
     }
 
@@ -202,6 +208,7 @@ impl Operator for Described {
     fn functions(&self) -> testbed::tracer::Patterns {
         let section = self.extensions.functions.clone();
         testbed::tracer::Patterns {
+            only: section.only,
             include: section.include,
             exclude: section.exclude,
             only_crate: None,
@@ -218,6 +225,10 @@ impl Operator for Described {
 
     async fn replace_machine(&self, node: &NodeId, is_takeover: bool) -> Result<()> {
         self.deployment.on(node)?.replace_machine(is_takeover).await
+    }
+
+    fn route_to_predecessor(&self, node: Option<&NodeId>) {
+        self.deployment.state.lock().served_by_predecessor = node.cloned();
     }
 
     fn trade_offs(&self) -> Vec<internal::TradeOff> {

@@ -10,7 +10,7 @@
 //! | `error` | the first word of a Redis error reply |
 //!
 //! A selector that matches nothing yields null. The filters `|unbase64`, `|json` and `|words` decode the selected
-//! value, and `|or-zero` turns null into 0.
+//! value, and `|or-zero` turns null into 0. With `|absent=404`, a response with that status yields null.
 
 use super::template::{Placeholder, Resolver, Template, look_up};
 use base64::Engine as _;
@@ -46,6 +46,8 @@ pub struct Selector {
     expression: String,
     part: Source,
     filters: Vec<Filter>,
+    /// The HTTP statuses that mean that there is no value, whatever the body says.
+    absent_at: Vec<u16>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -66,6 +68,7 @@ enum Filter {
     OrZero,
 }
 
+const ABSENT: &str = "absent=";
 const FILTERS: [(&str, Filter); 4] = [
     ("unbase64", Filter::Unbase64),
     ("json", Filter::Json),
@@ -135,7 +138,11 @@ pub fn plain(value: &Value) -> Option<Cow<'_, str>> {
 impl Selector {
     /// Returns the selected value, or null if there is none. Fails if a filter cannot decode it.
     pub fn read(&self, response: &ServerResponse) -> Result<Value, String> {
+        let is_absent = response
+            .status
+            .is_some_and(|status| self.absent_at.contains(&status));
         let found = match &self.part {
+            _ if is_absent => Value::Null,
             Source::Status => response.status.map_or(Value::Null, Value::from),
             Source::Text => response.text.as_str().into(),
             Source::Error => response.error.as_deref().map_or(Value::Null, |error| {
@@ -268,8 +275,16 @@ impl FromStr for Selector {
                 }
             },
         };
-        let filters = look_up(parts, "filter", &FILTERS);
+        let statuses = parts.clone().filter_map(|part| part.strip_prefix(ABSENT));
+        let absent_at = Result::from_iter(statuses.map(str::parse))
+            .map_err(|_| format!("`{text}`: `{ABSENT}` needs an HTTP status, such as 404"))?;
+        let filters = look_up(
+            parts.filter(|part| !part.starts_with(ABSENT)),
+            "filter",
+            &FILTERS,
+        );
         Ok(Self {
+            absent_at,
             expression: text.to_owned(),
             part,
             filters: filters.map_err(|unknown| format!("`{text}`: {unknown}"))?,
@@ -495,6 +510,24 @@ mod tests {
         assert!(
             error.ends_with("known: unbase64, json, words, or-zero"),
             "{error}"
+        );
+    }
+
+    #[test]
+    fn a_status_can_mean_that_the_value_is_absent() {
+        let selector: Selector = "text|absent=404|words".parse().unwrap();
+        let read = |status| {
+            selector
+                .read(&ServerResponse::of_text(Some(status), "not found".into()))
+                .unwrap()
+        };
+        assert_eq!(read(404), Value::Null);
+        assert_eq!(read(200), serde_json::json!(["not", "found"]));
+        assert!(
+            "text|absent=gone"
+                .parse::<Selector>()
+                .unwrap_err()
+                .contains("HTTP status")
         );
     }
 }

@@ -45,6 +45,7 @@ impl Operator for Strata {
             needs_majority: settings.get("ack").is_some_and(|ack| ack == "quorum"),
             is_partial: false,
             min_replicas: 0,
+            ..Promises::default()
         }
     }
 

@@ -5,6 +5,7 @@ use super::sys::BREAKPOINT;
 use crate::process::lock;
 use object::read::elf::ElfFile64;
 use object::{Object, ObjectSection};
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -18,6 +19,8 @@ const MAX_ENTRIES: usize = 100_000;
 /// Changes which functions count as the store's own. In a pattern, `*` stands for any text.
 #[derive(Clone, Debug, Default)]
 pub struct Patterns {
+    /// Unless this is empty, it takes the place of the store's own functions.
+    pub only: Vec<String>,
     pub include: Vec<String>,
     /// These win over `include`.
     pub exclude: Vec<String>,
@@ -42,6 +45,8 @@ pub(super) struct Program {
     pub functions: Vec<Function>,
     /// Sorted by address. A generic function has one for each of its instances.
     pub entries: Vec<Entry>,
+    /// The number of functions in each module that is not included.
+    untraced: BTreeMap<String, usize>,
 }
 
 pub(super) struct Function {
@@ -57,6 +62,27 @@ pub(super) struct Entry {
     pub function: usize,
     /// The code that a breakpoint replaces.
     pub original: [u8; BREAKPOINT.0.len()],
+}
+
+/// Returns the Go module, the Rust crate or the C++ namespace of a function, unless it comes with the language.
+fn module(function: &str) -> Option<String> {
+    const STANDARD: [&str; 5] = ["std", "core", "alloc", "golang.org", "google.golang.org"];
+    let is_in_path = |c: char| c.is_alphanumeric() || "_-./".contains(c);
+    let path = function
+        .trim_start_matches('<')
+        .split(|c| !is_in_path(c))
+        .next()?;
+    let parts = Vec::from_iter(path.split('/'));
+    let module = match parts[..] {
+        [root, ..] if STANDARD.contains(&root) => return None,
+        [root] if root.len() > 1 && function.contains("::") => root.to_owned(),
+        ["github.com", owner, name, ..] => {
+            format!("github.com/{owner}/{}", name.split('.').next()?)
+        }
+        [host, name, ..] if host.contains('.') => format!("{host}/{}", name.split('.').next()?),
+        _ => return None,
+    };
+    Some(module)
 }
 
 impl Function {
@@ -105,6 +131,13 @@ impl Catalog {
             }
         }
         packages
+    }
+
+    /// Returns the number of functions in each module that is not traced, apart from the language's own.
+    pub fn untraced(&self) -> BTreeMap<String, usize> {
+        self.first_program()
+            .map(|program| program.untraced.clone())
+            .unwrap_or_default()
     }
 
     /// Returns the program of the release under test. An upgrade starts another one later.
@@ -171,8 +204,19 @@ impl Catalog {
         );
         let matches =
             |patterns: &[WildMatch], name: &str| patterns.iter().any(|each| each.matches(name));
+        let only = compile(&self.patterns.only);
+        let untraced = RefCell::new(BTreeMap::new());
         let is_selected = |name: &str, is_own: bool| {
-            (is_own || matches(&include, name)) && !matches(&exclude, name)
+            let is_own = if only.is_empty() {
+                is_own
+            } else {
+                matches(&only, name)
+            };
+            let is_included = is_own || matches(&include, name);
+            if !is_included && let Some(module) = module(name) {
+                *untraced.borrow_mut().entry(module).or_default() += 1;
+            }
+            is_included && !matches(&exclude, name)
         };
         let text = file
             .section_by_name(".text")
@@ -225,12 +269,33 @@ impl Catalog {
             ),
             1..=MAX_ENTRIES => Ok(Arc::new(Program {
                 entry_point: file.entry(),
+                untraced: untraced.take(),
                 functions,
                 entries,
             })),
             count => Err(format!(
                 "has {count} functions, and the limit is {MAX_ENTRIES}. Name some under `functions.exclude`"
             )),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_module_is_named_unless_it_comes_with_the_language() {
+        for (function, expected) in [
+            (
+                "github.com/hashicorp/raft.(*Raft).run",
+                Some("github.com/hashicorp/raft"),
+            ),
+            ("go.etcd.io/raft/v3.step", Some("go.etcd.io/raft")),
+            ("<openraft::Raft as core::Drop>::drop", Some("openraft")),
+            ("net/http.Serve", None),
+            ("runtime.main", None),
+            ("std::fs::read", None),
+        ] {
+            assert_eq!(super::module(function).as_deref(), expected);
         }
     }
 }

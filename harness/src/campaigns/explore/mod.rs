@@ -138,6 +138,8 @@ pub(crate) fn add_known(
 /// The names under `without` that stand for all tasks, and for all traffic.
 const ALL_TASKS: &str = "tasks";
 const ALL_TRAFFIC: &str = "traffic";
+/// The name under `without` that switches off `strict_logs`.
+const STRICT_LOGS: &str = "strict-logs";
 
 /// Returns the names of the store's tasks and traffic, under any settings. A store that cannot be loaded has none.
 fn own_names(spec: &TestSpec) -> Vec<&'static str> {
@@ -166,13 +168,17 @@ pub(crate) fn excluded_faults(names: &[String], spec: &TestSpec) -> Result<Vec<S
         if !excludable
             .iter()
             .chain(&own)
-            .chain(&[ALL_TASKS, ALL_TRAFFIC, FUNCTIONS])
+            .chain(&[ALL_TASKS, ALL_TRAFFIC, FUNCTIONS, STRICT_LOGS])
             .any(|known| known == name)
             && Scenario::built_in().all(|each| each.name() != name)
         {
-            let choices = [&excludable[..], &[ALL_TASKS, ALL_TRAFFIC, FUNCTIONS], &own]
-                .concat()
-                .join(", ");
+            let choices = [
+                &excludable[..],
+                &[ALL_TASKS, ALL_TRAFFIC, FUNCTIONS, STRICT_LOGS],
+                &own,
+            ]
+            .concat()
+            .join(", ");
             return Err(Failure::usage(format!(
                 "without: cannot exclude `{name}`. Choose from {choices}, or name a scenario"
             )));

@@ -10,7 +10,7 @@ use nemesis::explore::{Episode, Explorer, RoundLog};
 use results::Results;
 use results::diagnosis::Suspect;
 use results::explore::{
-    Entry, Injection, Outcome, Round, ScenarioRecord, Site, Story, ViolationKind,
+    Entry, Injection, Outcome, Reach, Round, ScenarioRecord, Site, Story, ViolationKind,
 };
 use results::suite::Blame;
 
@@ -115,6 +115,23 @@ pub(super) fn sites(log: &RoundLog, explorer: &Explorer) -> Entry {
     };
     let sites = log.sites.iter().map(with_actions).collect();
     Entry::Sites { sites }
+}
+
+pub(super) fn reach(explorer: &Explorer) -> Reach {
+    use nemesis::internal::{catalog, points_passed_once, possible_target_states};
+    Reach {
+        target_states: possible_target_states(explorer)
+            .iter()
+            .map(ToString::to_string)
+            .collect(),
+        points_passed_once: points_passed_once(explorer)
+            .iter()
+            .map(ToString::to_string)
+            .collect(),
+        untraced: catalog(explorer)
+            .map(|catalog| catalog.untraced())
+            .unwrap_or_default(),
+    }
 }
 
 /// Returns the record that lists the scenarios.

@@ -17,7 +17,7 @@ use nemesis::explore::Site;
 use results::explore::{Cause, FailureRate, Finding, ShortRetention, kinds};
 use std::time::{Duration, Instant};
 
-/// The number of turns that try to reproduce a violation: its last episode, those before it, and the last one many times.
+/// The number of turns that try to reproduce a violation: its last episode, its other links and the episodes before it, and the last one many times.
 const REPRODUCTION_TURNS: u32 = 3;
 /// In one attempt of the first of those turns, no repetition begins after this time. Each further turn adds as much.
 const REPRODUCTION_TIME: Duration = Duration::from_secs(25);
@@ -145,15 +145,21 @@ impl Trials<'_> {
         };
         let last = variant(name, &suspects[suspects.len().saturating_sub(1)..]);
         let nearest_link = last.replay.with_one_link().into_iter().take(1);
-        let (candidates, repetitions) = match (turn, suspects) {
-            (0, _) => (nearest_link.chain([last]).collect(), MIN_REPETITIONS),
-            (1, [.., previous, _]) => {
-                let previous = variant(
-                    "the episode before it alone",
-                    std::slice::from_ref(previous),
-                );
-                let all = variant(&format!("the last {} episodes", suspects.len()), suspects);
-                (vec![previous, all], MIN_REPETITIONS)
+        let (candidates, repetitions) = match turn {
+            0 => (nearest_link.chain([last]).collect(), MIN_REPETITIONS),
+            1 => {
+                let mut candidates = last.replay.with_other_links();
+                if let [.., previous, _] = suspects {
+                    candidates.push(variant(
+                        "the episode before it alone",
+                        std::slice::from_ref(previous),
+                    ));
+                    candidates.push(variant(
+                        &format!("the last {} episodes", suspects.len()),
+                        suspects,
+                    ));
+                }
+                (candidates, MIN_REPETITIONS)
             }
             _ => (nearest_link.chain([last]).collect(), MAX_REPETITIONS),
         };

@@ -188,6 +188,17 @@ impl Replay {
         variants
     }
 
+    /// Returns the parts of a chain that may fail alone, other than the link nearest to the failure. The whole chain often misses
+    /// one of its points.
+    pub fn with_other_links(&self) -> Vec<Variant> {
+        let in_steady = nemesis::internal::with_last_hit_in_steady(&self.scenario)
+            .map(|steps| self.with_steps(steps));
+        in_steady
+            .into_iter()
+            .chain(self.with_one_link().into_iter().skip(1))
+            .collect()
+    }
+
     /// Returns the variants with fewer faults, shortest first.
     pub fn shorter(&self) -> Vec<Variant> {
         let shorter = self.scenario.shorter().into_iter();

@@ -10,7 +10,7 @@ use crate::spec::load::{LoadRule, RECOVERING};
 use crate::spec::{Background, Setting, Size, Span, TestSpec};
 use nemesis::Kind;
 use nemesis::explore::Explorer;
-use nemesis::internal::{RoundNeeds, mark_as_enlarged, plan_round, wants_even_nodes};
+use nemesis::internal::{RoundNeeds, mark_as_resized, plan_round, wants_even_nodes};
 use nemesis::stream::Stream;
 use results::explore::Exploration;
 use std::path::PathBuf;
@@ -47,12 +47,29 @@ const LOADS: [(ValueSize, bool); 6] = [
     (ValueSize::AtLimit, true),
     (ValueSize::Small, false),
 ];
-/// And through these: the chance of each option to be drawn, in sixths. The first round has the store's defaults,
-/// and the second has every option under `draw`, so that each pair of them meets early.
-const DRAWN_SIXTHS: [u64; 4] = [0, 6, 0, 3];
+/// And through these. The first round has the store's defaults, and the second has every option, so that pairs of them meet early.
+/// Most change only a few, since one option with a bug would hide those of the others.
+const OPTIONS: [Options; 7] = [
+    Options::None,
+    Options::All,
+    Options::None,
+    Options::Half,
+    Options::Few,
+    Options::Few,
+    Options::Few,
+];
+/// The average number of settings that [`Options::Few`] draws.
+const FEW_OPTIONS: u64 = 2;
 const BACKGROUND_KEYS: u64 = 200;
 /// The first round that has an extra node, and the number of rounds after which that repeats.
 const ENLARGED_ROUNDS: (usize, usize) = (2, 6);
+/// The same for the rounds with a single server, if the store allows that.
+const SINGLE_SERVER_ROUNDS: (usize, usize) = (15, 12);
+/// The same for the rounds with many small writes, at this multiple of the rate and from this many clients.
+const HEAVY_ROUNDS: (usize, usize) = (17, 12);
+const HEAVY_RATE_FACTOR: u64 = 5;
+const HEAVY_CLIENTS: usize = 16;
+const HEAVY_VALUE: Size = Size(64);
 /// The same for the rounds that write in bulk, also during recoveries. Their episodes take several times as long.
 const BULK_ROUNDS: (usize, usize) = (10, 18);
 /// A round at this rate fills a log segment of 64 MiB, and its few keys make a snapshot of several chunks.
@@ -66,6 +83,27 @@ const MAX_VALUE_BYTES: u64 = 4 << 20;
 const SAMPLE_INTERVAL: Span = Span(Duration::from_millis(250));
 /// Minimum number of operations in a valid round. It is low because the last round may be very short.
 const MIN_OPS: u64 = 10;
+
+/// How many of the settings with values under `draw` a round draws.
+#[derive(Clone, Copy)]
+enum Options {
+    None,
+    Few,
+    Half,
+    All,
+}
+
+impl Options {
+    /// Returns the chance of each of this many settings to be drawn.
+    fn percent(self, settings: usize) -> u64 {
+        match self {
+            Self::None => 0,
+            Self::Few => (100 * FEW_OPTIONS / settings.max(1) as u64).min(25),
+            Self::Half => 50,
+            Self::All => 100,
+        }
+    }
+}
 
 /// The maximum size of the values that a round writes.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -153,6 +191,7 @@ pub(super) fn draw(
     let check = |spec: &TestSpec| prepare::check_explorable(spec.clone(), binary.clone());
     let (mut spec, mut stream) = (base.clone(), Stream::derive(seed, "explore/variation"));
     spec.name = "round".into();
+    spec.strict_logs = without.iter().all(|name| name != super::STRICT_LOGS);
     let checked = check(&spec)?;
     let system = checked.system.as_ref();
     let (requested, default_faults) = (&spec.nemesis, TestSpec::default().nemesis);
@@ -170,22 +209,31 @@ pub(super) fn draw(
         (intervals.first()).is_some_and(|interval| !spec.settings.contains_key(interval.key));
     let (value_size, writes_during_recoveries) = LOADS[index % LOADS.len()];
     let is_quiet = spec.nodes >= 3 && !writes_during_recoveries;
-    let is_among = |(first, period)| index % period == first;
+    let is_among =
+        |(first, period): (usize, usize)| index >= first && (index - first).is_multiple_of(period);
     let is_enlarged = is_among(ENLARGED_ROUNDS)
         && can_enlarge(&spec, system, environment)
         && wants_even_nodes(explorer);
-    if is_enlarged {
-        mark_as_enlarged(explorer);
+    let is_single = is_among(SINGLE_SERVER_ROUNDS)
+        && promises(system).runs_alone
+        && can_resize(&spec, environment);
+    if is_enlarged || is_single {
+        mark_as_resized(explorer);
     }
     let RoundNeeds {
         has_rare_snapshots,
         kinds: mut needed,
         ..
-    } = plan_round(explorer, can_vary, is_quiet, &kinds);
+    } = plan_round(explorer, can_vary, is_quiet && !is_single, &kinds);
 
-    // Few scenarios need rare snapshots or another node, and they would get far more than their share. Bulk is costly.
+    // Few scenarios need rare snapshots or another size, and they would get far more than their share. Load is costly.
     spec.time = Span(
-        time / if has_rare_snapshots || is_enlarged || is_among(BULK_ROUNDS) {
+        time / if has_rare_snapshots
+            || is_enlarged
+            || is_single
+            || is_among(BULK_ROUNDS)
+            || is_among(HEAVY_ROUNDS)
+        {
             2
         } else {
             1
@@ -194,6 +242,8 @@ pub(super) fn draw(
     if is_enlarged {
         spec.nodes += 1;
         needed.insert(Kind::Members);
+    } else if is_single {
+        spec.nodes = 1;
     }
 
     // Without crash points, these faults are all that the search has.
@@ -219,6 +269,14 @@ pub(super) fn draw(
             keys: BULK_KEYS,
         });
     }
+    if spec.background.is_none() && prefill::takes_texts(system) && is_among(HEAVY_ROUNDS) {
+        spec.background = Some(Background {
+            rate: spec.rate.max(1) * HEAVY_RATE_FACTOR,
+            clients: HEAVY_CLIENTS,
+            value: Size(HEAVY_VALUE.0.min(max_value_bytes.unwrap_or(u64::MAX))),
+            keys: BACKGROUND_KEYS,
+        });
+    }
     // Large values make log records span sectors, and make snapshots and their transfers take many writes.
     if spec.background.is_none()
         && prefill::takes_texts(system)
@@ -236,7 +294,7 @@ pub(super) fn draw(
         });
     }
     // Some bugs need writes during a recovery. But those writes can force a snapshot transfer, which masks other bugs.
-    if is_quiet {
+    if is_quiet && !is_single {
         let rule = LoadRule {
             servers: RECOVERING.into(),
             during: None,
@@ -260,15 +318,13 @@ pub(super) fn draw(
             );
         }
     }
-    let sixths = DRAWN_SIXTHS[index % DRAWN_SIXTHS.len()];
+    let options = system.small_sizes();
+    let percent = OPTIONS[index % OPTIONS.len()].percent(options.len());
     let optional_settings = system.recovery_settings().into_iter();
-    let optional_settings = optional_settings.map(|setting| (setting, sixths / 2));
-    let size_settings = system
-        .small_sizes()
-        .into_iter()
-        .map(|setting| (setting, sixths));
-    for ((key, choices), sixths) in optional_settings.chain(size_settings) {
-        let is_drawn = stream.below(6) < sixths;
+    let optional_settings = optional_settings.map(|setting| (setting, percent / 2));
+    let size_settings = options.into_iter().map(|setting| (setting, percent));
+    for ((key, choices), percent) in optional_settings.chain(size_settings) {
+        let is_drawn = stream.below(100) < percent;
         if is_drawn && let Some(value) = stream.pick(&choices) {
             set_unless_given(&mut spec, key, value.clone());
         }
@@ -318,14 +374,18 @@ pub(super) fn draw(
 
 /// Returns whether the cluster can get another node, and whether its size then matters to a scenario.
 fn can_enlarge(spec: &TestSpec, system: &dyn System, environment: &str) -> bool {
+    let is_useful = promises(system).needs_majority
+        || system.admin().is_some_and(|admin| admin.changes_members());
+    is_useful && can_resize(spec, environment)
+}
+
+fn can_resize(spec: &TestSpec, environment: &str) -> bool {
     let is_local =
         testbed::environments::by_name(environment).is_some_and(|known| !known.elsewhere);
     // The description of an image may list its nodes.
     let described = systems::registry::described(&spec.system).ok().flatten();
     let is_image = described.is_some_and(|description| description.image_name().is_some());
-    let is_useful = promises(system).needs_majority
-        || system.admin().is_some_and(|admin| admin.changes_members());
-    [3, 5, 7].contains(&spec.nodes) && is_local && !is_image && is_useful
+    [3, 5, 7].contains(&spec.nodes) && is_local && !is_image
 }
 
 fn set_unless_given(spec: &mut TestSpec, key: &str, value: String) {

@@ -41,6 +41,9 @@ pub struct New {
     /// Also write a client program, for a store that speaks neither HTTP nor the Redis protocol
     #[arg(long, value_name = "LANGUAGE", conflicts_with = "compose")]
     client: Option<Language>,
+    /// Describe a library that keeps its data in S3, and write a Python program around it
+    #[arg(long, conflicts_with_all = ["client", "compose"])]
+    bucket: bool,
     /// Describe the cluster of this Compose file
     #[arg(long, value_name = "FILE")]
     compose: Option<PathBuf>,
@@ -74,6 +77,7 @@ pub(super) fn new(args: &New) -> Result<u8> {
     match (&args.compose, args.client) {
         (Some(compose), _) => from_compose(compose, &args.service, file),
         (None, Some(language)) => with_client(file, language),
+        (None, None) if args.bucket => with_bucket(file),
         (None, None) => create(
             &[(file.into(), &[SERVER, HTTP].concat())],
             &try_command(file),
@@ -110,6 +114,29 @@ fn with_client(file: &Path, language: Language) -> Result<u8> {
     create(
         &[(file.into(), &description), (path, text)],
         &format!("fill in both, and run {next}"),
+    )
+}
+
+fn with_bucket(file: &Path) -> Result<u8> {
+    let source = format!(
+        "{}-library.py",
+        file.file_stem().unwrap_or_default().display()
+    );
+    let program = json!(format!(
+        "{{here}}/{}",
+        source.replace('{', "{{").replace('}', "}}")
+    ));
+    let description =
+        include_str!("templates/bucket.yaml").replace("PROGRAM", &program.to_string());
+    create(
+        &[
+            (file.into(), &description),
+            (
+                file.with_file_name(source),
+                include_str!("templates/bucket.py"),
+            ),
+        ],
+        &format!("fill in both, and run {}", try_command(file)),
     )
 }
 

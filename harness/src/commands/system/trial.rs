@@ -5,6 +5,7 @@
 //! `procedures` come last.
 
 mod procedures;
+mod rate;
 mod report;
 mod script;
 mod storage;
@@ -99,7 +100,7 @@ pub fn run(args: &Try) -> Result<u8> {
             },
         };
         let trial_result = tokio::select! {
-            trial_result = trial.attempt(has_helpers) => Ok(trial_result),
+            trial_result = trial.attempt(has_helpers, &spec) => Ok(trial_result),
             _ = hangup.recv() => Err(129),
             _ = interrupt.recv() => Err(130),
             _ = terminate.recv() => Err(143),
@@ -163,7 +164,7 @@ struct Trial {
 }
 
 impl Trial {
-    async fn attempt(&mut self, has_helpers: bool) -> Result<()> {
+    async fn attempt(&mut self, has_helpers: bool, spec: &TestSpec) -> Result<()> {
         for (name, version) in self.system.versions() {
             self.report.step("version", &format!("{name}: {version}"));
         }
@@ -199,12 +200,14 @@ impl Trial {
         self.read_from_others(&node).await?;
         // Some stores have no leader before their first request.
         self.try_status().await;
+        self.try_rate(&node, spec).await?;
         self.try_storage(&node, client.as_mut()).await;
         if count > 1 {
             self.try_without_majority(&node, client.as_mut()).await?;
         }
         self.restart_and_read().await?;
         self.restore_from_bucket().await?;
+        self.try_second_writer().await?;
         self.try_procedures().await
     }
 

@@ -11,7 +11,7 @@ use itertools::Itertools;
 use results::explore::kinds::is_distinctive;
 use std::cell::OnceCell;
 use std::cmp::Reverse;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use systems::log_excerpt::{self, Severity};
 
 /// An error counts as persistent if it is repeated at most this long before the verdict.
@@ -19,6 +19,9 @@ const PERSISTENCE_WINDOW: u64 = 10 * SECOND;
 const MAX_QUOTED_CHARS: usize = 400;
 /// A longer word is taken for a random id.
 const MAX_WORD_CHARS: usize = 40;
+/// In the list of a run's errors, those that begin with this many equal words are of one kind.
+const WORDS_OF_KIND: usize = 12;
+const MAX_KINDS: usize = 30;
 /// The operating system's words for a peer that is down or partitioned, in lower case.
 const CONNECTION_ERRORS: [&str; 6] = [
     "connection refused",
@@ -118,11 +121,8 @@ impl<'a> Quotations<'a> {
             if !is_in_time || log_excerpt::severity(&line.text) < Severity::Error {
                 return;
             }
-            let text = line.text.to_lowercase();
-            let reports_fault = CONNECTION_ERRORS.iter().any(|error| text.contains(error))
-                || names_disk_error(&line.text);
             let is_new = self.first_seen(&kind(&line.text)) >= Some(FirstSeen::At(since));
-            if is_new && !reports_fault && is_distinctive(&text) {
+            if is_new && !reports_fault(&line.text) && is_distinctive(&line.text) {
                 first = Some(line.clone());
             }
         });
@@ -220,6 +220,31 @@ impl<'a> Quotations<'a> {
         });
         errors
     }
+}
+
+/// Returns the first line of each kind of error that no server had logged before `since`, except for the faults themselves.
+pub fn errors_only_after(logs: &ServerLogs, since: u64) -> BTreeMap<String, String> {
+    let mut first = BTreeMap::<String, LogLine>::new();
+    logs.read_cluster(|line, _| {
+        // A crash has its own check, and would add the frames of its backtrace.
+        if log_excerpt::severity(&line.text) == Severity::Error && !reports_fault(&line.text) {
+            let kind = kind(&line.text).split(' ').take(WORDS_OF_KIND).join(" ");
+            if first.get(&kind).is_none_or(|first| line.time < first.time) {
+                first.insert(kind, line.clone());
+            }
+        }
+    });
+    first.retain(|kind, line| line.time >= Some(since) && is_distinctive(kind));
+    first
+        .into_iter()
+        .take(MAX_KINDS)
+        .map(|(kind, line)| (kind, quote(&line)))
+        .collect()
+}
+
+fn reports_fault(line: &str) -> bool {
+    let text = line.to_lowercase();
+    CONNECTION_ERRORS.iter().any(|error| text.contains(error)) || names_disk_error(line)
 }
 
 fn quote(line: &LogLine) -> String {
@@ -337,5 +362,26 @@ mod tests {
             let quotation = quotations.for_finding(&crash_loop, 60 * SECOND).unwrap();
             assert!(quotation.starts_with(cause), "{quotation}");
         });
+    }
+
+    #[test]
+    fn each_kind_of_error_that_only_follows_a_fault_is_listed_once() {
+        let root = tempfile::tempdir().unwrap();
+        let directory = crate::run::server_checks::tests::run_dir(root.path());
+        let lines = [
+            (1, "ERROR missing license"),
+            (6, "ERROR missing license"),
+            (6, "ERROR peer: connection refused"),
+            (7, "ERROR compaction 1"),
+            (8, "ERROR compaction 2"),
+        ];
+        let errors = errors_only_after(
+            &super::super::tests::write_log(&directory, &lines),
+            5 * SECOND,
+        );
+        assert_eq!(
+            Vec::from_iter(errors.into_values()),
+            ["ERROR compaction 1 (nodes/n1/server.log:4)"]
+        );
     }
 }

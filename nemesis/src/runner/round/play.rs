@@ -6,7 +6,7 @@
 //!
 //! | module | steps |
 //! |---|---|
-//! | `faults` | `fault`, `hold-requests`, `takeover`, `heal`, and the faults of a schedule |
+//! | `faults` | `fault`, `hold-requests`, `takeover`, `join`, `heal`, and the faults of a schedule |
 //! | `inject` | `inject` and `lose-unsynced-files` |
 //! | `hold` | an `inject` with the action `hold` |
 //! | `tasks`, `stops` | `task` and `stop`, and an `inject` during either |
@@ -63,6 +63,8 @@ pub(super) struct Play<'p, 'r, 'a> {
     restarting: Vec<Restarting>,
     /// The tasks that it has started.
     tasks: Vec<Arc<TaskState>>,
+    /// Dropping these begins the tasks that wait for the next stop.
+    tasks_at_stop: Vec<tokio::sync::oneshot::Sender<()>>,
     /// Whether a server was started again.
     has_restarted: bool,
     has_lost_power: bool,
@@ -124,6 +126,7 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             restarting: Vec::new(),
             scenario: String::new(),
             tasks: Vec::new(),
+            tasks_at_stop: Vec::new(),
             has_restarted: false,
             has_lost_power: false,
             is_unchanged: false,
@@ -237,6 +240,7 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             Step::Fault(fault) => return self.fault(fault).await,
             Step::HoldRequests(hold) => self.hold_requests(hold).await?,
             Step::Takeover(takeover) => self.take_over(takeover).await?,
+            Step::Join(names) => self.join(names).await?,
             Step::Heal(names) => return self.heal(names).await,
             Step::Inject(inject) if inject.is_link() && self.round.load.is_in_bursts() => {
                 return self.link(inject).await;
@@ -436,7 +440,7 @@ fn activity(step: &Step) -> String {
         Step::Takeover(_) => "takeover",
         Step::Task(_) => "task",
         Step::Converge => "converge",
-        Step::Heal(_) => "heal",
+        Step::Heal(_) | Step::Join(_) => "heal",
         Step::Verify => "verify",
         Step::Write(_) | Step::Send(_) | Step::Fill(_) => "requests",
         Step::Wait(Wait::Leader { .. } | Wait::Campaign { .. }) => "wait: election",

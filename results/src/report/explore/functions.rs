@@ -6,7 +6,7 @@ use crate::report::document::{Rows, Section, Text};
 use itertools::Itertools;
 
 /// The packages whose last name has one of these words come first, since they write the log and the snapshots.
-const STORAGE_WORDS: [&str; 8] = [
+pub(super) const STORAGE_WORDS: [&str; 8] = [
     "wal",
     "journal",
     "snap",

@@ -5,7 +5,9 @@
 
 mod finding;
 mod functions;
+mod idle;
 mod junit;
+mod logged_errors;
 mod scenarios;
 mod sequence;
 mod story;
@@ -43,6 +45,7 @@ pub fn document(summary: &Summary, directory: &Path) -> Document {
         scenarios::situations(summary),
         Section::new("untested", "Not tested").push(Block::List(untested::sentences(summary))),
         undecided(summary),
+        logged_errors::section(summary),
         scenarios::scenarios(summary),
         scenarios::tasks(summary),
         Section::new("sequence", "Observed sequence").push_details(sequence::draw(summary)),

@@ -58,18 +58,31 @@ pub(super) fn task_results(summary: &Summary) -> BTreeMap<&str, Vec<Option<&str>
     results.into_group_map().into_iter().collect()
 }
 
+/// Returns how often a task has met a server in this state.
+pub(super) fn pair_count(summary: &Summary, task: &str, state: &str) -> usize {
+    summary
+        .tasks
+        .iter()
+        .filter(|each| each.name == task && each.target_state.as_deref() == Some(state))
+        .count()
+}
+
 pub(super) fn tasks(summary: &Summary) -> Section {
     let (section, results) = (Section::new("tasks", "Tasks"), task_results(summary));
     if results.is_empty() {
         return section;
     }
-    let rows = Rows::new(results)
+    let mut rows = Rows::new(results)
         .text("task", |(name, _)| *name)
         .number("started", |(_, errors)| errors.len())
         .number("done", |(_, errors)| {
             errors.iter().filter(|error| error.is_none()).count()
         })
-        .meaning("The others were skipped, refused or blocked. That is no violation")
+        .meaning("The others were skipped, refused or blocked. That is no violation");
+    for state in &summary.reach.target_states {
+        rows = rows.number(state, |(name, _)| match pair_count(summary, name, state) { 0 => bad("never"), count => Text::from(count) }).meaning("How often it began while its target was in this state. For a task without a target, any server counts");
+    }
+    let rows = rows
         .text("last error", |(_, errors)| {
             errors
                 .iter()

@@ -16,6 +16,7 @@ pub(super) fn sentences(summary: &Summary) -> Vec<Text> {
         ineffective,
         not_described,
         not_reached,
+        super::idle::sentences,
         avoided,
         inapplicable,
     ];

@@ -89,6 +89,8 @@ pub struct Extensions {
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Functions {
+    /// Functions that take the place of the store's own.
+    pub only: Vec<String>,
     /// Functions outside the main module or crate and its siblings.
     pub include: Vec<String>,
     /// Functions that are left out, even if they are included.
@@ -108,6 +110,13 @@ pub struct LogRules {
     pub allow: Vec<String>,
     /// The settings under which `forbid` applies.
     pub(super) when: Option<When>,
+    /// The store's own alarms, such as a digest mismatch. A line that contains one is a finding of an exploration.
+    #[doc(hidden)]
+    #[schemars(inner(length(min = 1)))]
+    pub alarms: Vec<String>,
+    /// Background work that must succeed again after the faults of an exploration.
+    #[doc(hidden)]
+    pub background: Vec<crate::internal::BackgroundWork>,
 }
 
 impl LogRules {
@@ -141,8 +150,25 @@ impl Extensions {
         let document = Document::new(text, origin).map_err(refuse)?;
         let document = document.with_renamed(super::renamed::RENAMED);
         let extensions: Self = document.read().map_err(refuse)?;
-        let LogRules { forbid, allow, .. } = &extensions.logs;
-        for (path, patterns) in [("logs.forbid", forbid), ("logs.allow", allow)] {
+        let LogRules {
+            forbid,
+            allow,
+            alarms,
+            background,
+            ..
+        } = &extensions.logs;
+        let background = Vec::from_iter(
+            background
+                .iter()
+                .flat_map(|work| [&work.failed, &work.succeeded])
+                .cloned(),
+        );
+        for (path, patterns) in [
+            ("logs.forbid", forbid),
+            ("logs.allow", allow),
+            ("logs.alarms", alarms),
+            ("logs.background", &background),
+        ] {
             let is_unusable =
                 |pattern: &String| pattern.trim().is_empty() || pattern.contains('\n');
             if patterns.iter().any(is_unusable) {
@@ -323,6 +349,10 @@ mod tests {
             ),
             ("cluster: {restart: everyone}", "all-nodes"),
             ("logs: {allow: ['']}", "non-empty"),
+            (
+                "logs: {background: [{failed: a, succeeded: ''}]}",
+                "non-empty",
+            ),
             ("snapshots: {installed: ['']}", "non-empty"),
             ("snapshots: {retains: much}", "not a size"),
             (

@@ -127,7 +127,7 @@ impl JsonSchema for Selector {
         json_schema!({
             "type": "string",
             "description": "Selects a part of a response: `status`, `text`, `error`, `json.PATH`, `field.NAME` or \
-                            `metric.NAME`. The filters `|unbase64`, `|json`, `|words` and `|or-zero` may follow.",
+                            `metric.NAME`. The filters `|unbase64`, `|json`, `|words`, `|or-zero` and `|absent=STATUS` may follow.",
         })
     }
 }

@@ -1,10 +1,12 @@
 //! The settings that a description declares, with their defaults and allowed values.
 
 use super::{Description, Placeholder, Template};
+use crate::described::programs;
 use crate::{Error, SettingDoc};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use std::collections::BTreeMap;
+use std::path::Path;
 use text::similar;
 use text::units::Unit;
 
@@ -33,6 +35,11 @@ pub struct Setting {
     /// Values that an exploration draws in place of the default.
     #[serde(default)]
     pub(in crate::described) draw: Vec<Template>,
+    /// The first release of the store in which those are drawn.
+    draw_since: Option<String>,
+    /// The programs that must be installed for those to be drawn.
+    #[serde(default)]
+    draw_needs: Vec<String>,
     /// The effective default, with `{here}` expanded and `variable` applied.
     #[serde(skip)]
     pub(in crate::described) default_text: String,
@@ -81,6 +88,8 @@ impl Setting {
             means: None,
             to_try: Vec::new(),
             draw: Vec::new(),
+            draw_since: None,
+            draw_needs: Vec::new(),
             default_text: String::new(),
             allowed_text: String::new(),
             unit: None,
@@ -124,6 +133,15 @@ impl Setting {
 
     pub(crate) fn values_to_draw(&self) -> Vec<String> {
         self.plain_values(&self.draw)
+    }
+
+    /// Returns whether the installed programs allow the values under `draw`. `version` returns that of the store.
+    pub(crate) fn can_be_drawn(&self, version: impl FnOnce() -> String) -> bool {
+        let is_released = |since: &String| {
+            super::for_version(&BTreeMap::from([(since.clone(), ())]), &version()).is_some()
+        };
+        let is_installed = |name: &String| programs::find(name, Path::new("/"), &[]).is_some();
+        self.draw_since.as_ref().is_none_or(is_released) && self.draw_needs.iter().all(is_installed)
     }
 
     fn plain_values(&self, values: &[Template]) -> Vec<String> {
@@ -245,6 +263,25 @@ mod tests {
             ("items", "1KiB"),
         ] {
             assert!(resolve(key, value).is_err(), "{key}={value}");
+        }
+    }
+
+    #[test]
+    fn values_are_drawn_only_with_the_release_and_the_programs_that_they_need() {
+        for (field, version, expected) in [
+            ("draw-since: 2.10", "v2.10.1", true),
+            ("draw-since: 2.10", "v2.9.10", false),
+            ("draw-since: 2.10", "", false),
+            ("draw-needs: [sh]", "", true),
+            ("draw-needs: [no-such-program]", "", false),
+        ] {
+            let setting: Setting =
+                serde_yaml::from_str(&format!("{{default: a, help: a, {field}}}")).unwrap();
+            assert_eq!(
+                setting.can_be_drawn(|| version.into()),
+                expected,
+                "{field}, {version}"
+            );
         }
     }
 }

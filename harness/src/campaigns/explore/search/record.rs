@@ -8,6 +8,7 @@ use crate::campaigns::explore::{cause, fatal, outcome, retention};
 use crate::exit::{Failure, Result};
 use crate::run::evaluation::CheckedRun;
 use crate::run::recovery::events;
+use crate::run::server_logs::{ServerLogs, errors_only_after};
 use crate::run::{replicas, traffic};
 use crate::run_store::remove_data;
 use checker::Validity;
@@ -132,6 +133,12 @@ impl Search<'_> {
         round.traffic.clone_from(&begun.spec.traffic);
         round.traffic_tallies = traffic::read(&checked.folder)?;
         round.digest_parts = replicas::compared_parts(&events::read(&checked.folder)?);
+        if let Some(first) = checked.recorded.faults.first() {
+            round.logged_errors = errors_only_after(
+                &ServerLogs::new(&checked.folder, marks.load_end),
+                first.time,
+            );
+        }
         round.avoided = begun.avoided;
         round.avoided_for = begun.avoided_for;
         if let Some(reason) = outcome::overload(&checked, usage.exposure) {
@@ -248,6 +255,10 @@ impl Search<'_> {
             if !packages.is_empty() {
                 self.append(Entry::Functions { packages })?;
             }
+        }
+        let reach = outcome::reach(&self.explorer);
+        if reach != self.summary.reach {
+            self.append(Entry::Reach(reach))?;
         }
         let scenarios = outcome::scenarios(log, self.spec.nodes, &self.explorer);
         if !log.scenarios.is_empty() && !self.entries.contains(&scenarios) {

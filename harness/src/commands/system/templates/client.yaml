@@ -10,3 +10,5 @@ client:
   program: PROGRAM
   # The operations that the program implements. `append` and `list` matter most, because a list shows every lost write.
   operations: [read, write, cas, append, list]
+  # Add this if a request with `"own": true` reads only that server's state. It shows a damaged replica before its leader repairs it.
+  # local-reads: [read, list]

@@ -13,7 +13,7 @@ operations:
   read:
     get: /kv/{key}
     ok: {status: [200, 404]}
-    value: json.value                 # not there: the key holds nothing
+    value: json.value                 # for a plain body: text|absent=404
   write:
     put: /kv/{key}
     body: {value: "{value}"}          # a string; {value|json} sends a number, but rules out the prefill
@@ -21,6 +21,19 @@ operations:
     post: /kv/{key}/cas
     body: {from: "{from}", to: "{to}"}
     fail: {status: 409}               # it held another value
+  # These two matter most, because a list shows every lost write.
+  append:
+    post: /lists/{key}
+    body: {value: "{value}"}
+  list:
+    get: /lists/{key}
+    ok: {status: [200, 404]}
+    value: json.values
+
+# Reads of one server's own state, which show a damaged replica before its leader repairs it.
+local-reads:
+  read: {get: "/kv/{key}?local", ok: {status: [200, 404]}, value: json.value}
+  list: {get: "/lists/{key}?local", ok: {status: [200, 404]}, value: json.values}
 
 # For all operations.
 fail:

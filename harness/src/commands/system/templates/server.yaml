@@ -19,6 +19,8 @@ port: 8080
 # Settings for `--set NAME=VALUE`; {set.NAME} is the value. Remove this section if there are none.
 settings:
   sync: {default: always, one-of: [always, never], help: when writes are synced}
+  # `shakedown explore` lowers this interval, so that it can crash the store in a snapshot and leave a follower behind one.
+  snapshot.entries: {default: 10000, from: 10, means: interval-entries, help: log entries between two snapshots}
 
 # Most real bugs need more than reads and writes. These sections let `shakedown explore` do what your users and operators
 # do (docs/operations.md). A setting with `draw: [VALUE, ...]` is varied too.
@@ -39,6 +41,7 @@ server:
     - --data={data}
     - --peers={peers}
     - --sync={set.sync}
+    - --snapshot-entries={set.snapshot.entries}
   # {peers} expands to one item per server, joined by commas. {peer:8081} is the address of that server's port 8081.
   lists:
     peers: {each: "{peer}={peer:8081}"}

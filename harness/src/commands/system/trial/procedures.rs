@@ -123,6 +123,22 @@ impl Trial {
         Ok(())
     }
 
+    pub(super) async fn try_second_writer(&mut self) -> Result<()> {
+        let bucket = systems::internal::bucket_use(self.system.as_ref());
+        if bucket.is_none_or(|bucket| bucket.writers == systems::internal::Writers::One) {
+            return Ok(());
+        }
+        let context = self.context.clone();
+        let take_over = async |view: View| {
+            Ok(nemesis::internal::take_over(&context, &view.nodes()[0], &view).await?)
+        };
+        self.try_procedure("second writer", take_over).await;
+        if self.report.passed {
+            self.read_again("second writer").await?;
+        }
+        Ok(())
+    }
+
     async fn try_fault(&mut self, kind: Kind) {
         let context = self.context.clone();
         if nemesis::check(&[kind], self.environment.as_ref(), self.system.as_ref()).is_ok() {

@@ -73,6 +73,7 @@ pub(super) fn script() -> Vec<Op> {
         read(register()),
         write(4),
         read(register()),
+        all(list()),
         append(list(), 5),
         append(list(), 6),
         all(list()),

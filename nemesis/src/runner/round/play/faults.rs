@@ -6,7 +6,7 @@
 use super::{Acted, Halt, Play, Played};
 use crate::explore::TURNS;
 use crate::faults::hold_requests::{self, HoldRequests};
-use crate::faults::takeover::{self, Takeover};
+use crate::faults::takeover::{self, Stalled, Takeover};
 use crate::links::Link;
 use crate::members::Change;
 use crate::runner::RETRY_TIMEOUT;
@@ -39,7 +39,7 @@ pub(super) struct Active {
 
 /// A kill or a power loss whose servers have been started, and have not responded yet.
 pub(super) struct Restarting {
-    injection: Injection,
+    pub injection: Injection,
     /// When they were started. `None` if they may have waited for another fault to be healed.
     since: Option<Instant>,
 }
@@ -213,18 +213,47 @@ impl Play<'_, '_, '_> {
         let node = self.server(&step.from).await?;
         let target = FaultTarget {
             hit_leader: true,
-            ..FaultTarget::for_serving_nodes(vec![node], &self.view)
+            ..FaultTarget::for_serving_nodes(vec![node.clone()], &self.view)
         };
         self.needs_scenario();
+        let stalled = if step.background {
+            // A successor that loses the contest is right to exit.
+            self.round.run.unwatched.lock().extend([node]);
+            Stalled::Successor
+        } else {
+            Stalled::Predecessor
+        };
         let injection = Injection {
             fault: self.begin(ScheduledFault::new(Kind::Hold, Target::One, 0), &target),
-            nemesis: Box::new(Takeover::default()),
+            nemesis: Box::new(Takeover::new(stalled, self.round.load.clone())),
             target,
             variant: Some(takeover::VARIANT),
-            may_exit: false,
+            may_exit: step.background,
         };
         let started = self.round.run.start_injection(injection, || ()).await?;
         self.keep(started, Some(step.label.clone()), step.from.clone())
+    }
+
+    pub(super) async fn join(&mut self, names: &Names) -> Played {
+        let ctx = self.round.run.ctx;
+        let nodes = self.servers(names).await?;
+        let abandon = |error: crate::Error| Halt::Abandoned(error.to_string());
+        self.needs_scenario();
+        for Active { injection, .. } in &mut self.active {
+            if let (Kind::Members | Kind::Wipe, [node]) =
+                (injection.fault.kind, &injection.target.nodes[..])
+                && nodes.contains(node)
+            {
+                injection
+                    .nemesis
+                    .prepare_healing(ctx)
+                    .await
+                    .map_err(abandon)?;
+                ctx.running_or_started(node).await.map_err(abandon)?;
+            }
+        }
+        // The view must not keep a response of their predecessors.
+        self.query(&[]).await
     }
 
     /// Returns the next of the plan's own faults, unless the round leaves its kind out.
@@ -326,6 +355,7 @@ impl Play<'_, '_, '_> {
     pub(super) async fn heal_one(&mut self, active: Active) -> Result<()> {
         let run = self.round.run;
         self.is_view_current = false;
+        self.tasks_at_stop.clear();
         let must_settle = self.prepare_end_of_task(&active).await?;
         let Active {
             injection,

@@ -107,7 +107,11 @@ impl Play<'_, '_, '_> {
         round.run.unwatched.lock().extend(nodes.iter().cloned());
         let target = target_nodes(nodes, &self.view);
         Injection {
-            nemesis: Box::new(GracefulStop::new(limit, round.failed_processes.clone())),
+            nemesis: Box::new(GracefulStop::new(
+                limit,
+                round.failed_processes.clone(),
+                std::mem::take(&mut self.tasks_at_stop),
+            )),
             variant: Some("graceful"),
             ..Injection::new(
                 &self.begin(ScheduledFault::new(Kind::Kill, Target::One, 0), &target),

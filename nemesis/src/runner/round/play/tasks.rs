@@ -6,9 +6,10 @@ use super::super::window::Window;
 use super::faults::Active;
 use super::{Acted, Halt, Play, Played};
 use crate::explore::Phase;
+use crate::explore::target_state::TargetState;
 use crate::faults::task::{RunningTask, TRANSFER_TASK};
 use crate::runner::injection::Injection;
-use crate::scenario::step::{self, ALL, FOLLOWERS, Inject, LEADER, Names, Values};
+use crate::scenario::step::{self, ALL, FOLLOWERS, Inject, LEADER, Names, Pair, Values};
 use crate::{FaultTarget, Kind, ScheduledFault, Target};
 use itertools::Itertools;
 use std::sync::atomic::Ordering;
@@ -18,10 +19,31 @@ use tokio::sync::{oneshot, watch};
 
 impl Play<'_, '_, '_> {
     pub(super) async fn task(&mut self, step: &mut step::Task) -> Played<Acted> {
-        let needs_target = step.target.is_some();
-        let task = self.choose_task(&mut step.name, |task| {
-            (needs_target && task.target.is_none(), 0)
-        })?;
+        let mut subject = None;
+        if let Some(names) = &step.target {
+            subject = self.servers(names).await?.into_iter().next();
+        }
+        let task = match step.pair.take() {
+            Some(pair) if step.name.is_none() => {
+                let state = self.target_state(subject.as_ref(), step.at_stop);
+                let pairs = self.round.explorer.state().task_pairs.clone();
+                let count = |task: &Task| pairs.get(&(task.name, state)).copied().unwrap_or(0);
+                if pair == Pair::New
+                    && self
+                        .round
+                        .conditions
+                        .tasks
+                        .iter()
+                        .all(|task| count(task) > 0)
+                {
+                    return Ok(Acted::No);
+                }
+                self.choose_task(&mut step.name, |task| (false, count(task)))?
+            }
+            _ => self.choose_task(&mut step.name, |task| {
+                (step.target.is_some() && task.target.is_none(), 0)
+            })?,
+        };
         let call = self
             .call(
                 &task,
@@ -31,7 +53,18 @@ impl Play<'_, '_, '_> {
             )
             .await?;
         step.prefer.clone_from(&call.target);
-        let running = RunningTask::new(task.clone(), call.clone(), step.background);
+        let state = self.target_state(call.target.as_ref().or(subject.as_ref()), step.at_stop);
+        let mut running = RunningTask::new(
+            task.clone(),
+            call.clone(),
+            state,
+            step.background || step.at_stop,
+        );
+        if step.at_stop {
+            let (stop, is_stopping) = oneshot::channel();
+            running = running.in_window(is_stopping, watch::Sender::new(false));
+            self.tasks_at_stop.push(stop);
+        }
         self.start_task(&task, &call, running, step.label.clone())
             .await?;
         Ok(Acted::Yes)
@@ -77,7 +110,13 @@ impl Play<'_, '_, '_> {
             .await?;
         step.prefer.clone_from(&call.target);
         let ((done, is_done), (armed, is_armed)) = (watch::channel(false), oneshot::channel());
-        let running = RunningTask::new(task.clone(), call.clone(), true).in_window(is_armed, done);
+        let running = RunningTask::new(
+            task.clone(),
+            call.clone(),
+            self.target_state(call.target.as_ref(), false),
+            true,
+        )
+        .in_window(is_armed, done);
         self.start_task(&task, &call, running, None).await?;
         if round.load.is_in_bursts() {
             round.load.burst(REQUESTS_DURING_TASK);
@@ -93,6 +132,67 @@ impl Play<'_, '_, '_> {
         let has_own_sites = state.sites.passes(Phase::Maintenance) > passes_before;
         *state.tasks.entry(task.name.to_owned()).or_default() |= has_own_sites;
         Ok(chained)
+    }
+
+    /// Returns the state of a task's target, or else the rarest state of any server.
+    fn target_state(&self, target: Option<&NodeId>, is_at_stop: bool) -> TargetState {
+        if is_at_stop {
+            return TargetState::Stopping;
+        }
+        let nodes = target.map_or(&self.order[..], std::slice::from_ref);
+        nodes
+            .iter()
+            .map(|node| self.state_of(node))
+            .max()
+            .unwrap_or(TargetState::Healthy)
+    }
+
+    fn state_of(&self, node: &NodeId) -> TargetState {
+        let round = self.round;
+        let has = |kind| self.active_on(node).any(|active| active.fault.kind == kind);
+        let is_active = |number| {
+            self.active_on(node)
+                .any(|active| active.fault.number == number)
+        };
+        let held = round
+            .episode
+            .lock()
+            .hits
+            .iter()
+            .rfind(|hit| is_active(hit.fault))
+            .map(|hit| hit.site.clone());
+        let is_steady = |point| {
+            round
+                .explorer
+                .state()
+                .sites
+                .is_known_in(Phase::Steady, point)
+        };
+        let is_restarting = self
+            .restarting
+            .iter()
+            .any(|restart| restart.injection.target.nodes.contains(node));
+        if self.is_down(node) || round.run.ctx.process(node).is_none() {
+            TargetState::Down
+        } else if has(Kind::Members)
+            && round.conditions.promises.has_learners
+            && self.view.status(node).is_some()
+        {
+            TargetState::Learner
+        } else if has(Kind::Members) || has(Kind::Wipe) {
+            TargetState::Joining
+        } else if held
+            .as_ref()
+            .is_some_and(|site| site.phase == Phase::CatchUp && !is_steady(&site.point))
+        {
+            TargetState::Installing
+        } else if is_restarting {
+            TargetState::Recovering
+        } else if has(Kind::Partition) {
+            TargetState::Isolated
+        } else {
+            TargetState::Healthy
+        }
     }
 
     /// Returns the task with this name, or else fills in the one of the lowest rank that this scenario has started least often.
@@ -194,6 +294,14 @@ impl Play<'_, '_, '_> {
         };
         let started = run.start_injection(injection, || ()).await?;
         self.keep(started, label, Names::default())?;
+        let pair = (task.name, state.result.lock().target_state);
+        *self
+            .round
+            .explorer
+            .state()
+            .task_pairs
+            .entry(pair)
+            .or_default() += 1;
         self.tasks.push(state);
         Ok(())
     }

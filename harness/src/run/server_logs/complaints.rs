@@ -1,0 +1,175 @@
+//! The lines that fail a run with `strict_logs`, although the server goes on: a programming error that it has caught, one of its own
+//! alarms, and background work that keeps failing without a fault.
+
+use super::LogLine;
+use crate::run::recovery::SECOND;
+use checker::fault_windows::FaultWindow;
+use checker::log_patterns::LogPatterns;
+use std::collections::BTreeSet;
+use systems::described::description::LogRules;
+use systems::internal::BackgroundWork;
+
+/// The categories of the patterns, as they follow "n1 logged a".
+pub const CAUGHT: &str = "caught programming error";
+pub const PERSISTENT: &str = "persistent failure";
+const ALARM: &str = "failed self-check";
+
+const PROGRAMMING_ERRORS: [&str; 10] = [
+    "java.lang.NullPointerException",
+    "java.lang.AssertionError",
+    "java.lang.ArrayIndexOutOfBoundsException",
+    "java.lang.IndexOutOfBoundsException",
+    "java.lang.ClassCastException",
+    "java.util.ConcurrentModificationException",
+    "runtime error: ",
+    "http: panic serving",
+    "panic recovered",
+    "recovered from panic",
+];
+/// The frames of the JDK, which throws on behalf of its caller.
+const JDK_FRAMES: [&str; 3] = ["at java.", "at jdk.", "at sun."];
+/// Libraries that many stores bundle. What they throw is no error in the store's own code.
+const LIBRARIES: [&str; 5] = [
+    "io.netty.",
+    "io.grpc.",
+    "org.eclipse.jetty.",
+    "org.slf4j.",
+    "ch.qos.logback.",
+];
+/// Work that a fault has hit may fail this long after its healing.
+const AFTERMATH: u64 = SECOND;
+/// Background work counts as broken after this many failures without a fault, and no later success.
+const MIN_FAILURES: usize = 3;
+
+pub fn add_patterns(patterns: LogPatterns, rules: &LogRules) -> LogPatterns {
+    let caught = PROGRAMMING_ERRORS.iter().map(|text| (CAUGHT, *text));
+    let alarms = rules.alarms.iter().map(|text| (ALARM, text.as_str()));
+    let failures = rules
+        .background
+        .iter()
+        .map(|work| (PERSISTENT, work.failed.as_str()));
+    caught
+        .chain(alarms)
+        .chain(failures)
+        .fold(patterns, |patterns, (category, text)| {
+            patterns.with(category, text)
+        })
+}
+
+/// What the other lines of one log say about those that match a pattern. Lines are identified by their numbers.
+pub struct Context<'a> {
+    faults: &'a [FaultWindow],
+    /// For each kind of work, its failures without a fault since its last success.
+    failures: Vec<(&'a BackgroundWork, Vec<u64>)>,
+    /// The lines of an exception whose origin is not known yet.
+    exception: Vec<u64>,
+    of_libraries: BTreeSet<u64>,
+}
+
+impl<'a> Context<'a> {
+    pub fn new(background: &'a [BackgroundWork], faults: &'a [FaultWindow]) -> Self {
+        Self {
+            faults,
+            failures: background.iter().map(|work| (work, Vec::new())).collect(),
+            exception: Vec::new(),
+            of_libraries: BTreeSet::new(),
+        }
+    }
+
+    pub fn add(&mut self, line: &LogLine) {
+        let text = line.text.trim_start();
+        if PROGRAMMING_ERRORS.iter().any(|error| text.contains(error)) {
+            self.exception.push(line.number);
+        } else if !JDK_FRAMES.iter().any(|frame| text.starts_with(frame)) {
+            let exception = std::mem::take(&mut self.exception);
+            if text.starts_with("at ") && LIBRARIES.iter().any(|name| text.contains(name)) {
+                self.of_libraries.extend(exception);
+            }
+        }
+        let is_in_fault = |time| {
+            self.faults.iter().any(|fault| {
+                fault.from <= time && fault.to.is_none_or(|end| time <= end + AFTERMATH)
+            })
+        };
+        for (work, failures) in &mut self.failures {
+            if text.contains(&work.failed) {
+                if line.time.is_some_and(|time| !is_in_fault(time)) {
+                    failures.push(line.number);
+                }
+            } else if text.contains(&work.succeeded) {
+                failures.clear();
+            }
+        }
+    }
+
+    pub fn excuses(&self, number: u64, category: &str) -> bool {
+        match category {
+            CAUGHT => self.of_libraries.contains(&number),
+            PERSISTENT => !self
+                .failures
+                .iter()
+                .any(|(_, failures)| failures.len() >= MIN_FAILURES && failures.contains(&number)),
+            _ => false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns whether the first line is excused, in a log with a line every ten seconds and a fault that ends at this time.
+    fn excuses_first(lines: &[&str], category: &str, healed_s: u64) -> bool {
+        let background = [BackgroundWork {
+            failed: "failed".into(),
+            succeeded: "done".into(),
+        }];
+        let faults = [FaultWindow {
+            kind: "kill".into(),
+            targets: Vec::new(),
+            from: 0,
+            to: Some(healed_s * SECOND),
+            ends_servers: true,
+        }];
+        let mut context = Context::new(&background, &faults);
+        for (number, text) in (1..).zip(lines) {
+            context.add(&LogLine {
+                file: String::new(),
+                number,
+                time: Some(number * 10 * SECOND),
+                text: text.to_string(),
+            });
+        }
+        context.excuses(1, category)
+    }
+
+    #[test]
+    fn only_an_exception_that_a_bundled_library_has_thrown_is_excused() {
+        let [error, jdk, own, netty] = [
+            "java.lang.NullPointerException",
+            "\tat java.base/java.util.Objects.a",
+            "\tat org.store.Log.a",
+            "\tat io.netty.Channel.a",
+        ];
+        assert!(excuses_first(&[error, jdk, netty, own], CAUGHT, 0));
+        assert!(!excuses_first(&[error, jdk, own, netty], CAUGHT, 0));
+        assert!(!excuses_first(
+            &[error, "INFO io.netty.Channel closed", error, netty],
+            CAUGHT,
+            0
+        ));
+        assert!(!excuses_first(&[error, netty], ALARM, 0));
+    }
+
+    #[test]
+    fn background_work_is_broken_if_it_keeps_failing_without_a_fault() {
+        assert!(!excuses_first(&["failed"; 3], PERSISTENT, 0));
+        assert!(excuses_first(&["failed"; 2], PERSISTENT, 0));
+        assert!(excuses_first(&["failed"; 3], PERSISTENT, 10));
+        assert!(excuses_first(
+            &["failed", "failed", "failed", "done"],
+            PERSISTENT,
+            0
+        ));
+    }
+}
