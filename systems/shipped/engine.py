@@ -103,7 +103,7 @@ def serve_in_threads(serve_one: Callable[[dict[str, Any]], None]) -> None:
     locks: dict[int, threading.Lock] = {}
     lines: queue.SimpleQueue[str] = queue.SimpleQueue()
 
-    def serve_locked(request: dict[str, Any]) -> None:
+    def serve_locked(request: Any) -> None:
         keys = {key for _, key, _ in request["value"]} if request["f"] == "txn" else {request.get("key")} - {None}
         with ExitStack() as held:
             for key in sorted(keys):
@@ -128,7 +128,7 @@ def serve(open_engine: Callable[[], Engine], errors: tuple[type[Exception], ...]
     except errors as error:
         return stop(f"cannot open the store: {error}")
 
-    def serve_one(request: dict[str, Any]) -> None:
+    def serve_one(request: Any) -> None:
         try:
             response = {"type": "ok", "value": perform(engine, request["f"], request.get("key"), request["value"])}
         except Refused as error:

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import contextlib
+import time
 
 from nats_client import Connection
-from sandbox import Defect, Disk, Run, Server, eventually, fsync, list_files, main, wait_for
+from sandbox import Defect, Disk, Run, Server, fsync, list_files, main, wait_for
 
 
 def create_stream(server: Server) -> None:
@@ -24,14 +25,15 @@ def empty_key(run: Run) -> None:
     create_stream(server)
     stream = disk.path / "jetstream/$G/streams/S"
     # ext4 commits its journal after 5 s, and writes the data after 30 s.
-    eventually(server.has_exited, 8)
+    time.sleep(8)
     if run.control:
         fsync(stream / "meta.key")
     disk.lose_power(server)
     print(f"the stream has {list_files(stream)}")
     with contextlib.suppress(OSError):
         create_stream(server)
-    if eventually(server.has_exited, 2):
+    time.sleep(2)
+    if server.has_exited():
         raise Defect(f"the server exits when the stream is created again: {server.logged('panic')[0]}")
 
 
