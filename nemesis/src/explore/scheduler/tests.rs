@@ -54,8 +54,8 @@ fn chains_get_more_than_half_of_the_time_against_lighter_scenarios() {
 
 #[test]
 fn crashes_before_a_hand_over_share_the_half_of_the_chains() {
-    // The weights are 28, 12 and 48.
-    let mut scheduler = scheduler(&["steady", "sole-witness", "takeover"]);
+    // The weights are 28, 12, 36 and 12.
+    let mut scheduler = scheduler(&["steady", "sole-witness", "takeover", "slow-successor"]);
     let names = run(&mut scheduler, 100, true, |_| 1);
     assert_eq!(
         ["steady", "sole-witness"].map(|name| count(&names, name)),

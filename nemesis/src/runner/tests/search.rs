@@ -200,6 +200,7 @@ fn every_scenario_situation_and_kind_of_file_comes_early_with_any_number_of_jobs
             "hold-upload",
             "request-error",
             "restore",
+            "slow-successor",
             "takeover",
             "race",
             "rare-race",

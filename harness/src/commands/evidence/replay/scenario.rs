@@ -68,6 +68,12 @@ fn expand(block: &Value) -> Result<Vec<Value>, String> {
             "stop" if fields.get("set").or(fields.get("release")).is_some() => {
                 return Err("the script changes neither settings nor releases".into());
             }
+            "task" if fields.get("at_stop").or(fields.get("pair")).is_some() => {
+                return Err(
+                    "the script neither starts a task with a stop, nor chooses one by its target"
+                        .into(),
+                );
+            }
             "inject" if fields["phase"] == "shutdown" => return unsupported("phase", "shutdown"),
             "inject" if fields["functions"] == true => {
                 return Err("the script only stops at a function that is named".into());
@@ -135,7 +141,10 @@ mod tests {
                 "restore",
                 "rolling-upgrade",
                 "shutdown",
-                "takeover"
+                "slow-successor",
+                "takeover",
+                "task-joining",
+                "task-restarts"
             ]
         );
     }
