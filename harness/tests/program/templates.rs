@@ -156,7 +156,7 @@ fn a_caught_error_and_an_alarm_fail_only_a_run_with_strict_logs() {
         sandbox.write(
             "spec.yaml",
             &format!(
-                "{{system: db.yaml, nemesis: [], time: 2s, quiet: 0s, strict_logs: {is_strict}}}"
+                "{{system: db.yaml, nodes: 1, rate: 20, nemesis: [], time: 2s, quiet: 0s, strict_logs: {is_strict}}}"
             ),
         );
         let (_, stdout, stderr) = sandbox.run(&["test", "spec.yaml", "--json"]);
