@@ -1,8 +1,9 @@
-"""Reproduces two defects of NATS streams whose servers change, in a cluster of three. ../defects/ explains them."""
+"""Reproduces three defects of NATS streams whose servers change, in a cluster of three. ../defects/ explains them."""
 
 import time
 import uuid
 from contextlib import closing
+from functools import partial
 from typing import Any
 
 from nats_client import Connection
@@ -11,6 +12,7 @@ from sandbox import Defect, Run, Server, eventually, main, wait_for
 ADDRESSES = {"n1": "127.0.0.1", "n2": "127.0.0.2", "n3": "127.0.0.3"}
 STREAM = {"name": "S", "subjects": ["s"], "num_replicas": 1}
 FIRST_MESSAGES = 20
+MOVES = 8
 RECOVERY_S = 60
 
 
@@ -20,7 +22,7 @@ def start_cluster(run: Run, jetstream_options: str = "") -> None:
         config = run.directory / f"{name}.conf"
         config.write_text(f"""
             server_name: {name}
-            server_tags: [{name}]
+            server_tags: [{name}, {", ".join(f"not-{other}" for other in ADDRESSES if other != name)}]
             listen: "{address}:4222"
             jetstream {{ store_dir: "{run.directory / name}", {jetstream_options} }}
             cluster {{ name: main, listen: "{address}:6222", routes: [{routes}] }}
@@ -95,6 +97,23 @@ def moved_interest(run: Run) -> None:
     expect_messages(acknowledged)
 
 
+def moved_pair(run: Run) -> None:
+    """One of two replicas of an idle interest stream is moved. The control has limits retention."""
+    start_cluster(run)
+    stream = {**STREAM, "num_replicas": 2, "retention": "limits" if run.control else "interest"}
+    request("$JS.API.STREAM.CREATE.S", {**stream, "placement": {"tags": ["not-n3"]}})
+    request("$JS.API.CONSUMER.CREATE.S.C", {"stream_name": "S", "config": {"durable_name": "C", "ack_policy": "explicit"}})
+    acknowledged = publish(FIRST_MESSAGES)
+    for move in range(1, MOVES + 1):
+        leader = request("$JS.API.STREAM.INFO.S")["cluster"]["leader"]
+        request("$JS.API.STREAM.UPDATE.S", {**stream, "placement": {"tags": [f"not-{leader}"]}})
+        if not eventually(partial(is_settled_on, *set(ADDRESSES) - {leader}), RECOVERY_S):
+            raise TimeoutError(f"move {move} has not finished in {RECOVERY_S} s")
+        late = [server.name for server in run.servers if server.logged("All consumers not online")]
+        print(f"move {move}, off {leader}: `All consumers not online` in the logs of {', '.join(late) or 'no server'}", flush=True)
+        expect_messages(acknowledged)
+
+
 def truncated_scale_up(run: Run) -> None:
     """A stream is scaled from one replica to three under load, and then all servers are killed. The control has the default sync interval."""
     start_cluster(run, "" if run.control else "sync_interval: always")
@@ -116,4 +135,4 @@ def truncated_scale_up(run: Run) -> None:
 
 
 if __name__ == "__main__":
-    main({"moved-interest": moved_interest, "truncated-scale-up": truncated_scale_up}, "the directory with the program nats-server")
+    main({"moved-interest": moved_interest, "moved-pair": moved_pair, "truncated-scale-up": truncated_scale_up}, "the directory with the program nats-server")
