@@ -62,6 +62,7 @@ server:
 maintenance:
   vacuum: {requests: {client: [sql, VACUUM]}}
   checkpoint: {requests: {client: [sql, "PRAGMA wal_checkpoint(PASSIVE)"]}}
+  restore-copy: {requests: {client: [restore-copy]}}
 
 traffic:
   table:
@@ -69,6 +70,7 @@ traffic:
     requests: {client: [sql, "{statement}"]}
 
 logs:
+  forbid: ["wrong restore:"]
   background: [{failed: 'msg="compaction failed"', succeeded: 'msg="compaction complete"'}]
 
 durability:

@@ -10,10 +10,12 @@ import socket
 import sqlite3
 import subprocess
 import sys
+import tempfile
 import threading
 import time
+from collections.abc import Callable
 
-from engine import respond, serve, stop
+from engine import Refused, respond, serve, stop
 from sqlite_store import Sqlite
 
 DATABASE = sys.argv[1]
@@ -73,6 +75,27 @@ def create_bucket(server: socket.socket) -> None:
         stop(f"cannot create the bucket: {response['error']}")
 
 
+class Replicated(Sqlite):
+    def procedures(self) -> dict[str, Callable[..., object]]:
+        return super().procedures() | {"restore-copy": restore_copy}
+
+
+def restore_copy() -> None:
+    """Restores a copy beside the running database, and logs it if the restore succeeds and the copy is damaged."""
+    with tempfile.TemporaryDirectory(dir=".") as directory:
+        copy = os.path.abspath(f"{directory}/copy")
+        # A compaction may delete a file that the restore has listed.
+        if litestream("restore", *CONFIG, "-o", copy, DATABASE):
+            raise Refused("cannot restore")
+        with contextlib.closing(sqlite3.connect(copy)) as database:
+            try:
+                [(result,)] = database.execute("PRAGMA integrity_check(1)")
+            except sqlite3.DatabaseError as error:
+                result = str(error)
+    if result != "ok":
+        print(f"wrong restore: the copy is damaged\n  {result}", file=sys.stderr, flush=True)
+
+
 def open_store() -> Sqlite:
     if os.environ["REPLICA"] == "nats":
         start_nats()
@@ -80,7 +103,7 @@ def open_store() -> Sqlite:
         stop("litestream restore failed")
     with contextlib.suppress(FileNotFoundError):
         os.unlink(SOCKET)
-    store = Sqlite()
+    store = Replicated()
     threading.Thread(target=lambda: stop(f"litestream exited with {litestream('replicate', *CONFIG)}"), daemon=True).start()
     threading.Thread(target=confirm, daemon=True).start()
     await_upload()

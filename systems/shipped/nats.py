@@ -2,7 +2,7 @@
 Events have a subject each, and are watched through a pull consumer.
 
 Argument: `leader` if reads are answered by the stream's leader, `any` if by any of its servers.
-The others are the settings `lists`, `replicas`, `retention` and `compression`.
+The others are the settings `lists`, `replicas`, `retention`, `compression` and `duplicates.ms`.
 
 The functions in `PROCEDURES` are the steps of the description's other sections.
 """
@@ -17,7 +17,7 @@ from contextlib import closing
 from lines import Refused, serve
 
 direct = sys.argv[1] == "any"
-lists, replica_count, retention, compression = sys.argv[2:] + ["value", "all", "limits", "none"][len(sys.argv[2:]) :]
+lists, replica_count, retention, compression, duplicates_ms = sys.argv[2:] + ["value", "all", "limits", "none", "120000"][len(sys.argv[2:]) :]
 lists_are_messages = lists == "messages"
 # Another write was first, or (2.11 and newer) is under way.
 WRONG_LAST_SEQUENCE = (10071, 10164)
@@ -32,6 +32,7 @@ CHUNK_BYTES = 128 << 10
 LARGE_MESSAGE_BYTES = 512 << 10
 DELIVERY_SECONDS = 1
 HEARTBEAT_NANOSECONDS = 100_000_000
+ACK_WAIT_NANOSECONDS = 500_000_000
 
 
 class Connection:
@@ -39,7 +40,7 @@ class Connection:
         self.socket = socket.create_connection((host, port), timeout=seconds)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.input = self.socket.makefile("rb")
-        self.input.readline()
+        self.is_clustered = b'"cluster":' in self.input.readline()
         self.number, self.has_stream, self.copy = 0, False, None
         self.has_read_copy = False
         # Of its consumer: the name, the watch that it can serve next, and how many messages it has sent.
@@ -65,7 +66,8 @@ class Connection:
         stream = {
             "name": "KV_b",
             "subjects": ["$KV.b.>"],
-            "num_replicas": replicas if replica_count == "all" else int(replica_count),
+            "num_replicas": replicas if replica_count == "all" else min(replicas, int(replica_count)),
+            "duplicate_window": int(duplicates_ms) * 10**6,
             "retention": retention,
             "max_msgs_per_subject": 1,
             "allow_direct": True,
@@ -192,15 +194,15 @@ class Connection:
             config["filter_subject"] = subject
         copy = self.copy
         while copy is None:
-            if replica_count != "all" and node not in holders(call(self, f"STREAM.INFO.{stream}")):
+            if self.is_clustered and replica_count != "all" and node not in holders(call(self, f"STREAM.INFO.{stream}")):
                 raise Refused(f"not-a-replica: {node} does not hold the stream")
             request = json.dumps({"stream_name": stream, "config": config}).encode()
             consumer = json.loads(self.ask(f"$JS.API.CONSUMER.CREATE.{stream}", request)[1])
             if "error" in consumer:
                 raise RuntimeError(consumer["error"]["description"])
-            if retention == "interest":
+            if self.is_clustered and retention == "interest":
                 consumer = hand_over(self, consumer, node)
-            if node_of(consumer["cluster"].get("leader", "")) == node:
+            if not self.is_clustered or node_of(consumer["cluster"].get("leader", "")) == node:
                 copy = list(self.pull(f"{stream}.{consumer['name']}")) if consumer["num_pending"] else []
             if retention == "interest":
                 self.ask(f"$JS.API.CONSUMER.DELETE.{stream}.{consumer['name']}")
@@ -333,7 +335,7 @@ def restore(connection: Connection, directory: str) -> None:
     if not body or "error" in json.loads(body):
         raise RuntimeError(f"the restore has failed: {body.decode() or headers.strip()}")
     # So far, only the leader has the messages.
-    while not all(replica["current"] for replica in call(connection, "STREAM.INFO.KV_b")["cluster"].get("replicas", [])):
+    while not all(replica["current"] for replica in call(connection, "STREAM.INFO.KV_b").get("cluster", {}).get("replicas", [])):
         time.sleep(POLL_SECONDS)
 
 
@@ -371,6 +373,8 @@ def edit_stream(connection: Connection, **changes: object) -> None:
 
 def check_stream(connection: Connection, evacuated: str = "") -> None:
     """Fails unless the stream has as many replicas as it should, all are current, and none is on the evacuated node."""
+    if not connection.is_clustered:
+        return
     info = call(connection, "STREAM.INFO.KV_b")
     are_current = all(replica["current"] for replica in info["cluster"].get("replicas", []))
     is_evacuated = evacuated not in holders(info) or info["config"].get("placement", {}).get("tags") != [f"not-{evacuated}"]
@@ -386,7 +390,7 @@ def publish_once(connection: Connection, subject: str, message_id: str) -> None:
 def consume(connection: Connection, name: str, ack_policy: str, max_deliver: str, reply: str) -> None:
     """Creates or updates a durable consumer, fetches a message, and replies to it."""
     name = f"traffic-{name}"
-    config = {"durable_name": name, "filter_subject": "$KV.b.t.*", "ack_policy": ack_policy, "max_deliver": int(max_deliver)}
+    config = {"durable_name": name, "filter_subject": "$KV.b.t.*", "ack_policy": ack_policy, "max_deliver": int(max_deliver), "ack_wait": ACK_WAIT_NANOSECONDS}
     connection.ask(f"$JS.API.CONSUMER.DURABLE.CREATE.KV_b.{name}", json.dumps({"stream_name": "KV_b", "config": config}).encode())
     request = json.dumps({"batch": 1, "no_wait": True})
     connection.socket.sendall(f"PUB $JS.API.CONSUMER.MSG.NEXT.KV_b.{name} {connection.inbox}.next {len(request)}\r\n{request}\r\n".encode())

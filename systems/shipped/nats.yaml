@@ -7,12 +7,15 @@ port: 4222
 settings:
   reads: {default: leader, one-of: [leader, any], help: "which servers serve reads from their own state; any server may be stale, and a leader may be for the 10 s until it notices a partition"}
   lists: {default: value, one-of: [value, messages], draw: [value, messages], help: "a list is one value that is replaced, or a message for each element, which the leader reads"}
-  sync: {default: late, one-of: [late, always], draw: [always], draw-since: "2.10", help: "always: before a write is acknowledged (NATS 2.10 and newer); late: every 2 minutes"}
+  sync: {default: late, one-of: [late, often, always], draw: [always, always, often], draw-since: "2.10", help: "always: before a write is acknowledged (NATS 2.10 and newer); often: every second; late: every 2 minutes"}
   replicas: {default: all, one-of: [all, 1, 2, 3], draw: [1, 2], help: "servers that hold the stream; all: each server, up to five"}
   retention: {default: limits, one-of: [limits, interest], draw: [interest], help: "interest: a message is kept until every consumer has acknowledged it, which one consumer never does"}
   compression: {default: none, one-of: [none, s2], draw: [none, s2], help: how full blocks of messages are compressed (NATS 2.10 and newer)}
-  push-consumer: {default: false, one-of: [false, true], draw: [false, true], help: "adds a slow task for a push consumer with flow control, which stalls in NATS 2.9.10 and 2.14.4"}
+  push-consumer: {default: false, one-of: [false, true], draw: [true], help: adds a slow task for a push consumer with flow control}
   encryption: {default: none, one-of: [none, chacha, aes], draw: [none, chacha, aes], help: how the files are encrypted}
+  catch-up.bytes: {default: 64MB, draw: [64KB], help: "max_outstanding_catchup: how much a server sends to lagging replicas before it waits for them"}
+  duplicates.ms: {default: 120000, from: 100, to: 3600000, draw: [500], help: how long the stream remembers the id of a message}
+  metadata-snapshots: {default: rare, one-of: [rare, frequent], draw: [frequent], draw-since: "2.14", help: "frequent: the log of the metadata is compacted from two entries on"}
 
 server:
   version: [nats-server, --version]
@@ -21,25 +24,38 @@ server:
       include "name.conf"
       listen: "{addr:4222}"
       http: "{addr:8222}"
-      jetstream {{ store_dir: "{data}", max_mem: 64M, max_file: 1G, include "sync-{set.sync}.conf", include "{set.encryption}.conf" }}
-      cluster {{ name: main, listen: "{addr:6222}", no_advertise: true, routes: [{routes}] }}
+      jetstream {{
+        store_dir: "{data}", max_mem: 64M, max_file: 1G, max_outstanding_catchup: {set.catch-up.bytes}
+        include "sync-{set.sync}.conf", include "{set.encryption}.conf", include "{set.metadata-snapshots}.conf"
+      }}
+      {clustering}
       server_tags: [{tags}]
       # Only the system account may remove a server. Other clients still need no login.
       accounts {{ $SYS {{ users: [{{ user: admin, password: admin }}] }} }}
+    cluster.conf: 'cluster {{ name: main, listen: "{addr:6222}", no_advertise: true, routes: [{routes}] }}'
     name.conf: "server_name: {node}"
     sync-late.conf: "# The server's own interval."
     sync-always.conf: "sync_interval: always"
+    sync-often.conf: 'sync_interval: "1s"'
+    rare.conf: "# The server's own thresholds."
+    frequent.conf: "meta_compact: 2"
     none.conf: "# No encryption."
     chacha.conf: "key: not-a-secret"
     aes.conf: "key: not-a-secret, cipher: aes"
   lists:
     routes: {of: others, each: "nats://{peer:6222}"}
+    # A single server runs without a cluster. Including the file twice does no harm.
+    clustering: {of: others, each: 'include "cluster.conf"', join: "\n"}
     # A stream is moved off n1 by requiring the tag `not-n1`.
     tags: {of: others, each: '"not-{peer}"'}
   addresses: per-peer
   start: [nats-server, -c, "{dir}/nats.conf"]
   bootstrap: {client: [form, "{count}"]}
-  ready: {port: 8222, get: /jsz, ok: {status: 200, json.meta_cluster.leader: "*"}}
+  ready:
+    port: 8222
+    get: /varz
+    ok: {status: 200, json.jetstream.stats.accounts: "*"}
+    fail: {json.cluster.name: "*", json.jetstream.meta.leader: null}
   status:
     - port: 8222
       get: /jsz?accounts=true&streams=true
@@ -120,7 +136,7 @@ traffic:
     requests: {client: [inspect]}
   consume:
     # Some of these updates are rejected.
-    draw: {name: [a, b], ack: [explicit, all], max-deliver: [-1, 2], reply: [+ACK, -NAK, +TERM]}
+    draw: {name: [a, b], ack: [explicit, all], max-deliver: [-1, 2], reply: [+ACK, -NAK, +TERM, +WPI]}
     requests: {client: [consume, "{name}", "{ack}", "{max-deliver}", "{reply}"]}
   delete-consumer:
     draw: {name: [a, b]}
@@ -136,7 +152,7 @@ digest:
 
 # A message may have 1 MiB with its headers, but a read of the leader returns it in Base64.
 limits: {value-size: 512KiB, shutdown: 30s, failover: 45s}
-cluster: {replicas: "{set.replicas}"}
+cluster: {replicas: "{set.replicas}", single-server: true}
 
 trade-offs:
   stale-leader:
@@ -156,8 +172,10 @@ durability:
       again: true
       time: 2m
       source: https://docs.nats.io/nats-concepts/jetstream
+    # A slow or held disk delays the sync beyond its interval.
+    - {when: {sync: often}, at: [power-loss], servers: leader, again: true, time: 2m, source: "https://docs.nats.io/nats-concepts/jetstream"}
 
 client:
-  program: [python3, -S, nats.py, "{set.reads}", "{set.lists}", "{set.replicas}", "{set.retention}", "{set.compression}"]
+  program: [python3, -S, nats.py, "{set.reads}", "{set.lists}", "{set.replicas}", "{set.retention}", "{set.compression}", "{set.duplicates.ms}"]
   operations: [read, write, cas, delete, append, list, publish, watch]
   local-reads: [read, list]

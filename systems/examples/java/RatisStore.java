@@ -3,12 +3,14 @@ import java.io.IOException;
 import java.nio.channels.FileChannel;
 import java.nio.file.Files;
 import java.nio.file.StandardCopyOption;
+import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 import org.apache.ratis.conf.RaftProperties;
+import org.apache.ratis.proto.RaftProtos.RaftPeerRole;
 import org.apache.ratis.protocol.*;
 import org.apache.ratis.server.RaftServer;
 import org.apache.ratis.server.protocol.TermIndex;
@@ -26,6 +28,8 @@ public class RatisStore extends BaseStateMachine {
   static final ClientId CLIENT = ClientId.randomId();
   /** Whether snapshots are written under their final name, as in Ratis' own examples. Only the MD5 file then marks one as complete. */
   static final boolean IN_PLACE = Boolean.getBoolean("snapshot.in-place");
+  /** Whether this server joins an existing cluster. It then has no vote until its log says so. */
+  static final boolean IS_JOINING = "existing".equals(System.getProperty("cluster.state"));
 
   final KeyValue state = new KeyValue();
   final SimpleStateMachineStorage files = new SimpleStateMachineStorage();
@@ -94,9 +98,35 @@ public class RatisStore extends BaseStateMachine {
         log.getStartIndex() < 0 ? log.getNextIndex() : log.getStartIndex(), Math.max(0, log.getNextIndex() - 1), received.get(), written.get());
   }
 
+  /** Makes a peer a `voter` or a `listener`, or removes it for any other role. */
+  boolean assign(RaftServer server, RaftPeer peer, String role) throws Exception {
+    var current = server.getDivision(GROUP).getRaftConf();
+    var voters = new ArrayList<>(current.getCurrentPeers());
+    var listeners = new ArrayList<>(current.getCurrentPeers(RaftPeerRole.LISTENER));
+    // This is a repeated request, and the peer has been promoted since.
+    if (role.equals("listener") && voters.contains(peer)) return true;
+    voters.remove(peer);
+    listeners.remove(peer);
+    if (role.equals("voter")) voters.add(peer);
+    if (role.equals("listener")) listeners.add(asListener(peer));
+    var members = SetConfigurationRequest.Arguments.newBuilder().setServersInNewConf(voters).setListenersInNewConf(listeners).build();
+    var request = new SetConfigurationRequest(CLIENT, server.getId(), GROUP, calls.incrementAndGet(), members);
+    return server.setConfigurationAsync(request).get(5, TimeUnit.SECONDS).isSuccess();
+  }
+
+  static RaftPeer peer(String id, String address) { return RaftPeer.newBuilder().setId(id).setAddress(address).build(); }
+
+  static RaftPeer asListener(RaftPeer peer) { return RaftPeer.newBuilder(peer).setStartupRole(RaftPeerRole.LISTENER).build(); }
+
   String serve(RaftServer server, KeyValue.Request request) throws Exception {
     var division = server.getDivision(GROUP);
     if (request.operation().equals("status")) return status(division);
+    if (request.operation().equals("members")) {
+      return division.getRaftConf().getAllPeers().stream().map(peer -> "\"" + peer.getId() + '"').toList().toString();
+    }
+    if (request.operation().equals("assign")) {
+      return assign(server, peer(request.key(), request.value()), request.old()) ? "null" : KeyValue.REFUSED;
+    }
     if (request.operation().equals("transfer")) {
       var target = RaftPeerId.valueOf(request.key());
       var reply = server.transferLeadership(new TransferLeadershipRequest(CLIENT, server.getId(), GROUP, calls.incrementAndGet(), target, 1500));
@@ -108,7 +138,7 @@ public class RatisStore extends BaseStateMachine {
     }
     if (!request.isRead() && !division.getInfo().isLeader()) return KeyValue.REFUSED;
     // With Netty, a follower cannot ask its leader for a read index.
-    boolean isFollowing = division.getInfo().isFollower() && division.getInfo().getLeaderId() != null;
+    boolean isFollowing = !division.getInfo().isLeader() && division.getInfo().getLeaderId() != null;
     if (isFollowing && server.getRpcType().name().equals("NETTY")) return KeyValue.REFUSED;
     var reply = server.submitClientRequestAsync(RaftClientRequest.newBuilder()
         .setClientId(CLIENT).setServerId(server.getId()).setGroupId(GROUP).setCallId(calls.incrementAndGet())
@@ -129,7 +159,8 @@ public class RatisStore extends BaseStateMachine {
     properties.set("raft.grpc.server.port", "9000");
     for (int i = 4; i < args.length; i++) properties.set(args[i].split("=")[0], args[i].split("=")[1]);
     var peers = Arrays.stream(args[3].split(","))
-        .map(peer -> RaftPeer.newBuilder().setId(peer.split("=")[0]).setAddress(peer.split("=")[1]).build()).toList();
+        .map(peer -> peer(peer.split("=")[0], peer.split("=")[1]))
+        .map(peer -> IS_JOINING && peer.getId().toString().equals(args[0]) ? asListener(peer) : peer).toList();
     var store = new RatisStore();
     var server = RaftServer.newBuilder().setServerId(RaftPeerId.valueOf(args[0])).setGroup(RaftGroup.valueOf(GROUP, peers))
         .setProperties(properties).setStateMachine(store).setOption(RaftStorage.StartupOption.RECOVER).build();

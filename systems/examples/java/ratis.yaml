@@ -32,6 +32,7 @@ server:
     - -Dorg.slf4j.simpleLogger.showDateTime=true
     - -Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS
     - -Dsnapshot.in-place={set.snapshot.in-place}
+    - -Dcluster.state={state}
     - "@{dir}/cluster.options"
     - RatisStore
     - "{node}"
@@ -74,11 +75,20 @@ server:
   startup-timeout: 30s
   slow-response-threshold: 1s
 
+# A new server first follows as a listener, which has no vote.
+members:
+  list: {post: /members, value: json}
+  remove: {post: "/assign/{target}/none", body: "{target:9000}"}
+  promote:
+    - {post: "/assign/{target}/listener", body: "{target:9000}"}
+    - {post: "/assign/{target}/voter", body: "{target:9000}"}
+
 maintenance:
   snapshot: {target: any, servers: target, requests: {post: /snapshot}}
 
 digest:
   state: {post: /own-digest, value: json}
+  members: {post: /members, value: json}
 cluster: {quorum: majority, single-server: true}
 
 operations:

@@ -8,7 +8,7 @@ defaults: {nodes: 3, rate: 300}
 settings:
   snapshot.entries: {default: 100, from: 2, to: 1000000, means: interval-entries, help: entries between two snapshots}
   election.ms: {default: 300, from: 12, to: 10000, draw: [30], help: "minimum election timeout, which is six heartbeats"}
-  pre-vote: {default: false, one-of: [false, true], draw: [false, true], help: "enable_pre_vote: a server asks whether it could win before it campaigns"}
+  pre-vote: {default: false, one-of: [false, true], draw: [true], help: "enable_pre_vote: a server asks whether it could win before it campaigns"}
 
 server:
   paths: ["{here}/target/release"]

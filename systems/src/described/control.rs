@@ -199,7 +199,18 @@ impl Described {
         let context = self.deployment.on(id).map_err(|error| error.to_string())?;
         for request in ready {
             let response = self.send_checked(request, &context, limit).await;
-            response.map_err(|why| format!("server.ready: {why}"))?;
+            let response = response.map_err(|why| format!("server.ready: {why}"))?;
+            if request
+                .fail
+                .0
+                .iter()
+                .any(|fail| fail.hold(&response, &context))
+            {
+                return Err(format!(
+                    "server.ready: `fail` matches the response {}",
+                    response.in_short()
+                ));
+            }
         }
         Ok(())
     }

@@ -177,6 +177,22 @@ mod tests {
     }
 
     #[test]
+    fn nats_needs_a_leader_to_be_ready_only_in_a_cluster() {
+        let ready = &shipped_description("nats").server.ready.0[0];
+        let names = Settings(&Default::default());
+        for (cluster, leader, must_wait) in [
+            (Some("main"), None, true),
+            (Some("main"), Some("n1"), false),
+            (None, None, false),
+        ] {
+            let response = ServerResponse::of_json(
+                serde_json::json!({"cluster": {"name": cluster}, "jetstream": {"meta": {"leader": leader}}}),
+            );
+            assert_eq!(ready.fail.0[0].hold(&response, &names), must_wait);
+        }
+    }
+
+    #[test]
     fn nats_has_stopped_only_if_its_health_check_reports_a_write_error() {
         let health = shipped_description("nats").server.status.0.last().unwrap();
         let names = Settings(&Default::default());
