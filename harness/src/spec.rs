@@ -84,6 +84,9 @@ pub(crate) struct TestSpec {
     /// Whether errors that a server logs and survives fail the run, as they do in an exploration.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub strict_logs: bool,
+    /// Logged errors that do not fail the run, masked as in a finding. An exploration lists those that it has reported already.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub ignored_errors: Vec<String>,
     /// Unchecked bulk writes during the load.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub background: Option<Background>,
@@ -198,6 +201,7 @@ impl Default for TestSpec {
             maintenance: None,
             traffic: Vec::new(),
             strict_logs: false,
+            ignored_errors: Vec::new(),
             background: None,
             upgrade_to: None,
             upgrade_once: false,

@@ -154,6 +154,16 @@ pub fn wants_even_nodes(explorer: &Explorer) -> bool {
     (explorer.state().scheduler.scenarios()).any(Scenario::needs_even_nodes)
 }
 
+/// Returns whether a scenario of the search restores a backup.
+pub fn wants_backups(explorer: &Explorer) -> bool {
+    (explorer.state().scheduler.scenarios()).any(Scenario::needs_backups)
+}
+
+/// Returns whether all its scenarios do, so that a round without backups could run none.
+pub fn needs_only_backups(explorer: &Explorer) -> bool {
+    (explorer.state().scheduler.scenarios()).all(Scenario::needs_backups)
+}
+
 /// Which idle replicas are compared, and with what.
 #[derive(Clone, Debug, Default)]
 pub struct IdleRequest {

@@ -82,7 +82,9 @@ macro_rules! convert_spec {
                 Self {
                     filesystem,
                     maintenance: spec.upkeep,
-                    traffic: Vec::new(),strict_logs: false,
+                    traffic: Vec::new(),
+                    strict_logs: false,
+                    ignored_errors: Vec::new(),
                     failure_rate: None,
                     fault_time_scale: spec.stretch,
                     quiet_period: spec.quiet,

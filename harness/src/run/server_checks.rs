@@ -371,14 +371,14 @@ fn log_rules(directory: &RunDir) -> systems::Result<LogRules> {
     })
 }
 
-fn log_patterns(directory: &RunDir, rules: &LogRules) -> LogPatterns {
+fn log_patterns(rules: &LogRules, is_strict: bool) -> LogPatterns {
     let mut patterns = rules
         .forbid
         .iter()
         .fold(LogPatterns::standard(), |patterns, text| {
             patterns.with("forbidden", text)
         });
-    if SavedSpec::read(directory).is_ok_and(|saved| saved.spec.strict_logs) {
+    if is_strict {
         patterns = complaints::add_patterns(patterns, rules);
     }
     rules
@@ -403,7 +403,10 @@ fn search_logs(
         Ok(rules) => rules,
         Err(error) => return Verdict::unknown(error.to_string()),
     };
-    let patterns = log_patterns(directory, &rules);
+    let spec = SavedSpec::read(directory)
+        .map(|saved| saved.spec)
+        .unwrap_or_default();
+    let patterns = log_patterns(&rules, spec.strict_logs);
     let mut search = patterns.search();
     for node in &run.nodes {
         let read = logs.files(node).and_then(|files| {
@@ -419,6 +422,7 @@ fn search_logs(
                     let is_stopping = shutdown_lines.iter().any(|lines| lines.contains(&number));
                     is_stopping && disk_stops::can_be_deliberate(category, line)
                         || context.excuses(number, category)
+                        || spec.ignored_errors.contains(&complaints::mask_line(line))
                 };
                 let log = BufReader::new(File::open(path)?);
                 search.read_except(node, &logs.name(path), log, is_excused)

@@ -152,11 +152,15 @@ fn a_caught_error_and_an_alarm_fail_only_a_run_with_strict_logs() {
         "def main(",
         "print('java.lang.AssertionError\\ndigest mismatch', file=sys.stderr)\ndef main(",
     );
-    for (is_strict, matches) in [(false, 0), (true, 2)] {
+    for (is_strict, ignored, matches) in [
+        (false, "", 0),
+        (true, "digest", 2),
+        (true, "digest mismatch", 1),
+    ] {
         sandbox.write(
             "spec.yaml",
             &format!(
-                "{{system: db.yaml, nodes: 1, rate: 20, nemesis: [], time: 2s, quiet: 0s, strict_logs: {is_strict}}}"
+                "{{system: db.yaml, nodes: 1, rate: 20, nemesis: [], time: 2s, quiet: 0s, strict_logs: {is_strict}, ignored_errors: [{ignored}]}}"
             ),
         );
         let (_, stdout, stderr) = sandbox.run(&["test", "spec.yaml", "--json"]);

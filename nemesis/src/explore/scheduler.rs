@@ -61,7 +61,7 @@ enum Turn {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     has_started: bool,
-    /// Few rounds have an even size, so they begin with the scenarios that need it.
+    /// Few rounds have an even size or backups, so they begin with the scenarios that need those.
     can_wait: bool,
     /// Its time after one more episode, for each unit of its weight.
     pass: Duration,
@@ -80,7 +80,8 @@ impl Entry {
     fn rank(&self) -> Rank {
         Rank {
             has_started: self.has_started,
-            can_wait: self.has_started || !self.scenario.needs_even_nodes(),
+            can_wait: self.has_started
+                || !(self.scenario.needs_even_nodes() || self.scenario.needs_backups()),
             pass: (self.time() + self.episode_time()) / self.scenario.weight,
         }
     }

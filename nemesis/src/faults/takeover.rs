@@ -10,7 +10,8 @@ use async_trait::async_trait;
 use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
-use testbed::{Process, ProcessState, Signal};
+use testbed::{NodeId, Process, ProcessState, Signal};
+use tokio::time::Instant;
 
 pub(crate) const VARIANT: &str = "takeover";
 /// How long a released zombie runs, unless it exits. The SDKs retry a failed request within this time.
@@ -18,6 +19,7 @@ const ZOMBIE_TIME: Duration = Duration::from_secs(1);
 
 /// Number of writes that a stalled predecessor gets. The other clients remain for the successor.
 const WRITES_TO_ZOMBIE: u64 = 2;
+const SEND_TIMEOUT: Duration = Duration::from_millis(300);
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Stalled {
@@ -43,9 +45,28 @@ impl Takeover {
             zombie: None,
         }
     }
+
+    /// Gives the zombie writes that it cannot complete. Its clients may all be waiting for it already.
+    async fn send_last_writes(&self, node: &NodeId) {
+        self.load.order(
+            vec![node.clone()],
+            RequestKind::Write,
+            Goal::Sent(WRITES_TO_ZOMBIE),
+        );
+        let deadline = Instant::now() + SEND_TIMEOUT;
+        loop {
+            let were_sent = self.load.tally().sent >= WRITES_TO_ZOMBIE;
+            // A request is counted just before it is sent.
+            tokio::time::sleep(SETTLING_TIME).await;
+            if were_sent || Instant::now() >= deadline {
+                break;
+            }
+        }
+        self.load.cancel();
+    }
 }
 
-fn route_to_predecessor(ctx: &Context, node: Option<&testbed::NodeId>) {
+fn route_to_predecessor(ctx: &Context, node: Option<&NodeId>) {
     if let Some(operator) = ctx.system.operator() {
         operator.route_to_predecessor(node);
     }
@@ -66,13 +87,7 @@ impl Nemesis for Takeover {
         let zombie = self.zombie.insert(ctx.server(node)?).pid;
         ctx.bucket()?.replace_key(node.as_str());
         if self.stalled == Stalled::Predecessor {
-            self.load.order(
-                vec![node.clone()],
-                RequestKind::Write,
-                Goal::Sent(WRITES_TO_ZOMBIE),
-            );
-            tokio::time::sleep(2 * SETTLING_TIME).await;
-            self.load.cancel();
+            self.send_last_writes(node).await;
         }
         ctx.replace_machine(node, true).await?;
         ctx.forget(node);

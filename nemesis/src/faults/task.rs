@@ -81,6 +81,8 @@ pub(crate) struct TaskState {
     outcome: Mutex<TaskOutcome>,
     /// Whether the cluster is free of other faults, so that the task must settle within its limit.
     pub must_settle: AtomicBool,
+    /// Whether this task or another of its episode has exceeded that limit. Waiting again would prove nothing new.
+    pub is_stuck: AtomicBool,
 }
 
 pub(crate) struct RunningTask {
@@ -107,6 +109,7 @@ impl RunningTask {
                 result: Mutex::new(result),
                 outcome: Mutex::new(TaskOutcome::Failed),
                 must_settle: AtomicBool::new(false),
+                is_stuck: AtomicBool::new(false),
             }),
             task,
             call,
@@ -138,6 +141,9 @@ impl RunningTask {
 
     /// Waits until the task has settled, and records a breach if that takes longer than the store states.
     async fn settle(&mut self, ctx: &Context, node: &testbed::NodeId) -> Option<String> {
+        if self.state.is_stuck.load(Ordering::Relaxed) {
+            return Some("an earlier task is stuck".into());
+        }
         let (since, limit) = (ctx.clock.now(), self.task.settle_limit);
         let why = why_unsettled(
             ctx.system.as_ref(),
@@ -146,6 +152,9 @@ impl RunningTask {
         )
         .await?;
         let limit = limit.filter(|_| self.state.must_settle.load(Ordering::Relaxed));
+        self.state
+            .is_stuck
+            .store(limit.is_some(), Ordering::Relaxed);
         self.breach = limit.map(|limit| Breach {
             kind: BreachKind::StuckTask,
             node: node.clone(),

@@ -46,6 +46,7 @@ pub(crate) struct Conditions {
     pub options: Vec<String>,
     pub may_roll_back: bool,
     pub bucket: Option<BucketUse>,
+    pub has_backups: bool,
 }
 
 impl Conditions {
@@ -97,6 +98,7 @@ impl Conditions {
             changeable,
             options,
             bucket: systems::internal::bucket_use(system),
+            has_backups: system.backups().is_some(),
             may_roll_back: true,
         }
     }
@@ -123,6 +125,7 @@ impl Conditions {
                 ..Task::default()
             }],
             changeable: vec![Default::default()],
+            has_backups: true,
             options: Vec::new(),
             bucket: Some(BucketUse {
                 writers: Writers::Fenced,
@@ -139,6 +142,8 @@ impl Conditions {
         best.restart = self.restart;
         best.has_bounded_loss = self.may_lose_writes;
         best.bucket.clone_from(&self.bucket);
+        // The bucket takes their place.
+        best.has_backups = self.has_backups || self.bucket.is_none();
         best.tasks[0].target = Some(systems::internal::TaskTarget::Any);
         best.nodes = self.nodes;
         for kind in Kind::ALL
@@ -154,6 +159,7 @@ impl Conditions {
     pub fn in_round(&self, snapshots: SnapshotRate, other_faults: &[Kind]) -> Self {
         let mut round = self.clone();
         (round.snapshots, round.has_other_faults) = (snapshots, !other_faults.is_empty());
+        round.has_backups &= other_faults.contains(&Kind::LoseEverything);
         // These change the membership, so only the rounds that have drawn them use them.
         for kind in [Kind::Members, Kind::Wipe] {
             if !other_faults.contains(&kind) {
@@ -194,14 +200,8 @@ impl Conditions {
                     .is_none_or(|bucket| bucket.writers == Writers::One);
                 has_one_writer.then(|| "`bucket.writers` allows no second writer".into())
             }
-            Step::Fault(fault)
-                if fault.kind == Kind::LoseEverything
-                    && !self
-                        .bucket
-                        .as_ref()
-                        .is_some_and(|bucket| bucket.restores_itself) =>
-            {
-                Some("the store does not restore itself from a bucket".into())
+            Step::Fault(fault) if fault.kind == Kind::LoseEverything && !self.can_restore() => {
+                Some("the store has no `backup`, and does not restore itself from a bucket".into())
             }
             Step::Task(task) => self.why_no_task(
                 task.name.as_deref(),
@@ -224,6 +224,14 @@ impl Conditions {
             }
             _ => (step.kinds().iter()).find_map(|kind| self.unavailable.get(kind).cloned()),
         })
+    }
+
+    fn can_restore(&self) -> bool {
+        self.has_backups
+            || self
+                .bucket
+                .as_ref()
+                .is_some_and(|bucket| bucket.restores_itself)
     }
 
     fn why_no_task(
@@ -279,6 +287,7 @@ impl Conditions {
                 "the description does not state `cluster.quorum`"
             }
             (Need::Bucket, _) if self.bucket.is_none() => "the store has no `bucket`",
+            (Need::Backups, _) if !self.has_backups => "the description has no `backup`",
             (Need::ReversibleTask, _) if !self.tasks.iter().any(|task| task.has_undo) => {
                 "no task has an `undo`"
             }

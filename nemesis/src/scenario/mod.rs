@@ -93,8 +93,16 @@ impl Scenario {
     }
 
     pub(crate) fn needs_even_nodes(&self) -> bool {
-        let needs_them = |step: &Step| matches!(step, Step::Needs(needs) if needs.contains(&step::Need::EvenNodes));
-        self.all_steps().any(needs_them)
+        self.has_need(step::Need::EvenNodes)
+    }
+
+    pub(crate) fn needs_backups(&self) -> bool {
+        self.has_need(step::Need::Backups)
+    }
+
+    fn has_need(&self, need: step::Need) -> bool {
+        self.all_steps()
+            .any(|step| matches!(step, Step::Needs(needs) if needs.contains(&need)))
     }
 
     /// Returns whether it first lets the search choose a task, and waits for that on the healthy cluster.

@@ -87,6 +87,8 @@ pub(crate) enum Need {
     Bucket,
     /// A task of the round has an `undo`.
     ReversibleTask,
+    /// The round takes backups.
+    Backups,
 }
 
 /// One name or a list of names, of servers or of faults.

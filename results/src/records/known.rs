@@ -110,6 +110,8 @@ pub struct Observation {
     pub errors: Vec<String>,
     /// The line that follows the error of a crash, if it is forbidden too. An entry may quote either.
     pub continuation: Option<String>,
+    /// Whether the servers have only logged `errors`, and have kept running.
+    pub has_survived_errors: bool,
     /// Other errors that servers have logged. They need not be related.
     pub logged: Vec<String>,
     pub responder: Option<Responder>,

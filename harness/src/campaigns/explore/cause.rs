@@ -204,6 +204,10 @@ fn add_crash(seen: &mut Observation, results: &Results) {
         .chain([&of("crashes", "crashes")[0]["error"]]);
     let errors = errors.filter_map(mask).filter(|error| !error.is_empty());
     seen.kinds.push(kinds::CRASH.into());
+    seen.has_survived_errors = results
+        .checks
+        .get("crashes")
+        .is_some_and(|verdict| verdict.valid == Validity::Valid);
     seen.errors
         .extend(errors.find_or_last(|error| kinds::is_distinctive(error)));
     if let [first, second, ..] = lines[..]

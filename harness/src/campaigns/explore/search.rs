@@ -137,6 +137,8 @@ pub(super) struct Search<'a> {
     overhead: Option<Duration>,
     /// The rounds of the search itself, without repeats and reproducers.
     rounds_begun: usize,
+    /// The indexes of the rounds that an overload has stopped before their first episode. Their draws get a second chance.
+    lost_draws: Vec<usize>,
     /// The injections before it was resumed.
     injections_before: usize,
     /// The recent rounds in a row that have tried no new action.
@@ -146,6 +148,8 @@ pub(super) struct Search<'a> {
 
 /// A round that has begun.
 struct Begun {
+    /// The index of its draw, unless that has been used before.
+    new_index: Option<usize>,
     seed: u64,
     spec: TestSpec,
     explorer: Arc<Explorer>,
@@ -214,6 +218,7 @@ impl<'a> Search<'a> {
                 .count(),
             injections_before: summary.injections,
             fruitless_rounds: 0,
+            lost_draws: Vec::new(),
             errors: ConsecutiveErrors::default(),
             overhead: None,
             unreduced: Vec::new(),
@@ -293,11 +298,10 @@ impl<'a> Search<'a> {
     }
 
     fn begin_round(&mut self) -> Result<Begun> {
-        let (index, explorer, session) = (
-            self.rounds_begun,
-            self.explorer.fork(),
-            self.launcher.session,
-        );
+        let lost_draw = self.lost_draws.pop();
+        let index = lost_draw.unwrap_or(self.rounds_begun);
+        let explorer = self.explorer.fork();
+        let session = self.launcher.session;
         let (seed, binary) = (
             variation::round_seed(&self.header, index),
             self.launcher.binary.clone(),
@@ -320,14 +324,19 @@ impl<'a> Search<'a> {
         let interval = self.drawn_interval.filter(|_| avoided.short_interval);
         let longer = interval.and_then(|interval| variation::longer_interval(&spec, &interval));
         spec.settings.extend(longer);
+        spec.ignored_errors
+            .extend(avoidance::ignored_errors(&self.summary));
         spec.time = Span::whole_seconds(spec.time.0.min(self.remaining()).max(MIN_ROUND_TIME));
-        self.rounds_begun += 1;
+        if lost_draw.is_none() {
+            self.rounds_begun += 1;
+        }
         if index <= self.summary.rounds.len() {
             session
                 .progress()
                 .phase("explore", &format!("round {}", index + 1));
         }
         Ok(Begun {
+            new_index: lost_draw.is_none().then_some(index),
             seed,
             spec,
             explorer: Arc::new(explorer),

@@ -10,7 +10,9 @@ use crate::spec::load::{LoadRule, RECOVERING};
 use crate::spec::{Background, Setting, Size, Span, TestSpec};
 use nemesis::Kind;
 use nemesis::explore::Explorer;
-use nemesis::internal::{RoundNeeds, mark_as_resized, plan_round, wants_even_nodes};
+use nemesis::internal::{
+    RoundNeeds, mark_as_resized, needs_only_backups, plan_round, wants_backups, wants_even_nodes,
+};
 use nemesis::stream::Stream;
 use results::explore::Exploration;
 use std::path::PathBuf;
@@ -61,17 +63,18 @@ const OPTIONS: [Options; 7] = [
 /// The average number of settings that [`Options::Few`] draws.
 const FEW_OPTIONS: u64 = 2;
 const BACKGROUND_KEYS: u64 = 200;
-/// The first round that has an extra node, and the number of rounds after which that repeats.
-const ENLARGED_ROUNDS: (usize, usize) = (2, 6);
-/// The same for the rounds with a single server, if the store allows that.
-const SINGLE_SERVER_ROUNDS: (usize, usize) = (15, 12);
-/// The same for the rounds with many small writes, at this multiple of the rate and from this many clients.
-const HEAVY_ROUNDS: (usize, usize) = (17, 12);
+/// The rounds that are not ordinary: the index of the first, and the number of rounds after which it repeats.
+const SPECIAL_ROUNDS: [(RoundKind, usize, usize); 5] = [
+    (RoundKind::Enlarged, 2, 6),
+    (RoundKind::Bulk, 10, 18),
+    (RoundKind::Disaster, 13, 18),
+    (RoundKind::SingleServer, 15, 12),
+    (RoundKind::Heavy, 17, 12),
+];
+/// A heavy round writes at this multiple of the rate, and from this many clients.
 const HEAVY_RATE_FACTOR: u64 = 5;
 const HEAVY_CLIENTS: usize = 16;
-const HEAVY_VALUE: Size = Size(64);
-/// The same for the rounds that write in bulk, also during recoveries. Their episodes take several times as long.
-const BULK_ROUNDS: (usize, usize) = (10, 18);
+const HEAVY_VALUE_BYTES: u64 = 64;
 /// A round at this rate fills a log segment of 64 MiB, and its few keys make a snapshot of several chunks.
 const BULK_BYTES_PER_SECOND: u64 = 4 << 20;
 const BULK_VALUE_BYTES: u64 = 256 << 10;
@@ -83,6 +86,33 @@ const MAX_VALUE_BYTES: u64 = 4 << 20;
 const SAMPLE_INTERVAL: Span = Span(Duration::from_millis(250));
 /// Minimum number of operations in a valid round. It is low because the last round may be very short.
 const MIN_OPS: u64 = 10;
+
+/// What sets a round apart, besides its settings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum RoundKind {
+    Ordinary,
+    /// It has one node more, and so an even size.
+    Enlarged,
+    SingleServer,
+    /// It has many small writes.
+    Heavy,
+    /// It has large writes, also during recoveries. Its episodes take several times as long.
+    Bulk,
+    /// It takes backups and restores them. It has the default options, which the description's `backup` was written for.
+    Disaster,
+}
+
+impl RoundKind {
+    fn scheduled(index: usize) -> Self {
+        let is_due = |(_, first, period): &(Self, usize, usize)| {
+            index >= *first && (index - first).is_multiple_of(*period)
+        };
+        SPECIAL_ROUNDS
+            .into_iter()
+            .find(is_due)
+            .map_or(Self::Ordinary, |(kind, ..)| kind)
+    }
+}
 
 /// How many of the settings with values under `draw` a round draws.
 #[derive(Clone, Copy)]
@@ -194,107 +224,89 @@ pub(super) fn draw(
     spec.strict_logs = without.iter().all(|name| name != super::STRICT_LOGS);
     let checked = check(&spec)?;
     let system = checked.system.as_ref();
-    let (requested, default_faults) = (&spec.nemesis, TestSpec::default().nemesis);
-    let kinds = Vec::from_iter(requested.iter().filter_map(|name| name.parse().ok()));
-    let kinds = checked.available(
-        if *requested == default_faults {
-            &OTHER_FAULTS
-        } else {
-            &kinds
-        },
-        environment,
-    )?;
-    let intervals = system.intervals();
-    let can_vary =
-        (intervals.first()).is_some_and(|interval| !spec.settings.contains_key(interval.key));
-    let (value_size, writes_during_recoveries) = LOADS[index % LOADS.len()];
-    let is_quiet = spec.nodes >= 3 && !writes_during_recoveries;
-    let is_among =
-        |(first, period): (usize, usize)| index >= first && (index - first).is_multiple_of(period);
-    let is_enlarged = is_among(ENLARGED_ROUNDS)
-        && can_enlarge(&spec, system, environment)
-        && wants_even_nodes(explorer);
-    let is_single = is_among(SINGLE_SERVER_ROUNDS)
-        && promises(system).runs_alone
-        && can_resize(&spec, environment);
-    if is_enlarged || is_single {
+    let has_default_faults = spec.nemesis == TestSpec::default().nemesis;
+    let requested = if has_default_faults {
+        OTHER_FAULTS.to_vec()
+    } else {
+        Vec::from_iter(spec.nemesis.iter().filter_map(|name| name.parse().ok()))
+    };
+    let mut faults = checked.available(&requested, environment)?;
+
+    let scheduled = if needs_only_backups(explorer) {
+        RoundKind::Disaster
+    } else {
+        RoundKind::scheduled(index)
+    };
+    let is_possible = match scheduled {
+        RoundKind::Enlarged => {
+            can_enlarge(&spec, system, environment) && wants_even_nodes(explorer)
+        }
+        RoundKind::SingleServer => promises(system).runs_alone && can_resize(&spec, environment),
+        // The check fails if a program for the backups is missing.
+        RoundKind::Disaster => {
+            has_default_faults
+                && system.backups().is_some()
+                && wants_backups(explorer)
+                && check(&with_disaster(&spec)).is_ok()
+        }
+        RoundKind::Ordinary | RoundKind::Heavy | RoundKind::Bulk => true,
+    };
+    let kind = if is_possible {
+        scheduled
+    } else {
+        RoundKind::Ordinary
+    };
+    match kind {
+        RoundKind::Enlarged => spec.nodes += 1,
+        RoundKind::SingleServer => spec.nodes = 1,
+        RoundKind::Disaster => {
+            spec = with_disaster(&spec);
+            faults = vec![Kind::LoseEverything];
+        }
+        RoundKind::Ordinary | RoundKind::Heavy | RoundKind::Bulk => {}
+    }
+    if spec.nodes != base.nodes {
         mark_as_resized(explorer);
     }
+
+    let can_vary = (system.intervals().first())
+        .is_some_and(|interval| !spec.settings.contains_key(interval.key));
+    let (value_size, writes_during_recoveries) = LOADS[index % LOADS.len()];
+    let is_quiet = spec.nodes >= 3 && !writes_during_recoveries;
     let RoundNeeds {
         has_rare_snapshots,
         kinds: mut needed,
         ..
-    } = plan_round(explorer, can_vary, is_quiet && !is_single, &kinds);
-
-    // Few scenarios need rare snapshots or another size, and they would get far more than their share. Load is costly.
-    spec.time = Span(
-        time / if has_rare_snapshots
-            || is_enlarged
-            || is_single
-            || is_among(BULK_ROUNDS)
-            || is_among(HEAVY_ROUNDS)
-        {
-            2
-        } else {
-            1
-        },
-    );
-    if is_enlarged {
-        spec.nodes += 1;
-        needed.insert(Kind::Members);
-    } else if is_single {
-        spec.nodes = 1;
+    } = plan_round(explorer, can_vary, is_quiet, &faults);
+    match kind {
+        RoundKind::Enlarged => needed.extend([Kind::Members]),
+        RoundKind::Disaster => needed.extend([Kind::LoseEverything]),
+        _ => {}
     }
+    // Few scenarios need rare snapshots or a special round, and they would get far more than their share.
+    let is_short = has_rare_snapshots || kind != RoundKind::Ordinary;
+    spec.time = Span(if is_short { time / 2 } else { time });
 
     // Without crash points, these faults are all that the search has.
     let has_no_points = index > 0 && explorer.coverage().1 == 0;
-    spec.nemesis = kinds
+    spec.nemesis = faults
         .iter()
-        .filter(|kind| stream.coin() || has_no_points || needed.contains(kind))
+        .filter(|fault| stream.coin() || has_no_points || needed.contains(fault))
         .map(Kind::to_string)
         .collect();
 
-    let max_value_bytes = promises(system)
-        .max_value_bytes
-        .map(|limit| limit.min(MAX_VALUE_BYTES));
-    let max_value_bytes = max_value_bytes.filter(|_| prefill::takes_texts(system));
-    if let Some(limit) =
-        max_value_bytes.filter(|_| spec.background.is_none() && is_among(BULK_ROUNDS))
-    {
-        let value = limit.clamp(1, BULK_VALUE_BYTES);
-        spec.background = Some(Background {
-            rate: (BULK_BYTES_PER_SECOND / value).min(spec.rate.max(1)),
-            clients: 2,
-            value: Size(value),
-            keys: BULK_KEYS,
-        });
-    }
-    if spec.background.is_none() && prefill::takes_texts(system) && is_among(HEAVY_ROUNDS) {
-        spec.background = Some(Background {
-            rate: spec.rate.max(1) * HEAVY_RATE_FACTOR,
-            clients: HEAVY_CLIENTS,
-            value: Size(HEAVY_VALUE.0.min(max_value_bytes.unwrap_or(u64::MAX))),
-            keys: BACKGROUND_KEYS,
-        });
-    }
-    // Large values make log records span sectors, and make snapshots and their transfers take many writes.
-    if spec.background.is_none()
-        && prefill::takes_texts(system)
-        && (has_rare_snapshots || value_size != ValueSize::Small)
-    {
-        spec.background = Some(Background {
-            rate: (spec.rate / 4).max(1),
-            clients: 2,
-            value: Size(
-                stream
-                    .between(600, 3_000)
-                    .min(max_value_bytes.unwrap_or(u64::MAX)),
-            ),
-            keys: BACKGROUND_KEYS,
-        });
+    if spec.background.is_none() && prefill::takes_texts(system) {
+        let wants_large_values = has_rare_snapshots || value_size != ValueSize::Small;
+        spec.background = draw_background(
+            kind,
+            spec.rate.max(1),
+            max_value_bytes(system),
+            wants_large_values,
+            &mut stream,
+        );
     }
     // Some bugs need writes during a recovery. But those writes can force a snapshot transfer, which masks other bugs.
-    if is_quiet && !is_single {
+    if is_quiet {
         let rule = LoadRule {
             servers: RECOVERING.into(),
             during: None,
@@ -303,31 +315,19 @@ pub(super) fn draw(
         };
         spec.load.insert(0, rule);
     }
-    let writes = writes_per_second(&spec);
     let tenths = if has_rare_snapshots {
         RARE_INTERVAL_TENTHS
     } else {
         INTERVAL_TENTHS[index % INTERVAL_TENTHS.len()]
     };
-    for (position, interval) in intervals.iter().enumerate() {
-        if position == 0 || stream.below(3) == 0 {
-            set_unless_given(
-                &mut spec,
-                interval.key,
-                interval_value(interval, writes, tenths),
-            );
-        }
-    }
-    let options = system.small_sizes();
-    let percent = OPTIONS[index % OPTIONS.len()].percent(options.len());
-    let optional_settings = system.recovery_settings().into_iter();
-    let optional_settings = optional_settings.map(|setting| (setting, percent / 2));
-    let size_settings = options.into_iter().map(|setting| (setting, percent));
-    for ((key, choices), percent) in optional_settings.chain(size_settings) {
-        let is_drawn = stream.below(100) < percent;
-        if is_drawn && let Some(value) = stream.pick(&choices) {
-            set_unless_given(&mut spec, key, value.clone());
-        }
+    draw_intervals(&mut spec, system, tenths, &mut stream);
+    if kind != RoundKind::Disaster {
+        draw_options(
+            &mut spec,
+            system,
+            OPTIONS[index % OPTIONS.len()],
+            &mut stream,
+        );
     }
 
     // The drawn settings decide what else the store allows.
@@ -335,41 +335,133 @@ pub(super) fn draw(
         nemesis: Vec::new(),
         ..spec.clone()
     })?;
-    let (system, kinds) = (drawn.system.as_ref(), drawn.available(&kinds, environment)?);
+    let system = drawn.system.as_ref();
+    let faults = drawn.available(&faults, environment)?;
     spec.nemesis
-        .retain(|name| kinds.iter().any(|kind| kind.name() == name));
+        .retain(|name| faults.iter().any(|fault| fault.name() == name));
     make_faults_explicit(&mut spec);
+    if spec.traffic.is_empty() {
+        spec.traffic = draw_traffic(system, without, index == 0, &mut stream);
+    }
+    if spec.workloads == TestSpec::default().workloads
+        && kind != RoundKind::Disaster
+        && let Some(churn) = draw_churn(system, value_size, &mut stream)
+    {
+        spec.workloads = drawn.spec.workloads;
+        spec.workloads.push(churn);
+    }
+    Ok(spec)
+}
+
+/// Returns a spec whose only other fault is the loss of all disks. To save time, it verifies few of its backups.
+fn with_disaster(spec: &TestSpec) -> TestSpec {
+    let mut spec = spec.clone();
+    spec.nemesis = vec![Kind::LoseEverything.to_string()];
+    set_unless_given(&mut spec, "backup.verify", "last".into());
+    spec
+}
+
+/// Returns the size of the largest value that a round may write, if the store states a limit.
+fn max_value_bytes(system: &dyn System) -> Option<u64> {
+    let limit = promises(system).max_value_bytes?;
+    prefill::takes_texts(system).then_some(limit.min(MAX_VALUE_BYTES))
+}
+
+/// Draws the writes that a round has besides those of its workloads, which run at `rate`.
+fn draw_background(
+    kind: RoundKind,
+    rate: u64,
+    max_bytes: Option<u64>,
+    wants_large_values: bool,
+    stream: &mut Stream,
+) -> Option<Background> {
+    let limited = |bytes: u64| Size(bytes.min(max_bytes.unwrap_or(u64::MAX)).max(1));
+    match kind {
+        RoundKind::Bulk if max_bytes.is_some() => {
+            let value = limited(BULK_VALUE_BYTES);
+            Some(Background {
+                rate: (BULK_BYTES_PER_SECOND / value.0).min(rate),
+                clients: 2,
+                value,
+                keys: BULK_KEYS,
+            })
+        }
+        RoundKind::Heavy => Some(Background {
+            rate: rate * HEAVY_RATE_FACTOR,
+            clients: HEAVY_CLIENTS,
+            value: limited(HEAVY_VALUE_BYTES),
+            keys: BACKGROUND_KEYS,
+        }),
+        // Large values make log records span sectors, and make snapshots and their transfers take many writes.
+        _ if wants_large_values => Some(Background {
+            rate: (rate / 4).max(1),
+            clients: 2,
+            value: limited(stream.between(600, 3_000)),
+            keys: BACKGROUND_KEYS,
+        }),
+        _ => None,
+    }
+}
+
+/// Sets the store's main snapshot interval to this many tenths of a second, and each other one in a third of the rounds.
+fn draw_intervals(spec: &mut TestSpec, system: &dyn System, tenths: u64, stream: &mut Stream) {
+    let writes = writes_per_second(spec);
+    for (position, interval) in system.intervals().iter().enumerate() {
+        if position == 0 || stream.below(3) == 0 {
+            set_unless_given(spec, interval.key, interval_value(interval, writes, tenths));
+        }
+    }
+}
+
+fn draw_options(spec: &mut TestSpec, system: &dyn System, share: Options, stream: &mut Stream) {
+    let options = system.small_sizes();
+    let percent = share.percent(options.len());
+    let optional_settings = system.recovery_settings().into_iter();
+    let optional_settings = optional_settings.map(|setting| (setting, percent / 2));
+    let size_settings = options.into_iter().map(|setting| (setting, percent));
+    for ((key, choices), percent) in optional_settings.chain(size_settings) {
+        let is_drawn = stream.below(100) < percent;
+        if is_drawn && let Some(value) = stream.pick(&choices) {
+            set_unless_given(spec, key, value.clone());
+        }
+    }
+}
+
+/// Draws about half of the kinds of traffic, or takes all that the user has not excluded.
+fn draw_traffic(
+    system: &dyn System,
+    without: &[String],
+    takes_all: bool,
+    stream: &mut Stream,
+) -> Vec<String> {
     let is_excluded = |name: &str| {
         without
             .iter()
             .any(|other| other == name || other == super::ALL_TRAFFIC)
     };
-    if spec.traffic.is_empty() {
-        let names = systems::internal::traffic(system)
-            .into_iter()
-            .map(|traffic| traffic.name);
-        spec.traffic.extend(
-            names
-                .filter(|name| (stream.coin() || index == 0) && !is_excluded(name))
-                .map(str::to_owned),
-        );
-    }
+    systems::internal::traffic(system)
+        .into_iter()
+        .map(|traffic| traffic.name.to_owned())
+        .filter(|name| (stream.coin() || takes_all) && !is_excluded(name))
+        .collect()
+}
+
+/// Draws the workload that overwrites and deletes values, if the store can be checked with it.
+fn draw_churn(system: &dyn System, size: ValueSize, stream: &mut Stream) -> Option<String> {
     // The checks of permitted losses tell the writes of a key apart by their values, which a deletion lacks.
     let may_lose = system
         .storage()
         .is_some_and(|storage| !storage.permitted_losses().is_empty());
-    let has_default_workloads = spec.workloads == TestSpec::default().workloads;
-    if has_default_workloads && !may_lose && workload::can_delete(system) {
-        let limit = max_value_bytes.unwrap_or(0);
-        let max_bytes = match value_size {
-            ValueSize::Small => 0,
-            ValueSize::Large => limit >> stream.below(10),
-            ValueSize::AtLimit => limit,
-        };
-        spec.workloads = drawn.spec.workloads;
-        spec.workloads.push(format!("churn:max-bytes={max_bytes}"));
+    if may_lose || !workload::can_delete(system) {
+        return None;
     }
-    Ok(spec)
+    let limit = max_value_bytes(system).unwrap_or(0);
+    let max_bytes = match size {
+        ValueSize::Small => 0,
+        ValueSize::Large => limit >> stream.below(10),
+        ValueSize::AtLimit => limit,
+    };
+    Some(format!("churn:max-bytes={max_bytes}"))
 }
 
 /// Returns whether the cluster can get another node, and whether its size then matters to a scenario.
@@ -497,5 +589,15 @@ mod tests {
         spec.set("interval=7").unwrap();
         set_unless_given(&mut spec, "interval", "60".into());
         assert_eq!(spec.system_settings()["interval"], "7");
+    }
+
+    #[test]
+    fn no_kind_of_round_takes_the_turn_of_another() {
+        for (kind, first, period) in SPECIAL_ROUNDS {
+            for index in (first..200).step_by(period) {
+                assert_eq!(RoundKind::scheduled(index), kind, "{index}");
+            }
+        }
+        assert_eq!(RoundKind::scheduled(0), RoundKind::Ordinary);
     }
 }

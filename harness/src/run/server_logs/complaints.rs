@@ -4,7 +4,7 @@
 use super::LogLine;
 use crate::run::recovery::SECOND;
 use checker::fault_windows::FaultWindow;
-use checker::log_patterns::LogPatterns;
+use checker::log_patterns::{LogPatterns, MAX_SHOWN_CHARS};
 use std::collections::BTreeSet;
 use systems::described::description::LogRules;
 use systems::internal::BackgroundWork;
@@ -54,6 +54,12 @@ pub fn add_patterns(patterns: LogPatterns, rules: &LogRules) -> LogPatterns {
         .fold(patterns, |patterns, (category, text)| {
             patterns.with(category, text)
         })
+}
+
+/// Returns a line of a log as the error of a finding, without what varies between runs.
+pub fn mask_line(line: &str) -> String {
+    let shown = String::from_iter(line.trim_end().chars().take(MAX_SHOWN_CHARS));
+    results::explore::kinds::mask(&systems::log_excerpt::readable(&shown))
 }
 
 /// What the other lines of one log say about those that match a pattern. Lines are identified by their numbers.

@@ -2,13 +2,14 @@
 //!
 //! A missing sync is supplied by the disk, and an injection is not made. Both are so specific that the reproducer tests them
 //! enough. A task, a scenario or all power losses may hide other bugs, so each such trigger returns for one round in turn.
+//! An error that the servers only log needs no avoiding: once it is reported, its line is ignored.
 
 use super::super::cause;
 use itertools::Itertools;
 use nemesis::Kind;
 use nemesis::explore::{Action, Explorer};
 use nemesis::internal::Avoided;
-use results::explore::{KnownFinding, Summary, Trigger, has_effect_of};
+use results::explore::{Finding, KnownFinding, Summary, Trigger, has_effect_of, kinds};
 use std::collections::BTreeMap;
 use testbed::disk::Point;
 
@@ -58,7 +59,7 @@ pub(in super::super) fn present(summary: &Summary) -> Vec<KnownFinding> {
     for merged in summary
         .findings
         .iter()
-        .filter(|merged| merged.finding.is_reproduced)
+        .filter(|merged| merged.finding.is_reproduced && !is_only_logged(&merged.finding))
     {
         let mut entry = merged.entry();
         entry.name = format!("the new finding `{}`", entry.matches.title());
@@ -69,6 +70,44 @@ pub(in super::super) fn present(summary: &Summary) -> Vec<KnownFinding> {
         present.push(entry);
     }
     present
+}
+
+/// Returns the errors of a violation that the servers have survived, if they tell it from others.
+fn survived_errors(finding: &Finding) -> Vec<String> {
+    let survived = finding
+        .observation
+        .iter()
+        .filter(|seen| seen.has_survived_errors);
+    let errors = survived.flat_map(|seen| seen.errors.iter().chain(&seen.continuation));
+    errors
+        .filter(|error| kinds::is_distinctive(error))
+        .cloned()
+        .collect()
+}
+
+fn is_only_logged(finding: &Finding) -> bool {
+    let has_no_other_kind = finding
+        .observation
+        .iter()
+        .all(|seen| seen.kinds == [kinds::CRASH]);
+    has_no_other_kind && !survived_errors(finding).is_empty()
+}
+
+/// Returns the logged errors that would only repeat a violation: a new one, or a known one that its error alone identifies.
+pub(in super::super) fn ignored_errors(summary: &Summary) -> Vec<String> {
+    let needs_more_than_its_error = |name: &String| {
+        let mut entries = summary.exploration.known.iter();
+        !entries.any(|entry| {
+            entry.name == *name
+                && entry.matches.is_identified_by_error()
+                && entry.matches.missing_sync.is_none()
+        })
+    };
+    let repeated = summary
+        .violations
+        .iter()
+        .filter(|finding| !finding.known.iter().any(needs_more_than_its_error));
+    repeated.flat_map(survived_errors).unique().collect()
 }
 
 fn is_present(known: &KnownFinding, summary: &Summary) -> bool {
@@ -267,6 +306,29 @@ mod tests {
             );
             let actions = Vec::from_iter(avoided.injections.iter().map(|(action, _)| *action));
             assert_eq!(actions, [Action::TornWrite, Action::WitnessTornWrite]);
+        }
+    }
+
+    #[test]
+    fn a_distinctive_error_that_the_servers_survive_is_ignored_instead_of_avoided() {
+        const ERROR: &str = "first digest mismatch on transaction #";
+        for (error, has_survived, kinds, is_ignored, is_avoided) in [
+            (ERROR, true, &[kinds::CRASH][..], true, false),
+            (ERROR, true, &[kinds::LOST_WRITE, kinds::CRASH], true, true),
+            (ERROR, false, &[kinds::CRASH], false, true),
+            ("error #", true, &[kinds::CRASH], false, true),
+        ] {
+            let seen =
+                json!({"errors": [error], "kinds": kinds, "has_survived_errors": has_survived});
+            let finding =
+                json!({"cause": {"task": "move"}, "is_reproduced": true, "observation": seen});
+            let entries = [Entry::Finding(from_value(finding.clone()).unwrap())];
+            assert_eq!(
+                ignored_errors(&Summary::new(&Exploration::default(), &entries)) == [error],
+                is_ignored,
+                "{seen}"
+            );
+            assert_eq!(!avoided(&[], finding).is_empty(), is_avoided, "{seen}");
         }
     }
 }

@@ -109,6 +109,14 @@ impl Search<'_> {
             self.overhead = Some(self.overhead.map_or(overhead, |min| min.min(overhead)));
         }
 
+        let load_time = took.saturating_sub(overhead);
+        if log.episodes.is_empty()
+            && load_time < begun.spec.time.0 / 2
+            && checked.results.valid != Validity::Invalid
+        {
+            self.lost_draws.extend(begun.new_index);
+        }
+
         let is_replay = begun.repeats.is_some() || begun.reproduces.is_some();
         if !is_replay {
             self.record_discoveries(&log)?;

@@ -91,6 +91,7 @@ impl Search<'_> {
         );
         let index = self.summary.rounds.len();
         Ok(Begun {
+            new_index: None,
             avoided_for: Default::default(),
             seed: workloads::seed::derive(self.header.seed, &format!("repeat {index}"))
                 % 1_000_000_000,

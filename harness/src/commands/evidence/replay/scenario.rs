@@ -127,6 +127,7 @@ mod tests {
         assert_eq!(
             refused,
             [
+                "disaster",
                 "hold-upload",
                 "late-request",
                 "late-snapshot",

@@ -328,7 +328,12 @@ impl Play<'_, '_, '_> {
         let must_settle = self.active.iter().all(is_task)
             && round.processes_with_errors().next().is_none()
             && round.run.unhealed.lock().iter().all(has_restarted);
+        let is_stuck = self
+            .tasks
+            .iter()
+            .any(|state| state.is_stuck.load(Ordering::Relaxed));
         for state in &self.tasks {
+            state.is_stuck.store(is_stuck, Ordering::Relaxed);
             state.must_settle.store(must_settle, Ordering::Relaxed);
         }
         Ok(must_settle)
