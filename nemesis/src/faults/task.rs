@@ -151,7 +151,10 @@ impl RunningTask {
             limit.unwrap_or(RETRY_TIMEOUT),
         )
         .await?;
-        let limit = limit.filter(|_| self.state.must_settle.load(Ordering::Relaxed));
+        // A server that has exited has a finding of its own, which names the cause.
+        if !self.state.must_settle.load(Ordering::Relaxed) || has_exited_server(ctx).await {
+            return Some(why);
+        }
         self.state
             .is_stuck
             .store(limit.is_some(), Ordering::Relaxed);
@@ -179,6 +182,18 @@ async fn perform(system: &dyn System, call: &Call) -> systems::Result<Performed>
         }
         None => systems::internal::perform(system, call).await,
     }
+}
+
+async fn has_exited_server(ctx: &Context) -> bool {
+    let Ok(servers) = ctx.servers() else {
+        return false;
+    };
+    for node in ctx.node_ids() {
+        if servers.processes().exit_report(&node).await.is_some() {
+            return true;
+        }
+    }
+    false
 }
 
 /// Returns why a task has not settled within `limit`.

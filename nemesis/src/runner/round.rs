@@ -29,6 +29,8 @@ use unsynced::CaughtUp;
 
 /// The round ends if an episode has no verdict within this time, in addition to a server's startup time.
 const VERIFICATION_TIMEOUT: Duration = Duration::from_secs(90);
+/// While a verification waits, it looks this often for servers that an I/O error has stopped.
+const INSPECTION_INTERVAL: Duration = Duration::from_secs(5);
 
 /// For this many planned repetitions, one may be abandoned before any has run to its end.
 const REPETITIONS_PER_ABANDONMENT: usize = 5;
@@ -298,6 +300,7 @@ impl<'r, 'a> Round<'r, 'a> {
         let timeout = VERIFICATION_TIMEOUT + 2 * run.ctx.servers()?.answers_within();
         self.explorer.set_activity("verify");
         self.load.set_needed(false);
+        let mut next_inspection = began + INSPECTION_INTERVAL;
         loop {
             self.explorer.round().is_proving_failure = self.has_crash_loop();
             let is_verified = run.observer.lock().has_verified();
@@ -323,7 +326,35 @@ impl<'r, 'a> Round<'r, 'a> {
                 }
                 return Ok(!is_over);
             }
+            if Instant::now() >= next_inspection {
+                self.restart_failed_servers().await?;
+                next_inspection = Instant::now() + INSPECTION_INTERVAL;
+            }
         }
+    }
+
+    /// Restarts the servers that have stopped working some time after an I/O error, as its healing does with those that stop at once.
+    async fn restart_failed_servers(&self) -> Result<()> {
+        let run = self.run;
+        for Process { node, .. } in Vec::from_iter(self.processes_with_errors()) {
+            let view = View::take(run.ctx).await;
+            // The supervisor restarts a server that has exited.
+            let exit = run.ctx.servers()?.processes().exit_report(&node).await;
+            if view.status(&node).is_some() || exit.is_some() {
+                continue;
+            }
+            let kill = ScheduledFault::new(Kind::Kill, Target::Nodes(vec![node]), 0);
+            let kill = self.schedule(kill, false);
+            let target = crate::create_nemesis(&kill).aim(&kill, &view, &mut self.stream.lock())?;
+            let Some((injection, _)) = run.start(&kill, target, || ()).await? else {
+                continue;
+            };
+            run.announce_healing(&injection).await?;
+            if let Some((unhealed, error)) = run.heal(injection, None).await? {
+                run.leave_unhealed(unhealed, &error).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Assigns a fault its number and start time, and adds it to the episode. With `interrupts` it starts at the end of

@@ -13,7 +13,8 @@ settings:
 server:
   jar: ["{set.lib}/jraft-core-*.jar"]
   # RocksDB unpacks its native library at each start, and a killed process would leave it in /tmp.
-  environment: {CLASSPATH: "{set.lib}:{set.lib}/*", ROCKSDB_SHAREDLIB_DIR: "{dir}"}
+  # The archives come first: a class-data archive, which shortens each start, cannot hold what follows a directory.
+  environment: {CLASSPATH: "{set.lib}/*:{set.lib}", ROCKSDB_SHAREDLIB_DIR: "{dir}"}
   addresses: shared
   start:
     - java

@@ -18,7 +18,8 @@ settings:
 
 server:
   jar: ["{set.lib}/ratis-common-*.jar"]
-  environment: {CLASSPATH: "{set.lib}:{set.lib}/*"}
+  # The archives come first: a class-data archive, which shortens each start, cannot hold what follows a directory.
+  environment: {CLASSPATH: "{set.lib}/*:{set.lib}"}
   files:
     # All servers must agree on this. A setting on the command line would also be changed for one server alone.
     cluster.options: -Draft.rpc.type={set.transport}

@@ -198,7 +198,6 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
         self.round.episode.lock().narration = std::mem::take(&mut self.narration.lines);
         self.round.explorer.set_activity("heal");
         self.heal_all().await?;
-        self.restart_failed_servers().await?;
         let results = self.tasks.iter().map(|task| task.result.lock().clone());
         self.round.episode.lock().tasks.extend(results);
         Ok(!is_stopped && (!self.needs_verification || self.round.verify().await?))
@@ -296,7 +295,6 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
 
     async fn verify(&mut self) -> Played<Acted> {
         self.heal_all().await?;
-        self.restart_failed_servers().await?;
         if !std::mem::take(&mut self.needs_verification) {
             return Ok(Acted::No);
         }

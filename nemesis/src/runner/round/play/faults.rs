@@ -428,38 +428,6 @@ impl Play<'_, '_, '_> {
         Ok(())
     }
 
-    /// Restarts the servers that have stopped working some time after an I/O error, as its healing does with those that stop at once.
-    pub(super) async fn restart_failed_servers(&mut self) -> Result<()> {
-        let round = self.round;
-        let ctx = round.run.ctx;
-        let mut nodes = Vec::from_iter(round.processes_with_errors().map(|process| process.node));
-        nodes.sort();
-        nodes.dedup();
-        for node in nodes {
-            let view = crate::View::take(ctx).await;
-            // The supervisor restarts a server that has exited.
-            if view.status(&node).is_some()
-                || ctx
-                    .servers()?
-                    .processes()
-                    .exit_report(&node)
-                    .await
-                    .is_some()
-            {
-                continue;
-            }
-            let kill = ScheduledFault::new(Kind::Kill, Target::Nodes(vec![node]), 0);
-            let target =
-                crate::create_nemesis(&kill).aim(&kill, &view, &mut round.stream.lock())?;
-            let kill = self.begin(kill, &target);
-            let started = round.run.start(&kill, target, || ()).await?;
-            if self.keep(started, None, Names::default()).is_ok() {
-                self.heal_faults().await?;
-            }
-        }
-        Ok(())
-    }
-
     /// Heals all faults, and leaves the load as it is.
     pub(super) async fn heal_faults(&mut self) -> Result<()> {
         let waiting = self.begin_healing().await?;
