@@ -200,13 +200,14 @@ impl Scope {
                     "the phase `{phase}` begins when a fault is healed. Name it under `healing`"
                 ));
             }
-            Phase::Maintenance | Phase::Join | Phase::Truncation | Phase::Shutdown
+            Phase::Maintenance
+            | Phase::Join
+            | Phase::Election
+            | Phase::Truncation
+            | Phase::Shutdown
                 if inject.holds() =>
             {
-                return Err(
-                    "`hold` is for the phases `steady`, `election`, `catch-up` and `recovery`"
-                        .into(),
-                );
+                return Err("`hold` is for the phases `steady`, `catch-up` and `recovery`".into());
             }
             _ if inject.holds()
                 && (!inject.actions.iter().all(|action| action.is_hold())

@@ -67,7 +67,7 @@ fn a_mistake_is_rejected_with_its_line_and_cause() {
         ("include: hand-over", "in `hand-over`: no earlier step"),
         ("include: handover", "did you mean `hand-over`"),
         (
-            "inject: {phase: shutdown, actions: [hold]}",
+            "inject: {phase: election, actions: [hold]}",
             "is for the phases",
         ),
         (
