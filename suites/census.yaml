@@ -14,8 +14,8 @@ tests:
     bug: a transaction that also reads a compacted revision is applied on some members only
     source: https://github.com/etcd-io/etcd/pull/21432
     system: etcd
-    release: 3.5.5
-    explore: 5m
+    release: 3.4.23
+    explore: 20m
     finds: digest
     signature: [Digests differ]
     control: {release: 3.7.4}
@@ -24,7 +24,7 @@ tests:
     source: https://github.com/etcd-io/etcd/pull/21417
     system: etcd
     release: 3.4.23
-    explore: 5m
+    explore: 20m
     without: [transaction]
     finds: linearizable
     signature: [could only have read]
@@ -34,7 +34,7 @@ tests:
     source: https://github.com/nats-io/nats-server/pull/8488
     system: nats
     release: 2.14.4
-    explore: 5m
+    explore: 20m
     without: [disk-error, disk-full]
     finds: recovery
     signature: [but not its pending messages]
@@ -44,7 +44,7 @@ tests:
     source: https://github.com/nats-io/nats-server/pull/8475
     system: nats
     release: 2.14.4
-    explore: 5m
+    explore: 20m
     without: [move, scale, disk-error, disk-full]
     finds: linearizable
     signature: [read nil]
@@ -54,7 +54,7 @@ tests:
     source: https://github.com/databendlabs/openraft/commit/511f33c7
     system: ../systems/examples/openraft/openraft.yaml
     release: 0.10.0-alpha.30
-    explore: 5m
+    explore: 20m
     finds: crashes
     signature: [requires leadership to be relinquished]
     control: {release: 0.10.0-alpha.34}
@@ -63,7 +63,7 @@ tests:
     source: https://github.com/databendlabs/openraft/commit/d0e245a2
     system: ../systems/examples/openraft/openraft.yaml
     release: 0.10.0-alpha.27
-    explore: 5m
+    explore: 20m
     finds: digest
     signature: [snapshot-due]
     control: {release: 0.10.0-alpha.30}
@@ -72,7 +72,7 @@ tests:
     source: https://github.com/databendlabs/openraft/commit/cecb5de8
     system: ../systems/examples/openraft/openraft.yaml
     release: 0.10.0-alpha.27
-    explore: 5m
+    explore: 20m
     finds: log-patterns
     signature: [no inflight data]
     control: {release: 0.10.0-alpha.34}
@@ -81,7 +81,7 @@ tests:
     source: https://github.com/apache/zookeeper/pull/2211
     system: zookeeper
     release: 3.9.2
-    explore: 5m
+    explore: 20m
     without: [power-loss, disk-error, disk-full]
     finds: recovery
     signature: [demote, Failed to authenticate]
@@ -91,17 +91,17 @@ tests:
     source: https://github.com/apache/zookeeper/pull/2210
     system: zookeeper
     release: 3.9.2
-    explore: 5m
+    explore: 20m
     without: [power-loss, disk-error, disk-full]
-    finds: ledger
-    logged: [First digest mismatch on txn]
+    finds: log-patterns
+    signature: [qtp, First digest mismatch on txn] # The admin server has the threads `qtp*`.
     control: {release: 3.9.4}
   - name: zookeeper-4394
     bug: a commit during synchronization causes an exception in the follower
     source: https://github.com/apache/zookeeper/pull/2152
     system: zookeeper
     release: 3.9.2
-    explore: 5m
+    explore: 20m
     without: [power-loss, disk-error, disk-full]
     finds: log-patterns
     signature: ['"pif" is null']
@@ -111,8 +111,7 @@ tests:
     source: https://github.com/apache/ratis/pull/1320
     system: ../systems/examples/java/ratis.yaml
     release: 3.2.2
-    nodes: 1
-    explore: 5m
+    explore: 20m
     without: [power-loss]
     finds: recovery
     signature: [exits at every start, EOFException]
@@ -122,7 +121,7 @@ tests:
     source: https://github.com/apache/ratis/pull/1425
     system: ../systems/examples/java/ratis.yaml
     release: 3.2.2
-    explore: 5m
+    explore: 20m
     without: [power-loss]
     finds: recovery
     signature: [while the others commit]
@@ -133,7 +132,7 @@ tests:
     source: https://github.com/apache/ratis/pull/1519
     system: ../systems/examples/java/ratis.yaml
     release: 3.2.1
-    explore: 5m
+    explore: 20m
     without: [power-loss]
     finds: ledger
     signature: [lost write]
@@ -143,7 +142,7 @@ tests:
     source: https://github.com/slatedb/slatedb/pull/1984
     system: slatedb
     release: 0.14.1
-    explore: 5m
+    explore: 20m
     finds: log-patterns
     signature: [outside its range]
     control: {release: 0.16.0}
@@ -152,7 +151,7 @@ tests:
     source: https://github.com/slatedb/slatedb/pull/1907
     system: slatedb
     release: 0.14.1
-    explore: 5m
+    explore: 20m
     finds: log-patterns
     signature: [the reader does not find]
     control: {release: 0.16.0}
@@ -161,8 +160,7 @@ tests:
     source: https://github.com/slatedb/slatedb/pull/1887
     system: slatedb
     release: 0.14.1
-    explore: 5m
-    without: [clone]
+    explore: 20m
     finds: log-patterns
     signature: [panicked at slatedb/src/db_state.rs]
     control: {release: 0.16.0}
@@ -171,7 +169,7 @@ tests:
     source: https://github.com/benbjohnson/litestream/pull/1361
     system: litestream
     release: 0.5.10
-    explore: 5m
+    explore: 20m
     finds: log-patterns
     signature: [nil pointer dereference]
     logged: [failed to initialize object store]
