@@ -1,6 +1,7 @@
 //! Backups of described stores: their restores, their verification, and sweeps over their interval.
 
 use crate::blame::run_expecting;
+use crate::faults::can_inject;
 use crate::runs::cluster_permit;
 use crate::sandbox::Sandbox;
 use crate::shipper::{run, sandbox};
@@ -125,4 +126,20 @@ fn slow_etcd_loses_what_its_last_snapshot_lacks() {
         0,
     );
     assert_losses_are_explained(&sandbox.results());
+}
+
+#[test]
+fn an_exploration_restores_a_backup_and_reports_one_that_is_damaged() {
+    let Some(sandbox) = sandbox("") else { return };
+    if !can_inject("power-loss") {
+        return;
+    }
+    let _permit = cluster_permit();
+    let printed = run_expecting(
+        &sandbox,
+        "explore --system shipper.yaml --only disaster --fail-fast --no-shrink -j1 --for 2m --set flaw=half-the-bytes",
+        1,
+    );
+    assert!(printed.contains("in the scenario disaster"), "{printed}");
+    assert!(printed.contains("does not restore"), "{printed}");
 }
