@@ -1,4 +1,4 @@
-//! Tests the CI workflows in docs/nightly.md as written. Their commands run in a shell, each job in a directory of its own, which
+//! Tests the CI workflows in docs/ci as written. Their commands run in a shell, each job in a directory of its own, which
 //! gets only what the others have cached or uploaded.
 
 use crate::faults::can_inject;
@@ -27,12 +27,11 @@ case "$*" in
 "run download "*) exit 1 ;;
 esac"#;
 
-fn workflow(heading: &str) -> Value {
-    let (_, section) = include_str!("../../../docs/nightly.md")
-        .split_once(heading)
-        .unwrap();
-    let block = section.split("```").nth(1).unwrap();
-    serde_yaml::from_str(block.strip_prefix("yaml").unwrap()).unwrap()
+const GITHUB: &str = include_str!("../../../docs/ci/github.yml");
+const GITLAB: &str = include_str!("../../../docs/ci/gitlab.yml");
+
+fn workflow(text: &str) -> Value {
+    serde_yaml::from_str(text).unwrap()
 }
 
 fn texts(list: &Value) -> Vec<&str> {
@@ -244,7 +243,7 @@ fn assert_self_contained(report: &Path) {
 
 #[test]
 fn the_github_workflow_merges_its_parts_keeps_to_its_branch_and_survives_an_eviction() {
-    let workflow = workflow("## On GitHub");
+    let workflow = workflow(GITHUB);
     let steps = github(&workflow);
     assert!(steps.part[0].ends_with("kernel.apparmor_restrict_unprivileged_userns=0"));
     let second = steps.two_nights();
@@ -294,7 +293,7 @@ fn slow_a_finding_of_a_spread_exploration_is_repeated_from_the_artifact_alone() 
     if !crate::tools::has(&["python3"]) || !can_inject("power-loss") {
         return;
     }
-    let (_permit, workflow) = (cluster_permit(), workflow("## On GitHub"));
+    let (_permit, workflow) = (cluster_permit(), workflow(GITHUB));
     let steps = github(&workflow);
     let (last, annotations) = steps.night((EXPLORATION, "35s"), 1, crate::known::check_out);
     assert!(
@@ -330,7 +329,7 @@ fn slow_a_finding_of_a_spread_exploration_is_repeated_from_the_artifact_alone() 
 
 #[test]
 fn the_gitlab_workflow_merges_its_parts_and_caches_after_a_failure() {
-    let workflow = workflow("## On GitLab");
+    let workflow = workflow(GITLAB);
     let (part, merge) = (&workflow["part"], &workflow["merge"]);
     assert!(merge["cache"]["when"] == "always" && merge["artifacts"]["when"] == "always");
     let steps = Workflow {
