@@ -8,7 +8,7 @@ use crate::report::document::{
     good, heading, report_of, texts,
 };
 use crate::report::effects;
-use crate::report::plots::sweep::{Mark, costs, durations, format_interval, phases};
+use crate::report::plots::sweep::{self as plots, Mark, costs, durations, format_interval, phases};
 use crate::sweep::{
     Chart, CheckedCandidate, CurveCell, Findings, Interval, Measure, Optimum, STEP, Sweep, Verdict,
 };
@@ -289,7 +289,12 @@ fn losses(sweep: &Sweep, findings: &Findings) -> Section {
             Verdict::Nothing | Verdict::Within => good(wording::verdict(loss)),
             _ => wording::verdict(loss).into(),
         });
-    section.push(rows).explain("Losses are counted from a ledger of acknowledged writes that is read at the end of each run. \"Worst run\" is the time \
+    let charts = findings
+        .charts
+        .iter()
+        .filter(|chart| chart.measure == Measure::Service);
+    let plots = Vec::from_iter(charts.filter_map(|chart| plots::losses(chart, &findings.losses)));
+    section.plots(plots, false).push(rows).explain("Losses are counted from a ledger of acknowledged writes that is read at the end of each run. \"Worst run\" is the time \
     from the last surviving write to the last acknowledged one. The ledger's writes are some time apart, so \"at least\" \
     counts from the first lost write instead, and is the value that is checked against the bound. The bound includes the \
     p99 latency of an operation and, if only checkpoints make writes durable, the time to write one.")

@@ -3,11 +3,13 @@
 mod backups;
 mod cost;
 mod durations;
+mod losses;
 mod scale;
 
 pub(crate) use backups::backups;
 pub use cost::costs;
 pub use durations::{durations, phases};
+pub(crate) use losses::losses;
 pub use scale::{Mark, format_interval};
 
 use crate::report::draw::{Axis, Color, Frame};
@@ -99,5 +101,21 @@ mod tests {
         }
         super::costs(&findings.costs);
         super::costs(&[]);
+    }
+
+    #[test]
+    fn each_measured_loss_is_a_point_and_an_unmeasured_one_is_not_plotted_as_zero() {
+        let mut findings = analyse(&Synthetic::default().sweep(), Target::default());
+        let chart = findings
+            .charts
+            .iter()
+            .find(|chart| chart.scenario == Scenario::PowerLoss)
+            .unwrap();
+        let cells: usize = chart.curves.iter().map(|curve| curve.places.len()).sum();
+        let plot = super::losses(chart, &findings.losses).unwrap();
+        assert_eq!(count(&plot, "<circle"), cells);
+
+        findings.losses.iter_mut().for_each(|loss| loss.runs = 0);
+        assert!(super::losses(chart, &findings.losses).is_none());
     }
 }
