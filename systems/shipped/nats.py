@@ -28,6 +28,8 @@ MAX_REPLICAS = 5
 # Without a leader, most requests get no response at all.
 SILENCE_SECONDS = 3
 POLL_SECONDS = 0.1
+QUICK_PLACEMENTS = 12
+PLACEMENT_PAUSE_SECONDS = 0.25
 CHUNK_BYTES = 128 << 10
 LARGE_MESSAGE_BYTES = 512 << 10
 DELIVERY_SECONDS = 1
@@ -193,7 +195,12 @@ class Connection:
         if is_filtered:
             config["filter_subject"] = subject
         copy = self.copy
+        attempts = 0
         while copy is None:
+            # An unhealthy server gets no consumer at all. Without a pause, hundreds would pile up on the others.
+            attempts += 1
+            if attempts > QUICK_PLACEMENTS:
+                time.sleep(PLACEMENT_PAUSE_SECONDS)
             if self.is_clustered and replica_count != "all" and node not in holders(call(self, f"STREAM.INFO.{stream}")):
                 raise Refused(f"not-a-replica: {node} does not hold the stream")
             request = json.dumps({"stream_name": stream, "config": config}).encode()
