@@ -217,6 +217,11 @@ pub fn steps_begun(explorer: &Explorer) -> u64 {
     explorer.round().steps
 }
 
+/// Returns the number of injections that the round of an explorer has made.
+pub fn injections_of_round(explorer: &Explorer) -> u64 {
+    explorer.round().injections
+}
+
 pub fn is_chain(scenario: &Scenario) -> bool {
     scenario.is_chain()
 }

@@ -214,6 +214,8 @@ pub(crate) struct RoundState {
     pub activity: String,
     /// The number of steps so far. The links of a chain all have the same name.
     pub steps: u64,
+    /// The number of its injections so far.
+    pub injections: u64,
     pub is_proving_failure: bool,
     /// Whether the current episode is its last.
     pub is_ending: bool,

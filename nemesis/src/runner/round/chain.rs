@@ -402,6 +402,7 @@ impl Round<'_, '_> {
             return Ok(None);
         };
         state.injections += 1;
+        self.explorer.round().injections += 1;
         self.episode.lock().hits.push(Hit {
             site: reached.site.clone(),
             action: reached.action,

@@ -275,13 +275,17 @@ impl<'a> Dispatcher<'a> {
 
     /// Starved clusters wait out one timeout after the other, which keeps the others starved for minutes.
     fn stop_surplus_round(&self) {
-        let stops = self.jobs.values().flat_map(|running| &running.round);
-        let live = Vec::from_iter(stops.map(|(_, stop)| stop).filter(|stop| !*stop.borrow()));
-        if self.limit.is_thrashing()
-            && live.len() > self.limit.limit()
-            && let Some(newest) = live.last()
+        let rounds = self.jobs.values().flat_map(|running| &running.round);
+        let live = Vec::from_iter(rounds.filter(|(_, stop)| !*stop.borrow()));
+        if !self.limit.is_thrashing() || live.len() <= self.limit.limit() {
+            return;
+        }
+        // The injections of a stopped round may stay undecided, so this takes the newest round that has the fewest.
+        let newest_first = live.into_iter().rev();
+        if let Some((_, stop)) = newest_first
+            .min_by_key(|(explorer, _)| nemesis::internal::injections_of_round(explorer))
         {
-            newest.send_replace(true);
+            stop.send_replace(true);
         }
     }
 
