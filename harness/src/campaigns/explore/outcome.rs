@@ -1,5 +1,6 @@
 //! Derives the record of a checked round, and selects the episodes that may have caused its violation.
 
+use super::known::trade_offs::{explaining, explaining_first_violation};
 use crate::run::evaluation::CheckedRun;
 use crate::run::overload::{self, Exposure};
 use crate::run::{durability, episodes};
@@ -13,6 +14,7 @@ use results::explore::{
     Entry, Injection, Outcome, Reach, Round, ScenarioRecord, Site, Story, ViolationKind,
 };
 use results::suite::Blame;
+use systems::internal::TradeOff;
 
 /// Maximum number of suspect episodes. Damage can take a few episodes to become visible.
 const MAX_SUSPECTS: usize = 3;
@@ -161,7 +163,11 @@ pub(super) fn scenarios(log: &RoundLog, nodes: usize, explorer: &Explorer) -> En
 }
 
 /// Returns the positions of the episodes that may have caused the violation, the most likely last.
-pub(super) fn suspects(checked: &CheckedRun, episodes: &[Episode]) -> Vec<usize> {
+pub(super) fn suspects(
+    checked: &CheckedRun,
+    episodes: &[Episode],
+    trade_offs: &[TradeOff],
+) -> Vec<usize> {
     let results = &checked.results;
     if results.valid != Validity::Invalid {
         return Vec::new();
@@ -173,9 +179,15 @@ pub(super) fn suspects(checked: &CheckedRun, episodes: &[Episode]) -> Vec<usize>
     // A stale read has an exact time, but can take several episodes to be noticed.
     let violation = Story::new(&checked.recorded, 0).and_then(|story| story.violation);
     let stale_read = violation.filter(|violation| violation.kind == ViolationKind::StaleRead);
-    let limit_ms = (stale_read.map(|read| read.time_ms))
-        .or(first_bad_ms.filter(|_| !ended_early))
-        .unwrap_or(f64::MAX);
+    // The time of a documented stale read says nothing about another violation of the same round.
+    let follows_trade_off = explaining_first_violation(trade_offs, &checked.recorded).is_some()
+        && explaining(trade_offs, &checked.recorded, results).is_none();
+    let limit_ms = match (stale_read, first_bad_ms) {
+        _ if follows_trade_off => f64::MAX,
+        (Some(read), _) => read.time_ms,
+        (None, Some(time_ms)) if !ended_early => time_ms,
+        (None, _) => f64::MAX,
+    };
     let before = episodes.iter().take_while(|episode| {
         let first = episode.schedule.first();
         first.is_none_or(|fault| fault.start_ms as f64 <= limit_ms)

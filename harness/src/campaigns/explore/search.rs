@@ -275,7 +275,7 @@ impl<'a> Search<'a> {
             violation.finding.round.clone(),
             violation.finding.run.clone(),
         ]);
-        Trials::new(self.launcher, violation, deadline)
+        Trials::new(self.launcher, violation, self.trade_offs.clone(), deadline)
     }
 
     /// Returns the known sites, in the order of the store's operations.

@@ -1,5 +1,6 @@
 //! Repeats variants of a violation on fresh clusters, and decides what each has shown.
 
+use super::known::trade_offs;
 use super::replay::{Replay, Variant};
 use super::search::Launcher;
 use super::violation::Violation;
@@ -15,6 +16,7 @@ use nemesis::internal::Avoided;
 use results::explore::{Attempt, Observation};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use systems::internal::TradeOff;
 
 /// A variant passes after this many times the repetitions that a failure has taken on average. One that fails as often as those
 /// would pass with a chance of 2 % at most.
@@ -70,18 +72,25 @@ pub(super) struct Trials<'a> {
     pub seen: Observation,
     /// The different failures that they have met, each with its run.
     pub others: Vec<(Violation, CheckedRun)>,
+    trade_offs: Vec<TradeOff>,
     deadline: Instant,
     /// Whether the deadline or an interrupt has prevented or ended a run.
     pub is_cut_short: bool,
 }
 
 impl<'a> Trials<'a> {
-    pub fn new(launcher: &'a Launcher<'a>, violation: Violation, deadline: Instant) -> Self {
+    pub fn new(
+        launcher: &'a Launcher<'a>,
+        violation: Violation,
+        trade_offs: Vec<TradeOff>,
+        deadline: Instant,
+    ) -> Self {
         Self {
             launcher,
             seen: violation.finding.observation.clone().unwrap_or_default(),
             violation,
             others: Vec::new(),
+            trade_offs,
             deadline,
             is_cut_short: false,
         }
@@ -167,7 +176,9 @@ impl<'a> Trials<'a> {
         wanted: u32,
         attempt: &mut Attempt,
     ) -> Result<Trial> {
-        let culprit = outcome::suspects(&run, &episodes).last().copied();
+        let culprit = outcome::suspects(&run, &episodes, &self.trade_offs)
+            .last()
+            .copied();
         let episode = culprit.and_then(|culprit| episodes.drain(culprit..).next());
         let completed = episodes
             .iter()
@@ -185,7 +196,10 @@ impl<'a> Trials<'a> {
             });
         }
         let shown = cause::signs(&run.results);
-        if self.seen.recurs_in(&shown) {
+        // Otherwise a finding that includes a stale read could be reduced to the steps of a documented one.
+        let is_trade_off =
+            trade_offs::explaining(&self.trade_offs, &run.recorded, &run.results).is_some();
+        if !is_trade_off && self.seen.recurs_in(&shown) {
             for (all, own) in [
                 (&mut self.seen.kinds, shown.kinds),
                 (&mut self.seen.errors, shown.errors),

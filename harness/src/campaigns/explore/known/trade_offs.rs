@@ -28,9 +28,20 @@ pub(in super::super) fn explaining(
     recorded: &Recorded,
     results: &Results,
 ) -> Option<String> {
+    if !has_only_stale_reads(results) {
+        return None;
+    }
+    explaining_first_violation(trade_offs, recorded)
+}
+
+/// Returns the name of the trade-off that explains the first violation of a run, which may have others too.
+pub(in super::super) fn explaining_first_violation(
+    trade_offs: &[TradeOff],
+    recorded: &Recorded,
+) -> Option<String> {
     let story = Story::new(recorded, 0)?;
     let violation = story.violation.as_ref()?;
-    if violation.kind != ViolationKind::StaleRead || !has_only_stale_reads(results) {
+    if violation.kind != ViolationKind::StaleRead {
         return None;
     }
     let read = StaleRead {

@@ -121,7 +121,7 @@ impl Search<'_> {
         if !is_replay {
             self.record_discoveries(&log)?;
         }
-        let suspects = outcome::suspects(&checked, &log.episodes);
+        let suspects = outcome::suspects(&checked, &log.episodes, &self.trade_offs);
         let mut round = outcome::round(&checked, &log, suspects.last().copied());
         outcome::excuse_bypass(&mut round, usage.exposure, self.summary.injections > 0);
         if let Some(obstacle) = crate::run::disk_limits::obstacle(&checked.results) {
