@@ -1,5 +1,5 @@
 //! Calls the released API as a program written for an earlier release does, with the names and structs of that release.
-//! `released_api.rs` only checks that the names exist.
+//! `released_api` only checks that the names exist.
 #![allow(deprecated)]
 
 use checker::Validity;

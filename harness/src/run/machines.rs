@@ -61,7 +61,7 @@ fn agent() -> Result<PathBuf> {
         Ok(agent)
     } else {
         Err(Failure::usage(format!(
-            "{} is missing: cargo build --release -p agent",
+            "{} is missing, which other machines need. Install the release archive, or `cargo install` the packages harness, agent and cluster (docs/start.md). In a checkout, run `cargo build`",
             agent.display()
         )))
     }

@@ -77,10 +77,8 @@ fn a_cluster_that_lost_everything_is_restored_from_the_bucket_whatever_account_t
 }
 
 #[test]
-fn shards_that_lost_everything_are_restored_to_one_point_in_time() {
-    if !crate::tools::runs_long_tests() {
-        return;
-    }
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_shards_that_lost_everything_are_restored_to_one_point_in_time() {
     let _permit = cluster_permit();
     // Transfers between shards are always in flight. A shard restored to a different time would lose or duplicate one.
     assert_restores(

@@ -96,13 +96,16 @@ fn slow_half_a_batch_and_a_late_sync_are_found() {
 
 #[test]
 fn a_library_without_a_bug_survives() {
-    if let Some(summary) = run(
-        &store("lossy.yaml"),
-        "explore --for 10s --jobs 2 --min-coverage 0 --set bound=1m",
-        VALID,
-    ) {
-        assert!(summary["injections"].as_u64().unwrap() > 0);
+    if !has(&["python3"]) || !can_inject("power-loss") {
+        return;
     }
+    let _permit = cluster_permit();
+    let system = store("lossy.yaml");
+    let command =
+        "explore --for 10s --jobs 2 --min-coverage 0 --set bound=1m --seed 1 --json --system";
+    let args = Vec::from_iter(command.split(' ').chain([&*system]));
+    let summary = Sandbox::new().explore_until(&args, |_| true);
+    assert!(summary["injections"].as_u64().unwrap() > 0);
 }
 
 #[test]

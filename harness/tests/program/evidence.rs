@@ -11,10 +11,8 @@ use std::time::Duration;
 const STOPPED: Duration = Duration::from_secs(9);
 
 #[test]
-fn an_outage_a_panic_and_a_crash_without_a_fault_are_found() {
-    if !crate::tools::runs_long_tests() {
-        return;
-    }
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_an_outage_a_panic_and_a_crash_without_a_fault_are_found() {
     let _permit = cluster_permit();
     let sandbox = Sandbox::new();
     let args = [

@@ -42,18 +42,17 @@ impl Explored {
             "--system",
             &system,
         ];
-        let summary = run(
-            &sandbox,
-            &Vec::from_iter(args.into_iter().chain(flags.split(' '))),
-            verdict,
-        );
+        let args = Vec::from_iter(args.into_iter().chain(flags.split(' ')));
+        let summary = if verdict == VALID {
+            sandbox.explore_until(&args, |_| true)
+        } else {
+            run(&sandbox, &args, verdict)
+        };
         Some(Self { sandbox, summary })
     }
 
     fn directory(&self) -> PathBuf {
-        let mut explorations =
-            std::fs::read_dir(self.sandbox.dir.path().join("runs/explore/explore")).unwrap();
-        explorations.next().unwrap().unwrap().path()
+        self.sandbox.newest_exploration()
     }
 
     fn has_site(&self, phase: &str, point: &str) -> bool {

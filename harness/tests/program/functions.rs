@@ -61,12 +61,12 @@ fn a_schedule_holds_a_thread_in_the_window_of_a_race() {
 fn an_exploration_of_a_correct_store_is_valid_and_lists_the_functions_that_never_ran() {
     let Some(sandbox) = sandbox() else { return };
     let _permit = cluster_permit();
-    let summary: Value =
-        serde_json::from_str(&run(&sandbox, &format!("{EXPLORE} --for 15s"), VALID)).unwrap();
+    let command = format!("{EXPLORE} --for 8s");
+    let has_held_a_thread = |summary: &Value| !summary["functions"]["tried"][0].is_null();
+    let summary = sandbox.explore_until(&Vec::from_iter(command.split(' ')), has_held_a_thread);
     let functions = &summary["functions"]["packages"]["threads::Store"];
     assert_eq!(functions["threads::Store::change"], true, "{functions}");
     assert_eq!(functions["threads::Store::overwrite"], false, "{functions}");
-    assert_ne!(summary["functions"]["tried"][0], Value::Null);
 }
 
 #[test]

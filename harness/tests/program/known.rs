@@ -39,7 +39,11 @@ fn explore(sandbox: &Sandbox, mistake: &str, flags: &str, expected: i32) -> (Val
     let command = format!(
         "explore --system checkpointer.yaml --set mistake={mistake} --seed 1 --jobs 1 --min-coverage 0 --json {flags}"
     );
-    let summary: Value = serde_json::from_str(&run(sandbox, &command, expected)).unwrap();
+    let summary: Value = if expected == VALID {
+        sandbox.explore_until(&Vec::from_iter(command.split(' ')), |_| true)
+    } else {
+        serde_json::from_str(&run(sandbox, &command, expected)).unwrap()
+    };
     let resume = summary["exploration"]["resume"].as_str().unwrap();
     let directory = resume.split(' ').nth(2).unwrap().to_owned();
     (summary, directory)

@@ -1,5 +1,6 @@
 //! Runs the program as a user does.
 
+use crate::disk::{UNKNOWN, VALID};
 use std::path::PathBuf;
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
@@ -40,6 +41,50 @@ impl Sandbox {
         } = self.command(args).output().unwrap();
         let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
         (status.code().unwrap_or(-1), text(stdout), text(stderr))
+    }
+
+    /// Runs `explore --json` with these arguments, and resumes it until it is valid and `is_done` holds for its summary.
+    /// Panics at a finding.
+    #[track_caller]
+    pub fn explore_until(
+        &self,
+        args: &[&str],
+        is_done: impl Fn(&serde_json::Value) -> bool,
+    ) -> serde_json::Value {
+        const MAX_RESUMES: usize = 20;
+        let mut output = self.run(args);
+        for _ in 0..MAX_RESUMES {
+            let (code, stdout, stderr) = &output;
+            assert!([VALID, UNKNOWN].contains(code), "{code}: {stdout}{stderr}");
+            let summary = serde_json::from_str(stdout).unwrap();
+            if *code == VALID && is_done(&summary) {
+                return summary;
+            }
+            let directory = self.newest_exploration();
+            output = self.run(&[
+                "explore",
+                directory.to_str().unwrap(),
+                "--resume",
+                "--for",
+                "15s",
+                "--json",
+            ]);
+        }
+        panic!("the search is not done after {MAX_RESUMES} resumes: {output:?}");
+    }
+
+    /// Returns the directory of the exploration that began last.
+    pub fn newest_exploration(&self) -> PathBuf {
+        let explorations = self
+            .dir
+            .path()
+            .join("runs/explore/explore")
+            .read_dir()
+            .unwrap();
+        explorations
+            .map(|entry| entry.unwrap().path())
+            .max()
+            .unwrap()
     }
 
     pub fn write(&self, name: &str, text: &str) -> PathBuf {

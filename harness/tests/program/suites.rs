@@ -343,10 +343,8 @@ fn a_time_budget_goes_to_the_tests_with_the_fewest_runs() {
 }
 
 #[test]
-fn a_failing_seed_is_rerun_and_comes_first_in_the_next_suite_run() {
-    if !crate::tools::runs_long_tests() {
-        return;
-    }
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_failing_seed_is_rerun_and_comes_first_in_the_next_suite_run() {
     let _permit = cluster_permit();
     let sandbox = Sandbox::new();
     let suite = "

@@ -118,10 +118,8 @@ fn planted_effects_are_measured_within_a_fifth() {
 }
 
 #[test]
-fn a_tuning_fills_the_logs_restarts_cold_and_warm_and_caches_its_base_state() {
-    if !crate::tools::runs_long_tests() {
-        return;
-    }
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_tuning_fills_the_logs_restarts_cold_and_warm_and_caches_its_base_state() {
     let _permit = cluster_permit();
     let sandbox = Sandbox::new();
     let flags = "tune --env loopback --rto 20s --state 1MiB --write-rate 500/s --vary checkpoint.every --values 3000 --for 2m";

@@ -25,10 +25,8 @@ fn release(before: &str) -> Sandbox {
 }
 
 #[test]
-fn servers_go_to_the_new_release_and_back_under_load() {
-    if !crate::tools::runs_long_tests() {
-        return;
-    }
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_servers_go_to_the_new_release_and_back_under_load() {
     let _permit = cluster_permit();
     let sandbox = release("");
     let plan = run_expecting(&sandbox, &format!("{TEST} --time 16s --plan"), 0);

@@ -1,4 +1,4 @@
-//! Skips tests whose optional programs are missing, and a few long ones. The tests of every crate include this file with `#[path]`.
+//! Skips tests whose optional programs are missing. The tests of every crate include this file with `#[path]`.
 //!
 //! Rust's test runner cannot skip a test at run time: a test that returns early counts as passed. So each skip prints
 //! `SKIPPED <test>: <reason>` to the ordinary output of `cargo test`. `.ci/rerun-skipped` reads these lines and runs the
@@ -49,14 +49,6 @@ pub fn skip_named(test: &str, reason: &str) {
         "{test} cannot be skipped with SHAKEDOWN_TEST_TOOLS=all: {reason}"
     );
     report_skipped(test, reason);
-}
-
-/// Returns whether a test that occupies a cluster for long should run, as it does in CI. Otherwise reports it as skipped.
-pub fn runs_long_tests() -> bool {
-    if !runs_all() {
-        skip("it takes long; set SHAKEDOWN_TEST_TOOLS=all to run it");
-    }
-    runs_all()
 }
 
 fn runs_all() -> bool {

@@ -107,10 +107,18 @@ fn a_store_on_a_machine_is_explored() {
 fn exploration_verdict() {
     let spec = "{nodes: 1, rate: 100, clients: 4, prefill: 0B}";
     assert_exit_code(
-        &["explore", "--for", "8s", "--min-coverage", "0"],
+        &[
+            "explore",
+            "--for",
+            "3m",
+            "--fail-fast",
+            "--no-shrink",
+            "--set",
+            "mistake=ack-before-sync",
+        ],
         "checkpointer",
         spec,
-        0,
+        1,
     );
 }
 
@@ -228,6 +236,29 @@ fn tuning() {
     let longest = &results["answer"]["controlled"]["tested"][1];
     assert!(longest["log"].as_u64().expect(&text) > 800, "{text}");
     assert!(!longest["recoveries"].as_array().unwrap().is_empty());
+    for machine in lab::machines(3) {
+        assert_eq!(machine.left(), "");
+    }
+}
+
+#[test]
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_correct_cluster_on_machines_survives_an_exploration() {
+    if has(&["python3"]) && can_inject("power-loss") {
+        in_lab(3, "ssh::stores::cluster_exploration");
+    }
+}
+
+#[test]
+#[ignore = "runs inside a lab"]
+fn cluster_exploration() {
+    let spec = "{nodes: 3, rate: 100, clients: 6, prefill: 0B}";
+    assert_exit_code(
+        &["explore", "--for", "2m", "--min-coverage", "0"],
+        "walraft",
+        spec,
+        0,
+    );
     for machine in lab::machines(3) {
         assert_eq!(machine.left(), "");
     }

@@ -1,0 +1,5 @@
+//! The released names of the crate `benchmarks`.
+
+paths! {
+    use benchmarks::{Bench, BenchError, run, run_as};
+}
