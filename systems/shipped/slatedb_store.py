@@ -21,6 +21,8 @@ except ImportError as error:
 PERIOD = "500ms"
 # Each clone and each reader makes the manifest longer, so the next one waits this long.
 PAUSE_SECONDS = 0.5
+# A reader's checkpoint expires at a whole second, so it may last up to a second less than this.
+CHECKPOINT_SECONDS = 2
 
 T = TypeVar("T")
 thread = threading.local()
@@ -127,6 +129,7 @@ class SlateDb(Engine):
         """Writes a marker, and logs it if a snapshot or a reader that is opened afterwards does not see that."""
         marker = time.monotonic_ns()
         self.commit({-marker: "marker"}, [])
+        opened_at = time.monotonic()
         try:
             view = wait(self.db.snapshot()) if through == "snapshot" else self.open_reader()
             rows = scan(view, key_range(b"register/%d" % -marker, b"register/."))
@@ -134,13 +137,16 @@ class SlateDb(Engine):
                 wait(view.shutdown())
         except slatedb.Error as error:
             raise Refused(f"cannot read: {error}") from error
+        if through == "reader" and time.monotonic() - opened_at >= CHECKPOINT_SECONDS - 1:
+            raise Refused("cannot read: the reader's checkpoint may have expired")
         if not rows:
             print(f"wrong read: a new {through} lacks a durable write", file=sys.stderr, flush=True)
 
     def open_reader(self) -> slatedb.DbReader:
         builder = slatedb.DbReaderBuilder("db", self.bucket)
         # Its checkpoint keeps the collector from deleting anything, so it is short-lived.
-        builder.with_options(slatedb.ReaderOptions(manifest_poll_interval_ms=400, checkpoint_lifetime_ms=1000, max_memtable_bytes=1 << 16, skip_wal_replay=False))
+        lifetime_ms = CHECKPOINT_SECONDS * 1000
+        builder.with_options(slatedb.ReaderOptions(manifest_poll_interval_ms=400, checkpoint_lifetime_ms=lifetime_ms, max_memtable_bytes=1 << 16, skip_wal_replay=False))
         return wait(builder.build())
 
     def range_at(self, percentile: int, count: int) -> slatedb.KeyRange:
