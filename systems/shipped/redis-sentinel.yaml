@@ -174,7 +174,14 @@ digest:
 limits: {value-size: 1MiB, shutdown: 30s}
 cluster: {single-server: true}
 
-# A failover is not declared: a master that has been replaced goes on acknowledging writes, for no stated time.
+trade-offs:
+  asynchronous-replication:
+    about: A promoted replica may lack acknowledged writes, and the old master serves until a Sentinel demotes it
+    source: https://redis.io/docs/latest/operate/oss_and_stack/management/sentinel/
+    anomaly: failover-loss
+    afterwards: 30s
+
+# A failover is not declared here: a master that has been replaced goes on acknowledging writes, for no stated time.
 durability:
   may-lose:
     # One second as a rule. While a sync is running, Redis keeps writes in memory for up to two.

@@ -143,13 +143,25 @@ pub struct BackgroundWork {
     pub succeeded: String,
 }
 
-/// Stale reads that a store documents.
+/// The anomaly that a trade-off permits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum PermittedAnomaly {
+    /// A read returns a value that has been overwritten.
+    #[default]
+    StaleRead,
+    /// A leader that is replaced may go on serving, and what it has acknowledged may be lost.
+    FailoverLoss,
+}
+
+/// An anomaly that a store documents.
 #[derive(Clone, Debug, Default)]
 pub struct TradeOff {
     pub name: String,
     pub about: String,
     pub source: String,
-    /// The kinds of fault during which they may happen, and for how long afterwards.
+    pub anomaly: PermittedAnomaly,
+    /// The kinds of fault during which it may happen, and for how long afterwards.
     pub during: Vec<String>,
     pub afterwards: Duration,
     /// Whether the fault must have hit the leader.

@@ -1,7 +1,7 @@
 //! The section `trade-offs` of a description: anomalies that the store documents, and that an exploration should not stop at.
 
 use super::description::DurationField;
-use crate::internal;
+use crate::internal::{self, PermittedAnomaly};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -13,23 +13,16 @@ pub(crate) struct TradeOff {
     /// The address of the page that documents it.
     source: String,
     /// What a client may see.
-    anomaly: Anomaly,
-    /// The kinds of fault during which it may happen.
+    anomaly: PermittedAnomaly,
+    /// The kinds of fault during which a stale read may happen.
+    #[serde(default)]
     during: Vec<Fault>,
-    /// How long it may still happen after such a fault has ended.
+    /// How long it may still happen after such a fault has ended, or after the failover.
     #[serde(default)]
     afterwards: Option<DurationField>,
     /// Whether the fault must have hit the leader. Otherwise any server that it has hit may be stale.
     #[serde(default)]
     needs_leader: bool,
-}
-
-/// The anomaly that is permitted.
-#[derive(Clone, Copy, Debug, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-enum Anomaly {
-    /// A read returns a value that has been overwritten.
-    StaleRead,
 }
 
 /// The faults that can leave a deposed leader running.
@@ -44,7 +37,6 @@ enum Fault {
 
 impl TradeOff {
     pub fn summary(&self, name: &str) -> internal::TradeOff {
-        let Anomaly::StaleRead = self.anomaly;
         let kinds = self.during.iter().map(|fault| match fault {
             Fault::Partition => "partition",
             Fault::Pause => "pause",
@@ -55,6 +47,7 @@ impl TradeOff {
             name: name.to_owned(),
             about: self.about.clone(),
             source: self.source.clone(),
+            anomaly: self.anomaly,
             during: kinds.map(str::to_owned).collect(),
             needs_leader: self.needs_leader,
             afterwards: self.afterwards.map(|time| time.0).unwrap_or_default(),

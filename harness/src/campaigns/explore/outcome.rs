@@ -1,6 +1,6 @@
 //! Derives the record of a checked round, and selects the episodes that may have caused its violation.
 
-use super::known::trade_offs::{explaining, explaining_first_violation};
+use super::known::trade_offs::{explaining, explains_first_violation};
 use crate::run::evaluation::CheckedRun;
 use crate::run::overload::{self, Exposure};
 use crate::run::{durability, episodes};
@@ -179,8 +179,10 @@ pub(super) fn suspects(
     // A stale read has an exact time, but can take several episodes to be noticed.
     let violation = Story::new(&checked.recorded, 0).and_then(|story| story.violation);
     let stale_read = violation.filter(|violation| violation.kind == ViolationKind::StaleRead);
-    // The time of a documented stale read says nothing about another violation of the same round.
-    let follows_trade_off = explaining_first_violation(trade_offs, &checked.recorded).is_some()
+    // The time of a documented anomaly says nothing about another violation of the same round.
+    let follows_trade_off = trade_offs
+        .iter()
+        .any(|trade_off| explains_first_violation(trade_off, &checked.recorded))
         && explaining(trade_offs, &checked.recorded, results).is_none();
     let limit_ms = match (stale_read, first_bad_ms) {
         _ if follows_trade_off => f64::MAX,

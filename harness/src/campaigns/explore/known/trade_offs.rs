@@ -1,12 +1,14 @@
 //! Recognizes the violations that a store documents as the price of its design (`trade-offs` in its description).
 
+mod failover;
+
 use super::super::{cause, outcome};
 
 use checker::history::faults::{FaultRecord, Step};
 use results::explore::{FaultEffect, KnownFinding, Story, StoryFault, ViolationKind, kinds};
 use results::{Recorded, Results};
 use systems::System;
-use systems::internal::{TradeOff, trade_offs};
+use systems::internal::{PermittedAnomaly, TradeOff, trade_offs};
 
 /// Returns the trade-offs of a store as known findings.
 pub(crate) fn entries(system: &dyn System) -> Vec<KnownFinding> {
@@ -16,7 +18,11 @@ pub(crate) fn entries(system: &dyn System) -> Vec<KnownFinding> {
             (trade_off.name, trade_off.about, trade_off.source);
         (known.system, known.is_trade_off) = (system.name().to_owned(), true);
         known.matches.symptom = "wrong-data".into();
-        known.matches.kinds = vec![kinds::STALE_READ.into()];
+        let kind = match trade_off.anomaly {
+            PermittedAnomaly::StaleRead => kinds::STALE_READ,
+            PermittedAnomaly::FailoverLoss => kinds::LOST_WRITE,
+        };
+        known.matches.kinds = vec![kind.into()];
         known
     });
     entries.collect()
@@ -28,38 +34,56 @@ pub(in super::super) fn explaining(
     recorded: &Recorded,
     results: &Results,
 ) -> Option<String> {
-    if !has_only_stale_reads(results) {
-        return None;
-    }
-    explaining_first_violation(trade_offs, recorded)
-}
-
-/// Returns the name of the trade-off that explains the first violation of a run, which may have others too.
-pub(in super::super) fn explaining_first_violation(
-    trade_offs: &[TradeOff],
-    recorded: &Recorded,
-) -> Option<String> {
-    let story = Story::new(recorded, 0)?;
-    let violation = story.violation.as_ref()?;
-    if violation.kind != ViolationKind::StaleRead {
-        return None;
-    }
-    let read = StaleRead {
-        node: violation.node.as_ref()?,
-        time_ms: violation.time_ms,
-        story: &story,
-    };
     let found = trade_offs.iter().find(|trade_off| {
-        let mut faults = faults_at(trade_off, &recorded.faults, (read.time_ms * 1e6) as u64);
-        faults.any(|fault| {
-            read.may_follow_from(
-                fault,
-                leader_before(fault, recorded),
-                trade_off.needs_leader,
-            )
-        })
+        let shows_nothing_else = match trade_off.anomaly {
+            PermittedAnomaly::StaleRead => has_only_stale_reads(results),
+            PermittedAnomaly::FailoverLoss => failover::has_only_its_anomalies(results),
+        };
+        shows_nothing_else && explains_first_violation(trade_off, recorded)
     });
     Some(found?.name.clone())
+}
+
+/// Returns whether a trade-off explains the first violation of a run, which may have others too.
+pub(in super::super) fn explains_first_violation(
+    trade_off: &TradeOff,
+    recorded: &Recorded,
+) -> bool {
+    let Some(story) = Story::new(recorded, 0) else {
+        return false;
+    };
+    match trade_off.anomaly {
+        PermittedAnomaly::StaleRead => explains_stale_read(trade_off, recorded, &story),
+        PermittedAnomaly::FailoverLoss => {
+            let lost_write = story
+                .violation
+                .filter(|violation| violation.kind == ViolationKind::LostWrite);
+            let acknowledged_at = lost_write.map(|write| (write.time_ms * 1e6) as u64);
+            failover::has_happened(&recorded.samples, acknowledged_at, trade_off.afterwards)
+        }
+    }
+}
+
+fn explains_stale_read(trade_off: &TradeOff, recorded: &Recorded, story: &Story) -> bool {
+    let Some(violation) = &story.violation else {
+        return false;
+    };
+    let (ViolationKind::StaleRead, Some(node)) = (&violation.kind, &violation.node) else {
+        return false;
+    };
+    let read = StaleRead {
+        node,
+        time_ms: violation.time_ms,
+        story,
+    };
+    let mut faults = faults_at(trade_off, &recorded.faults, (read.time_ms * 1e6) as u64);
+    faults.any(|fault| {
+        read.may_follow_from(
+            fault,
+            leader_before(fault, recorded),
+            trade_off.needs_leader,
+        )
+    })
 }
 
 struct StaleRead<'a> {
