@@ -38,7 +38,9 @@ pub(crate) fn losses(chart: &Chart, losses: &[Loss]) -> Option<Plot> {
                 .filter_map(position)
                 .sorted()
                 .collect_vec();
-            canvas.path(points.iter().copied(), color(index), Line::Solid(2));
+            if points.len() > 1 {
+                canvas.path(points.iter().copied(), color(index), Line::Solid(2));
+            }
             for point in points {
                 canvas.dot(point, 3, color(index), 1.0);
             }
