@@ -1,5 +1,7 @@
 """Reproduces a defect of one NATS server that is killed after a message was deleted. ../defects/ explains it."""
 
+from __future__ import annotations
+
 import base64
 import time
 

@@ -78,7 +78,7 @@ pub struct SuiteArgs {
     /// Run only this part of the tests, for example 2/8; `shakedown merge` combines the parts
     #[arg(long, value_name = "PART/PARTS", help_heading = "Selection")]
     pub part: Option<Part>,
-    /// Environment: auto, netns or loopback
+    /// Environment: auto, netns, loopback, ssh or vagrant
     #[arg(long, help_heading = heading::SYSTEM)]
     pub env: Option<String>,
     /// A setting of the system for every test; may be repeated

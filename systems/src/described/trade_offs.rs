@@ -16,7 +16,7 @@ pub(crate) struct TradeOff {
     anomaly: PermittedAnomaly,
     /// The kinds of fault during which a stale read may happen.
     #[serde(default)]
-    during: Vec<Fault>,
+    during: Option<Vec<Fault>>,
     /// How long it may still happen after such a fault has ended, or after the failover.
     #[serde(default)]
     afterwards: Option<DurationField>,
@@ -36,8 +36,13 @@ enum Fault {
 }
 
 impl TradeOff {
+    /// Returns whether it permits stale reads without naming the faults that cause them.
+    pub fn lacks_faults(&self) -> bool {
+        self.anomaly == PermittedAnomaly::StaleRead && self.during.is_none()
+    }
+
     pub fn summary(&self, name: &str) -> internal::TradeOff {
-        let kinds = self.during.iter().map(|fault| match fault {
+        let kinds = self.during.iter().flatten().map(|fault| match fault {
             Fault::Partition => "partition",
             Fault::Pause => "pause",
             Fault::Hold => "hold",
@@ -52,5 +57,22 @@ impl TradeOff {
             needs_leader: self.needs_leader,
             afterwards: self.afterwards.map(|time| time.0).unwrap_or_default(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::described::description::Extensions;
+
+    #[test]
+    fn only_a_stale_read_needs_its_faults() {
+        let parse = |fields| {
+            let text = format!("trade-offs: {{lease: {{about: a, source: b, {fields}}}}}");
+            Extensions::parse(&text, "store.yaml")
+        };
+        let error = parse("anomaly: stale-read").unwrap_err().to_string();
+        assert!(error.contains("needs `during`"), "{error}");
+        parse("anomaly: stale-read, during: [pause]").unwrap();
+        parse("anomaly: failover-loss").unwrap();
     }
 }

@@ -177,6 +177,14 @@ impl Extensions {
                 return Err(refuse(document.error_at(&[path], problem)));
             }
         }
+        for (name, trade_off) in &extensions.trade_offs {
+            if trade_off.lacks_faults() {
+                let path = format!("trade-offs.{name}");
+                let problem =
+                    format!("{path}: a stale read needs `during`, such as [partition, pause]");
+                return Err(refuse(document.error_at(&[&path], problem)));
+            }
+        }
         Ok(extensions)
     }
 
