@@ -143,3 +143,24 @@ fn an_exploration_restores_a_backup_and_reports_one_that_is_damaged() {
     assert!(printed.contains("in the scenario disaster"), "{printed}");
     assert!(printed.contains("does not restore"), "{printed}");
 }
+
+#[test]
+fn a_scenario_starts_no_server_before_its_backup_is_restored() {
+    let Some(sandbox) = sandbox("") else { return };
+    if !can_inject("power-loss") {
+        return;
+    }
+    let _permit = cluster_permit();
+    sandbox.write(
+        "steps.yaml",
+        "steps: [{fault: {kind: lose-everything, target: all, as: loss}}, {heal: loss}, verify]",
+    );
+    run_expecting(
+        &sandbox,
+        "test --system shipper.yaml --scenario steps.yaml --time 3s -q",
+        0,
+    );
+    let log = std::fs::read_to_string(sandbox.dir.path().join("runs/latest/nodes/n1/shipper.log"))
+        .unwrap();
+    assert_eq!(log.matches("started without data").count(), 1, "{log}");
+}

@@ -35,6 +35,20 @@ fn campaigns_are_reported_with_the_same_results() {
 }
 
 #[test]
+fn an_exploration_is_resumed_with_its_finding() {
+    if !has(&["python3"]) || !can_inject("power-loss") {
+        return;
+    }
+    let (_permit, project) = (cluster_permit(), project());
+    let file = format!("{}/results.json", sixth::EXPLORATION);
+    let resume = format!("explore {} --resume --for 1s", sixth::EXPLORATION);
+    let (before, after) = project.regenerate(&file, &resume, INVALID);
+    for part in ["findings", "rounds"] {
+        assert_preserved(&before[part][0], &after[part][0], part);
+    }
+}
+
+#[test]
 fn a_suite_continues_its_history() {
     let (project, history) = (project(), "runs/suites/small/history.jsonl");
     let before = project.read(history);

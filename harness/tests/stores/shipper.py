@@ -50,6 +50,8 @@ class Store:
             with open(self.path) as file:
                 for line in file:
                     self.apply(json.loads(line))
+        else:
+            print("started without data", flush=True)
 
     def apply(self, entry):
         operation, key, value = entry

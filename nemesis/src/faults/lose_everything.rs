@@ -50,6 +50,11 @@ pub(super) const OVERLAP: Overlap = Overlap {
     in_random_plans: false,
 };
 
+/// Returns whether the servers must get their data from a backup or an archive before they start again.
+pub(crate) fn needs_restore(ctx: &Context) -> bool {
+    ctx.system.backups().is_some() || !restores_itself(ctx.system.as_ref())
+}
+
 #[derive(Default)]
 pub struct LoseEverything {
     kill: Kill,

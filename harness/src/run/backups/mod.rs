@@ -89,11 +89,13 @@ pub(super) fn wanted<'a>(
 
 impl PreparedRun {
     pub(super) fn backups(&self) -> Option<&dyn Backups> {
-        wanted(
-            &self.spec,
-            &Vec::from_iter(self.plan.kinds()),
-            self.system.as_ref(),
-        )
+        let mut kinds = Vec::from_iter(self.plan.kinds());
+        if let Some(explorer) = &self.explorer
+            && let Some(scenario) = explorer.repeated_scenario()
+        {
+            kinds.extend(scenario.kinds());
+        }
+        wanted(&self.spec, &kinds, self.system.as_ref())
     }
 }
 

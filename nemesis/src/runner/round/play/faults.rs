@@ -6,6 +6,7 @@
 use super::{Acted, Halt, Play, Played};
 use crate::explore::TURNS;
 use crate::faults::hold_requests::{self, HoldRequests};
+use crate::faults::lose_everything::needs_restore;
 use crate::faults::takeover::{self, Stalled, Takeover};
 use crate::links::Link;
 use crate::members::Change;
@@ -376,6 +377,10 @@ impl Play<'_, '_, '_> {
             return Ok(());
         }
         self.has_restarted = true;
+        if injection.fault.kind == Kind::LoseEverything && needs_restore(run.ctx) {
+            // The healing starts the servers. Before it has restored their data, they would serve an empty store.
+            return self.finish_healing(injection, None).await;
+        }
         self.start_servers(&injection.target.nodes, &settings).await;
         let since = self.restarting.is_empty().then(Instant::now);
         self.restarting.push(Restarting { injection, since });
