@@ -252,6 +252,12 @@ pub fn plan_round(
     needs
 }
 
+/// Returns whether an earlier round has found this kind of fault to be possible in its environment.
+pub fn is_known_to_be_available(explorer: &Explorer, kind: Kind) -> bool {
+    let scheduler = &explorer.state().scheduler;
+    scheduler.knows_conditions && !scheduler.conditions.unavailable.contains_key(&kind)
+}
+
 /// Stops counting an injection as a try, because it got no verdict.
 pub fn retract(explorer: &Explorer, hit: &Hit) {
     explorer.state().sites.retract_try(&hit.site, hit.action);

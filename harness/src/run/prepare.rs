@@ -9,7 +9,7 @@ use crate::watch::requests::Requests;
 use futures::future::try_join_all;
 use nemesis::explore::Explorer;
 use nemesis::scenario::{LoadControl, Scenario};
-use nemesis::{Clock, Context, FaultPlan, Kind, ProcessJournal};
+use nemesis::{Capabilities, Clock, Context, FaultPlan, Kind, ProcessJournal};
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
@@ -202,6 +202,15 @@ async fn provision(
     spec: &TestSpec,
     explorer: Option<&Explorer>,
 ) -> nemesis::Result<()> {
+    let mut kinds = kinds.to_vec();
+    // Other machines may lack what only an optional step of a scenario needs.
+    let capabilities = Capabilities::from_environment(environment);
+    if let Some(scenario) = explorer.and_then(Explorer::repeated_scenario)
+        && scenario.why_unavailable(&capabilities, system).is_none()
+    {
+        kinds = nemesis::available(&kinds, &capabilities, system).0;
+    }
+    let kinds = &kinds[..];
     nemesis::check(kinds, environment, system)?;
     crash_points::trace_functions(environment, system, spec, explorer)?;
     let nodes = environment.nodes();

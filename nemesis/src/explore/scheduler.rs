@@ -26,6 +26,8 @@ pub(crate) struct Scheduler {
     entries: Vec<Entry>,
     /// What the cluster allows in any round.
     pub conditions: Conditions,
+    /// Whether a round has reported `conditions`. Until then, they allow everything.
+    pub knows_conditions: bool,
     /// The actions that the cluster allows.
     pub actions: Vec<Action>,
     /// For each task that has been started, the options of those rounds.
@@ -110,6 +112,7 @@ impl Scheduler {
             began: Instant::now(),
             entries: entries.collect(),
             conditions: Conditions::permissive(),
+            knows_conditions: false,
             actions: Vec::new(),
             task_options: BTreeMap::new(),
         }

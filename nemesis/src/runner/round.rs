@@ -232,6 +232,7 @@ impl<'r, 'a> Round<'r, 'a> {
         let is_unusual = conditions.promises.is_partial || self.explorer.round().is_resized;
         if !is_unusual || state.unavailable.is_empty() {
             state.scheduler.conditions = conditions.clone();
+            state.scheduler.knows_conditions = true;
         }
         // Rounds differ in their size and their settings.
         let with_reason = |scenario: &Scenario| {

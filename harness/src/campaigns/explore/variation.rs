@@ -11,7 +11,8 @@ use crate::spec::{Background, Setting, Size, Span, TestSpec};
 use nemesis::Kind;
 use nemesis::explore::Explorer;
 use nemesis::internal::{
-    RoundNeeds, mark_as_resized, needs_only_backups, plan_round, wants_backups, wants_even_nodes,
+    RoundNeeds, is_known_to_be_available, mark_as_resized, needs_only_backups, plan_round,
+    wants_backups, wants_even_nodes,
 };
 use nemesis::stream::Stream;
 use results::explore::Exploration;
@@ -231,6 +232,13 @@ pub(super) fn draw(
         Vec::from_iter(spec.nemesis.iter().filter_map(|name| name.parse().ok()))
     };
     let mut faults = checked.available(&requested, environment)?;
+    // Only a round can find out whether the kernels of other machines have netem.
+    if has_default_faults
+        && !is_local(environment)
+        && !is_known_to_be_available(explorer, Kind::SlowLink)
+    {
+        faults.retain(|kind| *kind != Kind::SlowLink);
+    }
 
     let scheduled = if needs_only_backups(explorer) {
         RoundKind::Disaster
@@ -472,12 +480,14 @@ fn can_enlarge(spec: &TestSpec, system: &dyn System, environment: &str) -> bool 
 }
 
 fn can_resize(spec: &TestSpec, environment: &str) -> bool {
-    let is_local =
-        testbed::environments::by_name(environment).is_some_and(|known| !known.elsewhere);
     // The description of an image may list its nodes.
     let described = systems::registry::described(&spec.system).ok().flatten();
     let is_image = described.is_some_and(|description| description.image_name().is_some());
-    [3, 5, 7].contains(&spec.nodes) && is_local && !is_image
+    [3, 5, 7].contains(&spec.nodes) && is_local(environment) && !is_image
+}
+
+fn is_local(environment: &str) -> bool {
+    testbed::environments::by_name(environment).is_some_and(|known| !known.elsewhere)
 }
 
 fn set_unless_given(spec: &mut TestSpec, key: &str, value: String) {

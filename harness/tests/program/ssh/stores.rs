@@ -259,6 +259,26 @@ fn cluster_exploration() {
         spec,
         0,
     );
+    // The machines may lack netem, which only one of these alternatives needs.
+    let scenario = lab().join("either.yaml");
+    let choice = "choose: [[fault: {kind: slow-link, target: leader}], [fault: {kind: kill, target: leader}]]";
+    std::fs::write(
+        &scenario,
+        format!("{{about: a delay or a kill, steps: [{choice}, wait: {{ms: 500}}]}}"),
+    )
+    .unwrap();
+    assert_exit_code(
+        &[
+            "test",
+            "--nemesis",
+            scenario.to_str().unwrap(),
+            "--time",
+            "15s",
+        ],
+        "walraft",
+        spec,
+        0,
+    );
     for machine in lab::machines(3) {
         assert_eq!(machine.left(), "");
     }
