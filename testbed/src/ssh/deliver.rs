@@ -33,7 +33,7 @@ impl Shell {
              gzip -dc > \"$t\" && chmod 755 \"$t\" && echo \"{hash}  $t\" | sha256sum --check --quiet && sync \"$t\" && mv \"$t\" {target} && \
              echo brought"
         );
-        match &*self.run_checked(&self.script(&script), &upload.packed)? {
+        match &*self.run_checked(&self.script(&script), upload.packed())? {
             "brought" => Ok(true),
             outcome => Err(self.failed(&format!("cannot upload {name}"), outcome)),
         }

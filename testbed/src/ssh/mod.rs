@@ -267,7 +267,7 @@ impl SshHost {
         let name = program.file_name().unwrap_or_default().to_string_lossy();
         let remote_path = deliver::bin(&self.login).join(format!("{:.16}-{name}", upload.sha256));
         if shell.deliver(&name, &upload, &remote_path)? {
-            self.report_upload(&name, upload.packed.len() as u64, started_at);
+            self.report_upload(&name, upload.packed().len() as u64, started_at);
         }
         Ok(remote_path)
     }

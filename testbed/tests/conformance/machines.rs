@@ -74,7 +74,11 @@ pub async fn open(
 ) -> Result<Arc<dyn Environment>, Box<dyn std::error::Error + Send + Sync>> {
     let lab = PathBuf::from(std::env::var_os("LAB").ok_or("LAB is not set")?);
     let text = std::fs::read_to_string(lab.join("hosts.yaml"))?;
-    let logins = inventory::parse(&text, "hosts.yaml", &Home::here())?;
+    let mut logins = inventory::parse(&text, "hosts.yaml", &Home::here())?;
+    // Otherwise, uploads take most of the time of each case.
+    for login in &mut logins {
+        login.keep_program = true;
+    }
     let run = directory
         .file_name()
         .unwrap_or_default()
