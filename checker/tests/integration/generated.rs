@@ -79,7 +79,8 @@ fn check(parameters: &generate::History, time: Duration) -> Vec<Verdict> {
 
 #[test]
 fn short_histories_get_the_right_verdict() {
-    for seed in 0..8 * Kind::ALL.len() as u64 {
+    let seeds_per_kind = if cfg!(debug_assertions) { 3 } else { 8 };
+    for seed in 0..seeds_per_kind * Kind::ALL.len() as u64 {
         let parameters = parameters(seed, &[30, 100], &[2, 3]);
         for verdict in check(&parameters, Budget::default().time) {
             assert_ne!(

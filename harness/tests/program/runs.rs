@@ -5,7 +5,7 @@ use std::sync::{Condvar, Mutex};
 use std::time::{Duration, Instant};
 
 /// Maximum number of concurrent clusters. They are mostly idle, but more would disturb each other's timing.
-const SLOTS: usize = 2;
+const SLOTS: usize = 3;
 
 static SLOTS_IN_USE: Mutex<usize> = Mutex::new(0);
 static RELEASED: Condvar = Condvar::new();

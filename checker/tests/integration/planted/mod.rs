@@ -70,7 +70,20 @@ fn configurations(verdict: &Verdict) -> u64 {
 }
 
 #[test]
-fn a_violation_is_found_with_little_work_wherever_it_is() {
+fn an_early_violation_is_found_with_little_work() {
+    let found = count_found(&[OPERATIONS / 20]);
+    assert!(found > 33, "{found}");
+}
+
+#[test]
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_violation_is_found_with_little_work_wherever_it_is() {
+    let found = count_found(&[OPERATIONS / 20, OPERATIONS / 2, OPERATIONS]);
+    assert!(found > 100, "{found}");
+}
+
+/// Plants each kind of violation after each of these numbers of operations. Panics at one that is missed, or takes much work.
+fn count_found(positions: &[usize]) -> usize {
     let mut found = 0;
     for (kind, values) in SHAPES {
         let baseline = check_history(kind, &history(kind, values, None).unwrap());
@@ -84,11 +97,10 @@ fn a_violation_is_found_with_little_work_wherever_it_is() {
         for planted in kind.plantable() {
             // The state of these two models keeps growing, and unoptimized builds copy it slowly.
             let positions = match kind {
-                Kind::Set | Kind::Counter => 1,
-                _ => 3,
+                Kind::Set | Kind::Counter => &positions[..1],
+                _ => positions,
             };
-            let all = [OPERATIONS / 20, OPERATIONS / 2, OPERATIONS];
-            for after in all.into_iter().take(positions) {
+            for &after in positions {
                 let case = format!("{kind} with {values} values, {planted} after {after}");
                 let Some(invalid) = history(kind, values, Some((*planted, after))) else {
                     continue;
@@ -111,5 +123,5 @@ fn a_violation_is_found_with_little_work_wherever_it_is() {
             }
         }
     }
-    assert!(found > 100, "{found}");
+    found
 }

@@ -192,9 +192,20 @@ fn simulate(workloads: &str, seed: u64, loses_writes: bool) -> (History, ServerR
 
 #[test]
 fn no_workload_blames_a_store_for_a_permitted_loss() {
+    assert_permitted_losses_are_valid(1);
+}
+
+#[test]
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_permitted_losses_are_told_from_violations_with_more_seeds() {
+    assert_permitted_losses_are_valid(2);
+    assert_violations_are_not_hidden(50);
+}
+
+fn assert_permitted_losses_are_valid(seeds: u64) {
     let mut with_losses = 0;
     for workload in workloads::ALL {
-        for seed in 0..2 {
+        for seed in 0..seeds {
             let (history, records) = simulate(workload.name, seed, true);
             let strict = check(workload.name, None, &history, &records, &[]);
             with_losses += usize::from(violation(&strict).is_some());
@@ -209,7 +220,10 @@ fn no_workload_blames_a_store_for_a_permitted_loss() {
             }
         }
     }
-    assert!(with_losses > workloads::ALL.len(), "{with_losses}");
+    assert!(
+        with_losses > workloads::ALL.len() * seeds as usize / 2,
+        "{with_losses}"
+    );
 }
 
 /// Gives a random read the result of an earlier read of its key. Returns the period from that one to the stale one.
@@ -234,8 +248,12 @@ fn make_read_stale(history: &mut History, random: &mut impl RngExt) -> Option<Ra
 
 #[test]
 fn neither_a_declaration_nor_a_harmless_fault_hides_a_violation() {
+    assert_violations_are_not_hidden(15);
+}
+
+fn assert_violations_are_not_hidden(seeds: u64) {
     let (workloads, mut tried) = ("register+ledger+batches", 0);
-    for seed in 0..50 {
+    for seed in 0..seeds {
         let mut random = workloads::seed::stream(seed, "violation");
         let (mut history, crashes) = simulate(workloads, seed, false);
         let Some(stale) = make_read_stale(&mut history, &mut random) else {
@@ -264,7 +282,7 @@ fn neither_a_declaration_nor_a_harmless_fault_hides_a_violation() {
             }
         }
     }
-    assert!(tried > 15, "{tried}");
+    assert!(tried > seeds * 3 / 10, "{tried}");
 }
 
 #[test]
