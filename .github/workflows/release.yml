@@ -13,9 +13,9 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
-      - name: Cargo.toml has this version and this repository
+      - name: The sources have this version and this repository
         run: |
-          grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
+          grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" pyproject.toml
           grep -Fx "repository = \"$GITHUB_SERVER_URL/$GITHUB_REPOSITORY\"" Cargo.toml
       - name: Install the toolchain
         run: |

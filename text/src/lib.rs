@@ -19,3 +19,20 @@ pub mod units;
 pub mod yaml;
 
 pub use shakedown_text::{input, shown, similar};
+
+/// The version that the programs report. Those of the crates stay within 0.1, because their API is compatible.
+#[doc(hidden)]
+pub const RELEASE: &str = "0.2.0";
+
+#[cfg(test)]
+mod tests {
+    use super::RELEASE;
+
+    #[test]
+    fn the_wheel_and_the_changelog_have_the_version_of_the_programs() {
+        assert!(
+            include_str!("../../pyproject.toml").contains(&format!("\nversion = \"{RELEASE}\"\n"))
+        );
+        assert!(include_str!("../../CHANGELOG.md").contains(&format!("\n## {RELEASE}\n")));
+    }
+}

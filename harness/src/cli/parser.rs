@@ -7,7 +7,7 @@ use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 #[derive(Parser)]
 #[command(
     name = "shakedown",
-    version,
+    version = text::RELEASE,
     about = "Injects faults into a replicated store, checks what its clients saw, and measures its recovery",
     after_help = help::OVERVIEW,
     after_long_help = help::after(exit::HELP, help::OVERVIEW),

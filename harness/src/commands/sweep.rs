@@ -185,7 +185,7 @@ fn begin(args: &SweepArgs, spec: &SweepSpec, grid: &SweepGrid, seed: u64) -> Res
         seed,
         system: grid.base.spec.system.clone(),
         started: jiff::Timestamp::now().to_string(),
-        version: env!("CARGO_PKG_VERSION").into(),
+        version: text::RELEASE.into(),
         resume,
         program: grid.base.program()?,
         machine: machine::facts(),

@@ -379,7 +379,7 @@ fn begin(
         seed,
         system: system.to_owned(),
         started: jiff::Timestamp::now().to_string(),
-        version: env!("CARGO_PKG_VERSION").into(),
+        version: text::RELEASE.into(),
         resume,
         program: checked.program()?,
         machine: machine::facts(),

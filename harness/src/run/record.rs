@@ -59,7 +59,7 @@ impl PreparedRun {
             nemesis: self.plan.kinds().iter().map(Kind::to_string).collect(),
             environment: self.environment_name().to_owned(),
             nodes: self.nodes().iter().map(NodeId::to_string).collect(),
-            version: env!("CARGO_PKG_VERSION").to_owned(),
+            version: text::RELEASE.to_owned(),
             started: jiff::Timestamp::now().to_string(),
             repeat,
             program: self.binary.program(&self.spec, self.system.as_ref())?,

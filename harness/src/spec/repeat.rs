@@ -146,11 +146,7 @@ impl RepeatedRun {
                 ));
             }
         };
-        compare(
-            "the version of shakedown",
-            &run.version,
-            env!("CARGO_PKG_VERSION"),
-        );
+        compare("the version of shakedown", &run.version, text::RELEASE);
         if let (Some(previous), Some(current)) = (&run.program, program) {
             compare(
                 &format!("the hash of {}", current.path),

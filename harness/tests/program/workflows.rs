@@ -368,7 +368,7 @@ fn the_action_installs_a_release_runs_the_suite_and_refuses_a_damaged_archive() 
             .envs([("GITHUB_PATH", "path"), ("SUITE", "my suite.yaml")])
             .envs([
                 ("PROGRAM", env!("CARGO_BIN_EXE_shakedown")),
-                ("V", env!("CARGO_PKG_VERSION")),
+                ("V", text::RELEASE),
             ])
             .output()
             .unwrap()

@@ -65,7 +65,7 @@ impl Report {
     /// Creates a report. `facts` are the parameters that all runs share.
     pub fn new(command: &'static str, mut facts: Named) -> Self {
         let cores = std::thread::available_parallelism().map_or(0, |cores| cores.get());
-        facts.extend(named! { "strata": env!("CARGO_PKG_VERSION"), "cores": cores });
+        facts.extend(named! { "strata": text::RELEASE, "cores": cores });
         Self {
             command,
             facts,

@@ -10,7 +10,7 @@ pub use strata::cli::USAGE;
 #[derive(Debug, Parser)]
 #[command(
     name = "strata",
-    version,
+    version = text::RELEASE,
     about = "A replicated key-value store: checkpoint, delta log and Raft"
 )]
 pub struct Cli {

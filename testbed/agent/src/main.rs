@@ -28,7 +28,7 @@ use std::time::Duration;
 #[derive(Parser)]
 #[command(
     name = "shakedown-agent",
-    version,
+    version = text::RELEASE,
     about = "Executes shakedown's requests on a remote host"
 )]
 struct Cli {

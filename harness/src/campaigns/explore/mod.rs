@@ -96,7 +96,7 @@ pub(crate) fn header(spec: &TestSpec, system: &dyn System, seed: u64) -> Explora
     header.why_no_large_values = crate::run::prefill::why_no_texts(spec, system);
     header.not_described = gaps::sentences(spec, system);
     header.min_injections = MIN_INJECTIONS;
-    header.version = env!("CARGO_PKG_VERSION").to_owned();
+    header.version = text::RELEASE.to_owned();
     header.started = jiff::Timestamp::now().to_string();
     header.phases = Phase::ALL
         .iter()

@@ -81,7 +81,7 @@ pub(crate) fn plan_runs(
     Ok(Plan {
         name: suite.name.clone(),
         seed,
-        version: env!("CARGO_PKG_VERSION").to_owned(),
+        version: text::RELEASE.to_owned(),
         reruns: suite.reruns,
         tests,
         ..Plan::default()

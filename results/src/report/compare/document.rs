@@ -60,7 +60,7 @@ pub fn document_with(comparison: &Comparison, context: &Context) -> Document {
         said: texts(std::iter::once(&sentence).chain(&context.caveats)),
         facts,
         sections: sections.collect(),
-        footer: footer(env!("CARGO_PKG_VERSION"), &[]),
+        footer: footer(::text::RELEASE, &[]),
         ..Document::default()
     }
 }

@@ -89,7 +89,7 @@ pub fn document_with(
         title: format!("suite runs of {suite}"),
         heading: format!("Suite runs of {suite}").into(),
         said: vec!["This suite has not run yet.".into()],
-        footer: footer(env!("CARGO_PKG_VERSION"), &[]),
+        footer: footer(::text::RELEASE, &[]),
         ..Document::default()
     };
     let Some(last) = suite_runs.first() else {

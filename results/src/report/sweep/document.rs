@@ -66,7 +66,7 @@ pub fn document_with_buckets(
         facts,
         commands: vec![("resume with", sweep.resume.clone())],
         sections,
-        footer: footer(env!("CARGO_PKG_VERSION"), &["results.json"]),
+        footer: footer(::text::RELEASE, &["results.json"]),
         ..Document::default()
     }
 }

@@ -108,7 +108,7 @@ pub(crate) fn with_head(
             }
             form method="dialog" { button { "Close" } }
         }
-        footer { p { "shakedown " (env!("CARGO_PKG_VERSION")) ", accessible only from this machine." } }
+        footer { p { "shakedown " (::text::RELEASE) ", accessible only from this machine." } }
     };
     checker::page::frame::around(head, body)
 }
