@@ -198,12 +198,7 @@ fn circumstances(stored: &SavedSpec) -> Result<BTreeMap<String, String>> {
     if let Some(boots) = stored.host.get(stored::BOOTS) {
         facts.insert(BOOTS.into(), boots.clone());
     }
-    // Runs of one series, such as 0.1, are comparable, so that an upgrade keeps a baseline usable.
-    let series = run
-        .version
-        .rsplit_once('.')
-        .map_or(&*run.version, |(series, _)| series);
-    facts.insert("version of shakedown".into(), series.into());
+    facts.insert("version of shakedown".into(), series(&run.version).into());
     let spec = serde_json::to_value(&stored.spec)?;
     for (name, value) in spec.as_object().into_iter().flatten() {
         if !IGNORED_FIELDS.contains(&name.as_str()) {
@@ -223,6 +218,16 @@ fn circumstances(stored: &SavedSpec) -> Result<BTreeMap<String, String>> {
     });
     facts.insert("faults".into(), faults(kinds.iter()));
     Ok(facts)
+}
+
+/// Returns the series of a version, such as 0.1. Its runs are comparable, so that an upgrade keeps a baseline usable.
+fn series(version: &str) -> &str {
+    match version.rsplit_once('.') {
+        // 0.2 has the metrics of 0.1.
+        Some(("0.2", _)) => "0.1",
+        Some((series, _)) => series,
+        None => version,
+    }
 }
 
 fn subject(stored: &SavedSpec) -> BTreeMap<String, String> {
