@@ -252,7 +252,7 @@ fn slow_a_correct_cluster_on_machines_survives_an_exploration() {
 #[test]
 #[ignore = "runs inside a lab"]
 fn cluster_exploration() {
-    let spec = "{nodes: 3, rate: 100, clients: 6, prefill: 0B}";
+    let spec = "{nodes: 3, rate: 100, clients: 6, prefill: 0B, min_ops: 100}";
     assert_exit_code(
         &["explore", "--for", "2m", "--min-coverage", "0"],
         "walraft",
