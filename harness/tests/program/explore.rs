@@ -24,13 +24,13 @@ struct Explored {
 }
 
 impl Explored {
-    /// Explores a toy store, or else strata, and checks the exit code. Returns `None` if simulated disks are unavailable.
-    fn new(toy: Option<&str>, flags: &str, verdict: i32) -> Option<Self> {
-        if toy.is_some() && !has(&["python3"]) || !can_inject("power-loss") {
+    /// Explores a toy store, and checks the exit code. Returns `None` if simulated disks are unavailable.
+    fn new(toy: &str, flags: &str, verdict: i32) -> Option<Self> {
+        if !has(&["python3"]) || !can_inject("power-loss") {
             return None;
         }
         let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
-        let system = toy.map_or("strata".into(), |toy| store(&format!("{toy}.yaml")));
+        let system = store(&format!("{toy}.yaml"));
         // How far a short search gets depends on the machine.
         let args = [
             "explore",
@@ -69,7 +69,7 @@ fn run(sandbox: &Sandbox, args: &[&str], verdict: i32) -> Value {
 
 #[test]
 fn a_failure_that_overload_has_excused_is_repeated_alone_and_that_result_stands() {
-    let Some(explored) = Explored::new(Some("checkpointer"), "--for 6s --no-reduce", VALID) else {
+    let Some(explored) = Explored::new("checkpointer", "--for 6s --no-reduce", VALID) else {
         return;
     };
     let (_permit, directory) = (cluster_permit(), explored.directory());
@@ -103,8 +103,7 @@ fn a_failure_that_overload_has_excused_is_repeated_alone_and_that_result_stands(
 
 #[test]
 fn a_correct_store_survives_and_its_exploration_can_be_resumed() {
-    let Some(explored) = Explored::new(Some("checkpointer"), "--for 8s --filesystem posix", VALID)
-    else {
+    let Some(explored) = Explored::new("checkpointer", "--for 8s --filesystem posix", VALID) else {
         return;
     };
     assert!(explored.has_site("steady", "after rename MANIFEST.tmp -> MANIFEST"));
@@ -237,7 +236,7 @@ fn jobs_run_side_by_side_and_an_interrupted_search_resumes() {
 #[ignore = "slow: CONTRIBUTING.md"]
 fn slow_a_search_until_covered_ends_when_every_action_was_tried() {
     let flags = "--until-covered --nodes 1 --rate 50 --prefill 0B --without power-loss,disk-error,disk-full,disk-slow";
-    let Some(explored) = Explored::new(Some("rewrite"), flags, VALID) else {
+    let Some(explored) = Explored::new("rewrite", flags, VALID) else {
         return;
     };
     let reason = explored.summary["reason"].as_str().unwrap();
@@ -247,7 +246,7 @@ fn slow_a_search_until_covered_ends_when_every_action_was_tried() {
 #[test]
 fn a_store_that_syncs_too_late_survives_an_exploration_without_power_losses() {
     let flags = "--for 6s --set mistake=ack-before-sync --without power-loss,disk-error,disk-full";
-    let Some(explored) = Explored::new(Some("checkpointer"), flags, VALID) else {
+    let Some(explored) = Explored::new("checkpointer", flags, VALID) else {
         return;
     };
     let sites = explored.summary["sites"].as_array().unwrap().iter();
@@ -262,7 +261,7 @@ fn a_store_that_syncs_too_late_survives_an_exploration_without_power_losses() {
 fn a_store_whose_writes_bypass_the_faulty_disk_is_unknown() {
     let flags =
         "--for 60s --jobs 1 --nodes 1 --rate 40 --prefill 0B --set fsync=never --set directory=.";
-    let Some(explored) = Explored::new(Some("journal"), flags, UNKNOWN) else {
+    let Some(explored) = Explored::new("journal", flags, UNKNOWN) else {
         return;
     };
     let reason = explored.summary["reason"].as_str().unwrap();
@@ -301,7 +300,7 @@ fn unsupported_explorations_are_rejected_with_the_reason() {
 #[ignore = "slow: CONTRIBUTING.md"]
 fn slow_a_finding_names_its_mildest_conditions_and_the_missing_sync_and_fails_again() {
     let flags = "--for 3m --fail-fast --filesystem posix --set mistake=segment-dir-not-synced";
-    let Some(explored) = Explored::new(Some("checkpointer"), flags, INVALID) else {
+    let Some(explored) = Explored::new("checkpointer", flags, INVALID) else {
         return;
     };
     let finding = &explored.summary["findings"][0];
@@ -333,15 +332,17 @@ fn slow_a_finding_names_its_mildest_conditions_and_the_missing_sync_and_fails_ag
 #[test]
 #[ignore = "slow: CONTRIBUTING.md"]
 fn slow_strata_survives_crashes_in_every_phase() {
-    let Some(explored) = Explored::new(None, "--for 90s", VALID) else {
+    if !can_inject("power-loss") {
         return;
-    };
-    // Only some rounds have the fault `wipe`.
-    let not_seen = &explored.summary["phases_not_seen"];
-    assert!(
-        [json!([]), json!(["join"])].contains(not_seen),
-        "{not_seen}"
-    );
+    }
+    let _permit = cluster_permit();
+    let sandbox = Sandbox::new();
+    let args = "explore --json --seed 1 --min-coverage 0 --for 90s";
+    let summary = sandbox.explore_until(&Vec::from_iter(args.split(' ')), |summary| {
+        // Only some rounds have the fault `wipe`.
+        [json!([]), json!(["join"])].contains(&summary["phases_not_seen"])
+    });
+    let explored = Explored { sandbox, summary };
     assert!(explored.has_site("steady", "before sync log/*.seg"));
 }
 

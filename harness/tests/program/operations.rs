@@ -105,9 +105,14 @@ fn a_task_that_does_not_settle_in_time_fails() {
 #[test]
 #[ignore = "slow: CONTRIBUTING.md"]
 fn slow_a_server_that_does_not_serve_after_its_restart_does_not_excuse_a_task() {
+    // The built-in scenario restarts the servers during a task only if the store can undo that task.
+    let directory = tempfile::tempdir().unwrap();
+    let scenario = directory.path().join("restart-during-task.yaml");
+    let steps = "steps: [{task: {as: task}}, {stop: {target: all, as: restart}}, {heal: restart}, {heal: task}]";
+    std::fs::write(&scenario, steps).unwrap();
     assert_fails(
         "task-prevents-start",
-        "--scenario task",
+        &format!("--scenario {}", scenario.display()),
         "recovery",
         "has not finished the task `rebalance` in 5s",
     );
