@@ -171,7 +171,7 @@ tests:
     signature: [error when replaying WAL]
     # The same program, with that pull request applied to its Pebble.
     control: {release: 3.3.8-fixed}
-  # ZOOKEEPER-2332 in Debian 12's package, for `.ci/run`.
+  # ZOOKEEPER-2332 in Debian 12's package.
   - name: zookeeper-debian
     system: zookeeper
     release: 3.8.0

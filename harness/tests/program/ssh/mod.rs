@@ -51,7 +51,8 @@ fn newest_report() -> String {
 }
 
 #[test]
-fn a_whole_test_runs_on_machines() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_whole_test_runs_on_machines() {
     in_exclusive_lab(5, "ssh::whole_test");
 }
 

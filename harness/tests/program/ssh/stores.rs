@@ -63,7 +63,8 @@ fn disk_limit_verdicts() {
 }
 
 #[test]
-fn crash_points_are_hit_on_machines() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_crash_points_are_hit_on_machines() {
     if has(&["python3"]) && can_inject("power-loss") {
         in_lab(1, "ssh::stores::crash_point_verdicts");
     }
@@ -96,7 +97,8 @@ fn filesystem_verdict() {
 }
 
 #[test]
-fn a_store_on_a_machine_is_explored() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_store_on_a_machine_is_explored() {
     if has(&["python3"]) && can_inject("power-loss") {
         in_lab(1, "ssh::stores::exploration_verdict");
     }
@@ -123,7 +125,8 @@ fn exploration_verdict() {
 }
 
 #[test]
-fn a_backup_of_one_machine_restores_all_of_them() {
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_backup_of_one_machine_restores_all_of_them() {
     if has(&["python3", "tar"]) {
         in_lab(3, "ssh::stores::backup_verdict");
     }
