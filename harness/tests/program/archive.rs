@@ -174,6 +174,9 @@ fn slow_every_snapshot_of_a_run_with_faults_has_the_total_of_its_start() {
             "shards=4",
             "--set",
             "archive=folder",
+            // A lagging follower must miss a compaction even if the machine is slow.
+            "--set",
+            "checkpoint.every=200",
             "--time",
             "20s",
             "--rate",

@@ -3,6 +3,7 @@
 use super::filler::{self, Amount, Filler};
 use crate::{Context, Error, Result, View, cluster::catch_up};
 use futures::future::join_all;
+use itertools::Itertools;
 use std::time::Duration;
 use systems::ServerStatus;
 use testbed::NodeId;
@@ -57,9 +58,12 @@ pub(super) async fn by_indexes(
         };
         let or_unknown =
             |index: Option<u64>| index.map_or("unknown".into(), |index| index.to_string());
+        let peers = view.responses().filter(|(node, _)| *node != follower);
+        let first_indexes = peers
+            .map(|(node, status)| format!("{node}: {}", or_unknown(status.first_index)))
+            .join(", ");
         Err(Error::NoEffect(format!(
-            "in {timeout:?} the leader's first log index ({}) did not pass the last one of {follower} ({}): {advice}",
-            or_unknown(leader_status.and_then(|status| status.first_index)),
+            "in {timeout:?} the first log indexes of the other servers ({first_indexes}) did not all pass the last one of {follower} ({}): {advice}",
             or_unknown(follower_status.and_then(|status| status.last_index)),
         )))
     });

@@ -469,7 +469,7 @@ async fn a_lag_without_effect_reports_what_it_waited_for() {
     let trial = trial(&plan, &[Fault::NeverCompacts], None).await;
     let error = &trial.summary.failed[0].1;
     assert!(
-        error.starts_with("no effect: in 30s the leader's first log index (1) did not pass"),
+        error.starts_with("no effect: in 30s the first log indexes of the other servers (n1: 1, n2: 1, n4: 1, n5: 1) did not all pass the last one of n3"),
         "{error}"
     );
     assert!(trial.cluster.is_whole());
