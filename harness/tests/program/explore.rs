@@ -337,10 +337,10 @@ fn slow_strata_survives_crashes_in_every_phase() {
     }
     let _permit = cluster_permit();
     let sandbox = Sandbox::new();
-    let args = "explore --json --seed 1 --min-coverage 0 --for 90s";
+    let scenarios = "steady,election,catch-up,maintenance-task,overwritten-tail,rejoin";
+    let args = format!("explore --json --seed 1 --min-coverage 0 --for 90s --only {scenarios}");
     let summary = sandbox.explore_until(&Vec::from_iter(args.split(' ')), |summary| {
-        // Only some rounds have the fault `wipe`.
-        [json!([]), json!(["join"])].contains(&summary["phases_not_seen"])
+        summary["phases_not_seen"] == json!([])
     });
     let explored = Explored { sandbox, summary };
     assert!(explored.has_site("steady", "before sync log/*.seg"));
