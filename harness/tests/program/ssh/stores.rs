@@ -111,8 +111,9 @@ fn exploration_verdict() {
     assert_exit_code(
         &[
             "explore",
+            // The search ends at its finding. This is enough time to try every action.
             "--for",
-            "3m",
+            "30m",
             "--fail-fast",
             "--no-shrink",
             "--set",
