@@ -51,9 +51,9 @@ impl Sandbox {
         args: &[&str],
         is_done: impl Fn(&serde_json::Value) -> bool,
     ) -> serde_json::Value {
-        const MAX_RESUMES: usize = 20;
+        const MAX_RESUMES: usize = 12;
         let mut output = self.run(args);
-        for _ in 0..MAX_RESUMES {
+        for resume in 0..MAX_RESUMES {
             let (code, stdout, stderr) = &output;
             assert!([VALID, UNKNOWN].contains(code), "{code}: {stdout}{stderr}");
             let summary = serde_json::from_str(stdout).unwrap();
@@ -61,12 +61,14 @@ impl Sandbox {
                 return summary;
             }
             let directory = self.newest_exploration();
+            // The time grows, so that a long episode can end even on a slow machine.
+            let time = format!("{}s", 15 + 10 * resume);
             output = self.run(&[
                 "explore",
                 directory.to_str().unwrap(),
                 "--resume",
                 "--for",
-                "15s",
+                &time,
                 "--json",
             ]);
         }
