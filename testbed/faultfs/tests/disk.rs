@@ -352,6 +352,31 @@ fn no_part_of_dropped_data_survives_a_torn_power_loss_during_the_error() {
 }
 
 #[test]
+fn segments_of_one_log_tear_independently_and_repeatably() {
+    let surviving_lengths = |seed| {
+        let (dir, disk) = disk(|_| ())?;
+        let segments = ["0001.wal", "0002.wal"].map(|name| dir.path().join(name));
+        for segment in &segments {
+            fs::write(segment, [1; 20_000]).unwrap();
+        }
+        let tear = faultfs::TornWrite {
+            seed,
+            piece: 512,
+            reorders: false,
+        };
+        disk.tear(tear).unwrap();
+        Some(segments.map(|segment| fs::metadata(segment).unwrap().len()))
+    };
+    let outcomes = || (0..12).map(surviving_lengths).collect::<Option<Vec<_>>>();
+    let Some(lengths) = outcomes() else {
+        return;
+    };
+    assert!(lengths.iter().any(|[first, second]| first < second));
+    assert!(lengths.iter().any(|[first, second]| first > second));
+    assert_eq!(outcomes(), Some(lengths));
+}
+
+#[test]
 fn old_data_and_the_files_of_the_setup_survive_a_power_loss() {
     let Some((dir, disk)) = disk(|_| ()) else {
         return;

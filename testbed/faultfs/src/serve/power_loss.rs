@@ -5,14 +5,40 @@ use super::{DiskState, writable};
 use crate::TornWrite;
 use crate::names::{Entry, Journal, undo};
 use crate::tree::Content;
+use std::collections::HashMap;
 use std::fs::File;
 use std::io;
+
+/// Derives a seed for each file from that of a power loss, since the kernel writes files back independently.
+struct FileTears {
+    tear: Option<TornWrite>,
+    /// How many files of each kind have got a seed.
+    counts: HashMap<u64, u64>,
+}
+
+impl FileTears {
+    /// Returns the tear for the next file of a kind.
+    fn next(&mut self, kind: u64) -> Option<TornWrite> {
+        let tear = self.tear?;
+        let count = self.counts.entry(kind).or_default();
+        // A kind fits into the lower half.
+        let seed = tear.seed ^ kind ^ (*count << u32::BITS);
+        *count += 1;
+        Some(TornWrite { seed, ..tear })
+    }
+}
 
 impl DiskState {
     /// Discards unsynced data, and returns the numbers of lost and surviving bytes in the files that have a name.
     pub fn lose_unsynced(&self, tear: Option<TornWrite>) -> io::Result<(u64, u64)> {
         let (mut lost, mut surviving) = (0, 0);
-        for number in self.files() {
+        let mut tears = FileTears {
+            tear,
+            counts: HashMap::new(),
+        };
+        let mut files = self.files();
+        files.sort_unstable();
+        for number in files {
             let content = self.tree.lock().content(number);
             let (Ok(path), Some(content)) = (self.path(number), content) else {
                 continue;
@@ -23,7 +49,8 @@ impl DiskState {
             let is_synced = state.unsynced.is_synced();
             drop(state);
             if !is_synced {
-                let bytes = self.lose_data(number, &writable(path)?, &content, tear)?;
+                let tear = tears.next(self.name_hash(number));
+                let bytes = self.lose_data(&writable(path)?, &content, tear)?;
                 (lost, surviving) = (lost + bytes.0, surviving + bytes.1);
             }
         }
@@ -31,7 +58,8 @@ impl DiskState {
         let removed = self.with_journal(|journal| journal.removed());
         for removed in removed.iter().flatten() {
             if let Some((file, content)) = removed.regular() {
-                self.lose_data(removed.number, file, content, tear)?;
+                let tear = tears.next(self.name_hash(removed.number));
+                self.lose_data(file, content, tear)?;
             }
         }
         Ok((lost, surviving))
@@ -39,15 +67,10 @@ impl DiskState {
 
     fn lose_data(
         &self,
-        number: u64,
         file: &File,
         content: &Content,
         tear: Option<TornWrite>,
     ) -> io::Result<(u64, u64)> {
-        let tear = tear.map(|tear| TornWrite {
-            seed: tear.seed ^ self.name_hash(number),
-            ..tear
-        });
         let loss = self.state(content).unsynced.lose(file, tear)?;
         self.with_journal(|journal| journal.data_saved(loss.sequence));
         Ok((loss.lost_bytes, loss.surviving_bytes))
