@@ -7,6 +7,7 @@ use super::super::{cause, outcome};
 use checker::history::faults::{FaultRecord, Step};
 use results::explore::{FaultEffect, KnownFinding, Story, StoryFault, ViolationKind, kinds};
 use results::{Recorded, Results};
+use std::time::Duration;
 use systems::System;
 use systems::internal::{PermittedAnomaly, TradeOff, trade_offs};
 
@@ -55,11 +56,14 @@ pub(in super::super) fn explains_first_violation(
     match trade_off.anomaly {
         PermittedAnomaly::StaleRead => explains_stale_read(trade_off, recorded, &story),
         PermittedAnomaly::FailoverLoss => {
-            let lost_write = story
-                .violation
-                .filter(|violation| violation.kind == ViolationKind::LostWrite);
-            let acknowledged_at = lost_write.map(|write| (write.time_ms * 1e6) as u64);
-            failover::has_happened(&recorded.samples, acknowledged_at, trade_off.afterwards)
+            let violation = story.violation.unwrap_or_default();
+            let time = Duration::from_nanos((violation.time_ms * 1e6) as u64);
+            failover::has_happened(
+                &recorded.samples,
+                violation.kind,
+                time,
+                trade_off.afterwards,
+            )
         }
     }
 }
@@ -170,7 +174,6 @@ mod tests {
     use super::*;
     use checker::Verdict;
     use serde_json::json;
-    use std::time::Duration;
 
     #[test]
     fn a_trade_off_excuses_stale_reads_and_nothing_beside_them() {

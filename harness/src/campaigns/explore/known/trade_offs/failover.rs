@@ -5,7 +5,7 @@ use crate::run::replicas::DIGEST_CHECK;
 use checker::Validity;
 use itertools::Itertools;
 use results::Results;
-use results::explore::kinds;
+use results::explore::{ViolationKind, kinds};
 use results::observe::Sample;
 use std::time::Duration;
 
@@ -20,6 +20,8 @@ const ANOMALIES: [&str; 6] = [
 ];
 /// What follows if two reads, or a write and a backup, meet different leaders. Without one of the anomalies, these are findings.
 const CONSEQUENCES: [&str; 3] = [kinds::DIVERGED, "partial-batch", "backups-violation"];
+/// A new leader may serve for this long before a sample shows it.
+const MAX_SAMPLING_DELAY: Duration = Duration::from_secs(3);
 
 /// Returns whether a failover can cause everything that is wrong with a run.
 pub(super) fn has_only_its_anomalies(results: &Results) -> bool {
@@ -38,17 +40,23 @@ pub(super) fn has_only_its_anomalies(results: &Results) -> bool {
         && outcome::symptoms(results).len() == 1
 }
 
-/// Returns whether the leader has changed. If a write was lost, that must be after its acknowledgement, or at most `afterwards` before it.
+/// Returns whether the leader has changed when that can have caused a violation at `time`. A lost write was acknowledged before
+/// the change, or at most `afterwards` after it. A stale read comes after the change.
 pub(super) fn has_happened(
     samples: &[Sample],
-    acknowledged_at: Option<u64>,
+    kind: ViolationKind,
+    time: Duration,
     afterwards: Duration,
 ) -> bool {
-    let since = acknowledged_at.map_or(0, |time| time.saturating_sub(afterwards.as_nanos() as u64));
     let leaders = samples.iter().filter(|sample| sample.role == "leader");
-    leaders
+    let mut changes = leaders
         .tuple_windows()
-        .any(|(old, new)| old.node != new.node && new.time >= since)
+        .filter(|(old, new)| old.node != new.node);
+    changes.any(|(old, new)| match kind {
+        ViolationKind::LostWrite => time <= Duration::from_nanos(new.time) + afterwards,
+        ViolationKind::StaleRead => Duration::from_nanos(old.time) <= time + MAX_SAMPLING_DELAY,
+        _ => true,
+    })
 }
 
 #[cfg(test)]
@@ -87,15 +95,30 @@ mod tests {
     }
 
     #[test]
-    fn it_excuses_no_write_of_a_leader_that_was_never_replaced() {
-        let samples = [(10, "n1"), (20, "n1"), (30, "n2"), (90, "n2")].map(|(time, node)| {
+    fn it_excuses_neither_a_write_long_after_the_failover_nor_a_read_before_it() {
+        use ViolationKind::{LostWrite, Other, StaleRead};
+        let samples = [(10u64, "n1"), (20, "n1"), (30, "n2"), (90, "n2")].map(|(seconds, node)| {
+            let time = seconds * 1_000_000_000;
             let sample = json!({"time": time, "node": node, "up": true, "role": "leader"});
             serde_json::from_value::<Sample>(sample).unwrap()
         });
-        let afterwards = Duration::from_nanos(5);
-        let excused = [15, 35, 36].map(|time| has_happened(&samples, Some(time), afterwards));
-        assert_eq!(excused, [true, true, false]);
-        assert!(!has_happened(&samples[..2], Some(15), afterwards));
-        assert!(!has_happened(&samples[..2], None, afterwards));
+        let afterwards = Duration::from_secs(5);
+        for (kind, seconds, expected) in [
+            (LostWrite, 15, true),
+            (LostWrite, 35, true),
+            (LostWrite, 36, false),
+            (StaleRead, 16, false),
+            (StaleRead, 17, true),
+            (StaleRead, 80, true),
+            (Other, 0, true),
+        ] {
+            let time = Duration::from_secs(seconds);
+            assert_eq!(
+                has_happened(&samples, kind, time, afterwards),
+                expected,
+                "{kind:?} at {time:?}"
+            );
+            assert!(!has_happened(&samples[..2], kind, time, afterwards));
+        }
     }
 }
