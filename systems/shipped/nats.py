@@ -27,6 +27,7 @@ NAME_IN_USE, NO_SUCH_STREAM, NO_SUCH_CONSUMER = 10130, 10059, 10014
 MAX_REPLICAS = 5
 # Without a leader, most requests get no response at all.
 SILENCE_SECONDS = 3
+FORM_SECONDS = 1
 POLL_SECONDS = 0.1
 QUICK_PLACEMENTS = 12
 PLACEMENT_PAUSE_SECONDS = 0.25
@@ -510,7 +511,11 @@ def perform(connection, request):
         servers = int(request["value"][0])
         # The procedures need the stream too, and an interest stream its consumer.
         is_needed = servers < len(request["addresses"]) or replica_count != "all" or retention != "limits"
-        return connection.make_stream(min(servers, MAX_REPLICAS)) if is_needed else None
+        if is_needed:
+            # A leader that has only just been elected may drop the request, which is then repeated.
+            with closing(Connection(*connection.socket.getpeername(), FORM_SECONDS)) as own:
+                own.make_stream(min(servers, MAX_REPLICAS))
+        return None
     if request["f"] in PROCEDURES:
         with closing(Connection(*connection.socket.getpeername(), SILENCE_SECONDS)) as own:
             return PROCEDURES[request["f"]](own, *request["value"])

@@ -21,7 +21,7 @@ use workloads::{Context, Generator, Next};
 const SECOND: u64 = 1_000_000_000;
 /// Polling interval in nanoseconds, since roles and faults change without any client event.
 const POLL_INTERVAL: u64 = 2_000_000;
-/// The same between two bursts of a chain.
+/// The same between two bursts of a chain, and while the load is throttled.
 const RESTING_POLL_INTERVAL: u64 = 10_000_000;
 /// After this many consecutive operations of the wrong kind, the client backs off. Some clients only read or only
 /// write.
@@ -32,6 +32,8 @@ const BACKOFF: u64 = 100_000_000;
 /// Operations per second for each follower of a store that serves only on its leader. A follower that wrongly serves
 /// them is still noticed.
 const FOLLOWER_RATE: u64 = 2;
+/// The time between two requests to one server while a scenario's load is throttled.
+const THROTTLED_GAP: u64 = SECOND / 8;
 
 pub struct ServerLoad {
     workload: Boxed,
@@ -162,9 +164,17 @@ impl Generator for ServerLoad {
             && control
                 .as_ref()
                 .is_some_and(|control| control.is_in_bursts());
+        let is_throttled = control
+            .as_ref()
+            .is_some_and(|control| control.is_throttled());
         for &process in ctx.free {
             let client = ctx.thread(process) as usize;
             let server = client % self.nodes.len();
+            let has_recent_request =
+                self.last_request[server].is_some_and(|last| ctx.time < last + THROTTLED_GAP);
+            if is_throttled && has_recent_request {
+                continue;
+            }
             let ordered = control
                 .as_ref()
                 .and_then(|control| control.wanted(&self.nodes[server]));
@@ -193,7 +203,7 @@ impl Generator for ServerLoad {
         }
         let is_resting =
             control.is_some_and(|control| control.is_in_bursts() && control.is_paused());
-        let interval = if is_resting {
+        let interval = if is_resting || is_throttled {
             RESTING_POLL_INTERVAL
         } else {
             POLL_INTERVAL

@@ -31,6 +31,8 @@ use unsynced::CaughtUp;
 const VERIFICATION_TIMEOUT: Duration = Duration::from_secs(90);
 /// While a verification waits, it looks this often for servers that an I/O error has stopped.
 const INSPECTION_INTERVAL: Duration = Duration::from_secs(5);
+/// A recovery gets the full load for this long at most.
+const MAX_LOADED_RECOVERY: Duration = Duration::from_secs(4);
 
 /// For this many planned repetitions, one may be abandoned before any has run to its end.
 const REPETITIONS_PER_ABANDONMENT: usize = 5;
@@ -305,6 +307,8 @@ impl<'r, 'a> Round<'r, 'a> {
         loop {
             self.explorer.round().is_proving_failure = self.has_crash_loop();
             let is_verified = run.observer.lock().has_verified();
+            let is_slow = !is_verified && began.elapsed() >= MAX_LOADED_RECOVERY;
+            self.load.set_recovery_slow(is_slow);
             let until = Instant::now()
                 + if is_verified {
                     Duration::ZERO

@@ -14,6 +14,8 @@ const MAX_REMEMBERED_WRITES: usize = 100_000;
 const MIN_WRITES_BEFORE_REST: usize = 80;
 /// The first writes of an order are appends. The loss of one always shows, whereas a register is soon overwritten.
 const FIRST_APPENDS: u64 = 3;
+/// The cluster counts as unavailable after this many failed requests in a row, which is about half a second of load.
+const FAILURES_BEFORE_THROTTLING: u64 = 150;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -36,6 +38,10 @@ struct State {
     needed: Option<u64>,
     /// Whether it may rest outside of a chain too. The probes then go on.
     is_quiet: bool,
+    /// Whether the round only waits for a recovery that has already taken long.
+    is_recovery_slow: bool,
+    /// Number of requests that have failed since the last success or order.
+    failures: u64,
     order: Option<Order>,
     /// Number of orders so far, which identifies the current one.
     orders: u64,
@@ -85,6 +91,19 @@ impl LoadControl {
             Some(Load::Bursts) => is_needless,
             None => is_needless && state.is_quiet,
         }
+    }
+
+    /// Returns whether a few requests a second are enough. Where an election or the proof of a stall takes many seconds, the full
+    /// load would take most of a search's CPU time.
+    #[doc(hidden)]
+    pub fn is_throttled(&self) -> bool {
+        let state = self.0.lock();
+        // A scenario that resumes the load may need a request just as a new leader takes over.
+        let is_futile =
+            state.failures >= FAILURES_BEFORE_THROTTLING && state.load != Some(Load::Resume);
+        let has_counted_order =
+            (state.order.as_ref()).is_some_and(|order| matches!(order.goal, Goal::Sent(_)));
+        (is_futile || state.is_recovery_slow) && !has_counted_order
     }
 
     /// Returns whether not even probes may be sent.
@@ -142,6 +161,7 @@ impl LoadControl {
         let Some(open) = state.open.remove(&client) else {
             return;
         };
+        state.failures = if has_succeeded { 0 } else { state.failures + 1 };
         if has_succeeded && open.kind == RequestKind::Write {
             if state.acknowledged.len() == MAX_REMEMBERED_WRITES {
                 state.acknowledged.pop_front();
@@ -180,6 +200,10 @@ impl LoadControl {
         self.0.lock().needed = if is_needed { None } else { Some(0) };
     }
 
+    pub(crate) fn set_recovery_slow(&self, is_slow: bool) {
+        self.0.lock().is_recovery_slow = is_slow;
+    }
+
     /// Lets the load rest after this many more requests.
     pub(crate) fn burst(&self, requests: u64) {
         self.0.lock().needed = Some(requests);
@@ -194,6 +218,7 @@ impl LoadControl {
     pub(crate) fn order(&self, nodes: Vec<NodeId>, kind: RequestKind, goal: Goal) {
         let mut state = self.0.lock();
         state.orders += 1;
+        state.failures = 0;
         state.order = Some(Order {
             nodes,
             kind,
@@ -249,6 +274,30 @@ mod tests {
         assert!(control.is_silent());
         control.end_pause();
         assert!(!control.is_paused() && !control.is_silent());
+    }
+
+    #[test]
+    fn the_load_is_throttled_while_all_requests_fail_unless_a_step_asks_for_them() {
+        let control = LoadControl::default();
+        let send = |count, succeeds| {
+            for _ in 0..count {
+                control.record_invocation(0, RequestKind::Write, false, 0);
+                control.record_completion(0, succeeds);
+            }
+            control.is_throttled()
+        };
+        assert!(!send(FAILURES_BEFORE_THROTTLING - 1, false));
+        assert!(send(1, false));
+        assert!(!send(1, true));
+
+        control.order(Vec::new(), RequestKind::Write, Goal::Sent(1_000));
+        assert!(!send(FAILURES_BEFORE_THROTTLING, false));
+        control.cancel();
+        assert!(control.is_throttled());
+        control.set_load(Some(Load::Resume));
+        assert!(!control.is_throttled());
+        control.set_recovery_slow(true);
+        assert!(send(1, true));
     }
 
     #[test]
