@@ -23,6 +23,8 @@ use tokio::sync::watch;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 /// An episode that is still running this long after the time of the search skips its remaining steps.
 const EPISODE_OVERTIME: Duration = Duration::from_secs(10);
+/// A round that has been in one step for this long often needs another minute.
+const SLOW_STEP: Duration = Duration::from_secs(15);
 
 /// The verdict depends on a control, so it may outlast the search.
 const MAX_CONTROL_TIME: Duration = Duration::from_secs(180);
@@ -167,6 +169,11 @@ impl<'a> Dispatcher<'a> {
             max_jobs: self.limit.limit(),
             waiting: waiting.map(|(job, _)| job).collect(),
             has_findings: !search.summary.findings.is_empty(),
+            has_slow_round: self
+                .activity
+                .waits()
+                .any(|(_, _, waited)| waited >= SLOW_STEP),
+            open_repeats: search.summary.rounds_to_repeat().count(),
         }
     }
 

@@ -1,5 +1,8 @@
 //! Decides what a search does next. No I/O: the loop in [`super`] describes its state, and carries out the answer.
 
+/// Maximum number of repeats that may be postponed. Those that are left at the end make the search overrun its time.
+const MAX_POSTPONED_REPEATS: usize = 2;
+
 /// How far a search has come.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Stage {
@@ -35,6 +38,10 @@ pub(super) struct Status {
     /// The jobs besides rounds that have something to do.
     pub waiting: Vec<Job>,
     pub has_findings: bool,
+    /// Whether a round has been in one step for long, as it is while it proves a stall.
+    pub has_slow_round: bool,
+    /// The number of rounds that wait for their repeat.
+    pub open_repeats: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,10 +76,17 @@ impl Status {
             Job::Identification => !self.running.contains(&job),
             _ if self.stage == Stage::Stopping => false,
             Job::Reproducer => is_searching && !self.running.contains(&job),
+            Job::Repeat if is_searching => !self.postpones_repeats(),
             // Once there is a finding, no repeat can change the verdict of a search that is over.
-            Job::Repeat => is_searching || !(self.has_findings && self.is_identified()),
+            Job::Repeat => !(self.has_findings && self.is_identified()),
             Job::Reduction => self.is_identified() && !self.running.contains(&Job::Reduction),
         }
+    }
+
+    /// Returns whether the machine would be idle for too long until it is free for a repeat. The slow round may also end with
+    /// a finding, after which the verdict needs no repeat.
+    fn postpones_repeats(&self) -> bool {
+        self.has_slow_round && self.open_repeats <= MAX_POSTPONED_REPEATS
     }
 
     /// Returns whether every violation is known to be new or not.
@@ -130,9 +144,27 @@ mod tests {
                 running: running.to_vec(),
                 waiting: waiting.to_vec(),
                 max_jobs: 2,
-                has_findings: false,
+                ..Status::default()
             };
             assert_eq!(status.next(), *expected, "{story}");
+        }
+    }
+
+    #[test]
+    fn rounds_go_on_beside_a_slow_one_until_too_many_repeats_wait() {
+        for (open_repeats, expected) in [
+            (MAX_POSTPONED_REPEATS, Start(Round)),
+            (MAX_POSTPONED_REPEATS + 1, Wait),
+        ] {
+            let status = Status {
+                running: vec![Round],
+                waiting: vec![Repeat],
+                max_jobs: 2,
+                has_slow_round: true,
+                open_repeats,
+                ..Status::default()
+            };
+            assert_eq!(status.next(), expected);
         }
     }
 
