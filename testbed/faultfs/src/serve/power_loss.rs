@@ -21,7 +21,7 @@ impl FileTears {
     fn next(&mut self, kind: u64) -> Option<TornWrite> {
         let tear = self.tear?;
         let count = self.counts.entry(kind).or_default();
-        // A kind fits into the lower half.
+        // The count goes into the upper 32 bits, which the hash of a name does not reach.
         let seed = tear.seed ^ kind ^ (*count << u32::BITS);
         *count += 1;
         Some(TornWrite { seed, ..tear })
