@@ -7,7 +7,6 @@ use super::super::{cause, outcome};
 use checker::history::faults::{FaultRecord, Step};
 use results::explore::{FaultEffect, KnownFinding, Story, StoryFault, ViolationKind, kinds};
 use results::{Recorded, Results};
-use std::time::Duration;
 use systems::System;
 use systems::internal::{PermittedAnomaly, TradeOff, trade_offs};
 
@@ -55,16 +54,11 @@ pub(in super::super) fn explains_first_violation(
     };
     match trade_off.anomaly {
         PermittedAnomaly::StaleRead => explains_stale_read(trade_off, recorded, &story),
-        PermittedAnomaly::FailoverLoss => {
-            let violation = story.violation.unwrap_or_default();
-            let time = Duration::from_nanos((violation.time_ms * 1e6) as u64);
-            failover::has_happened(
-                &recorded.samples,
-                violation.kind,
-                time,
-                trade_off.afterwards,
-            )
-        }
+        PermittedAnomaly::FailoverLoss => failover::has_happened(
+            &recorded.samples,
+            story.violation.as_ref(),
+            trade_off.afterwards,
+        ),
     }
 }
 
@@ -174,6 +168,7 @@ mod tests {
     use super::*;
     use checker::Verdict;
     use serde_json::json;
+    use std::time::Duration;
 
     #[test]
     fn a_trade_off_excuses_stale_reads_and_nothing_beside_them() {

@@ -5,7 +5,7 @@ use crate::run::replicas::DIGEST_CHECK;
 use checker::Validity;
 use itertools::Itertools;
 use results::Results;
-use results::explore::{ViolationKind, kinds};
+use results::explore::{Violation, ViolationKind, kinds};
 use results::observe::Sample;
 use std::time::Duration;
 
@@ -40,22 +40,25 @@ pub(super) fn has_only_its_anomalies(results: &Results) -> bool {
         && outcome::symptoms(results).len() == 1
 }
 
-/// Returns whether the leader has changed when that can have caused a violation at `time`. A lost write was acknowledged before
-/// the change, or at most `afterwards` after it. A stale read comes after the change.
+/// Returns whether the leader has changed at a time when that can have caused a violation. A lost write was acknowledged before
+/// the change, or at most `afterwards` after it. Any other wrong result comes after the change. If the verdicts give no time,
+/// any change counts.
 pub(super) fn has_happened(
     samples: &[Sample],
-    kind: ViolationKind,
-    time: Duration,
+    violation: Option<&Violation>,
     afterwards: Duration,
 ) -> bool {
     let leaders = samples.iter().filter(|sample| sample.role == "leader");
     let mut changes = leaders
         .tuple_windows()
         .filter(|(old, new)| old.node != new.node);
-    changes.any(|(old, new)| match kind {
+    let Some(violation) = violation else {
+        return changes.next().is_some();
+    };
+    let time = Duration::from_nanos((violation.time_ms * 1e6) as u64);
+    changes.any(|(old, new)| match violation.kind {
         ViolationKind::LostWrite => time <= Duration::from_nanos(new.time) + afterwards,
-        ViolationKind::StaleRead => Duration::from_nanos(old.time) <= time + MAX_SAMPLING_DELAY,
-        _ => true,
+        _ => Duration::from_nanos(old.time) <= time + MAX_SAMPLING_DELAY,
     })
 }
 
@@ -95,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn it_excuses_neither_a_write_long_after_the_failover_nor_a_read_before_it() {
+    fn it_excuses_neither_a_write_long_after_the_failover_nor_a_wrong_result_before_it() {
         use ViolationKind::{LostWrite, Other, StaleRead};
         let samples = [(10u64, "n1"), (20, "n1"), (30, "n2"), (90, "n2")].map(|(seconds, node)| {
             let time = seconds * 1_000_000_000;
@@ -110,15 +113,19 @@ mod tests {
             (StaleRead, 16, false),
             (StaleRead, 17, true),
             (StaleRead, 80, true),
-            (Other, 0, true),
+            (Other, 16, false),
+            (Other, 17, true),
         ] {
-            let time = Duration::from_secs(seconds);
+            let mut violation = Violation::default();
+            (violation.kind, violation.time_ms) = (kind, f64::from(seconds) * 1e3);
             assert_eq!(
-                has_happened(&samples, kind, time, afterwards),
+                has_happened(&samples, Some(&violation), afterwards),
                 expected,
-                "{kind:?} at {time:?}"
+                "{violation:?}"
             );
-            assert!(!has_happened(&samples[..2], kind, time, afterwards));
+            assert!(!has_happened(&samples[..2], Some(&violation), afterwards));
         }
+        assert!(has_happened(&samples, None, afterwards));
+        assert!(!has_happened(&samples[..2], None, afterwards));
     }
 }
