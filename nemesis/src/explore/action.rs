@@ -187,10 +187,14 @@ impl Action {
         )
     }
 
+    pub(crate) fn is_promising_at(self, point: &Point) -> bool {
+        is_one_of(point, self.row().promising)
+    }
+
     /// Returns its rank at a site, from 0 to 3. The promising operations come first, and kills before the other actions.
     pub(crate) fn rank(self, site: &Site) -> u32 {
         let is_kill = self.base() == Self::Kill;
-        if is_one_of(&site.point, self.row().promising) {
+        if self.is_promising_at(&site.point) {
             u32::from(!is_kill)
         } else {
             2 + u32::from(!is_kill)

@@ -81,6 +81,13 @@ pub(crate) fn subject(point: &Point) -> String {
     operands.split(" -> ").next().unwrap_or_default().to_owned()
 }
 
+/// Returns the pattern for the same side of the same file operation on any path, such as `before sync **`.
+pub(crate) fn on_any_file(point: &Point) -> Point {
+    let side = if point.is_before() { "before" } else { "after" };
+    let pattern = format!("{side} {} **", point.operation());
+    pattern.parse().expect("a file operation may have any path")
+}
+
 #[async_trait]
 impl PointSource for Vec<Box<dyn PointSource>> {
     async fn totals(&self) -> Result<BTreeMap<Point, u64>> {

@@ -8,7 +8,7 @@ use super::{SiteStats, Sites};
 use crate::Stream;
 use crate::explore::pace::{POINT_TIMEOUT, SNAPSHOT_TIME};
 use crate::explore::{Action, MAX_ATTEMPTS, Phase, Role, Site};
-use crate::points::Selection;
+use crate::points::{Selection, on_any_file};
 use itertools::Itertools;
 use std::time::Duration;
 use testbed::disk::Point;
@@ -91,6 +91,9 @@ impl Sites {
             if !is_in_scope || !is_own_phase || !roles.contains(&site.role) {
                 continue;
             }
+            if self.saves_hold(phase, actions) && !self.deserves_hold(&site.point) {
+                continue;
+            }
             let costs = actions.iter().filter_map(|action| self.cost(site, *action));
             let allowed = costs.filter(|cost| !cost.is_repeat || scope != Scope::Untried);
             let Some(cost) = allowed.min() else {
@@ -143,6 +146,31 @@ impl Sites {
             (choice.armed, choice.awaited) = (vec![site.clone()], vec![site]);
         }
         choice
+    }
+
+    /// Returns whether a hold must wait for a point that deserves it. The costs can only rank the sites that are known, and a costly
+    /// state, which gets few holds, has unknown ones until a server has gone through it.
+    fn saves_hold(&self, phase: Phase, actions: &[Action]) -> bool {
+        actions == [Action::Hold] && phase.is_resumable() && !self.completed.contains(&phase)
+    }
+
+    /// Returns whether a point is worth a saved hold. A server that is held in its start receives nothing that could race with it.
+    fn deserves_hold(&self, point: &Point) -> bool {
+        Action::Hold.is_promising_at(point) && !self.is_part_of_restart(point)
+    }
+
+    /// Returns the known points that do not deserve a hold, and their operations on any other file if those are not promising.
+    fn points_without_hold(&self) -> Vec<Point> {
+        let mut points = Vec::new();
+        for Site { point, .. } in self.known.keys() {
+            if !self.deserves_hold(point) {
+                points.push(point.clone());
+            }
+            if point.is_at_file() && !Action::Hold.is_promising_at(point) {
+                points.push(on_any_file(point));
+            }
+        }
+        points
     }
 
     /// Returns the cost of an action at a site, or `None` if it does not apply there.
@@ -241,13 +269,12 @@ impl Sites {
                 && !self.known.contains_key(&site)
         };
         let known = self.known.keys().map(|site| &site.point);
-        let known = (known.filter(|point| !is_new_here(point)).chain(avoided)).unique();
-        Selection::AllExcept(
-            known
-                .filter(|point| !armed.contains(point))
-                .cloned()
-                .collect(),
-        )
+        let known = known.filter(|point| !is_new_here(point)).chain(avoided);
+        let mut unarmed = Vec::from_iter(known.filter(|point| !armed.contains(point)).cloned());
+        if self.saves_hold(choice.phase, &choice.actions) {
+            unarmed.extend(self.points_without_hold());
+        }
+        Selection::AllExcept(unarmed.into_iter().unique().collect())
     }
 
     /// Returns how long to wait in the steady phase. Sites that were missed before get more time.

@@ -1,6 +1,6 @@
 use super::*;
 use crate::Stream;
-use crate::points::Selection;
+use crate::points::{Selection, on_any_file};
 
 const SEQUENCE: [&str; 4] = [
     "before sync log",
@@ -32,10 +32,9 @@ fn inject(
     let Selection::AllExcept(unarmed) = sites.selection(&choice, Role::Server) else {
         panic!("new points must be armed");
     };
-    let Some(hit) = names
-        .iter()
-        .find(|name| !unarmed.contains(&name.parse().unwrap()))
-    else {
+    let is_armed =
+        |point: Point| !unarmed.contains(&point) && !unarmed.contains(&on_any_file(&point));
+    let Some(hit) = names.iter().find(|name| is_armed(name.parse().unwrap())) else {
         sites.record_miss(&choice);
         return None;
     };
@@ -72,6 +71,34 @@ fn the_first_hold_is_at_a_promising_site_whatever_else_was_tried_there() {
         let first = inject(&mut sites, (phase, Scope::All), &names, &[Action::Hold]);
         assert_eq!(first, Some((names[1], Action::Hold)), "{phase}");
     }
+}
+
+#[test]
+fn a_hold_of_an_unfinished_catch_up_waits_for_the_sync_of_the_received_file() {
+    let restart = ["before write log.tmp", "before sync log.tmp"];
+    let transfer = ["before write part", "before sync part"];
+    // A chain may have crashed the follower in its start, and ended before the transfer.
+    for seen_in_catch_up in [&[][..], &restart] {
+        let mut sites = Sites::new(Box::new(|_| true));
+        sites.observe(Phase::Steady, Role::Server, &passes(&restart));
+        sites.observe(Phase::Recovery, Role::Server, &passes(&restart));
+        sites.observe(Phase::CatchUp, Role::Server, &passes(seen_in_catch_up));
+        let (window, names) = ((Phase::CatchUp, Scope::All), [restart, transfer].concat());
+        let first = inject(&mut sites, window, &names, &[Action::Hold]);
+        assert_eq!(first, Some((transfer[1], Action::Hold)));
+    }
+}
+
+#[test]
+fn a_catch_up_without_a_file_of_its_own_misses_only_one_hold() {
+    let names = ["before sync log"];
+    let mut sites = Sites::new(Box::new(|_| true));
+    for phase in [Phase::Steady, Phase::Recovery, Phase::CatchUp] {
+        sites.observe(phase, Role::Server, &passes(&names));
+    }
+    let window = (Phase::CatchUp, Scope::All);
+    let holds = [(); 2].map(|()| inject(&mut sites, window, &names, &[Action::Hold]));
+    assert_eq!(holds, [None, Some((names[0], Action::Hold))]);
 }
 
 #[test]
