@@ -4,8 +4,11 @@ steps:
   - load: resume
   - wait: {ms: 200}
   - choose:
-      - [{name: {as: stopped, from: followers}}, {needs: [three-nodes]}, {stop: {target: stopped}}, {heal: stopped}]
-      - [{inject: {phase: shutdown}}]
+      # The first shutdown in each role is only observed, so one server is stopped several times.
+      - - needs: [three-nodes]
+        - name: {as: stopped, from: followers}
+        - repeat: {times: 3, steps: [{inject: {phase: shutdown, on: stopped}}]}
       - [{name: {as: stopped, from: leader}}, {stop: {target: stopped}}, {heal: stopped}]
-      - [{inject: {phase: shutdown}}]
+      - [{repeat: {times: 2, steps: [{inject: {phase: shutdown}}]}}]
+      - [{name: {as: stopped, from: followers}}, {needs: [three-nodes]}, {stop: {target: stopped}}, {heal: stopped}]
   - verify
