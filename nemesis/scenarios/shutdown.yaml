@@ -4,8 +4,9 @@ steps:
   - load: resume
   - wait: {ms: 200}
   - choose:
-      # The first shutdown in each role is only observed, so one server is stopped several times.
-      - - needs: [three-nodes]
+      # The first shutdown in each role is only observed, so one server is stopped several times. A crash can only damage a
+      # snapshot that exists.
+      - - needs: [three-nodes, frequent-snapshots]
         - name: {as: stopped, from: followers}
         - repeat: {times: 3, steps: [{inject: {phase: shutdown, on: stopped}}]}
       - [{name: {as: stopped, from: leader}}, {stop: {target: stopped}}, {heal: stopped}]
