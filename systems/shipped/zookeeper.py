@@ -12,6 +12,7 @@ RECONFIG, AUTH = 16, 100
 CREATE_CONTAINER, CLOSE_SESSION = 19, -11
 EPHEMERAL_SEQUENTIAL, CONTAINER = 3, 4
 AUTH_XID = -4
+ANY_VERSION = -1
 NO_NODE, BAD_VERSION, EXISTS, NOT_EMPTY = -101, -103, -110, -111
 TRAFFIC = "/traffic"
 
@@ -90,18 +91,30 @@ class Connection:
                 return False
             raise
 
-    def members(self) -> list[str]:
-        """Returns the lines of the configuration that describe voters."""
+    def configuration(self) -> list[str]:
+        """Returns a line for each server, and then one with the version."""
         self.ask(SYNC, text("/zookeeper/config"))
         config, _ = self.get("/zookeeper/config")
-        return [line for line in config.splitlines() if ":participant" in line]
+        return config.splitlines()
 
-    def reconfigure(self, joining: str = "", leaving: str = "") -> None:
+    def members(self) -> list[str]:
+        """Returns the lines of the configuration that describe voters."""
+        return [line for line in self.configuration() if ":participant" in line]
+
+    def check_other_voters(self, server: str) -> int:
+        """Fails if a server other than this one, such as `server.2`, is an observer. Returns the version of the configuration."""
+        *servers, version = self.configuration()
+        for line in servers:
+            if ":observer" in line and not line.startswith(f"{server}="):
+                raise Refused(f"another server is an observer: {line}")
+        return int(version.partition("=")[2], 16)
+
+    def reconfigure(self, joining: str = "", leaving: str = "", version: int = ANY_VERSION) -> None:
         """Adds or removes a server as the superuser. Repeating a change is harmless."""
         self.send(struct.pack("!iii", AUTH_XID, AUTH, 0) + text("digest") + text("super:shakedown"))
         self.receive()
-        null, any_version = struct.pack("!i", -1), struct.pack("!q", -1)
-        self.ask(RECONFIG, b"".join(text(part) if part else null for part in (joining, leaving, "")) + any_version)
+        null = struct.pack("!i", -1)
+        self.ask(RECONFIG, b"".join(text(part) if part else null for part in (joining, leaving, "")) + struct.pack("!q", version))
 
     def attempt(self, kind: int, data: bytes) -> None:
         """Sends a request that the state of the tree may rule out."""
@@ -179,6 +192,14 @@ def perform(connection, request):
         return connection.reconfigure(leaving=request["value"][0])
     if request["f"] == "set-member":
         return connection.reconfigure(joining=request["value"][0])
+    if request["f"] == "check-other-voters":
+        connection.check_other_voters(request["value"][0])
+        return None
+    if request["f"] == "demote":
+        # The version keeps two demotions at the same time from both passing the check.
+        specification = request["value"][0]
+        version = connection.check_other_voters(specification.partition("=")[0])
+        return connection.reconfigure(joining=specification, version=version)
     if request["f"] == "check-serving":
         return check_serving(request["value"][0], request)
     if request["f"] == "add-member":

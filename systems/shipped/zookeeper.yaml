@@ -212,7 +212,9 @@ maintenance:
   demote:
     when: {observers: true}
     target: follower
-    requests: {client: [set-member, "server.{target.number}={target:2888}:3888:observer;{target:2181}"]}
+    # A second demotion could leave one voter, which cannot promote an observer: that has no vote for the new quorum.
+    if: {client: [check-other-voters, "server.{target.number}"]}
+    requests: {client: [demote, "server.{target.number}={target:2888}:3888:observer;{target:2181}"]}
     settled: {client: [check-serving, "{target}"]}
     within: 30s
     undo: {client: [set-member, "server.{target.number}={target:2888}:3888:participant;{target:2181}"]}
