@@ -13,7 +13,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - id: list
-        run: echo "parts=$(.ci/nightly --list | jq --raw-input . | jq --compact-output --slurp .)" >> "$GITHUB_OUTPUT"
+        run: echo "parts=$(.ci/nightly --list | grep -vx heal | jq --raw-input . | jq --compact-output --slurp .)" >> "$GITHUB_OUTPUT"
   part:
     needs: list
     runs-on: ubuntu-24.04
@@ -31,7 +31,8 @@ jobs:
         # The check of the API needs the commit of the last release.
         with: {fetch-depth: 0}
       - run: git config --global --add safe.directory '*'
-      - run: .ci/nightly "$PART"
+      # `heal` looks for leftovers, so it must run on the same machine as the part.
+      - run: .ci/nightly "$PART" heal
       - if: failure()
         uses: actions/upload-artifact@v6
         with: {name: "runs-${{ matrix.part }}", path: runs, retention-days: 7, if-no-files-found: ignore}

@@ -174,10 +174,9 @@ fn rebooted() {
     }
 }
 
-/// This is not run routinely. Three emulated machines saturate two cores, and on slow cores ssh times out before they
-/// respond.
+/// Three emulated machines saturate two cores. Beside any other load, ssh times out before they respond.
 #[test]
-#[ignore = "needs QEMU and fast cores: CONTRIBUTING.md"]
+#[ignore = "needs QEMU and an idle machine; `.ci/nightly vms` runs it"]
 fn virtual_machines_lose_their_power_and_the_right_time() {
     in_virtual_machines(3, "ssh::virtual_machines");
 }
