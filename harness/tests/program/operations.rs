@@ -5,7 +5,7 @@ use crate::faults::can_inject;
 use crate::runs::cluster_permit;
 use crate::sandbox::Sandbox;
 use crate::systems::store;
-use crate::tools::has;
+use crate::tools::{has, skip};
 use serde_json::Value;
 
 const USAGE: i32 = 254;
@@ -215,4 +215,33 @@ fn the_digest_of_strata_survives_a_restart_of_all_servers() {
         results["checks"]["digest"]["agreed"].as_u64() >= Some(3),
         "{stdout}"
     );
+}
+
+/// A single voter cannot promote an observer, so a second demotion could never be undone.
+#[test]
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_only_one_of_three_zookeeper_servers_is_demoted_at_a_time() {
+    let Some(sandbox) = sandbox() else { return };
+    if !std::path::Path::new("/usr/share/java/zookeeper.jar").exists() {
+        return skip("ZooKeeper is not installed");
+    }
+    let scenario = "
+steps:
+  - name: {as: first, from: followers}
+  - name: {as: second, from: followers, except: first}
+  - task: {name: demote, target: first, as: first-demotion}
+  - wait: 5s
+  - task: {name: demote, target: second, as: second-demotion}
+  - heal: second-demotion
+  - heal: first-demotion
+";
+    sandbox.write("two-demotions.yaml", scenario);
+    let command = "test --system zookeeper --nodes 3 --set observers=true --scenario two-demotions.yaml --time 30s --rate 50 --min-ops 50";
+    let _permit = cluster_permit();
+    let (code, stdout, stderr) = sandbox.run(&Vec::from_iter(command.split(' ')));
+    assert_eq!(code, VALID, "{stdout}{stderr}");
+    let faults = &sandbox.results()["faults"];
+    let result = |index: usize| faults[index]["healed_proof"]["result"].as_str().unwrap();
+    assert_eq!(result(0), "done", "{faults}");
+    assert!(result(1).starts_with("skipped"), "{faults}");
 }
