@@ -1,6 +1,10 @@
 //! Short end-to-end runs, in whichever environment this machine supports.
 
+use crate::faults::can_inject;
 use crate::sandbox::Sandbox;
+use crate::tools::skip_unavailable;
+use std::path::Path;
+use std::process::Command;
 use std::sync::{Condvar, Mutex};
 use std::time::{Duration, Instant};
 
@@ -275,4 +279,32 @@ pub fn servers_of(sandbox: &Sandbox) -> Vec<String> {
         }
         std::thread::sleep(Duration::from_millis(50));
     }
+}
+
+/// A service with private mounts starts like this, if the program is not on the root file system.
+#[test]
+fn the_only_process_of_a_mount_namespace_can_start_a_run() {
+    if !can_inject("kill") {
+        return;
+    }
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
+    let programs = Path::new(env!("CARGO_BIN_EXE_shakedown")).parent().unwrap();
+    let in_namespace = |script: &str| {
+        Command::new("unshare")
+            .args(["--map-root-user", "--mount", "sh", "-c", script])
+            .arg(programs)
+            .current_dir(sandbox.dir.path())
+            .env_remove("SHAKEDOWN_RUNS")
+            .output()
+            .unwrap()
+    };
+    if !in_namespace("true").status.success() {
+        return skip_unavailable("unshare cannot create a user namespace");
+    }
+    let output = in_namespace(
+        "mkdir bin && mount --bind \"$0\" bin && \
+         exec bin/shakedown test --env netns --nodes 1 --nemesis none --time 2s --rate 100 --min-ops 1 --prefill 0B",
+    );
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(sandbox.results()["valid"], "valid");
 }

@@ -88,11 +88,13 @@ fn outer() -> Result<Entered> {
             "cannot enter namespaces in a multi-threaded process ({threads} threads)"
         )));
     }
+    // The program's path must be read first. If no other process is in the mount namespace, leaving it detaches its mounts, and
+    // the path then lacks the mount point.
+    let mut command = reexec(STAGE_INIT)?;
     unshare_all()?;
     let signals = block_signals()?;
     let (lifeline, lifeline_writer) = pipe2(nix::fcntl::OFlag::O_CLOEXEC)
         .map_err(Error::system("make a pipe to the process inside"))?;
-    let mut command = reexec(STAGE_INIT)?;
     // A separate process group makes the terminal signal only this process, which forwards each signal once.
     command.process_group(0);
     tether::bind(&mut command, lifeline, &lifeline_writer);
