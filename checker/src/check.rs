@@ -1,5 +1,6 @@
 //! Runs several checkers on one history and isolates them from each other's panics.
 
+use crate::UnknownReason;
 use crate::coverage::Unchecked;
 use crate::history::elements;
 use crate::verdict::{Budget, Checker, Validity, Verdict};
@@ -41,8 +42,7 @@ pub fn check_all(
                     Verdict::unknown(unchecked.reason())
                 };
             } else if verdict.valid == Validity::Valid {
-                verdict.valid = Validity::Unknown;
-                verdict.reason = unchecked.reason();
+                verdict.make_unknown(UnknownReason::Other, unchecked.reason());
             } else if verdict.valid == Validity::Unknown {
                 verdict.reason = format!("{}; {}", verdict.reason, unchecked.reason());
             }
@@ -51,7 +51,7 @@ pub fn check_all(
             && checker.name() != "stats"
             && let Some(reason) = unobserved(checker, history)
         {
-            (verdict.valid, verdict.reason) = (Validity::Unknown, reason);
+            verdict.make_unknown(UnknownReason::TooLittleData, reason);
         }
         let needs_real_time = history.sessions_only && checker.compares_processes_in_time();
         if verdict.valid == Validity::Invalid && needs_real_time {
@@ -113,7 +113,8 @@ fn has_only_blind_transactions(checker: &dyn Checker, history: &History) -> bool
 
 fn check(checker: &dyn Checker, history: &History, budget: Budget) -> Verdict {
     catch_unwind(AssertUnwindSafe(|| checker.check(history, budget))).unwrap_or_else(|panic| {
-        Verdict::unknown(format!("the checker itself failed: {}", message(&*panic)))
+        UnknownReason::CheckerFailed
+            .verdict(format!("the checker itself failed: {}", message(&*panic)))
     })
 }
 

@@ -65,6 +65,7 @@ mod recorder;
 mod registry;
 pub mod special;
 pub mod store;
+mod unknown;
 mod verdict;
 mod violation;
 
@@ -79,6 +80,7 @@ pub use history::{
 };
 pub use recorder::{CheckResult, Client, Pending, Recorder, Specification};
 pub use registry::{MODELS, UnknownModel, checkers_for, property_of};
+pub use unknown::UnknownReason;
 pub use verdict::{Budget, Checker, OnlineChecker, Validity, Verdict};
 
 #[doc(hidden)]

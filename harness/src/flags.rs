@@ -148,6 +148,23 @@ pub struct ReportFiles {
 }
 
 impl ReportFiles {
+    /// Returns the files for one of several runs, such as `report-7.html` for `report.html`.
+    pub(crate) fn with_seed(&self, seed: u64) -> Self {
+        let rename = |path: &PathBuf| {
+            let mut name = path.file_stem().unwrap_or_default().to_owned();
+            name.push(format!("-{seed}"));
+            if let Some(extension) = path.extension() {
+                name.push(".");
+                name.push(extension);
+            }
+            path.with_file_name(name)
+        };
+        Self {
+            html: self.html.as_ref().map(rename),
+            markdown: self.markdown.as_ref().map(rename),
+        }
+    }
+
     pub fn write(&self, document: &Document) -> Result<()> {
         if let Some(path) = &self.html {
             std::fs::write(path, document.html()).usage_at(path)?;

@@ -63,6 +63,13 @@ pub trait Observer: Send {
     fn is_steady(&mut self) -> bool {
         true
     }
+    /// Returns whether a server other than `removed` has acknowledged a write that was sent after `since`. Used for faults
+    /// with `failover_within_ms`.
+    #[doc(hidden)]
+    fn has_failed_over(&mut self, _removed: &NodeId, _since: u64) -> bool {
+        true
+    }
+
     /// Returns a reason to postpone the next fault, such as a server that seems stuck: another fault would repair it or
     /// obscure the cause. The observer must bound the delay.
     fn postpones(&mut self) -> Option<String> {
@@ -182,6 +189,8 @@ struct Run<'a> {
     unwatched: Mutex<Vec<NodeId>>,
     /// Faults whose healing is retried before the next fault and at the end.
     unhealed: Mutex<Vec<Injection>>,
+    /// The time by which faults have outlasted their plan because they waited for a failover.
+    failover_wait: Mutex<Duration>,
     supervisor: &'a Supervisor,
     summary: Mutex<ExecutionSummary>,
 }
@@ -216,6 +225,7 @@ impl<'a> Run<'a> {
             started,
             unwatched: Mutex::default(),
             unhealed: Mutex::default(),
+            failover_wait: Mutex::default(),
             supervisor,
             summary: Mutex::default(),
         }
@@ -235,7 +245,7 @@ impl<'a> Run<'a> {
         let mut faults_started = 0;
         for faults in plan.groups() {
             let fault = &faults[0];
-            if earliest > self.ctx.clock.at(end) {
+            if earliest > self.ctx.clock.at(end + *self.failover_wait.lock()) {
                 self.summary.lock().left_out = plan.faults.len() - faults_started;
                 break;
             }

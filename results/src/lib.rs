@@ -24,9 +24,12 @@ pub use checker::history::observed as observe;
 #[doc(hidden)]
 pub use records::bucket::BucketUsage;
 pub use records::losses::PermittedLosses;
+pub use records::measurement::{Measurement, MissingReason, TargetStatus};
 pub use records::recorded::{LedgerMetrics, Marks, Method, Program, Recorded, Run};
 pub use records::run_dir::{Error, RunDir};
 pub use records::run_interval::RunInterval;
+#[doc(hidden)]
+pub use records::supplement::{CatchUpProbe, Supplement};
 pub use records::{backups, diagnosis, dir_lock, lines, run_dir};
 pub use report::{explanation, junit, plots, table, web};
 

@@ -196,6 +196,8 @@ backup:
 maintenance:
   vacuum: {every: 30s, command: [psql, "--host={addr}", --username=postgres, --command=VACUUM]}
 
+cluster: {clients: leader}
+
 client:
   program: [python3, -S, postgresql.py, "{set.isolation}", "{set.reads}"]
   operations: [read, write, cas, append, list, txn]

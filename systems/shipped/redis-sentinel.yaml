@@ -172,7 +172,7 @@ digest:
 
 # A master waits for up to 10 s for its replicas when it stops. A value may have 512 MiB.
 limits: {value-size: 1MiB, shutdown: 30s}
-cluster: {single-server: true}
+cluster: {single-server: true, clients: leader}
 
 trade-offs:
   asynchronous-replication:

@@ -308,6 +308,25 @@ pub trait Node: Send + Sync {
     async fn resident(&self, process: &Process) -> Result<u64> {
         Ok(files::resident(process))
     }
+    /// Returns the resident memory of a process and its descendants in bytes, or 0 if it has exited.
+    #[doc(hidden)]
+    async fn memory(&self, process: &Process) -> Result<u64> {
+        let process = process.clone();
+        let measured = crate::blocking::spawn(move || process::usage::memory(&process)).await;
+        measured.map_err(|error| Error::Failed(format!("cannot measure memory: {error}")))
+    }
+    /// Flushes the file system of `directory`, and returns the counters of what a server has written, if the kernel has them.
+    #[doc(hidden)]
+    async fn write_counters(
+        &self,
+        server: &Process,
+        directory: &Path,
+    ) -> Result<Option<process::device_writes::WriteCounters>> {
+        let (server, directory) = (server.clone(), directory.to_owned());
+        let read = move || process::device_writes::WriteCounters::read(&server, &directory);
+        let counters = crate::blocking::spawn(read).await;
+        counters.map_err(|error| Error::Failed(format!("cannot count written bytes: {error}")))
+    }
     /// Returns the total CPU time of all threads of a process. Fails if it has exited.
     async fn processor_time(&self, process: &Process) -> Result<Duration> {
         process::stat::cpu_time(process)

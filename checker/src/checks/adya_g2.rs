@@ -60,7 +60,7 @@ impl Checker for AdyaG2 {
             }
             let verdict = findings.verdict(|| {
                 if inserted.is_empty() {
-                    Verdict::unknown("no insert succeeded")
+                    Verdict::too_little_data("no insert succeeded")
                 } else {
                     Verdict::valid()
                 }

@@ -69,9 +69,9 @@ impl Availability {
                     })
                     .collect::<Vec<_>>(),
             ),
-            None if attempts.is_empty() => Verdict::unknown("no request was attempted"),
+            None if attempts.is_empty() => Verdict::too_little_data("no request was attempted"),
             None => match never_recovered(attempts, faults) {
-                Some(reason) => Verdict::unknown(reason),
+                Some(reason) => Verdict::too_little_data(reason),
                 None => Verdict::valid(),
             },
         };

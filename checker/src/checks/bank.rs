@@ -133,7 +133,7 @@ impl Bank {
             }
         }
         Ok(worst
-            .unwrap_or_else(|| Verdict::unknown(NEVER_READ))
+            .unwrap_or_else(|| Verdict::too_little_data(NEVER_READ))
             .with("banks", count))
     }
 

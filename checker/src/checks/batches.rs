@@ -53,7 +53,7 @@ impl Checker for Batches {
         match decisive.rev().max_by_key(|verdict| verdict.valid) {
             Some(worst) if worst.valid != Validity::Valid => worst,
             Some(_) => Verdict::valid().with("acknowledged", total),
-            None => Verdict::unknown("no batch was acknowledged").with("acknowledged", 0),
+            None => Verdict::too_little_data("no batch was acknowledged").with("acknowledged", 0),
         }
     }
 }

@@ -97,8 +97,8 @@ impl Checker for Broadcast {
                 }
             }
             let verdict = findings.verdict(|| match (acknowledged, unread) {
-                (0, _) => Verdict::unknown("no message was acknowledged"),
-                (_, Some(key)) => Verdict::unknown(format!(
+                (0, _) => Verdict::too_little_data("no message was acknowledged"),
+                (_, Some(key)) => Verdict::too_little_data(format!(
                     "no process ended with a read of key {key} after the last acknowledgement"
                 )),
                 _ => Verdict::valid(),

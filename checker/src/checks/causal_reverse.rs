@@ -142,7 +142,7 @@ fn check_reads(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdic
         }
     }
     let verdict = findings.verdict(|| match reads {
-        0 => Verdict::unknown("no read could have observed two writes"),
+        0 => Verdict::too_little_data("no read could have observed two writes"),
         _ => Verdict::valid(),
     });
     Ok(verdict

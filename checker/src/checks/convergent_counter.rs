@@ -117,10 +117,10 @@ fn check(
         }
     }
     let verdict = findings.verdict(|| match unread {
-                Some(key) => Verdict::unknown(format!(
+                Some(key) => Verdict::too_little_data(format!(
                     "counter {key} has no final read: after the last acknowledgement, let each client end with a read"
                 )),
-                None if counters.is_empty() => Verdict::unknown("no counter was read"),
+                None if counters.is_empty() => Verdict::too_little_data("no counter was read"),
                 None => Verdict::valid(),
             });
     Ok(verdict

@@ -155,7 +155,7 @@ fn check_bounds(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdi
         }
     }
     let mut verdict = findings.verdict(|| match reads {
-        0 => Verdict::unknown("no counter was read"),
+        0 => Verdict::too_little_data("no counter was read"),
         _ => Verdict::valid(),
     });
     if verdict.valid == Validity::Invalid && converges(operations, meter) {

@@ -50,7 +50,7 @@ pub fn check(exits: &[Exit], faults: &[FaultWindow], servers: usize) -> Verdict 
             ms(lost[0].time) / 1e3,
             lost[0].cause
         )),
-        None if servers == 0 => Verdict::unknown("no server process was monitored"),
+        None if servers == 0 => Verdict::too_little_data("no server process was monitored"),
         None => Verdict::valid(),
     };
     verdict

@@ -183,7 +183,7 @@ impl LogSearch<'_> {
         let count: u64 = self.counts.values().sum();
         let verdict = match &self.first {
             Some(found) => Verdict::invalid(found.describe(count)),
-            None if self.files == 0 => Verdict::unknown("no server log is available"),
+            None if self.files == 0 => Verdict::too_little_data("no server log is available"),
             None => Verdict::valid(),
         };
         let shown = |found: &Match| json!({"node": found.node, "file": found.file, "line": found.line, "text": found.text});

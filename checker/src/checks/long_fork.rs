@@ -117,7 +117,7 @@ fn check_reads(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdic
         findings.add("forks", || describe_cycle(&cycle, &writers));
     }
     let verdict = findings.verdict(|| match reads {
-        0 => Verdict::unknown("no operation read several registers at once"),
+        0 => Verdict::too_little_data("no operation read several registers at once"),
         _ => Verdict::valid(),
     });
     Ok(verdict.with("reads", reads))

@@ -141,9 +141,9 @@ impl SetFull {
         }
         let stable = outcomes.stable;
         let verdict = findings.verdict(|| match (reads, stable, unobserved.first()) {
-            (0, ..) => Verdict::unknown("no set was read"),
-            (_, 0, _) => Verdict::unknown("no element was ever read"),
-            (.., Some(key)) => Verdict::unknown(format!(
+            (0, ..) => Verdict::too_little_data("no set was read"),
+            (_, 0, _) => Verdict::too_little_data("no element was ever read"),
+            (.., Some(key)) => Verdict::too_little_data(format!(
                 "no element of set {key} was ever read, although adds were acknowledged (sets like this: {})",
                 unobserved.len()
             )),

@@ -20,7 +20,7 @@ const ONLY_NIL_READS: &str =
 
 /// Returns the unknown verdict for a check in which no operation counts as successful.
 pub(crate) fn nothing_succeeded(has_ignored_nil_reads: bool) -> Verdict {
-    Verdict::unknown(if has_ignored_nil_reads {
+    Verdict::too_little_data(if has_ignored_nil_reads {
         ONLY_NIL_READS
     } else {
         "no operation of this model succeeded, so nothing was checked"
@@ -129,7 +129,7 @@ pub(crate) fn verdict(
         .map(|(name, _)| *name)
         .collect();
     let verdict = if operations == 0 {
-        Verdict::unknown("the history has no operations")
+        Verdict::too_little_data("the history has no operations")
     } else if never_succeeded.is_empty() {
         Verdict::valid()
     } else if has_ignored_nil_reads && never_succeeded.contains(&"read") {
@@ -137,9 +137,9 @@ pub(crate) fn verdict(
         let others: String = others
             .map(|name| format!("; no {name} ever succeeded"))
             .collect();
-        Verdict::unknown(format!("{ONLY_NIL_READS}{others}"))
+        Verdict::too_little_data(format!("{ONLY_NIL_READS}{others}"))
     } else {
-        Verdict::unknown(format!(
+        Verdict::too_little_data(format!(
             "no {} ever succeeded",
             never_succeeded.join(", no ")
         ))

@@ -115,9 +115,9 @@ fn check_streams(history: &History, budget: Budget, is_whole: bool) -> Verdict {
             compactions += stream.compactions;
         }
         let verdict = findings.verdict(|| match (events, pending) {
-            (0, _) => Verdict::unknown("no event was delivered"),
+            (0, _) => Verdict::too_little_data("no event was delivered"),
             (_, 0) => Verdict::valid(),
-            _ => Verdict::unknown(format!(
+            _ => Verdict::too_little_data(format!(
                 "no watcher caught up with {pending} of the acknowledged events"
             )),
         });

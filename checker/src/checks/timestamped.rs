@@ -148,7 +148,7 @@ impl OnlineChecker for Replay {
         let verdict = match (end, self.unknown_reason) {
             (Some(verdict), _) => verdict,
             (_, Some(unknown_reason)) => Verdict::unknown(unknown_reason),
-            _ if self.committed == 0 => Verdict::unknown("no transaction was committed"),
+            _ if self.committed == 0 => Verdict::too_little_data("no transaction was committed"),
             _ => Verdict::valid(),
         };
         verdict.with("committed", self.committed)
@@ -196,8 +196,7 @@ impl Replay {
             committed: 0,
             unknown_reason: None,
             unexplained: None,
-            end: exhausted_at_start
-                .map(|exhausted_at_start| Verdict::unknown(exhausted_at_start.to_string())),
+            end: exhausted_at_start.map(|exhausted| exhausted.verdict()),
         })
     }
 
@@ -209,7 +208,7 @@ impl Replay {
         let allowed = self
             .meter
             .scoped(|meter| meter.work(1).and(meter.reserve::<(Version, Key)>(buffered)));
-        allowed.map_err(|exhausted| Verdict::unknown(exhausted.to_string()))?;
+        allowed.map_err(|exhausted| exhausted.verdict())?;
         let Some((invoked, _)) = self.invoked.remove(&event.process) else {
             self.invoked
                 .insert(event.process, (event.index, event.op.clone()));

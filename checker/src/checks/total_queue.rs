@@ -146,12 +146,12 @@ fn check_queues<'a>(
         remaining,
     } = stats;
     let verdict = findings.verdict(|| match (acknowledged, dequeued, remaining) {
-        (0, _, _) => Verdict::unknown("nothing was enqueued"),
+        (0, _, _) => Verdict::too_little_data("nothing was enqueued"),
         (_, 0, _) if queues.values().all(|queue| queue.empty.is_none()) => {
-            Verdict::unknown("nothing was dequeued")
+            Verdict::too_little_data("nothing was dequeued")
         }
         (_, _, 0) => Verdict::valid(),
-        _ => Verdict::unknown(format!(
+        _ => Verdict::too_little_data(format!(
             "not all acknowledged values were dequeued ({remaining} remaining), and their queue was not found empty afterwards"
         )),
     });

@@ -213,8 +213,9 @@ impl Transfers {
         let Some(final_balances) =
             final_balances.filter(|final_balances| !final_balances.is_empty() && transfers > 0)
         else {
-            let verdict = findings
-                .verdict(|| Verdict::unknown("not all accounts were read after the last transfer"));
+            let verdict = findings.verdict(|| {
+                Verdict::too_little_data("not all accounts were read after the last transfer")
+            });
             return Ok(verdict
                 .with("accounts", accounts.len())
                 .with("transfers", transfers));

@@ -81,7 +81,7 @@ impl Checker for UniqueIds {
                 .map(|(key, (low, high))| json!({"key": key, "lowest": low, "highest": high}))
                 .collect();
             let verdict = findings.verdict(|| match generated {
-                0 => Verdict::unknown("no id was generated"),
+                0 => Verdict::too_little_data("no id was generated"),
                 _ => Verdict::valid(),
             });
             Ok(verdict

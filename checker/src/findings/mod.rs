@@ -145,7 +145,7 @@ pub(crate) fn examine(
             .stage("scanning the operations")
             .and_then(|()| meter.reserve::<[u8; BYTES_PER_OPERATION]>(operations.len()))
             .and_then(|()| check(&operations, &mut meter))
-            .unwrap_or_else(|exhausted| Verdict::unknown(exhausted.to_string())),
+            .unwrap_or_else(|exhausted| exhausted.verdict()),
         Err(error) => Verdict::unknown(format!("not a history: {error}")),
     };
     verdict.with("check_ms", meter.elapsed().as_millis() as u64)

@@ -5,6 +5,7 @@ use crate::exit::{At as _, Failure, Result, code_of};
 use crate::flags::{CheckLimits, Input, Output, heading};
 use crate::run::{evaluation, watchdog};
 use crate::spec::Size;
+use checker::UnknownReason;
 use checker::explain::headline;
 use checker::formats::{self, FileVerdicts, ParsedHistory};
 use checker::{Budget, Checker, History, Validity, Verdict};
@@ -254,16 +255,16 @@ impl CheckJob {
             self.run_checkers(budget, time, results)
         });
         let (verdicts, end) = checked.map_err(Failure::harness)?;
-        let why = match end {
-            watchdog::WatchdogStop::ByItself => "the checker itself failed".to_owned(),
-            watchdog::WatchdogStop::OutOfTime => {
-                format!("time ran out after {:.1} s", time.as_secs_f64())
+        let verdict = match end {
+            watchdog::WatchdogStop::ByItself => {
+                UnknownReason::CheckerFailed.verdict("the checker itself failed")
             }
-            watchdog::WatchdogStop::OutOfMemory => {
-                format!("memory ran out: the limit is {}", Size(limit))
-            }
+            watchdog::WatchdogStop::OutOfTime => UnknownReason::TimeLimit
+                .verdict(format!("time ran out after {:.1} s", time.as_secs_f64())),
+            watchdog::WatchdogStop::OutOfMemory => UnknownReason::MemoryLimit
+                .verdict(format!("memory ran out: the limit is {}", Size(limit))),
         };
-        let unknown = |name: &&str| ((*name).to_owned(), Verdict::unknown(&why));
+        let unknown = |name: &&str| ((*name).to_owned(), verdict.clone());
         Ok(verdicts.unwrap_or_else(|| names.iter().map(unknown).collect()))
     }
 

@@ -11,6 +11,7 @@ use crate::flags::{Output, ReportFiles, RunsDir};
 use crate::run::{prepare, session};
 use crate::spec::Span;
 use clap::{Args, FromArgMatches as _};
+use results::TargetStatus;
 use results::compare::{self, Comparison, Context};
 use serde::Serialize;
 use std::fmt::Display;
@@ -52,7 +53,7 @@ pub struct Compare {
     pub anyway: bool,
     #[command(flatten)]
     pub pages: ReportFiles,
-    /// Exit with code 3 if a metric regressed
+    /// Exit with code 1 if a new run is invalid, 3 if a metric regressed, and 2 if nothing could be compared
     #[arg(long)]
     pub fail_on_regression: bool,
     #[command(flatten)]
@@ -252,10 +253,19 @@ fn finish(
     }
     let report = compare::document_with(comparison, context);
     super::print_result(&report, &json, (args.output, &pages), pages.html.as_deref())?;
-    if args.fail_on_regression && comparison.tally().regressed > 0 {
-        Ok(exit::THRESHOLD)
+    Ok(if args.fail_on_regression {
+        gate_code(comparison)
     } else {
-        Ok(exit::VALID)
+        exit::VALID
+    })
+}
+
+fn gate_code(comparison: &Comparison) -> u8 {
+    match comparison.gate() {
+        _ if comparison.groups.iter().any(|group| group.new.invalid > 0) => exit::INVALID,
+        TargetStatus::Met => exit::VALID,
+        TargetStatus::Missed => exit::THRESHOLD,
+        _ => exit::UNKNOWN,
     }
 }
 

@@ -264,7 +264,7 @@ pub(super) fn report(
     };
     let buckets = sweep.repeats.iter().filter_map(usage).collect();
     let report_document = sweep::document_with_buckets(&sweep, &findings, &buckets);
-    let mut document = serde_json::json!({ "sweep": sweep, "findings": findings });
+    let mut document = serde_json::json!({ "sweep": sweep, "findings": findings, "assessments": findings.assessments(&sweep) });
     if !buckets.is_empty() {
         document["buckets"] = serde_json::json!(buckets);
     }
@@ -289,7 +289,10 @@ fn code(sweep: &Sweep, findings: &Findings, ended: SweepEnd) -> u8 {
     } else if ended == SweepEnd::Early {
         exit::UNKNOWN
     } else if recommendation.target.is_given() && recommendation.chosen.is_none() {
-        exit::THRESHOLD
+        match findings.status(sweep) {
+            results::TargetStatus::Missed => exit::THRESHOLD,
+            _ => exit::UNKNOWN,
+        }
     } else if has_incomplete_cell(sweep) {
         exit::UNKNOWN
     } else {

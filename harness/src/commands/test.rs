@@ -54,7 +54,7 @@ pub struct Test {
     /// Random seed for operations, keys and faults; it is always printed and stored
     #[arg(long)]
     pub seed: Option<u64>,
-    /// Number of runs, with consecutive seeds
+    /// Number of runs, with consecutive seeds; with several, --html and --markdown write FILE-SEED for each
     #[arg(
         long = "repeats",
         alias = "count",
@@ -210,7 +210,12 @@ pub fn run(args: &Test) -> Result<u8> {
                 .execute(spec.clone(), seed, args.binary.clone(), &args.store.runs)
                 .await?;
             session.progress().finish();
-            super::print_run_result(&checked_run, args.output, &args.pages)?;
+            let pages = if args.count > 1 {
+                args.pages.with_seed(seed)
+            } else {
+                args.pages.clone()
+            };
+            super::print_run_result(&checked_run, args.output, &pages)?;
             worst = worst.max(checked_run.results.valid);
             if session.interrupt().happened() {
                 break;

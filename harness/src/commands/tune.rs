@@ -163,6 +163,17 @@ fn resumed(args: &TuneArgs, path: &Path) -> Result<Tuning> {
         )));
     }
     let mut tuning = Store::read(path).map_err(Failure::usage)?;
+    // The released field has a default, so only the command line shows whether that value was given.
+    let is_given = args.after != Scenario::KillAll
+        || std::env::args_os().any(|arg| arg == "--after" || arg == "--after=kill-all");
+    if is_given && args.after != tuning.after {
+        return Err(Failure::usage(format!(
+            "--after {}: {} measures {}; start a new tuning for another fault",
+            args.after,
+            path.display(),
+            tuning.after
+        )));
+    }
     if let Some(more) = args.time {
         tuning.budget_s += more.0.as_secs_f64() - tuning.left_s();
     }

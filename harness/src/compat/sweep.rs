@@ -217,7 +217,9 @@ impl<'a> PlannedRun<'a> {
     }
 
     pub fn repeats(&self, checked: &CheckedRun) -> Vec<Option<Repeat>> {
-        self.current(&self.points()).repeats(checked)
+        // The released signature has no error, and the directory of a caller's run may hold nothing.
+        let supplement = crate::run::evaluation::supplement(&checked.folder).unwrap_or_default();
+        self.current(&self.points()).repeats(checked, &supplement)
     }
 }
 

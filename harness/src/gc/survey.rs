@@ -84,7 +84,7 @@ pub fn survey(runs: &Path) -> Result<Vec<StoredRun>> {
                 let runs = SuiteRunDir::at(&dir).lines().map_err(Failure::usage)?;
                 let failed_runs = runs
                     .iter()
-                    .filter(|run| run.blame.is_some() || run.missed().next().is_some());
+                    .filter(|run| run.blame.is_some() || run.gates.iter().any(|gate| !gate.passed));
                 claimed.extend(failed_runs.map(|run| (dir.join(&run.run), Claim::Failed)));
                 enclosing.push((dir, Claim::Suite));
             }

@@ -10,7 +10,7 @@ use crate::spec::stored::SavedSpec;
 use checker::history::rollback;
 use checker::{Budget, Checker, History, Validity, Verdict, explain};
 use results::report::Document;
-use results::{LedgerMetrics, Recorded, Results, RunDir, RunInterval};
+use results::{LedgerMetrics, Recorded, Results, RunDir, RunInterval, Supplement};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
@@ -18,6 +18,9 @@ use std::time::{Duration, Instant};
 
 #[doc(hidden)]
 pub use crate::compat::run_evaluation::*;
+
+/// A rate of this many operations per second asks for as many as the store can serve.
+const UNLIMITED_RATE: u64 = 1_000_000;
 
 /// A run that has been checked and measured.
 pub struct CheckedRun {
@@ -119,7 +122,7 @@ pub(crate) fn evaluate(
         super::faults::repeat_with_replay(&mut recorded.run, &directory);
     }
     progress.phase("measure", "outages, recovery times, latency");
-    let results = results::measure(&recorded);
+    let results = results::measure::measure_with(&recorded, &supplement(&directory)?);
     directory.write_results(&results)?;
     let summary = write_reports(&directory, &recorded, &results)?;
     Ok(CheckedRun {
@@ -130,15 +133,34 @@ pub(crate) fn evaluate(
     })
 }
 
+/// Reads the records of a run that only serve its measurements.
+pub(crate) fn supplement(directory: &RunDir) -> Result<Supplement> {
+    let spec = SavedSpec::read(directory)?.spec;
+    // Load rules and scenarios hold requests back on purpose.
+    let is_paced = spec.load.is_empty() && super::episodes::completed(directory).is_none();
+    let rate = (is_paced && (1..UNLIMITED_RATE).contains(&spec.rate)).then_some(spec.rate as f64);
+    Ok(directory.read_supplement(rate)?)
+}
+
 /// Returns the records and results of one interval of a run, as if it were a run of its own.
 pub fn measure_interval(
     interval: &RunInterval,
     whole: &Recorded,
     results: &Results,
 ) -> (Recorded, Results) {
+    measure_interval_with(interval, whole, &Supplement::default(), results)
+}
+
+/// Like [`measure_interval`], with all records of the run.
+pub(crate) fn measure_interval_with(
+    interval: &RunInterval,
+    whole: &Recorded,
+    supplement: &Supplement,
+    results: &Results,
+) -> (Recorded, Results) {
     let mut part = interval.extract(whole);
     part.ledgers = ledgers(&part);
-    let measured = interval.measure(&part, results);
+    let measured = interval.measure_with(&part, supplement, results);
     (part, measured)
 }
 

@@ -66,6 +66,7 @@ pub struct Listeners {
     pub recent: Recent,
     pub recovery: Arc<Control>,
     pub recovering: Recovering,
+    pub heals: mpsc::UnboundedSender<FaultRecord>,
 }
 
 /// Windows in nanoseconds over which the current service level, and the baseline before a fault, are measured.
@@ -93,6 +94,7 @@ pub async fn run(
         baselines: Vec::new(),
         restores_backups: prepared.system.backups().is_some(),
         restoring: None,
+        sees_writes: prepared.write_probes().is_some(),
         reconfiguring_faults: reconfiguring_faults.map(|fault| fault.number).collect(),
     };
     let (plan, supervisor) = (&prepared.plan, &recovery.supervisor);
@@ -181,11 +183,27 @@ struct StepForwarder {
     /// The faults that change the servers' settings.
     reconfiguring_faults: BTreeSet<u32>,
     restores_backups: bool,
+    /// Whether probes write, so that a failover can be seen.
+    sees_writes: bool,
     /// The last fault that has begun to restore the cluster.
     restoring: Option<u32>,
 }
 
 impl StepForwarder {
+    fn inform_probers(&self, record: &FaultRecord) {
+        let Listeners { recent, heals, .. } = &self.listeners;
+        if record.kind == "partition" && record.hit_leader && !record.hit_majority {
+            match record.step {
+                Step::Effective => recent.set_isolated_leader(record.leader.clone()),
+                _ => recent.set_isolated_leader(None),
+            }
+        }
+        if record.step == Step::Heal && !recent.has_indexes() {
+            // A run without write probes has no receiver.
+            let _ = heals.send(record.clone());
+        }
+    }
+
     fn level(&self, length: u64) -> ServiceLevel {
         let now = self.clock.now();
         self.listeners.recent.level(now.saturating_sub(length), now)
@@ -197,6 +215,14 @@ impl nemesis::Observer for StepForwarder {
         let now = self.clock.now();
         self.listeners.recent.is_caught_up(now)
             && self.level(CURRENT_WINDOW).is_as_good_as(&self.baselines)
+    }
+
+    fn has_failed_over(&mut self, removed: &testbed::NodeId, since: u64) -> bool {
+        !self.sees_writes
+            || self
+                .listeners
+                .recent
+                .has_failed_over(removed.as_str(), since)
     }
 
     fn waiting(&mut self, why: &str) {
@@ -245,6 +271,7 @@ impl nemesis::Observer for StepForwarder {
             self.restoring = Some(record.fault);
         }
         self.listeners.recovering.note(record);
+        self.inform_probers(record);
         match record.step {
             Step::Intend => self.baselines.push(self.level(BASELINE_WINDOW)),
             Step::Heal if self.reconfiguring_faults.contains(&record.fault) => {

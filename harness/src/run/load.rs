@@ -271,6 +271,7 @@ impl<'a> RunState<'a> {
                 recent: self.watchers.recent.clone(),
                 recovery: self.control.clone(),
                 recovering,
+                heals: self.watchers.heals.clone(),
             };
             let context = self.nemesis.clone();
             let stop = stopped.clone();
@@ -562,12 +563,17 @@ fn generator(
     recovering: &Recovering,
 ) -> TimeLimit {
     let paced = Stagger::new(
-        prepared.spec.rate as f64,
+        (prepared.spec.rate + ServerLoad::follower_rate(prepared)) as f64,
         ServerLoad::wrap(prepared, active, recent, recovering),
         workloads::seed::stream(prepared.seed, "stagger"),
     );
     // The plan may overrun `time` when faults are slow, but the overrun is bounded.
-    let max_time = prepared.spec.time.0 * 4 + Duration::from_secs(60);
+    let failovers = prepared
+        .plan
+        .faults
+        .iter()
+        .filter_map(|fault| fault.failover_timeout());
+    let max_time = prepared.spec.time.0 * 4 + Duration::from_secs(60) + failovers.sum::<Duration>();
     TimeLimit::new(max_time, Box::new(paced))
 }
 

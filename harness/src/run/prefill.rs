@@ -8,6 +8,7 @@ use crate::progress::Progress;
 use crate::spec::{Span, TestSpec};
 use checker::{Key, Op, Outcome, Value};
 use futures::future::try_join_all;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use systems::System;
@@ -103,9 +104,11 @@ pub(crate) struct Writes {
     pub deadline: Duration,
     /// Number of writes that have been started.
     pub begun: AtomicU64,
+    /// Once it is set, the writes that are due later are not sent.
+    pub ends_at: OnceLock<Instant>,
 }
 
-/// The latency of each write in milliseconds, or the reason why the writes were not completed.
+/// The latency of each write in milliseconds from when it was due, or the reason why the writes were not completed.
 pub(crate) type Written<T = f64> = std::result::Result<Vec<T>, String>;
 
 impl Writes {
@@ -122,6 +125,7 @@ impl Writes {
             rate: None,
             deadline,
             begun: AtomicU64::new(0),
+            ends_at: OnceLock::new(),
         }
     }
 
@@ -144,16 +148,35 @@ impl Writes {
         nodes: &[NodeId],
         end: Instant,
     ) -> Result<Written> {
-        let start = Instant::now();
-        let clients =
-            (0..self.clients).map(|number| self.client(system, nodes, number, start, end));
-        let all: std::result::Result<Vec<_>, _> =
-            try_join_all(clients).await?.into_iter().collect();
-        Ok(all.map(|latencies| {
-            let mut latencies = latencies.concat();
-            latencies.sort_by_key(|(number, _)| *number);
-            latencies.into_iter().map(|(_, ms)| ms).collect()
-        }))
+        let mut writers =
+            try_join_all((0..self.clients).map(|number| Writer::connect(system, nodes, number)))
+                .await?;
+        if self.rate.is_some() {
+            // Connecting and finding a writable server are no part of a latency, so the schedule starts after a first write.
+            let first = writers.iter_mut().map(|writer| self.send_next(writer, end));
+            if let Some(Err(reason)) = futures::future::join_all(first)
+                .await
+                .into_iter()
+                .find(|sent| sent.is_err())
+            {
+                return Ok(Err(reason));
+            }
+        }
+        let schedule = (Instant::now(), self.begun.load(Ordering::Relaxed));
+        let all = futures::future::join_all(
+            writers
+                .iter_mut()
+                .map(|writer| self.follow(schedule, writer, end)),
+        )
+        .await;
+        Ok(all
+            .into_iter()
+            .collect::<std::result::Result<Vec<_>, _>>()
+            .map(|latencies| {
+                let mut latencies = latencies.concat();
+                latencies.sort_by_key(|(number, _)| *number);
+                latencies.into_iter().map(|(_, ms)| ms).collect()
+            }))
     }
 
     /// Like [`Self::make`], and shows the progress and the estimated remaining time.
@@ -183,54 +206,112 @@ impl Writes {
         }
     }
 
-    async fn client(
+    /// Sends writes until there are no more. The schedule begins at a time, with the write of a number.
+    async fn follow(
         &self,
-        system: &dyn System,
-        nodes: &[NodeId],
-        mut node: usize,
-        start: Instant,
+        (start, first): (Instant, u64),
+        writer: &mut Writer<'_>,
         end: Instant,
-    ) -> Result<Written<(u64, f64)>> {
-        let mut client = system.connect(&nodes[node % nodes.len()]).await?;
+    ) -> Written<(u64, f64)> {
         let mut latencies = Vec::new();
         loop {
             let at = self.begun.fetch_add(1, Ordering::Relaxed);
             if at >= self.count {
-                return Ok(Ok(latencies));
+                return Ok(latencies);
             }
-            if let Some(rate) = self.rate {
-                tokio::time::sleep_until(start + Duration::from_secs_f64(at as f64 / rate)).await;
+            let due = self
+                .rate
+                .map(|rate| start + Duration::from_secs_f64((at - first) as f64 / rate));
+            if let Some(due) = due {
+                tokio::time::sleep_until(due).await;
             }
-            let (op, sent) = (self.op(at), Instant::now());
-            loop {
-                let reason = match client.invoke(&op, self.deadline).await {
-                    Outcome::Ok(_) => break,
-                    Outcome::Info(reason) if self.in_order == 0 => {
-                        // The write may be in the log, which must not grow beyond `count` entries. Skip another write
-                        // to compensate.
-                        self.begun.fetch_add(1, Ordering::Relaxed);
-                        reason
-                    }
-                    Outcome::Fail(reason) | Outcome::Info(reason) => reason,
-                };
-                if Instant::now() >= end {
-                    let Self { count, bytes, .. } = self;
-                    return Ok(Err(format!(
-                        "only about {at} of {count} values of {bytes} bytes could be written in time: {reason}"
-                    )));
-                }
-                client.disconnect();
-                tokio::time::sleep(RETRY_PAUSE).await;
-                node += 1;
-                // If the node is unreachable, the next write on the old client reports the error.
-                if let Ok(other) = system.connect(&nodes[node % nodes.len()]).await {
-                    client = other;
-                }
+            if self
+                .ends_at
+                .get()
+                .is_some_and(|end| due.unwrap_or_else(Instant::now) > *end)
+            {
+                return Ok(latencies);
             }
+            self.send(at, writer, end).await?;
             // Latencies are meaningful only at a fixed rate.
-            if self.rate.is_some() {
-                latencies.push((at, sent.elapsed().as_secs_f64() * 1e3));
+            latencies.extend(due.map(|due| (at, due.elapsed().as_secs_f64() * 1e3)));
+        }
+    }
+
+    async fn send_next(
+        &self,
+        writer: &mut Writer<'_>,
+        end: Instant,
+    ) -> std::result::Result<(), String> {
+        let at = self.begun.fetch_add(1, Ordering::Relaxed);
+        if at < self.count {
+            self.send(at, writer, end).await
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Sends one write until it succeeds, or says why it had not by `end`.
+    async fn send(
+        &self,
+        at: u64,
+        writer: &mut Writer<'_>,
+        end: Instant,
+    ) -> std::result::Result<(), String> {
+        let op = self.op(at);
+        loop {
+            let reason = match writer.client.invoke(&op, self.deadline).await {
+                Outcome::Ok(_) => return Ok(()),
+                Outcome::Info(reason) if self.in_order == 0 => {
+                    // The write may be in the log, which must not grow beyond `count` entries. Skip another write
+                    // to compensate.
+                    self.begun.fetch_add(1, Ordering::Relaxed);
+                    reason
+                }
+                Outcome::Fail(reason) | Outcome::Info(reason) => reason,
+            };
+            if Instant::now() >= end {
+                let Self { count, bytes, .. } = self;
+                return Err(format!(
+                    "only about {at} of {count} values of {bytes} bytes could be written in time: {reason}"
+                ));
             }
+            writer.try_next_node().await;
+        }
+    }
+}
+
+/// A client that moves on to the next node after a failure.
+struct Writer<'a> {
+    system: &'a dyn System,
+    nodes: &'a [NodeId],
+    /// Index of the current node, modulo the number of nodes.
+    node: usize,
+    client: Box<dyn systems::Client>,
+}
+
+impl<'a> Writer<'a> {
+    async fn connect(system: &'a dyn System, nodes: &'a [NodeId], node: usize) -> Result<Self> {
+        let client = system.connect(&nodes[node % nodes.len()]).await?;
+        Ok(Self {
+            system,
+            nodes,
+            node,
+            client,
+        })
+    }
+
+    async fn try_next_node(&mut self) {
+        self.client.disconnect();
+        tokio::time::sleep(RETRY_PAUSE).await;
+        self.node += 1;
+        // If the node is unreachable, the next write on the old client reports the error.
+        if let Ok(other) = self
+            .system
+            .connect(&self.nodes[self.node % self.nodes.len()])
+            .await
+        {
+            self.client = other;
         }
     }
 }

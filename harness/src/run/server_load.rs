@@ -90,6 +90,15 @@ impl ServerLoad {
         })
     }
 
+    /// Returns the requests per second that go to followers which are expected to refuse them. They come on top of the spec's rate.
+    pub fn follower_rate(prepared: &PreparedRun) -> u64 {
+        if prepared.system.clients() == Clients::Leader && prepared.explorer.is_none() {
+            FOLLOWER_RATE * (prepared.spec.nodes as u64).saturating_sub(1)
+        } else {
+            0
+        }
+    }
+
     fn rule(&self, node: &str) -> Option<&LoadRule> {
         let is_leader = || self.recent.leader().is_some_and(|leader| leader == node);
         self.rules.iter().find(|rule| {

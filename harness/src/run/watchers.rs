@@ -6,6 +6,8 @@ use super::server_logs;
 use crate::exit::{Failure, Result};
 use crate::interpreter::Clock;
 use crate::watch::{Observation, probes::Prober, recent::Recent, status};
+use crate::watch::{catch_up::CatchUpProber, writes::WriteProber};
+use checker::history::faults::FaultRecord;
 use futures::FutureExt;
 use results::RunDir;
 use results::lines::Lines;
@@ -17,8 +19,10 @@ use tokio::sync::{mpsc, watch};
 pub struct Watchers {
     stop: watch::Sender<bool>,
     tasks: tokio::task::JoinSet<()>,
-    writer: tokio::task::JoinHandle<Result<()>>,
+    writers: tokio::task::JoinSet<Result<()>>,
     pub recent: Recent,
+    /// Takes the faults after which a catch-up is timed by a marker.
+    pub heals: mpsc::UnboundedSender<FaultRecord>,
 }
 
 impl Watchers {
@@ -44,6 +48,35 @@ impl Watchers {
                     .boxed(),
             );
         }
+        let recent = Recent::late_after(prepared.system.late_after());
+        let mut writers = tokio::task::JoinSet::new();
+        let (heals, healed) = mpsc::unbounded_channel();
+        // A scenario decides which requests a server gets, and when.
+        if let (Some(requests), None) = (prepared.write_probes(), prepared.load_control()) {
+            let (probes, received) = mpsc::unbounded_channel();
+            writers.spawn(append_all(received, directory.append_write_probes()?).boxed());
+            let prober = WriteProber {
+                system: system.clone(),
+                nodes: prepared.nodes(),
+                requests,
+                clock,
+                every: prepared.spec.probe_every.0,
+                recent: recent.clone(),
+                probes,
+            };
+            tasks.spawn(prober.run(stopped.clone()).boxed());
+            let (probes, received) = mpsc::unbounded_channel();
+            writers.spawn(append_all(received, directory.append_catch_ups()?).boxed());
+            let prober = CatchUpProber {
+                system: system.clone(),
+                nodes: prepared.nodes(),
+                requests,
+                clock,
+                every: prepared.spec.status_every.0,
+                probes,
+            };
+            tasks.spawn(prober.run(healed, stopped.clone()).boxed());
+        }
         if let Some(environment) = &prepared.environment {
             let offsets = Arc::new(server_logs::create_offsets(directory)?);
             for node in environment.nodes() {
@@ -67,25 +100,55 @@ impl Watchers {
                 .boxed(),
             );
         }
-        let recent = Recent::late_after(prepared.system.late_after());
+
         let (probes, status) = (directory.append_probes()?, directory.append_status()?);
-        let writer = tokio::spawn(write(received, recent.clone(), probes, status));
+        writers.spawn(write(received, recent.clone(), probes, status).boxed());
         Ok(Self {
             stop,
             tasks,
-            writer,
+            writers,
             recent,
+            heals,
         })
     }
 
     /// Stops the tasks and waits for the probes in flight, each of which has a timeout.
     pub async fn finish(mut self) -> Result<()> {
         self.stop.send_replace(true);
-        while self.tasks.join_next().await.is_some() {}
-        self.writer
-            .await
-            .map_err(|error| Failure::harness(format!("observations: {error}")))?
+        let failed = |error| {
+            Failure::harness(format!(
+                "an observer of the run failed, so its measurements are incomplete: {error}"
+            ))
+        };
+        let mut outcome = Ok(());
+        while let Some(finished) = self.tasks.join_next().await {
+            outcome = outcome.and(finished.map_err(failed));
+        }
+        while let Some(finished) = self.writers.join_next().await {
+            finished.map_err(failed)??;
+        }
+        outcome
     }
+}
+
+impl PreparedRun {
+    /// Returns the requests of the probes, if the store has servers and a write that probes can use.
+    pub(super) fn write_probes(&self) -> Option<crate::watch::requests::Requests> {
+        self.environment.as_ref()?;
+        self.probes
+            .filter(|requests| !requests.write(0, 0).is_read_only())
+    }
+}
+
+/// Writes records to a file until all senders are dropped.
+async fn append_all<T: serde::Serialize>(
+    mut records: mpsc::UnboundedReceiver<T>,
+    file: Lines<T>,
+) -> Result<()> {
+    while let Some(record) = records.recv().await {
+        file.append(&record)?;
+    }
+    Ok(file.sync()?)
 }
 
 /// Writes observations to disk and passes them to `recent`, until all senders are dropped.
@@ -104,4 +167,23 @@ async fn write(
     }
     probes.sync()?;
     Ok(status.sync()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_observer_that_panics_fails_the_run() {
+        let mut watchers = Watchers {
+            stop: watch::Sender::new(false),
+            tasks: Default::default(),
+            writers: Default::default(),
+            recent: Recent::default(),
+            heals: mpsc::unbounded_channel().0,
+        };
+        watchers.tasks.spawn(async { panic!("a bug in a prober") });
+        let failure = watchers.finish().await.unwrap_err().to_string();
+        assert!(failure.contains("a bug in a prober"), "{failure}");
+    }
 }

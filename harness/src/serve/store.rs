@@ -19,7 +19,7 @@ pub use crate::compat::serve_store::*;
 /// Maximum length of an [`Id`].
 const MAX_ID_BYTES: usize = 1_024;
 
-const SERVED_FILES: [&str; 32] = [
+const SERVED_FILES: [&str; 34] = [
     "report.html",
     "results.json",
     results::suite::store::FINDINGS,
@@ -28,6 +28,8 @@ const SERVED_FILES: [&str; 32] = [
     "history.jsonl.zst",
     "faults.jsonl",
     "probes.jsonl",
+    "write-probes.jsonl",
+    "catch-ups.jsonl",
     "status.jsonl",
     "processes.jsonl",
     "crash-points.jsonl",

@@ -70,7 +70,7 @@ impl SuiteRuns {
                 row.is_rerun = run.because == RunReason::Rerun;
                 let adds_information = match row.state {
                     State::Judged(Validity::Valid) => true,
-                    State::Judged(Validity::Unknown) => run.missed().next().is_some(),
+                    State::Judged(Validity::Unknown) => run.gates.iter().any(|gate| !gate.passed),
                     _ => false,
                 };
                 let describe = |blame: Blame| format!("[{blame}] {}", run.failure_reasons());

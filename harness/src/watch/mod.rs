@@ -1,11 +1,14 @@
-//! Observes the cluster alongside the workload: [`probes`] measure availability, and [`status`] polls the servers.
+//! Observes the cluster alongside the workload: [`probes`] measure availability, and [`status`] polls the servers. `writes` finds
+//! the end of an outage, and `catch_up` that of a catch-up.
 //!
-//! All observations go through one channel to the task that records them.
+//! The observations go through channels to the task that records them.
 
+pub(crate) mod catch_up;
 pub mod probes;
 pub mod recent;
 pub mod requests;
 pub mod status;
+pub(crate) mod writes;
 
 use results::observe::{Probe, Sample};
 
@@ -13,4 +16,15 @@ use results::observe::{Probe, Sample};
 pub enum Observation {
     Probe(Probe),
     Sample(Box<Sample>),
+}
+
+/// Returns the output of a finished task, or passes on its panic. A measurement would otherwise silently lack its samples.
+fn joined<T>(finished: Result<T, tokio::task::JoinError>) -> T {
+    finished.unwrap_or_else(|error| {
+        std::panic::resume_unwind(
+            error
+                .try_into_panic()
+                .unwrap_or_else(|error| Box::new(error)),
+        )
+    })
 }

@@ -56,7 +56,9 @@ impl Prober {
             );
         }
         tasks.spawn(self.clone().probe_new(is_paused, stop).boxed());
-        while tasks.join_next().await.is_some() {}
+        while let Some(finished) = tasks.join_next().await {
+            super::joined(finished);
+        }
     }
 
     /// Probes one node over a persistent connection. The nodes take turns in the schedule.
@@ -112,11 +114,15 @@ impl Prober {
                     .await;
             };
             in_flight.spawn(work.boxed());
-            while in_flight.try_join_next().is_some() {}
+            while let Some(finished) = in_flight.try_join_next() {
+                super::joined(finished);
+            }
             intended += self.every.as_nanos() as u64;
             count += 1;
         }
-        while in_flight.join_next().await.is_some() {}
+        while let Some(finished) = in_flight.join_next().await {
+            super::joined(finished);
+        }
     }
 
     async fn probe(

@@ -38,6 +38,12 @@ struct Observations {
     /// When the last successful probe of each node was sent, and the last successful write of any.
     served_at: BTreeMap<String, u64>,
     written_at: Option<u64>,
+    /// When each node's last acknowledged write, of any prober, was sent and was acknowledged.
+    writes: BTreeMap<String, (u64, u64)>,
+    /// A leader that is cut off, whose acknowledgements do not show that the service is up.
+    isolated_leader: Option<String>,
+    /// Whether any server has reported an applied index.
+    has_indexes: bool,
 }
 
 /// The level of service during an interval.
@@ -85,6 +91,35 @@ impl Recent {
         self.0.lock().written_at
     }
 
+    /// Takes note of a write that is not one of the regular probes.
+    pub(crate) fn observe_write(&self, probe: &Probe) {
+        self.0.lock().write(probe);
+    }
+
+    pub(crate) fn set_isolated_leader(&self, node: Option<String>) {
+        self.0.lock().isolated_leader = node;
+    }
+
+    /// Returns the node that acknowledged the last write, and when it did.
+    pub(crate) fn last_write(&self) -> Option<(String, u64)> {
+        let observations = self.0.lock();
+        let writes = observations.writes.iter();
+        let writes =
+            writes.filter(|(node, _)| Some(*node) != observations.isolated_leader.as_ref());
+        let (node, (_, done)) = writes.max_by_key(|(_, (_, done))| *done)?;
+        Some((node.clone(), *done))
+    }
+
+    /// Returns whether a node other than `removed` has acknowledged a write that was sent after `since`.
+    pub(crate) fn has_failed_over(&self, removed: &str, since: u64) -> bool {
+        let observations = self.0.lock();
+        (observations.writes.iter()).any(|(node, (sent, _))| node != removed && *sent >= since)
+    }
+
+    pub(crate) fn has_indexes(&self) -> bool {
+        self.0.lock().has_indexes
+    }
+
     /// Returns the node that reports being the leader in the highest term.
     pub fn leader(&self) -> Option<String> {
         let observations = self.0.lock();
@@ -130,7 +165,15 @@ impl Recent {
 }
 
 impl Observations {
+    fn write(&mut self, probe: &Probe) {
+        if probe.ok && probe.write {
+            let (sent, done) = self.writes.entry(probe.node.clone()).or_default();
+            (*sent, *done) = (probe.sent.max(*sent), probe.done.max(*done));
+        }
+    }
+
     fn probe(&mut self, probe: &Probe) {
+        self.write(probe);
         if probe.ok {
             self.served_at.insert(probe.node.clone(), probe.sent);
             self.written_at = self.written_at.max(probe.write.then_some(probe.sent));
@@ -147,6 +190,7 @@ impl Observations {
     }
 
     fn sample(&mut self, sample: &Sample) {
+        self.has_indexes |= sample.applied.is_some();
         let highest = self.commits.back().map_or(0, |(_, commit)| *commit);
         if let Some(commit) = sample.commit {
             self.commits.push_back((sample.time, commit.max(highest)));

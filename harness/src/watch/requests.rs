@@ -113,7 +113,16 @@ _ => true,
     /// Returns the write and the read of a marker: an increasing number on a dedicated key that shows a replica's
     /// progress. Only registers and lists can hold one.
     pub(crate) fn marker(&self, number: i64) -> Option<(Op, Op)> {
-        let key = Key::Int(self.first_key + SLOTS - 1);
+        self.marker_in(SLOTS - 1, number)
+    }
+
+    /// Like [`Self::marker`], on another key, for the measurement of a catch-up.
+    pub(crate) fn catch_up_marker(&self, number: i64) -> Option<(Op, Op)> {
+        self.marker_in(SLOTS - 3, number)
+    }
+
+    fn marker_in(&self, slot: i64, number: i64) -> Option<(Op, Op)> {
+        let key = Key::Int(self.first_key + slot);
         match (self.write)(key.clone(), number) {
             write @ Op::Write { .. } => Some((write, Op::Read { key })),
             append @ Op::Append { .. } => Some((append, Op::List { key })),
@@ -124,6 +133,11 @@ _ => true,
     /// Returns a write on a key that no probe and no marker uses.
     pub(crate) fn spare_write(&self) -> Op {
         self.op(SLOTS as usize - 2, 0)
+    }
+
+    /// Returns write number `count` on the connection `slot`. It is a read if the store has no write that probes can use.
+    pub(crate) fn write(&self, slot: usize, count: u64) -> Op {
+        self.op(slot, count * READ_EVERY)
     }
 
     /// Returns the operation for probe number `count` on the connection `slot`.

@@ -8,8 +8,9 @@ use results::observe::Sample;
 use std::sync::Arc;
 use std::time::Duration;
 use systems::System;
-use testbed::Node;
+use testbed::{Node, Process};
 use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, timeout};
 
 #[doc(hidden)]
 pub use crate::compat::watch_status::*;
@@ -19,6 +20,32 @@ const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// In a chain of crashes, only one sample in this many is taken.
 const TICKS_PER_SAMPLE_IN_CHAIN: u64 = 4;
+
+/// Minimum interval between two measurements of a server's memory, which may walk the page tables of all its processes.
+const MEMORY_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The last measurement of a server's memory.
+#[derive(Default)]
+struct MemorySampler(Option<(Process, Instant, u64)>);
+
+impl MemorySampler {
+    /// Returns the resident bytes, or 0, which a [`Sample`] defines as unknown.
+    async fn sample(&mut self, node: &dyn Node, server: Process) -> u64 {
+        if let Some((measured, at, bytes)) = &self.0
+            && *measured == server
+            && at.elapsed() < MEMORY_INTERVAL
+        {
+            return *bytes;
+        }
+        // A process that waits for a frozen disk may hold the lock of its page tables.
+        let bytes = match timeout(STATUS_TIMEOUT, node.memory(&server)).await {
+            Ok(Ok(bytes)) => bytes,
+            _ => 0,
+        };
+        self.0 = Some((server, Instant::now(), bytes));
+        bytes
+    }
+}
 
 /// Samples every node at the interval `every` until `stop`.
 pub async fn run(
@@ -58,7 +85,7 @@ pub(crate) async fn run_beside(
         let work = async move {
             let mut ticks = tokio::time::interval(every);
             ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-            let mut count = 0u64;
+            let (mut count, mut memory) = (0u64, MemorySampler::default());
             while !*stop.borrow() {
                 ticks.tick().await;
                 count += 1;
@@ -76,7 +103,7 @@ pub(crate) async fn run_beside(
                 let servers = system.servers();
                 let process = servers.and_then(|servers| servers.processes().get(node.id()));
                 let resident_bytes = match process {
-                    Some(process) => node.resident(&process).await.unwrap_or_default(),
+                    Some(process) => memory.sample(node.as_ref(), process).await,
                     None => 0,
                 };
                 let sample = Sample {
@@ -96,5 +123,7 @@ pub(crate) async fn run_beside(
         };
         tasks.spawn(work.boxed());
     }
-    while tasks.join_next().await.is_some() {}
+    while let Some(finished) = tasks.join_next().await {
+        super::joined(finished);
+    }
 }

@@ -53,6 +53,7 @@ impl From<PlannedFault> for ScheduledFault {
             fault,
             trigger,
             filler,
+            failover_within_ms: None,
         }
     }
 }
@@ -63,6 +64,7 @@ impl From<ScheduledFault> for PlannedFault {
             mut fault,
             trigger,
             filler,
+            ..
         }: ScheduledFault,
     ) -> Self {
         insert_fields(&mut fault.details, trigger, filler);

@@ -212,6 +212,10 @@ impl fmt::Display for FaultPlan {
                 .in_force_at(fault_index)
                 .map(|other| format!(", during {}", other.number));
             let (at, duration) = (seconds(fault.start_ms), seconds(fault.duration_ms));
+            let duration = match fault.failover_within_ms {
+                Some(ms) => format!("{duration} or until a failover within {}", seconds(ms)),
+                None => duration,
+            };
             let (title, pause) = (fault.title(), seconds(fault.pause_ms));
             writeln!(
                 f,

@@ -16,6 +16,9 @@ use written::WrittenFault;
 
 pub(crate) use validation::outside;
 
+/// How long a measurement waits for a failover. It is twice the default of Redis Sentinel, the slowest that is common.
+const FAILOVER_WITHIN_MS: u64 = 60_000;
+
 /// An entry of a [`FaultPlan`](crate::FaultPlan). It dereferences to the fault that is injected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "WrittenFault", into = "WrittenFault")]
@@ -25,6 +28,8 @@ pub struct ScheduledFault {
     pub trigger: FileTrigger,
     /// The amount that is written to the other servers before the fault is healed.
     pub(crate) filler: Option<FillerAmount>,
+    /// If set, a fault that removes the leader lasts until another server has acknowledged a write, for at most this long.
+    pub(crate) failover_within_ms: Option<u64>,
 }
 
 /// The fields of `when` that make a fault wait for a crash point. They are set only if [`Details::when`] is.
@@ -60,6 +65,7 @@ impl ScheduledFault {
             fault,
             trigger: FileTrigger::default(),
             filler: None,
+            failover_within_ms: None,
         }
     }
 
@@ -68,6 +74,25 @@ impl ScheduledFault {
     pub fn with(mut self, change: impl FnOnce(&mut Self)) -> Self {
         change(&mut self);
         self
+    }
+
+    /// Makes a fault that removes the leader last until another server has taken over. Otherwise a measurement would time
+    /// the return of the old leader. Other faults are unchanged.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn until_failover(mut self) -> Self {
+        let is_at_leader =
+            matches!(self.kind, Kind::Kill | Kind::Pause) && self.target == Target::Leader;
+        if is_at_leader || self.kind == Kind::Partition {
+            self.failover_within_ms = Some(FAILOVER_WITHIN_MS);
+        }
+        self
+    }
+
+    /// Returns how long the fault may wait for a failover.
+    #[doc(hidden)]
+    pub fn failover_timeout(&self) -> Option<Duration> {
+        self.failover_within_ms.map(Duration::from_millis)
     }
 
     /// Makes the fault wait until one of the nodes `on` reaches the point. The fault is skipped if none does in time.

@@ -1,6 +1,9 @@
 //! Takes one fault from the intent to inject it through to its healing, and records each step.
 
-use super::{ABANDONED_RETRY_TIMEOUT, Group, NOT_UNDONE, Run, Stage, stopped, targeting};
+use super::{
+    ABANDONED_RETRY_TIMEOUT, Flow, Group, NOT_UNDONE, Run, SETTLE_POLL_INTERVAL, Stage, stopped,
+    targeting,
+};
 use crate::definition::Lifetime;
 use crate::internal::FROM_BUCKET;
 use crate::{Effect, Error, FaultTarget, Kind, Nemesis, Result, ScheduledFault};
@@ -66,11 +69,45 @@ impl Run<'_> {
         // The stop signal cuts the wait short, but the fault is still healed.
         if fault.kind.definition().lasts == Lifetime::AsDrawn {
             self.wait(end, Some(group)).await?;
+            self.await_failover(&active, end, group).await?;
         }
         self.until(|| group.may_heal(fault_index)).await;
         self.announce_healing(&active).await?;
         group.reach(fault_index, Stage::Healing);
         self.heal(active, None).await
+    }
+
+    /// Prolongs a fault with `failover_within_ms` beyond its planned `end`, until another server has taken over.
+    async fn await_failover(
+        &self,
+        active: &Injection,
+        end: Instant,
+        group: &Group<'_>,
+    ) -> Result<()> {
+        let Injection { fault, target, .. } = active;
+        let (Some(limit), Some(leader)) = (fault.failover_timeout(), &target.leader) else {
+            return Ok(());
+        };
+        if !target.hit_leader || target.hit_majority {
+            return Ok(());
+        }
+        let effective = end - Duration::from_millis(fault.duration_ms);
+        let since = self
+            .ctx
+            .clock
+            .now()
+            .saturating_sub(effective.elapsed().as_nanos() as u64);
+        while effective.elapsed() < limit && !self.observer.lock().has_failed_over(leader, since) {
+            if self
+                .wait(Instant::now() + SETTLE_POLL_INTERVAL, Some(group))
+                .await?
+                == Flow::Stop
+            {
+                break;
+            }
+        }
+        *self.failover_wait.lock() += end.elapsed();
+        Ok(())
     }
 
     /// Injects a fault, and calls `in_force` as soon as it has taken effect. Returns it with the end of its planned duration,

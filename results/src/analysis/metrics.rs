@@ -5,13 +5,30 @@
 //! bound: see [`Metric::reading`].
 
 use crate::amounts::{count, duration};
-use crate::analysis::measure::{CheckpointMetrics, Lane, Quantiles, Results, Rpo};
+use crate::analysis::measure::{
+    CheckpointMetrics, FaultSummary, Lane, Pacing, Quantiles, RecoveryStep, Results, Rpo, STALLED,
+};
 use crate::analysis::statistics::censored::{self, Reading};
 use crate::analysis::statistics::median;
 use std::fmt;
 
 #[doc(hidden)]
 pub use crate::compat::analysis_metrics::*;
+
+const CORRECTED: [&str; 12] = [
+    "latency.p50",
+    "latency.p99",
+    "latency.p99_9",
+    "latency.max",
+    "availability.up",
+    "outage.longest",
+    "outage.total",
+    "rto.leader_kill_p50",
+    "rto.failover_p50",
+    "rto.first_write_p50",
+    "rto.first_write_p95",
+    "rto.first_write_max",
+];
 
 /// A named scalar that is derived from the results of a run.
 pub struct Metric {
@@ -90,6 +107,12 @@ impl Metric {
         }
     }
 
+    /// Returns whether its definition was corrected after 0.2.0, so that earlier values cannot be compared with later ones.
+    #[doc(hidden)]
+    pub fn was_corrected(&self) -> bool {
+        CORRECTED.contains(&self.name)
+    }
+
     pub fn by_name(name: &str) -> Option<&'static Metric> {
         ALL.iter().find(|metric| metric.name == name)
     }
@@ -152,8 +175,8 @@ const fn higher(
 pub(crate) fn probe_latency_note<'a>(
     mut names: impl Iterator<Item = &'a str>,
 ) -> Option<&'static str> {
-    const NOTE: &str = "latency.write_* is measured by probes from their scheduled send time (open loop), so it can exceed \
-        latency.max. The other latencies are measured by clients, which wait for each response (closed loop).";
+    const NOTE: &str = "latency.write_* is measured by probes, half of which open a new connection, so it can exceed \
+        latency.max. The other latencies are those of the workload's clients.";
     names
         .any(|name| name.starts_with("latency.write_"))
         .then_some(NOTE)
@@ -207,6 +230,12 @@ fn operations(results: &Results) -> Option<&Quantiles> {
     (all.n > 0).then_some(all)
 }
 
+/// Returns a quantile of the clients' latency, which is a lower bound if they could not reach their rate.
+fn latency(results: &Results, quantile: fn(&Quantiles) -> f64) -> Option<Reading> {
+    let is_saturated = results.latency.pacing() == Some(Pacing::Saturated);
+    Some(Reading::new(quantile(operations(results)?), is_saturated))
+}
+
 fn probed_writes(results: &Results) -> Option<&Quantiles> {
     let writes = results.latency.probes.get("write")?;
     (writes.n > 0).then_some(writes)
@@ -216,28 +245,41 @@ fn load_seconds(results: &Results) -> Option<f64> {
     Some(results.load_seconds()).filter(|seconds| *seconds > 0.0)
 }
 
-/// Returns a statistic of the service's outages, or `None` if there were no probes.
+/// Returns a statistic of the service's outages, or `None` if no probe wrote.
 fn outage(results: &Results, statistic: fn(&Lane) -> f64) -> Option<Reading> {
     let service = &results.availability.service;
     let ms = statistic(service);
-    (service.probes > 0).then_some(Reading::new(ms, service.outages.is_ongoing()))
+    service
+        .up_ratio
+        .map(|_| Reading::new(ms, service.outages.is_ongoing()))
 }
 
-/// Returns the median time to the first success after a leader kill. An outage too short to observe counts as one probe
-/// interval.
+fn stalled_connections(results: &Results) -> Option<f64> {
+    let availability = &results.availability;
+    let is_watched =
+        availability.by_connection.contains_key("kept") && !results.has_earlier_definitions();
+    let stalled = availability.by_connection.get(STALLED);
+    is_watched.then(|| stalled.map_or(0.0, |lane| lane.outages.total_ms))
+}
+
+/// Returns the median time to the first write after a leader kill. With other servers, that is the time until one took over.
 fn after_leader_kills(results: &Results) -> Option<Reading> {
+    let observed = results.observed();
     let kills = results.faults.iter().filter(|fault| {
-        fault.kind == "kill" && fault.targets.len() == 1 && fault.role.starts_with("leader")
+        let is_own_outage = fault.rto.as_ref().is_some_and(|rto| !rto.carried_over);
+        fault.kind == "kill"
+            && fault.targets.len() == 1
+            && fault.role.starts_with("leader")
+            && is_own_outage
     });
-    let recoveries = kills
-        .filter_map(|fault| fault.rto.as_ref())
-        .filter(|rto| !rto.carried_over);
-    let readings = recoveries.filter_map(|rto| {
-        let served = rto
-            .first_success_ms
-            .map(|ms| ms.max(results.rto.resolution_ms));
-        Reading::from_parts(served, (!rto.censored.is_empty()).then_some(rto.window_ms))
+    let readings = kills.filter_map(|fault| {
+        (fault.failover()).or_else(|| observed.reading(fault, RecoveryStep::FirstWrite))
     });
+    censored::quantile(&Vec::from_iter(readings), median)
+}
+
+fn failover(results: &Results) -> Option<Reading> {
+    let readings = results.faults.iter().filter_map(FaultSummary::failover);
     censored::quantile(&Vec::from_iter(readings), median)
 }
 
@@ -261,29 +303,25 @@ pub const ALL: &[Metric] = &[
         "successful operations per second of the load phase",
         |r| Some(operations(r)?.n as f64 / load_seconds(r)?),
     ),
-    lower(
+    censored_time(
         "latency.p50",
-        Unit::Time,
-        "median latency of successful client operations (closed loop)",
-        |r| Some(operations(r)?.p50_ms),
+        "median latency of successful client operations, from when they were due",
+        |r| latency(r, |all| all.p50_ms),
     ),
-    lower(
+    censored_time(
         "latency.p99",
-        Unit::Time,
-        "99th percentile latency of successful client operations (closed loop)",
-        |r| Some(operations(r)?.p99_ms),
+        "99th percentile latency of successful client operations, from when they were due",
+        |r| latency(r, |all| all.p99_ms),
     ),
-    lower(
+    censored_time(
         "latency.p99_9",
-        Unit::Time,
-        "99.9th percentile latency of successful client operations (closed loop)",
-        |r| Some(operations(r)?.p99_9_ms),
+        "99.9th percentile latency of successful client operations, from when they were due",
+        |r| latency(r, |all| all.p99_9_ms),
     ),
-    lower(
+    censored_time(
         "latency.max",
-        Unit::Time,
-        "maximum latency of successful client operations (closed loop)",
-        |r| Some(operations(r)?.max_ms),
+        "maximum latency of successful client operations, from when they were due",
+        |r| latency(r, |all| all.max_ms),
     ),
     lower(
         "latency.write_p50",
@@ -309,18 +347,31 @@ pub const ALL: &[Metric] = &[
         "fraction of the time outside outages",
         |r| r.availability.service.up_ratio,
     ),
-    censored_time("outage.longest", "longest outage of the service", |r| {
-        outage(r, |service| service.outages.longest_ms)
-    }),
+    censored_time(
+        "outage.longest",
+        "longest time in which no server acknowledged a write",
+        |r| outage(r, |service| service.outages.longest_ms),
+    ),
     censored_time(
         "outage.total",
-        "total duration of all service outages",
+        "total time in which no server acknowledged a write",
         |r| outage(r, |service| service.outages.total_ms),
+    ),
+    lower(
+        "outage.stalled",
+        Unit::Time,
+        "total time in which a probe waited on an open connection, although its server served others",
+        stalled_connections,
     ),
     censored_time(
         "rto.leader_kill_p50",
-        "median time from killing only the leader to the first success",
+        "median time from killing only the leader until another server acknowledged a write",
         after_leader_kills,
+    ),
+    censored_time(
+        "rto.failover_p50",
+        "median time from killing, pausing or isolating the leader until another server acknowledged a write",
+        failover,
     ),
     censored_time(
         "rto.first_success_p50",
@@ -348,9 +399,19 @@ pub const ALL: &[Metric] = &[
         |r| r.rto.all.first_success_new.p95(),
     ),
     censored_time(
+        "rto.first_write_p50",
+        "median time from a fault to the first acknowledged write",
+        |r| r.rto.all.first_write.p50(),
+    ),
+    censored_time(
         "rto.first_write_p95",
         "95th percentile of the time from a fault to the first acknowledged write",
         |r| r.rto.all.first_write.p95(),
+    ),
+    censored_time(
+        "rto.first_write_max",
+        "longest time from a fault to the first acknowledged write",
+        |r| r.rto.all.first_write.max(),
     ),
     censored_time(
         "rto.detect_p50",
@@ -386,7 +447,7 @@ pub const ALL: &[Metric] = &[
         "rto.censored",
         Unit::Count,
         "faults after which no probe succeeded before the next fault or the end of the run",
-        |r| Some(r.rto.all.censored as f64),
+        |r| (!r.run.unprobed).then_some(r.rto.all.censored as f64),
     ),
     bounded(
         "rpo.lost",
@@ -427,6 +488,12 @@ pub const ALL: &[Metric] = &[
     higher("ops.ok", Unit::Count, "successful operations", |r| {
         Some(r.ops.ok as f64)
     }),
+    lower(
+        "ops.fail",
+        Unit::Count,
+        "operations that certainly failed",
+        |r| Some(r.ops.fail as f64),
+    ),
     lower(
         "ops.info",
         Unit::Count,

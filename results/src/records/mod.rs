@@ -9,12 +9,14 @@ pub mod explore;
 pub(crate) mod known;
 pub mod lines;
 pub(crate) mod losses;
+pub(crate) mod measurement;
 pub mod reading;
 pub mod recorded;
 pub mod run_dir;
 pub mod run_interval;
 pub mod story;
 pub mod suite;
+pub(crate) mod supplement;
 pub mod sweep;
 pub mod tune;
 

@@ -34,7 +34,7 @@ pub(super) fn sentences<T: Candidate>(
     let mut lines = vec![format!("Cheapest setting that meets {targets}: {name}.")];
     lines.extend(wording.evidence(recommended));
     lines.push(match ranking.next_cheaper().map(explain) {
-        Some((name, misses)) => format!("The next cheaper, {name}, does not: {misses}."),
+        Some((name, misses)) => format!("The next cheaper, {name}, was not shown to: {misses}."),
         None => "It is the cheapest of all that were measured.".to_owned(),
     });
     lines

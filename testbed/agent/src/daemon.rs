@@ -170,6 +170,9 @@ async fn serve_connection(stream: UnixStream, connection: u64, daemon: &Arc<Daem
                     command => daemon.host.execute(command).await,
                 },
                 AnyRequest::Disk { disk, .. } => daemon.host.disk_request(disk).await,
+                AnyRequest::Usage { usage, .. } => {
+                    crate::host::blocking(|| Ok(AgentResponse::Disk(usage.execute()))).await
+                }
                 _ => Err(Error::Unsupported(
                     "the agent does not support this request".into(),
                 )),

@@ -347,7 +347,7 @@ async fn run_blocking_command(
 }
 
 /// Runs blocking work outside of the async runtime's thread.
-async fn blocking<T: Send + 'static>(
+pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
     tokio::task::spawn_blocking(work)

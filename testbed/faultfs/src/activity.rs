@@ -29,6 +29,10 @@ pub struct Activity {
     pub data_bytes: u64,
     /// Some of the files that were written but do not count as data, relative to the disk's root.
     pub ignored_files: BTreeSet<PathBuf>,
+    /// Number of requests to sync a file. It is only available on the disk's own machine.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub syncs: u64,
 }
 
 /// The purpose of a file, inferred from its name, its writes and its syncs.

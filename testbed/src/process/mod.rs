@@ -15,6 +15,8 @@
 pub mod cgroup;
 mod child;
 mod confine;
+#[doc(hidden)]
+pub mod device_writes;
 mod exits;
 mod family;
 mod foreign;

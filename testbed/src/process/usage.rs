@@ -6,24 +6,52 @@ use std::time::Duration;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Usage {
-    /// Resident bytes of the largest process. They are not summed, because forked processes share memory.
+    /// See [`memory`].
     pub resident: u64,
-    /// Bytes written to disk, if the kernel counts them.
+    /// Bytes of page cache that the processes have dirtied, if the kernel counts them. That shows whether they are writing,
+    /// but the disk may receive far less, because a large page is charged in full for one changed byte.
     pub written: Option<u64>,
 }
 
 impl Usage {
     pub fn measure(process: &Process) -> Self {
-        let descendants = super::family::members(process);
-        let descendant_bytes: u64 = descendants.iter().filter_map(written).sum();
         Self {
-            resident: descendants
-                .iter()
-                .map(files::resident)
-                .fold(files::resident(process), u64::max),
-            written: written(process).map(|own_bytes| own_bytes + descendant_bytes),
+            resident: memory(process),
+            written: dirtied_bytes(process),
         }
     }
+}
+
+/// Returns the resident bytes of a program and its descendants, or 0 if it has exited. A page that they share counts once.
+#[doc(hidden)]
+pub fn memory(process: &Process) -> u64 {
+    let mut all = super::family::members(process);
+    if all.is_empty() {
+        return files::resident(process);
+    }
+    all.push(process.clone());
+    let total = all
+        .iter()
+        .map(|member| proportional_bytes(member).unwrap_or_else(|| files::resident(member)));
+    // The proportional sizes leave out a part of the pages that other programs map too.
+    all.iter().map(files::resident).fold(total.sum(), u64::max)
+}
+
+/// Returns the proportional set size, in which each shared page is divided among the processes that map it.
+fn proportional_bytes(process: &Process) -> Option<u64> {
+    let rollup = fs::read_to_string(format!("/proc/{}/smaps_rollup", process.pid)).ok()?;
+    let size = rollup.lines().find_map(|line| line.strip_prefix("Pss:"))?;
+    Some(size.trim().strip_suffix(" kB")?.parse::<u64>().ok()? << 10)
+}
+
+/// See [`Usage::written`].
+#[doc(hidden)]
+pub fn dirtied_bytes(process: &Process) -> Option<u64> {
+    let descendants: u64 = super::family::members(process)
+        .iter()
+        .filter_map(written)
+        .sum();
+    Some(written(process)? + descendants)
 }
 
 /// Returns the CPU time of a program and its descendants, and the bytes that they have read from disk if the kernel counts them.

@@ -4,7 +4,7 @@ use super::clocks::{Readings, RequestTime};
 use super::disk::DiskRequest;
 use super::protocol::{
     AgentCommand, AgentResponse, AnyRequest, ErrorResponse, Facts, HEARTBEAT, MAX_LINE_BYTES,
-    MAX_SILENCE, Reply, Request, VERSION,
+    MAX_SILENCE, Reply, Request, UsageRequest, VERSION,
 };
 use super::{ClockOffset, RESPONSE_TIMEOUT};
 use crate::process::lock;
@@ -279,7 +279,25 @@ impl Channel {
         command: AgentCommand,
         limit: Duration,
     ) -> Result<AgentResponse> {
-        match tokio::time::timeout(limit, self.send_once(&Message::Agent(command))).await {
+        self.try_send(Message::Agent(command), limit).await
+    }
+
+    /// Measures a server, as [`Channel::try_request`] does.
+    pub(super) async fn request_usage<T: serde::de::DeserializeOwned>(
+        &self,
+        request: UsageRequest,
+        limit: Duration,
+    ) -> Result<T> {
+        match self.try_send(Message::Usage(request), limit).await? {
+            AgentResponse::Disk(json) => {
+                serde_json::from_value(json).map_err(|_| self.unexpected_response())
+            }
+            _ => Err(self.unexpected_response()),
+        }
+    }
+
+    async fn try_send(&self, message: Message, limit: Duration) -> Result<AgentResponse> {
+        match tokio::time::timeout(limit, self.send_once(&message)).await {
             Ok(Some(reply)) => reply.answer.map_err(|refusal| refusal.at(&self.node)),
             _ => Err(Error::Failed(self.no_response_message())),
         }
@@ -374,6 +392,7 @@ impl Drop for Channel {
 enum Message {
     Agent(AgentCommand),
     Disk(DiskRequest),
+    Usage(UsageRequest),
 }
 
 impl Message {
@@ -578,6 +597,7 @@ fn request_line(id: u64, message: &Message) -> Option<Vec<u8>> {
     let request = match message.clone() {
         Message::Agent(command) => AnyRequest::Ask(Request { id, ask: command }),
         Message::Disk(disk) => AnyRequest::Disk { id, disk },
+        Message::Usage(usage) => AnyRequest::Usage { id, usage },
     };
     let mut line = serde_json::to_vec(&request).ok()?;
     line.push(b'\n');

@@ -2,9 +2,10 @@
 
 use super::channel::{AgentId, Channel, request_as};
 use super::disk::RemoteDisk;
-use super::protocol::{AgentCommand, AgentResponse, MAX_READ_BYTES, Start};
+use super::protocol::{AgentCommand, AgentResponse, MAX_READ_BYTES, Start, UsageRequest};
 use super::{ClockOffset, Member, RESPONSE_TIMEOUT, RemoteNetwork};
 use crate::disk::Disk;
+use crate::process::device_writes::WriteCounters;
 use crate::process::{self, lock};
 use crate::tree::Tree;
 use crate::{Error, Node, NodeId, Process, ProcessState, Program, Result, Signal};
@@ -276,6 +277,25 @@ impl Node for RemoteNode {
             AgentResponse::Number(bytes) => Ok(bytes),
             _ => Err(self.channel.unexpected_response()),
         }
+    }
+
+    async fn memory(&self, process: &Process) -> Result<u64> {
+        let request = UsageRequest::Memory {
+            server: process.clone(),
+        };
+        self.channel.request_usage(request, QUICK_TIMEOUT).await
+    }
+
+    async fn write_counters(
+        &self,
+        server: &Process,
+        directory: &Path,
+    ) -> Result<Option<WriteCounters>> {
+        let request = UsageRequest::WriteCounters {
+            server: server.clone(),
+            directory: directory.to_owned(),
+        };
+        self.channel.request_usage(request, FILE_TIMEOUT).await
     }
 
     async fn processor_time(&self, process: &Process) -> Result<Duration> {

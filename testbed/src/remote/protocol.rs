@@ -48,13 +48,39 @@ pub enum AnyRequest {
         id: u64,
         disk: super::disk::DiskRequest,
     },
+    /// A request for the resource usage of a server. Its response is JSON in [`AgentResponse::Disk`].
+    #[doc(hidden)]
+    Usage { id: u64, usage: UsageRequest },
+}
+
+/// The methods of [`Node`](crate::Node) that measure a server with all its processes.
+#[doc(hidden)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum UsageRequest {
+    Memory { server: Process },
+    WriteCounters { server: Process, directory: PathBuf },
+}
+
+impl UsageRequest {
+    /// Measures on this machine. It blocks.
+    pub fn execute(self) -> serde_json::Value {
+        use crate::process::{device_writes::WriteCounters, usage};
+        match self {
+            Self::Memory { server } => usage::memory(&server).into(),
+            Self::WriteCounters { server, directory } => {
+                serde_json::json!(WriteCounters::read(&server, &directory))
+            }
+        }
+    }
 }
 
 impl AnyRequest {
     /// Returns the id that the reply must carry.
     pub fn id(&self) -> u64 {
         match self {
-            Self::Ask(Request { id, .. }) | Self::Disk { id, .. } => *id,
+            Self::Ask(Request { id, .. }) | Self::Disk { id, .. } | Self::Usage { id, .. } => *id,
         }
     }
 }

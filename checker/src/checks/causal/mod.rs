@@ -113,7 +113,7 @@ fn check_operations(operations: &[Operation<'_>], meter: &mut Meter) -> Result<V
     }
     let reads = links.reads.len();
     let verdict = findings.verdict(|| match reads {
-        0 => Verdict::unknown("nothing was read"),
+        0 => Verdict::too_little_data("nothing was read"),
         _ => Verdict::valid(),
     });
     Ok(verdict

@@ -120,11 +120,11 @@ fn check(
     }
     let verdict = findings.verdict(|| match (unknown_reason, acknowledged, unseen) {
         (Some(reason), ..) => Verdict::unknown(reason),
-        (_, 0, _) => Verdict::unknown("no send was acknowledged"),
+        (_, 0, _) => Verdict::too_little_data("no send was acknowledged"),
         (_, _, 0) => Verdict::valid(),
-        _ if polled == 0 && allows_unseen => Verdict::unknown("no poll returned a record"),
+        _ if polled == 0 && allows_unseen => Verdict::too_little_data("no poll returned a record"),
         _ if allows_unseen => Verdict::valid(),
-        _ => Verdict::unknown(format!(
+        _ => Verdict::too_little_data(format!(
             "acknowledged records were never polled ({unseen} in total): at the end of the test, poll each log from the beginning until a poll is empty, or use the model kafka=allow-unseen"
         )),
     });

@@ -19,6 +19,7 @@
 mod analysis;
 mod lists;
 
+use crate::UnknownReason;
 use crate::explain::claims;
 use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::verdict::{Budget, Checker, Verdict};
@@ -167,7 +168,11 @@ impl Checker for Ledger {
         let (result, worst) = self.examine(history);
         let mut verdict = match (worst, result.unknown) {
             (Some(worst), _) => worst.verdict().with("operations", result.operations),
-            (None, Some(reason)) => Verdict::unknown(reason),
+            // The history is no ledger, so it was not analyzed.
+            (None, Some(reason)) if lists::collect(history, self.wanted).is_err() => {
+                UnknownReason::Other.verdict(reason)
+            }
+            (None, Some(reason)) => Verdict::too_little_data(reason),
             (None, None) => Verdict::valid(),
         };
         if let Ok(serde_json::Value::Object(metrics)) = serde_json::to_value(&result.figures) {

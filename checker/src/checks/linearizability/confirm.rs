@@ -6,6 +6,7 @@
 
 use super::search::{SearchOutcome, SearchResult};
 use super::{Linearizable, Object};
+use crate::UnknownReason;
 use crate::explain::verify::linearization_while;
 use crate::model::Model;
 use crate::verdict::Verdict;
@@ -36,7 +37,7 @@ impl<M: Model> Linearizable<M> {
                 Ok(Some(_)) => confirmed += 1,
                 Ok(None) => break,
                 Err(flaw) => {
-                    return Verdict::unknown(format!(
+                    return UnknownReason::CheckerFailed.verdict(format!(
                         "{}: the linearization that was found failed verification, which is a bug in the checker: {flaw}",
                         object.name()
                     ));

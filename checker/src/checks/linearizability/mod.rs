@@ -46,6 +46,7 @@ mod tests;
 
 pub use online::OnlineLinearizable;
 
+use crate::UnknownReason;
 use crate::explain::sequential::Sequential;
 use crate::explain::traces::Traces;
 use crate::history::Operation;
@@ -472,11 +473,12 @@ fn undecided(
     let (object, found, limit) = open
         .iter()
         .max_by_key(|(_, found, _)| found.configurations)?;
-    let what = match limit {
-        Limit::Time | Limit::Configurations => {
-            format!("time ran out after {:.1} s", elapsed.as_secs_f64())
-        }
-        Limit::Memory => "memory ran out".to_owned(),
+    let (reason, what) = match limit {
+        Limit::Time | Limit::Configurations => (
+            UnknownReason::TimeLimit,
+            format!("time ran out after {:.1} s", elapsed.as_secs_f64()),
+        ),
+        Limit::Memory => (UnknownReason::MemoryLimit, "memory ran out".to_owned()),
     };
     let completed = object
         .operations
@@ -484,7 +486,7 @@ fn undecided(
         .filter(|operation| operation.is_ok())
         .count();
     Some(
-        Verdict::unknown(format!(
+        reason.verdict(format!(
             "{what} with {} of {} objects undecided; for the hardest, {}, the search linearized {} of {completed} completed operations and visited {} configurations",
             open.len(),
             objects.len(),

@@ -11,6 +11,7 @@
 //! The optimized search only suggests where to look. An order of a window proves nothing, but an order of the whole history
 //! overturns the verdict.
 
+use crate::UnknownReason;
 use crate::explain::plain::{self, Candidate, Use};
 use crate::explain::verify::{Limits, Refutation, linearization};
 use crate::history::Operation;
@@ -82,7 +83,7 @@ impl<'a, M: Model> Evidence<'_, 'a, M> {
             Instant::now() + search_time.clamp(MIN_TIME, MAX_TIME),
         ) {
             Opinion::Confirmed => verdict.with(DETAIL, true),
-            Opinion::Overturned => Verdict::unknown(format!(
+            Opinion::Overturned => UnknownReason::CheckerFailed.verdict(format!(
                 "{name}: shakedown has a bug, which you should report with this history. Its search found a violation, but an \
                  independent search found a legal order"
             )),

@@ -123,7 +123,7 @@ impl Checker for Monotonic {
                 findings.add("crossed", || case);
             }
             let verdict = findings.verdict(|| match reads {
-                0 => Verdict::unknown("nothing was read"),
+                0 => Verdict::too_little_data("nothing was read"),
                 _ => Verdict::valid(),
             });
             Ok(verdict.with("reads", reads))

@@ -6,6 +6,7 @@ use super::infer::{Ambiguities, Detected, Evidence, time};
 use super::intern::{CheckError, TransactionStatus, Transactions};
 use super::search::{self, Cycle, Cycles};
 use super::{Anomaly, AnomalyStep, Isolation, TransactionChecker};
+use crate::UnknownReason;
 use crate::meter::{Exhausted, Meter};
 use crate::{Validity, Verdict};
 use serde_json::{Map, Value as Json, json};
@@ -101,15 +102,15 @@ impl Findings {
                 .verdict_with_reason(format!("not {model}: {violation}"))
                 .with("operations", operations)
         } else if let Some(cause) = &stopped {
-            Verdict::unknown(cause.to_string())
+            cause.verdict()
         } else if self.committed == 0 {
-            Verdict::unknown(format!("no {} transaction was committed", by.kind.name()))
+            Verdict::too_little_data(format!("no {} transaction was committed", by.kind.name()))
         } else if self.ambiguities.count > 0 {
             Verdict::unknown(self.ambiguities.why.clone())
         } else {
             match (&self.order, incomplete) {
-                (Order::Open(why), _) => Verdict::unknown(why.clone()),
-                (Order::NotSearched, Some(name)) => Verdict::unknown(format!(
+                (Order::Open(why), _) => UnknownReason::WorkLimit.verdict(why.clone()),
+                (Order::NotSearched, Some(name)) => UnknownReason::WorkLimit.verdict(format!(
                     "the history has dependency cycles, but the search for {name} among them reached its work limit"
                 )),
                 _ => Verdict::valid(),

@@ -78,6 +78,15 @@ pub(super) enum CheckError {
     Exhausted(#[from] Exhausted),
 }
 
+impl CheckError {
+    pub fn verdict(&self) -> crate::Verdict {
+        match self {
+            Self::Exhausted(exhausted) => exhausted.verdict(),
+            other => crate::Verdict::unknown(other.to_string()),
+        }
+    }
+}
+
 impl TxnId {
     pub fn at(self) -> usize {
         self.0 as usize

@@ -13,6 +13,7 @@
 //! may drift arbitrarily far apart. Only the budget bounds the search.
 
 use super::session::Session;
+use crate::UnknownReason;
 use crate::history::Operation;
 use crate::linearizability::{Linearizable, objects};
 use crate::model::Model;
@@ -198,7 +199,7 @@ impl<'a> OrderSearch<'a> {
             };
             steps += 1;
             if steps.is_multiple_of(CLOCK_INTERVAL) && Instant::now() > deadline {
-                return Verdict::unknown(format!(
+                return UnknownReason::TimeLimit.verdict(format!(
                     "time ran out after {steps} steps, with at most {} of {total} operations ordered",
                     best.0
                 ));
@@ -213,7 +214,7 @@ impl<'a> OrderSearch<'a> {
             bytes += size;
             // The path uses at most as much memory again.
             if bytes > memory / 2 {
-                return Verdict::unknown(format!(
+                return UnknownReason::MemoryLimit.verdict(format!(
                     "memory ran out after {steps} steps, with at most {} of {total} operations ordered",
                     best.0
                 ));

@@ -15,7 +15,8 @@ pub use crate::compat::campaigns_compare_alignment::*;
 
 /// Time before the first fault.
 const LEAD_MS: u64 = 2_500;
-/// How long a killed leader stays down, which must be long enough for a failover. Other faults last `OTHER_MS`.
+/// The minimum time for which a killed leader stays down. Other faults last `OTHER_MS`. Any fault that removes the leader also
+/// lasts until another server has taken over.
 const KILL_MS: u64 = 2_000;
 const OTHER_MS: u64 = 1_000;
 const PAUSE_MS: u64 = 1_200;
@@ -131,7 +132,7 @@ pub(crate) fn schedule(spec: &TestSpec, seed: u64) -> Result<Vec<ScheduledFault>
         if end_ms(&fault) > spec.time.millis() {
             break;
         }
-        faults.push(fault);
+        faults.push(fault.until_failover());
     }
     Ok(faults)
 }

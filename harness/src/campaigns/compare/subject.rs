@@ -6,7 +6,7 @@
 
 use super::origin::{CellInterval, Origin, Origins};
 use crate::exit::{At as _, Failure, Result};
-use crate::run::evaluation::{measure_interval, read_history};
+use crate::run::evaluation::{measure_interval_with, read_history, supplement};
 use crate::run_store::{self, Contents};
 use crate::spec::stored::{self, SavedSpec};
 use itertools::Itertools;
@@ -118,8 +118,10 @@ fn entries(path: &Path, recoveries: bool, origin: &Origin) -> Result<Vec<Entry>>
     let whole = entry(path, false, &Origin::Own)?;
     let directory = RunDir::open(path).map_err(Failure::usage)?;
     let recorded = recorded(&directory, &whole.results)?;
+    let supplement = supplement(&directory)?;
     let cell_entry = |interval: &CellInterval| {
-        let (part, mut results) = measure_interval(&interval.stretch, &recorded, &whole.results);
+        let (part, mut results) =
+            measure_interval_with(&interval.stretch, &recorded, &supplement, &whole.results);
         results.run.name = interval.cell.scenario.to_string();
         let mut circumstances = whole.circumstances.clone();
         // The duration is random, because it depends on the times of the faults.
@@ -158,6 +160,20 @@ fn entry(path: &Path, recoveries: bool, origin: &Origin) -> Result<Entry> {
         return Err(format!("{why} {}", path.display())).usage_at(path);
     }
     let mut results = directory.read_results().map_err(Failure::usage)?;
+    if results.has_earlier_definitions() && directory.history().exists() {
+        // A baseline from an earlier release stays usable, with its verdict and the corrected metrics.
+        let measured = results::measure::measure_with(
+            &recorded(&directory, &results)?,
+            &supplement(&directory)?,
+        );
+        results = results::Results {
+            latency: measured.latency,
+            availability: measured.availability,
+            rto: measured.rto,
+            faults: measured.faults,
+            ..results
+        };
+    }
     let stored = SavedSpec::read(&directory)?;
     let recoveries = if recoveries && !results.faults.is_empty() && directory.history().exists() {
         aligned::recoveries(&recorded(&directory, &results)?)

@@ -149,7 +149,10 @@ impl RunExecutor {
         self.finished += 1;
         self.overhead += overhead;
         let relative = directory.strip_prefix(&self.directory).unwrap_or(directory);
-        let mut repeats = planned.repeats(checked);
+        let mut repeats = planned.repeats(
+            checked,
+            &crate::run::evaluation::supplement(&checked.folder)?,
+        );
         let (mut recoveries, mut faults, mut is_allowed) = (0, 0, false);
         for (segment, repeat) in planned.pieces.iter().zip(&mut repeats) {
             faults += segment.task.faults;

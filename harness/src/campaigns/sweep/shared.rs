@@ -10,12 +10,12 @@ use super::queue::Task;
 use super::schedule::{self, MARGIN, RECOVERY, STEADY, Schedule};
 use super::shared_setup::SharedSetup;
 use super::spec::SweepSpec;
-use crate::run::evaluation::{CheckedRun, ledgers_of, measure_interval};
+use crate::run::evaluation::{CheckedRun, ledgers_of, measure_interval_with};
 use crate::spec::{Span, TestSpec};
 use nemesis::ScheduledFault;
 use rand::RngExt;
 use results::sweep::{Interval, Repeat, Scenario, repeat};
-use results::{Results, RunInterval};
+use results::{Results, RunInterval, Supplement};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -77,7 +77,9 @@ impl<'a> SweepRun<'a> {
                 },
             }],
             spec: TestSpec {
-                schedule: planned.faults.into_iter().map(Into::into).collect(),
+                schedule: (planned.faults.into_iter())
+                    .map(|fault| ScheduledFault::from(fault).until_failover())
+                    .collect(),
                 time: planned.time,
                 ..point.spec.clone()
             },
@@ -131,13 +133,13 @@ impl<'a> SweepRun<'a> {
     }
 
     /// Returns the record of each cell, or `None` for a cell whose settings were not applied.
-    pub fn repeats(&self, checked: &CheckedRun) -> Vec<Option<Repeat>> {
+    pub fn repeats(&self, checked: &CheckedRun, supplement: &Supplement) -> Vec<Option<Repeat>> {
         let segment_record = |segment: &CellSegment| {
             if self.is_own {
                 let scenario = segment.point.cell.scenario;
                 Some(repeat(scenario, &checked.recorded, &checked.results))
             } else {
-                segment.repeat(checked)
+                segment.repeat(checked, supplement)
             }
         };
         self.pieces.iter().map(segment_record).collect()
@@ -146,12 +148,12 @@ impl<'a> SweepRun<'a> {
 
 impl CellSegment<'_> {
     /// Measures the segment as if it were a separate run.
-    fn repeat(&self, checked: &CheckedRun) -> Option<Repeat> {
+    fn repeat(&self, checked: &CheckedRun, supplement: &Supplement) -> Option<Repeat> {
         let CheckedRun {
             recorded, results, ..
         } = checked;
         let interval = self.interval(results)?;
-        let (mut part, measured) = measure_interval(&interval, recorded, results);
+        let (mut part, measured) = measure_interval_with(&interval, recorded, supplement, results);
         if let Some(at_stake) = self.at_stake(&interval, results) {
             part.ledgers = ledgers_of(&at_stake, recorded);
         }
@@ -341,7 +343,7 @@ impl<R: RngExt> Layout<'_, R> {
 
     /// Adds the fault of a scenario, if it has one, and returns its number.
     fn push(&mut self, scenario: Scenario, settings: BTreeMap<String, String>) -> Option<u32> {
-        let fault = ScheduledFault::from(schedule::bare(scenario)?);
+        let fault = ScheduledFault::from(schedule::bare(scenario)?).until_failover();
         let duration = schedule::duration(self.sweep, scenario);
         self.take_pause();
         let number = self.faults.len() as u32 + 1;

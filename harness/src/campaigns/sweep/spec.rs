@@ -41,7 +41,8 @@ pub struct SweepSpec {
     pub control_time: Span,
     /// Time before the first fault.
     pub warmup: Span,
-    /// Time from a kill to the restart, or from a partition to its healing.
+    /// Time from a kill to the restart, or from a partition to its healing. A leader also stays down until another server has
+    /// taken over.
     pub down: Span,
     /// Minimum time from the healing of a fault to the next fault.
     pub gap: Span,

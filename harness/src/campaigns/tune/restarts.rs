@@ -2,7 +2,8 @@
 //! restarted from a copy of them as often as needed.
 //!
 //! [`base`] loads the state that variants share, or takes it from [`source`]. [`tail`] writes the rest of each variant's state,
-//! and [`catch_up`] times a returning follower. [`empty`] and [`power_loss`] measure what needs no state. [`observe`] watches the servers.
+//! and [`catch_up`] times a returning follower. [`costs`] measures what a setting costs, [`power_loss`] what it loses, and
+//! [`empty`] what needs no state. [`observe`] watches the servers.
 //!
 //! Each cluster of each variant is kept in a numbered *slot*. Servers write paths and addresses into their files, so all
 //! slots take turns on the same nodes:
@@ -19,6 +20,7 @@
 
 mod base;
 mod catch_up;
+mod costs;
 mod cycle;
 mod empty;
 mod observe;
@@ -29,7 +31,7 @@ mod source;
 mod tail;
 
 pub use catch_up::Absence;
-pub use power_loss::Moment;
+pub use power_loss::{Crash, Loss, Moment};
 pub use tail::Tail;
 
 use super::page_cache::PageCache;

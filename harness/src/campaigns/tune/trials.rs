@@ -1,6 +1,7 @@
 //! Executes and records the trials that [`steps`] chooses.
 
 mod empty;
+mod loss;
 mod runs;
 mod states;
 

@@ -27,6 +27,7 @@ pub(super) use fates::Read;
 pub(super) use live::LossWatch;
 
 use super::recovery::events;
+use checker::UnknownReason;
 use checker::{Budget, Checker, History, Phase, Validity, Verdict};
 use crashes::Timeline;
 use fates::Observations;
@@ -150,7 +151,7 @@ impl Losses {
         let may_be_excused = !self.timeline.crashes.is_empty()
             && verdicts
                 .values()
-                .any(|verdict| verdict.valid == Validity::Invalid || is_exhausted(verdict));
+                .any(|verdict| verdict.valid == Validity::Invalid || has_given_up(verdict));
         let periods = may_be_excused
             .then(|| Periods::new(history, &self.timeline, self.analysis.undoes_from.clone()));
         let mut excused = 0;
@@ -182,7 +183,7 @@ impl Losses {
             Some(violation) => Verdict::invalid(violation.to_string())
                 .with("anomaly", json!(violation.anomaly))
                 .with("noticed_at", violation.noticed_at),
-            None if !analysis.has_evidence => Verdict::unknown(
+            None if !analysis.has_evidence => UnknownReason::TooLittleData.verdict(
                 "no acknowledged append was read back, so what remains after a loss is unknown; add the workload `ledger`, \
                  or pass --set durability.check=strict",
             ),
@@ -232,9 +233,7 @@ fn check_periods(
         });
         let mut found = checker::check_all(&period.history, checkers, Budget { time, ..budget });
         found.retain(|name, verdict| {
-            // Only the last period has the final reads, without which many checks are unknown.
-            let counts =
-                period.is_last || verdict.valid == Validity::Invalid || is_exhausted(verdict);
+            let counts = period.is_last || counts_in_early_period(verdict);
             let is_worse = worst
                 .get(name)
                 .is_none_or(|earlier| earlier.valid < verdict.valid);
@@ -255,11 +254,17 @@ fn check_periods(
     excused
 }
 
-/// Returns whether a checker has run out of time or memory, or has failed, as opposed to having had too little to check.
-fn is_exhausted(verdict: &Verdict) -> bool {
-    let phrases = ["time ran out", "memory ran out", "checker itself failed"];
-    verdict.valid == Validity::Unknown
-        && phrases.iter().any(|phrase| verdict.reason.contains(phrase))
+fn has_given_up(verdict: &Verdict) -> bool {
+    verdict
+        .unknown_reason()
+        .is_some_and(UnknownReason::is_giving_up)
+}
+
+/// Returns whether the verdict of a period before the last one affects that of the run. Only the last period has the final
+/// reads, so a lack of data is expected. Any other reason to be unknown may hide a violation.
+fn counts_in_early_period(verdict: &Verdict) -> bool {
+    verdict.valid != Validity::Valid
+        && verdict.unknown_reason() != Some(UnknownReason::TooLittleData)
 }
 
 fn read_server_records(

@@ -287,3 +287,17 @@ fn a_log_that_loses_any_part_of_its_unsynced_tail_is_valid() {
     }
     assert!(losses > 300, "{losses}");
 }
+
+#[test]
+fn only_a_lack_of_data_is_expected_before_the_last_period() {
+    use checker::UnknownReason::*;
+    for reason in [TimeLimit, MemoryLimit, WorkLimit, CheckerFailed, Other] {
+        assert!(
+            super::counts_in_early_period(&reason.verdict("in any words")),
+            "{reason:?}"
+        );
+    }
+    assert!(!super::counts_in_early_period(
+        &TooLittleData.verdict("time ran out")
+    ));
+}

@@ -7,7 +7,7 @@ use super::SECOND;
 use super::progress::{Cluster, Measurement, Progress};
 use crate::watch::recent::Recent;
 use crate::watch::requests::Requests;
-use checker::{Key, Op, Outcome, Ret, Value};
+use checker::{Key, Op, Outcome};
 use futures::future::join_all;
 use nemesis::Context;
 use parking_lot::Mutex;
@@ -257,17 +257,11 @@ impl Server {
         let outcome = client.read_own(&read, timeout(ctx)).await;
         // Reconnect, because a client may cache its reads for the lifetime of its connection.
         client.disconnect();
-        match outcome {
-            // A server without a replica has nothing to catch up on.
-            _ if is_not_a_replica(ctx.system.as_ref(), &outcome) => Some(newest),
-            Outcome::Ok(Ret::Value(Value::Int(marker))) => marker.try_into().ok(),
-            Outcome::Ok(Ret::Value(Value::Text(marker))) => marker.parse().ok(),
-            Outcome::Ok(Ret::Value(Value::Nil)) => Some(0),
-            Outcome::Ok(Ret::List(markers)) => {
-                markers.into_iter().max().unwrap_or(0).try_into().ok()
-            }
-            _ => None,
+        // A server without a replica has nothing to catch up on.
+        if is_not_a_replica(ctx.system.as_ref(), &outcome) {
+            return Some(newest);
         }
+        crate::watch::catch_up::number_in(&outcome)
     }
 
     async fn measure(

@@ -7,7 +7,7 @@ use crate::links::Shape;
 
 /// The fields of a fault, for suggestions.
 const FIELDS: &str = "number kind variant target start_ms duration_ms pause_ms steady_within_ms settings when led_by peers \
-                      files bits delay_ms sector_bytes task filler response";
+                      files bits delay_ms sector_bytes task filler response failover_within_ms";
 
 impl ScheduledFault {
     /// Returns an error message if a field does not apply to the fault's kind or has an invalid value.
@@ -48,11 +48,22 @@ impl ScheduledFault {
                 return Some(format!("`{field}` is for {owner}"));
             }
         }
+        if self.failover_within_ms.is_some()
+            && !matches!(kind, Kind::Kill | Kind::Pause | Kind::Partition)
+        {
+            return Some("`failover_within_ms` is for kill, pause and partition".into());
+        }
         if details.piece.is_some() && !tears {
             return Some("`sector_bytes` is for the variants of power-loss".into());
         }
         outside("bits", details.bits, 1, 1_000)
             .or(outside("delay_ms", details.delay_ms, 10, 10_000))
+            .or(outside(
+                "failover_within_ms",
+                self.failover_within_ms,
+                1,
+                3_600_000,
+            ))
             .or_else(|| self.filler?.why_invalid())
             .or_else(|| {
                 let sector = details

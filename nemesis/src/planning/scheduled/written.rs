@@ -29,6 +29,9 @@ pub(super) struct WrittenFault {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(deserialize_with = "field::optional_millis")]
     steady_within_ms: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "field::optional_millis")]
+    failover_within_ms: Option<u64>,
     #[serde(
         default,
         skip_serializing_if = "BTreeMap::is_empty",
@@ -138,6 +141,7 @@ impl From<WrittenFault> for ScheduledFault {
             fault,
             trigger,
             filler,
+            failover_within_ms: written.failover_within_ms,
         }
     }
 }
@@ -148,6 +152,7 @@ impl From<ScheduledFault> for WrittenFault {
             fault,
             trigger,
             filler,
+            failover_within_ms,
         }: ScheduledFault,
     ) -> Self {
         Self {
@@ -159,6 +164,7 @@ impl From<ScheduledFault> for WrittenFault {
             duration_ms: fault.duration_ms,
             pause_ms: fault.pause_ms,
             steady_within_ms: fault.steady_within_ms,
+            failover_within_ms,
             settings: fault.settings,
             details: WrittenDetails::new(fault.details, trigger, filler),
         }

@@ -29,7 +29,8 @@ struct Script {
     waits: usize,
     /// Countdown of calls until `is_steady` returns true.
     unsteady: usize,
-}
+/// When another server takes over from a leader that was removed.
+failover_at: Option<Instant>, }
 
 impl Observer for Script {
     fn step(&mut self, record: &FaultRecord) {
@@ -58,6 +59,10 @@ impl Observer for Script {
 
     fn waiting(&mut self, _why: &str) {
         self.waits += 1;
+    }
+
+    fn has_failed_over(&mut self, _removed: &NodeId, _since: u64) -> bool {
+        self.failover_at.is_some_and(|at| Instant::now() >= at)
     }
 
     fn is_steady(&mut self) -> bool {

@@ -1,6 +1,7 @@
 //! What a reader of a comparison needs besides its figures: which stores it is about, when it ran, and what limits it.
 
 use super::{Comparison, Entry, Side, Verdict};
+use crate::analysis::measure::Pacing;
 use crate::analysis::statistics::median;
 use itertools::Itertools;
 use serde::Serialize;
@@ -38,13 +39,31 @@ impl Context {
             Some(number("load at start")? / number("cores")?)
         });
         let load = median(&Vec::from_iter(loads)).filter(|load| *load > BUSY_LOAD);
+        let mut caveats = Vec::from_iter(load.map(|load| {
+            format!("The machine was busy, with a load of {load:.1} for each CPU. The figures may not hold on an idle one.")
+        }));
+        for (name, side) in [("base", base), ("new", new)] {
+            let results = side.runs.iter().map(|entry| &entry.results);
+            let saturated = results
+                .filter(|results| results.latency.pacing() == Some(Pacing::Saturated))
+                .count();
+            if saturated > 0 {
+                caveats.push(format!(
+                    "The {name} side did not reach the requested rate in {}, whose latencies are therefore lower bounds.",
+                    crate::amounts::pluralize(saturated, "run")
+                ));
+            }
+        }
         Self {
             names: None,
             stores: [base, new].map(|side| side.runs.iter().map(store).unique().join(" or ")),
-            date: days.first().into_iter().chain(days.last()).dedup().join(" to "),
-            caveats: Vec::from_iter(load.map(|load| {
-                format!("The machine was busy, with a load of {load:.1} for each CPU. The figures may not hold on an idle one.")
-            })),
+            date: days
+                .first()
+                .into_iter()
+                .chain(days.last())
+                .dedup()
+                .join(" to "),
+            caveats,
         }
     }
 }

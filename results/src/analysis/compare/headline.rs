@@ -23,7 +23,7 @@ pub struct Headline {
 }
 
 /// The headline metrics. If two share an effect, the first one that both sides have is used.
-const ALL: [Headline; 6] = [
+const ALL: [Headline; 7] = [
     Headline {
         metric: "rto.leader_kill_p50",
         on: RECOVERY,
@@ -31,7 +31,13 @@ const ALL: [Headline; 6] = [
         advantage: "recovers from a killed leader in",
     },
     Headline {
-        metric: "rto.first_success_p50",
+        metric: "rto.failover_p50",
+        on: RECOVERY,
+        title: "Recovery from a lost leader",
+        advantage: "recovers from a lost leader in",
+    },
+    Headline {
+        metric: "rto.first_write_p50",
         on: RECOVERY,
         title: "Recovery from a fault",
         advantage: "recovers from a fault in",
@@ -81,6 +87,11 @@ impl Headline {
             .effects
             .iter()
             .find(|effect| effect.on == self.on)
+    }
+
+    /// Returns whether a lower bound of this metric means that no other server took over in time.
+    pub(crate) fn is_failover(&self) -> bool {
+        ["rto.leader_kill_p50", "rto.failover_p50"].contains(&self.metric)
     }
 
     /// Formats the values of both sides, which differ by its effect.
@@ -187,6 +198,11 @@ pub(super) fn effects(comparison: &Comparison, base: &Side, new: &Side) -> Vec<E
                 .exact_value(&base_run.results)
                 .zip(metric.exact_value(&new_run.results))
         };
+        // Leaving out the pairs with a lower bound would leave out the slowest.
+        let mut sides = row.base.iter().chain(&row.new);
+        if sides.any(|side| !side.bounds.is_empty()) {
+            return None;
+        }
         let mut effect = Effect::estimate(
             what,
             headline.on,

@@ -148,6 +148,20 @@ impl Comparison {
         Tally::from_groups(&self.groups)
     }
 
+    /// Returns whether the new side is free of regressions, as far as the comparison can tell.
+    #[doc(hidden)]
+    pub fn gate(&self) -> crate::TargetStatus {
+        let tally = self.tally();
+        let has_valid_run = |group: &Group| group.new.unknown < group.new.paths.len();
+        if tally.regressed > 0 {
+            crate::TargetStatus::Missed
+        } else if tally.improved + tally.within_noise > 0 && self.groups.iter().all(has_valid_run) {
+            crate::TargetStatus::Met
+        } else {
+            crate::TargetStatus::Undecided
+        }
+    }
+
     /// Summarizes the number of metrics with each verdict.
     pub fn sentence(&self) -> String {
         let counts = self.tally().to_string();

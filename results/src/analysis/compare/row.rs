@@ -167,14 +167,18 @@ pub(super) fn rows(
     });
     let all: Vec<MetricSamples> = all.filter(MetricSamples::is_measured).collect();
     // Metrics that cannot be tested are excluded from the multiple-testing correction.
-    let refusals: Vec<Option<String>> = all
+    let has_earlier_definitions = base
         .iter()
-        .map(|samples| {
-            refused
-                .map(str::to_owned)
-                .or_else(|| samples.refusal(alpha))
-        })
-        .collect();
+        .chain(new)
+        .any(|entry| entry.results.has_earlier_definitions());
+    let refusal = |samples: &MetricSamples| match refused {
+        Some(reason) => Some(reason.to_owned()),
+        None if has_earlier_definitions && samples.metric.was_corrected() => {
+            Some("its definition was corrected after some of these runs".to_owned())
+        }
+        None => samples.refusal(alpha),
+    };
+    let refusals = Vec::from_iter(all.iter().map(refusal));
     let comparable: Vec<Measure> = all
         .iter()
         .zip(&refusals)

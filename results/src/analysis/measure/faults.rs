@@ -2,11 +2,15 @@
 
 use super::ms;
 use super::returns::{self, CatchUp};
-use super::rto::{self, Rto};
+use super::rto::Rto;
+use crate::records::reading::Reading;
 use crate::records::recorded::Recorded;
 use checker::history::fault_kind::title;
 use checker::history::faults::{FaultColor, FaultRecord, FaultTraits, Step};
 use serde::{Deserialize, Serialize};
+
+/// The kinds of fault after which a leader that they hit cannot go on.
+const REMOVING_KINDS: [&str; 5] = ["kill", "pause", "partition", "power-loss", "reboot"];
 
 /// The lifecycle of one fault. Times are nanoseconds since the start of the run.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -80,6 +84,16 @@ impl FaultLifecycle {
         self.hit_leader || self.hit_majority
     }
 
+    /// Returns whether the fault stops the leader or cuts it off, as opposed to slowing it down or making it hand over.
+    pub(super) fn removes_leader(&self) -> bool {
+        self.hit_leader && REMOVING_KINDS.contains(&self.kind.as_str())
+    }
+
+    /// Returns whether the other servers can restore the service before the fault is healed, by choosing a new leader.
+    pub(super) fn needs_failover(&self) -> bool {
+        self.removes_leader() && !self.hit_majority
+    }
+
     pub fn role(&self) -> &'static str {
         match (self.hit_leader, self.hit_majority) {
             (true, true) => "leader+majority",
@@ -141,6 +155,27 @@ impl FaultLifecycle {
 }
 
 impl FaultSummary {
+    /// Returns the time until another server had taken over from the leader. It is a lower bound if none had when the fault
+    /// was healed, because the old leader may then have returned. Returns `None` if the fault calls for no failover.
+    pub(crate) fn failover(&self) -> Option<Reading> {
+        let rto = self
+            .rto
+            .as_ref()
+            .filter(|rto| rto.due && !rto.carried_over)?;
+        if self.role != "leader" || !REMOVING_KINDS.contains(&self.kind.as_str()) {
+            return None;
+        }
+        let t0 = self.effective_ms?;
+        let active_ms = self
+            .heal_ms
+            .map_or(rto.window_ms, |heal| rto.window_ms.min(heal - t0));
+        match rto.first_write_ms {
+            Some(ms) if ms <= active_ms => Some(Reading::Exactly(ms)),
+            None if !rto.cut_off("first_write") => None,
+            _ => Some(Reading::AtLeast(active_ms)),
+        }
+    }
+
     /// Returns the color of the fault in plots, with a fallback for older results.
     pub fn color(&self) -> FaultColor {
         self.color
@@ -201,8 +236,8 @@ pub fn lifecycles(recorded: &Recorded) -> Vec<FaultLifecycle> {
 pub(super) fn summaries(
     recorded: &Recorded,
     fault_lifecycles: &[FaultLifecycle],
+    rtos: Vec<Option<Rto>>,
 ) -> Vec<FaultSummary> {
-    let rtos = rto::measure_each(recorded, fault_lifecycles);
     fault_lifecycles
         .iter()
         .zip(rtos)

@@ -1,10 +1,11 @@
 //! Latency of the workload's clients and of the probes.
 //!
-//! Clients run in a closed loop: each waits for its response, so a stall counts once per client. Probes run in an open
-//! loop and are timed from their scheduled send time, which avoids coordinated omission. The results state the method
-//! of each.
+//! Both count from when a request was due. Probes have a fixed schedule. Clients wait for their responses, so during a stall they
+//! do not send the requests that are due (coordinated omission). Those are added with the time that they would have waited,
+//! as HdrHistogram's correction does.
 
 use super::availability::in_load;
+use super::pace;
 use super::quantiles::{Latencies, Quantiles};
 use crate::records::recorded::Recorded;
 use checker::Phase;
@@ -14,7 +15,8 @@ use std::collections::{BTreeMap, HashMap};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Latency {
-    /// Closed-loop latency of the successful operations of the load phase, by operation name and in total (`all`).
+    /// Latency of the successful operations of the load phase, by operation name and in total (`all`). `n` counts only the
+    /// requests that were sent.
     pub operations: BTreeMap<String, Quantiles>,
     /// Open-loop latency of the successful probes of the load phase, for `read`, `write` and each kind of connection.
     pub probes: BTreeMap<String, Quantiles>,
@@ -22,11 +24,42 @@ pub struct Latency {
     pub probes_loop: String,
 }
 
+/// How the latency of the clients was measured. [`Latency::operations_loop`] stores it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Pacing {
+    /// From when each request was due.
+    AtRate,
+    /// Likewise, but the store could not keep up. The backlog would have grown, so latencies are lower bounds.
+    Saturated,
+    /// From when each request was sent, because the load has no fixed rate.
+    Unpaced,
+}
+
+impl Pacing {
+    fn description(self) -> &'static str {
+        match self {
+            Self::AtRate => "timed from when each request was due",
+            Self::Saturated => "lower bounds, because the rate was not reached",
+            Self::Unpaced => "timed from sending, because the load has no fixed rate",
+        }
+    }
+}
+
+impl Latency {
+    /// Returns `None` for the results of 0.2.0 and earlier, which ignored the requests that a stall delayed.
+    pub(crate) fn pacing(&self) -> Option<Pacing> {
+        let mut all = [Pacing::AtRate, Pacing::Saturated, Pacing::Unpaced].into_iter();
+        all.find(|pacing| pacing.description() == self.operations_loop)
+    }
+}
+
 /// One completed operation of the history.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Completion<'a> {
     pub at: u64,
     pub latency: u64,
+    pub process: u64,
+    pub is_write: bool,
     pub f: &'static str,
     pub phase: &'a Phase,
 }
@@ -43,6 +76,8 @@ pub(crate) fn completions(recorded: &Recorded) -> impl Iterator<Item = Completio
         Some(Completion {
             at: event.time,
             latency: event.time.saturating_sub(invoked),
+            process: event.process.0,
+            is_write: !event.op.is_read_only(),
             f: event.op.name(),
             phase: &event.phase,
         })
@@ -57,29 +92,41 @@ pub(crate) fn successes(recorded: &Recorded) -> Vec<(u64, u64)> {
         .collect()
 }
 
-pub(super) fn latency(recorded: &Recorded) -> Latency {
+/// `rate` is the number of requests per second that the clients were to send.
+pub(super) fn latency(recorded: &Recorded, rate: Option<f64>, pacing: Pacing) -> Latency {
     let mut operations: BTreeMap<&str, Latencies> = BTreeMap::new();
     let mut probes: BTreeMap<&str, Latencies> = BTreeMap::new();
-    fn record<'a>(histograms: &mut BTreeMap<&'a str, Latencies>, name: &'a str, nanoseconds: u64) {
-        histograms
-            .entry(name)
-            .or_insert_with(Latencies::new)
-            .record(nanoseconds);
+    fn histogram<'a, 'h>(
+        histograms: &'h mut BTreeMap<&'a str, Latencies>,
+        name: &'a str,
+    ) -> &'h mut Latencies {
+        histograms.entry(name).or_insert_with(Latencies::new)
     }
-    for completion in completions(recorded) {
-        if matches!(completion.phase, Phase::Ok(_)) && completion.at <= recorded.marks.load_end {
-            record(&mut operations, completion.f, completion.latency);
-            record(&mut operations, "all", completion.latency);
+    let is_counted = |completion: &Completion| {
+        matches!(completion.phase, Phase::Ok(_)) && completion.at <= recorded.marks.load_end
+    };
+    for completion in completions(recorded).filter(is_counted) {
+        for name in [completion.f, "all"] {
+            histogram(&mut operations, name).record(completion.latency);
+        }
+    }
+    for omitted in rate
+        .into_iter()
+        .flat_map(|rate| pace::omitted(recorded, rate))
+    {
+        if is_counted(&omitted.next) {
+            for name in [omitted.next.f, "all"] {
+                histogram(&mut operations, name)
+                    .record_omitted(omitted.wait + omitted.next.latency);
+            }
         }
     }
     for probe in in_load(recorded).filter(|probe| probe.ok) {
         let latency_ns = probe.done.saturating_sub(probe.intended);
-        record(
-            &mut probes,
-            if probe.write { "write" } else { "read" },
-            latency_ns,
-        );
-        record(&mut probes, connection_name(probe.connection), latency_ns);
+        let kind = if probe.write { "write" } else { "read" };
+        for name in [kind, connection_name(probe.connection)] {
+            histogram(&mut probes, name).record(latency_ns);
+        }
     }
     let quantiles = |histograms: BTreeMap<&str, Latencies>| {
         histograms
@@ -90,7 +137,7 @@ pub(super) fn latency(recorded: &Recorded) -> Latency {
     Latency {
         operations: quantiles(operations),
         probes: quantiles(probes),
-        operations_loop: "closed: each client waits for its answer".into(),
+        operations_loop: pacing.description().into(),
         probes_loop: "open: timed from the intended send".into(),
     }
 }

@@ -90,7 +90,7 @@ impl MilestoneKind {
             Self::FirstOkKept => {
                 "the first successful probe after the failure on a connection opened before it"
             }
-            Self::FirstWrite => "the first acknowledged write probe after the failure",
+            Self::FirstWrite => "the first acknowledged write that was sent after the fault",
             Self::ThroughputBack => {
                 "the clients' throughput returned to its baseline for a whole measurement window"
             }
@@ -181,9 +181,10 @@ pub(super) fn milestones(
                     first_success_at(rto.first_success_kept_ms, "first_success_kept"),
                     probe,
                 ),
-                MilestoneKind::FirstWrite => {
-                    (first_success_at(rto.first_write_ms, "first_write"), probe)
-                }
+                MilestoneKind::FirstWrite => match rto.first_write_ms {
+                    Some(after) if after > 0.0 => (Ok(after), probe),
+                    other => (first_success_at(other, "first_write"), probe),
+                },
                 MilestoneKind::ThroughputBack => (recovered_at(steady.throughput), window),
                 MilestoneKind::P99Back => (recovered_at(steady.p99), window),
                 MilestoneKind::HealBegun => (recorded_at(lifecycle.heal), 0.0),

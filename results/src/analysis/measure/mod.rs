@@ -13,6 +13,7 @@ mod latency;
 mod milestones;
 mod observed;
 mod onset;
+mod pace;
 mod quantiles;
 mod rejoin;
 mod restoration;
@@ -20,18 +21,21 @@ mod restore;
 mod returns;
 mod rpo;
 mod rto;
+#[cfg(test)]
+mod simulated_tests;
 mod steady;
 mod stored;
+mod writes;
 
-pub(crate) use availability::served;
 pub use availability::{Availability, Lane, Outage, Outages};
+pub(crate) use availability::{STALLED, served};
 use checkpoints::checkpoints_since;
 pub use checkpoints::{CheckpointMetrics, Checkpoints};
 pub use faults::{FaultLifecycle, FaultSummary, lifecycles};
 pub(crate) use gates::deciding_check;
 pub use gates::{Gate, overall, overall_reason};
 pub use latency::Latency;
-pub(crate) use latency::{completions, successes};
+pub(crate) use latency::{Pacing, completions, successes};
 pub use milestones::{Milestone, MilestoneKind};
 pub(crate) use observed::{Observed, RecoveryStep};
 pub use onset::Onset;
@@ -43,6 +47,7 @@ pub use steady::Rate;
 
 use crate::records::recorded::{Marks, Method, Recorded, Run};
 use crate::records::run_interval::RunInterval;
+use crate::records::supplement::Supplement;
 use checker::{Phase, Validity, Verdict};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -89,14 +94,33 @@ pub struct Ops {
     pub info: u64,
 }
 
-/// Computes the metrics and the overall verdict of a run.
+/// Computes the metrics and the overall verdict of a run. Its latency counts from sending, because its rate is not known here.
 pub fn measure(recorded: &Recorded) -> Results {
+    measure_with(recorded, &Supplement::default())
+}
+
+/// Like [`measure`], with all records of the run.
+#[doc(hidden)]
+pub fn measure_with(recorded: &Recorded, supplement: &Supplement) -> Results {
     let fault_lifecycles = faults::lifecycles(recorded);
     let ops = Ops::from_events(&recorded.history.events);
-    let mut faults = faults::summaries(recorded, &fault_lifecycles);
+    let writes = writes::Writes::from_run(recorded, supplement);
+    let outages = writes.outages(&fault_lifecycles);
+    let rtos = rto::measure_each(&rto::Evidence {
+        recorded,
+        lifecycles: &fault_lifecycles,
+        writes: &writes,
+        outages: &outages,
+        catch_ups: &supplement.catch_ups,
+    });
+    let mut faults = faults::summaries(recorded, &fault_lifecycles, rtos);
     faults.iter_mut().for_each(restore::complete);
     let mut run = recorded.run.clone();
     run.not_exercised = exercise::not_exercised(recorded, &faults);
+    let (pacing, missed_rate) = pace::assess(recorded, supplement.rate);
+    // The records may come from earlier results.
+    run.remarks
+        .extend(missed_rate.filter(|remark| !recorded.run.remarks.contains(remark)));
     let gates = gates::gates(recorded, &fault_lifecycles, &faults, &ops);
     let mut results = Results {
         valid: overall(recorded.verdicts.values(), gates.values()),
@@ -107,8 +131,8 @@ pub fn measure(recorded: &Recorded) -> Results {
         nemesis: recorded.run.nemesis.clone(),
         ops,
         checks: recorded.verdicts.clone(),
-        latency: latency::latency(recorded),
-        availability: availability::availability(recorded),
+        latency: latency::latency(recorded, supplement.rate, pacing),
+        availability: availability::availability(recorded, &outages),
         rto: RtoReport::default(),
         rpo: rpo::rpo(recorded),
         faults,
@@ -137,6 +161,13 @@ impl Results {
         self.marks.load_end.saturating_sub(self.marks.load_start) as f64 / 1e9
     }
 
+    /// Returns whether it was measured by 0.2.0 or earlier, whose definitions of [some metrics](crate::metrics::Metric::was_corrected)
+    /// were wrong.
+    #[doc(hidden)]
+    pub fn has_earlier_definitions(&self) -> bool {
+        self.latency.pacing().is_none()
+    }
+
     fn sum_up_faults(&mut self) {
         self.rto = rto::report(&self.observed());
         self.onset = onset::by_kind(&self.faults);
@@ -160,12 +191,22 @@ impl Results {
 impl RunInterval {
     /// Computes the metrics of this interval, but keeps the verdict of the whole run.
     pub fn measure(&self, part: &Recorded, whole: &Results) -> Results {
+        self.measure_with(part, &Supplement::default(), whole)
+    }
+
+    #[doc(hidden)]
+    pub fn measure_with(
+        &self,
+        part: &Recorded,
+        supplement: &Supplement,
+        whole: &Results,
+    ) -> Results {
         Results {
             valid: whole.valid,
             reason: whole.reason.clone(),
             gates: whole.gates.clone(),
             checkpoints: checkpoints_since(part, self.from),
-            ..measure(part)
+            ..measure_with(part, supplement)
         }
     }
 }

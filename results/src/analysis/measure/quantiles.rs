@@ -39,31 +39,44 @@ pub struct Distribution {
 
 /// A latency histogram from one microsecond to one hour, with three significant digits.
 #[derive(Clone, Debug)]
-pub(crate) struct Latencies(Histogram<u64>);
+pub(crate) struct Latencies {
+    histogram: Histogram<u64>,
+    /// Number of values that stand for requests which were due, but not sent.
+    omitted: u64,
+}
 
 impl Latencies {
     pub fn new() -> Self {
         let histogram = Histogram::new_with_bounds(1, 3_600_000_000, 3)
             .expect("constant bounds that hdrhistogram accepts");
-        Self(histogram)
+        Self {
+            histogram,
+            omitted: 0,
+        }
     }
 
     pub fn record(&mut self, nanoseconds: u64) {
-        self.0.saturating_record(nanoseconds.div_ceil(1_000));
+        self.histogram
+            .saturating_record(nanoseconds.div_ceil(1_000));
+    }
+
+    pub fn record_omitted(&mut self, nanoseconds: u64) {
+        self.record(nanoseconds);
+        self.omitted += 1;
     }
 
     pub fn quantiles(&self) -> Quantiles {
-        let at = |quantile| self.0.value_at_quantile(quantile) as f64 / 1e3;
-        if self.0.is_empty() {
+        let at = |quantile| self.histogram.value_at_quantile(quantile) as f64 / 1e3;
+        if self.histogram.is_empty() {
             return Quantiles::default();
         }
         Quantiles {
-            n: self.0.len(),
+            n: self.histogram.len() - self.omitted,
             p50_ms: at(0.5),
             p90_ms: at(0.9),
             p99_ms: at(0.99),
             p99_9_ms: at(0.999),
-            max_ms: self.0.max() as f64 / 1e3,
+            max_ms: self.histogram.max() as f64 / 1e3,
         }
     }
 }

@@ -1,46 +1,54 @@
-//! Measures catch-up, elections and restarts after a fault. All times come from status samples, so their resolution is
-//! the sampling interval.
+//! Measures catch-up, elections and restarts after a fault. All times come from status samples, or from local reads at the
+//! same interval, so that is their resolution.
 
 use super::faults::FaultLifecycle;
 use super::ms;
-use super::rto::Recovery;
+use super::rto::{Evidence, Recovery};
 use crate::records::recorded::Recorded;
 use checker::history::observed::Sample;
+use itertools::Itertools;
 use std::collections::BTreeMap;
 
-/// The reason given if servers do not report their commit and applied indexes. Stored results are matched against this
+/// An older sample than this is of a server that is down, in nanoseconds.
+const MAX_SAMPLE_AGE: u64 = 2_000_000_000;
+
+/// The reason given if servers neither report an index nor have local reads. Stored results are matched against this
 /// text.
 pub(super) const NO_PROGRESS_REPORTED: &str = "no server says how far it has come";
 
 /// Returns the time from the start of the heal until the slowest target had rejoined, or the reason why it is unknown.
 ///
-/// A node has rejoined when it has applied everything that any server had reported as committed by the time of its
-/// first response after the heal started.
-pub(crate) fn rejoin(
-    recorded: &Recorded,
-    lifecycles: &[FaultLifecycle],
-    fault: &FaultLifecycle,
-) -> Result<u64, String> {
-    let heal = fault.heal.ok_or("not healed")?;
-    let reports_progress = |sample: &Sample| sample.commit.is_some() && sample.applied.is_some();
-    if !recorded.samples.iter().any(reports_progress) {
-        return Err(NO_PROGRESS_REPORTED.into());
-    }
+/// A node has rejoined when it has applied everything that was committed by the time of its first response after the heal
+/// started. If it reports no index, it has rejoined when its own copy has a marker that was written at the heal.
+pub(super) fn rejoin(evidence: &Evidence<'_>, fault: &FaultLifecycle) -> Result<u64, String> {
+    let (recorded, heal) = (evidence.recorded, fault.heal.ok_or("not healed")?);
+    let has_indexes = recorded
+        .samples
+        .iter()
+        .any(|sample| sample.applied.is_some());
     let mut slowest = None;
     for node in &fault.targets {
-        let until = next_on(lifecycles, fault, node).unwrap_or(recorded.marks.end);
-        // Log indexes from before a total loss do not apply to the restored cluster.
-        let since = if fault.traits.takes_back { heal } else { 0 };
-        slowest = slowest.max(Some(
-            rejoined_at(recorded, node, since, heal..until)? - heal,
-        ));
+        let until = next_on(evidence.lifecycles, fault, node).unwrap_or(recorded.marks.end);
+        let rejoined_at = if has_indexes {
+            // Log indexes from before a total loss do not apply to the restored cluster.
+            let since = if fault.traits.takes_back { heal } else { 0 };
+            applied_at(recorded, node, since, heal..until)?
+        } else {
+            let mut probes = evidence.catch_ups.iter();
+            let probe = probes.find(|probe| probe.fault == fault.id && probe.node == *node);
+            let caught_up = probe.ok_or(NO_PROGRESS_REPORTED)?.caught_up;
+            caught_up.filter(|at| *at < until).ok_or_else(|| {
+                format!("{node} had not received a new write before its next fault or the end of the run")
+            })?
+        };
+        slowest = slowest.max(Some(rejoined_at.saturating_sub(heal)));
     }
     Ok(slowest.ok_or("no node was hit")?)
 }
 
 /// Returns the time within `window` at which a node had applied all entries reported as committed between `since` and
 /// its return.
-fn rejoined_at(
+fn applied_at(
     recorded: &Recorded,
     node: &str,
     since: u64,
@@ -54,19 +62,21 @@ fn rejoined_at(
     let first_response_at = first
         .ok_or_else(|| format!("{node} did not respond after the heal"))?
         .time;
-    let commit_index = recorded
-        .samples
-        .iter()
-        .filter(|sample| sample.up && (since..=first_response_at).contains(&sample.time))
-        .filter_map(|sample| sample.commit)
-        .max()
+    let earlier = recorded.samples.iter();
+    let earlier =
+        earlier.filter(|sample| sample.up && (since..=first_response_at).contains(&sample.time));
+    // Without a commit index, only the newest positions count: a store that can lose writes may have gone back.
+    let newest = earlier.clone().rev().unique_by(|sample| &sample.node);
+    let newest = newest.filter(|sample| sample.time + MAX_SAMPLE_AGE >= first_response_at);
+    let goal = (earlier.filter_map(|sample| sample.commit).max())
+        .or_else(|| newest.filter_map(|sample| sample.applied).max())
         .ok_or(NO_PROGRESS_REPORTED)?;
     reported
-        .find(|sample| sample.applied >= Some(commit_index))
+        .find(|sample| sample.applied >= Some(goal))
         .map(|sample| sample.time)
         .ok_or_else(|| {
             format!(
-                "{node} had not applied index {commit_index} before its next fault or the end of the run"
+                "{node} had not applied index {goal} before its next fault or the end of the run"
             )
         })
 }

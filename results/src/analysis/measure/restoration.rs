@@ -1,4 +1,5 @@
-//! Determines from the probes when service was restored after a fault (the "first success").
+//! Determines when the first probe on each kind of connection succeeded after a fault (the "first success"). It may be a
+//! read, so the RTO comes from [`writes`](super::writes) instead.
 //!
 //! Only the nodes that the fault did *not* hit count, because a killed server is expected not to respond. If the fault
 //! hit a majority or every node, all nodes count. If the other nodes never serve, as with replicas that do not take
@@ -23,22 +24,6 @@ pub(crate) enum Restoration {
     After(u64),
     /// Service was not restored before the window ended.
     Censored,
-}
-
-/// A subset of the probes.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Class {
-    Connection(Connection),
-    Writes,
-}
-
-impl Class {
-    fn includes(self, probe: &Probe) -> bool {
-        match self {
-            Class::Connection(connection) => probe.connection == connection,
-            Class::Writes => probe.write,
-        }
-    }
 }
 
 /// The probes in a fault's window that went to nodes which should have kept serving.
@@ -74,10 +59,10 @@ impl<'a> FaultProbes<'a> {
         }
     }
 
-    /// Returns when the first probe of this class succeeded after the fault.
-    pub fn first_success(&self, class: Class) -> Restoration {
+    /// Returns when the first probe on this kind of connection succeeded after the fault.
+    pub fn first_success(&self, connection: Connection) -> Restoration {
         let (fault, t0) = (self.fault, self.t0);
-        let probes = self.class(class);
+        let probes = self.on(connection);
         if probes.iter().all(|probe| probe.intended < t0) {
             return Restoration::NoProbes;
         }
@@ -88,18 +73,18 @@ impl<'a> FaultProbes<'a> {
                 .filter(|probe| sent_after(probe, t0) && probe.intended >= failed_at && probe.ok)
                 .map(|probe| probe.done - t0)
                 .min()
-                .or_else(|| self.served_by_healed(class))
+                .or_else(|| self.served_by_healed(connection))
                 .filter(|after| *after <= fault.window_end - t0)
                 .map_or(Restoration::Censored, Restoration::After),
         }
     }
 
-    fn served_by_healed(&self, class: Class) -> Option<u64> {
+    fn served_by_healed(&self, connection: Connection) -> Option<u64> {
         let heal = self.fault.heal?;
         let served = self
             .target_probes
             .iter()
-            .filter(|probe| class.includes(probe) && probe.ok && sent_after(probe, heal));
+            .filter(|probe| probe.connection == connection && probe.ok && sent_after(probe, heal));
         served.map(|probe| probe.done - self.t0).min()
     }
 
@@ -125,16 +110,17 @@ impl<'a> FaultProbes<'a> {
         [Connection::Kept, Connection::New]
             .into_iter()
             .filter_map(|connection| {
-                let class_probes = self.class(Class::Connection(connection));
-                first_failed_probe(&class_probes, self.fault, self.t0, self.method)
+                first_failed_probe(&self.on(connection), self.fault, self.t0, self.method)
             })
             .min()
             .map(|from| from.saturating_sub(self.t0))
     }
 
-    fn class(&self, class: Class) -> Vec<&'a Probe> {
+    fn on(&self, connection: Connection) -> Vec<&'a Probe> {
         let probes = self.probes.iter().copied();
-        probes.filter(|probe| class.includes(probe)).collect()
+        probes
+            .filter(|probe| probe.connection == connection)
+            .collect()
     }
 }
 

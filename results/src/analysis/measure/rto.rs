@@ -1,14 +1,17 @@
 //! Recovery time (RTO): the time from when a fault took effect until service was restored, per fault and aggregated.
 
+use super::availability::Outages;
 use super::faults::{FaultLifecycle, FaultSummary};
 use super::milestones::{Milestone, milestones};
 use super::observed::{Observed, RecoveryStep};
 use super::quantiles::Distribution;
-use super::restoration::{Class, FaultProbes, Restoration, reconnect};
+use super::restoration::{FaultProbes, Restoration, reconnect};
 use super::steady::{Load, Rate, Steady};
-use super::{availability, ms, ms_between, rejoin};
+use super::writes::{Downtime, Writes};
+use super::{ms, ms_between, rejoin};
 use crate::records::recorded::Recorded;
-use checker::history::observed::{Connection, Probe};
+use crate::records::supplement::CatchUpProbe;
+use checker::history::observed::Connection;
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -19,7 +22,7 @@ pub struct Rto {
     /// Whether this fault counts toward the RTO, because it hit the leader or a majority.
     pub due: bool,
     /// Whether no probe failed because of the fault. Any outage was then shorter than the resolution, and the
-    /// first-success times are 0.
+    /// first-success times are 0. `first_write_ms` is 0 only if the fault is not `due`.
     pub below_resolution: bool,
     /// Whether the service was still down from the previous fault. The first-success times are relative to this fault's
     /// t0, but they end the previous fault's outage.
@@ -33,6 +36,7 @@ pub struct Rto {
     /// Time until the first successful request on a persistent connection.
     pub first_success_kept_ms: Option<f64>,
     pub first_success_new_ms: Option<f64>,
+    /// The RTO: the time until a write that was sent after t0 was acknowledged.
     pub first_write_ms: Option<f64>,
     pub steady_ms: Option<f64>,
     pub steady_reason: Option<String>,
@@ -79,10 +83,16 @@ impl Rto {
         self.censored.iter().any(|name| name == measure)
     }
 
-    /// Returns how long the service was down, or a lower bound if it did not recover within the window.
+    /// Returns whether its servers gave no means to see a catch-up, as opposed to not having caught up.
+    pub(crate) fn has_unknown_progress(&self) -> bool {
+        self.rejoin_reason.as_deref() == Some(rejoin::NO_PROGRESS_REPORTED)
+    }
+
+    /// Returns how long the service took no writes, or a lower bound if it did not recover within the window.
     pub fn downtime_ms(&self) -> f64 {
-        let lower_bound = (self.due && self.is_open()).then_some(self.window_ms);
-        self.first_success_ms.or(lower_bound).unwrap_or_default()
+        let is_censored = self.due && self.cut_off("first_write");
+        let lower_bound = is_censored.then_some(self.window_ms);
+        self.first_write_ms.or(lower_bound).unwrap_or_default()
     }
 }
 
@@ -142,7 +152,22 @@ pub struct KindRto {
     pub censored: u64,
 }
 
-pub(super) fn measure_each(recorded: &Recorded, lifecycles: &[FaultLifecycle]) -> Vec<Option<Rto>> {
+/// Everything from which the recoveries of a run are measured.
+pub(super) struct Evidence<'a> {
+    pub recorded: &'a Recorded,
+    pub lifecycles: &'a [FaultLifecycle],
+    pub writes: &'a Writes<'a>,
+    /// The outages of the service.
+    pub outages: &'a [Downtime],
+    pub catch_ups: &'a [CatchUpProbe],
+}
+
+pub(super) fn measure_each(evidence: &Evidence<'_>) -> Vec<Option<Rto>> {
+    let Evidence {
+        recorded,
+        lifecycles,
+        ..
+    } = *evidence;
     let load = Load::new(recorded);
     let first_t0 = lifecycles
         .iter()
@@ -159,11 +184,10 @@ pub(super) fn measure_each(recorded: &Recorded, lifecycles: &[FaultLifecycle]) -
             let baseline = over
                 .and_then(|from| load.baseline(from, t0))
                 .or(initial_baseline);
-            let (mut rto, steady) =
-                measure_one(recorded, lifecycles, lifecycle, t0, &load, baseline);
+            let (mut rto, steady) = measure_one(evidence, lifecycle, t0, &load, baseline);
             rto.carried_over = still_down && !rto.below_resolution;
-            still_down = rto.cut_off("first_success");
-            if rto.due && rto.first_success_ms.is_none() {
+            still_down = rto.cut_off("first_success") || rto.cut_off("first_write");
+            if rto.due && (rto.first_success_ms.is_none() || still_down) {
                 rto.measured_from = lifecycle
                     .next
                     .filter(|next| lifecycle.together.contains(next));
@@ -179,13 +203,17 @@ pub(super) fn measure_each(recorded: &Recorded, lifecycles: &[FaultLifecycle]) -
 }
 
 fn measure_one(
-    recorded: &Recorded,
-    lifecycles: &[FaultLifecycle],
+    evidence: &Evidence<'_>,
     lifecycle: &FaultLifecycle,
     t0: u64,
     load: &Load,
     baseline: Option<Rate>,
 ) -> (Rto, Steady) {
+    let Evidence {
+        recorded,
+        lifecycles,
+        ..
+    } = *evidence;
     let mut rto = Rto {
         due: lifecycle.counts_toward_rto(),
         baseline,
@@ -196,27 +224,28 @@ fn measure_one(
         ..Rto::default()
     };
     let fault_probes = FaultProbes::new(recorded, lifecycle, t0);
-    let mut restorations = Vec::new();
-    let mut restored = |name: &str, class| {
-        let restoration = fault_probes.first_success(class);
-        restorations.push(restoration);
-        match restoration {
-            Restoration::NoProbes => None,
-            Restoration::BelowResolution => Some(0.0),
-            Restoration::After(after) => Some(ms(after)),
-            Restoration::Censored => {
-                rto.censored.push(name.to_owned());
-                None
-            }
+    let kept = fault_probes.first_success(Connection::Kept);
+    let new = fault_probes.first_success(Connection::New);
+    let write = evidence.writes.first_write(lifecycle, t0, evidence.outages);
+    let mut time = |name: &str, restoration| match restoration {
+        Restoration::NoProbes => None,
+        Restoration::BelowResolution => Some(0.0),
+        Restoration::After(after) => Some(ms(after)),
+        Restoration::Censored => {
+            rto.censored.push(name.to_owned());
+            None
         }
     };
-    rto.first_success_kept_ms = restored("first_success_kept", Class::Connection(Connection::Kept));
-    rto.first_success_new_ms = restored("first_success_new", Class::Connection(Connection::New));
-    rto.first_write_ms = restored("first_write", Class::Writes);
-    rto.below_resolution = restorations.contains(&Restoration::BelowResolution)
-        && restorations
-            .iter()
-            .all(|r| matches!(r, Restoration::BelowResolution | Restoration::NoProbes));
+    rto.first_success_kept_ms = time("first_success_kept", kept);
+    rto.first_success_new_ms = time("first_success_new", new);
+    rto.first_write_ms = time("first_write", write);
+    let is_unnoticed = |restoration: &Restoration| match restoration {
+        Restoration::BelowResolution | Restoration::NoProbes => true,
+        Restoration::After(after) => *after <= recorded.method.probe_interval,
+        Restoration::Censored => false,
+    };
+    rto.below_resolution = [kept, new].contains(&Restoration::BelowResolution)
+        && [kept, new, write].iter().all(is_unnoticed);
     rto.first_success_ms = [rto.first_success_kept_ms, rto.first_success_new_ms]
         .into_iter()
         .flatten()
@@ -225,10 +254,13 @@ fn measure_one(
         rto.censored.push("first_success".into());
     }
     // Steady state cannot start before service is restored. Otherwise the burst after an outage could mask the outage.
-    let first_success_ns = rto.first_success_ms.map_or(0, |after| (after * 1e6) as u64);
+    let restored_ns = rto
+        .first_write_ms
+        .or(rto.first_success_ms)
+        .map_or(0, |after| (after * 1e6) as u64);
     let steady = load.steady(
         t0,
-        t0 + first_success_ns,
+        t0 + restored_ns,
         lifecycle.window_end,
         lifecycle.next,
         baseline,
@@ -242,14 +274,16 @@ fn measure_one(
             .elected
             .map(|elected| ms_between(election.detected.unwrap_or_default(), elected));
     }
-    match rejoin::rejoin(recorded, lifecycles, lifecycle) {
+    match rejoin::rejoin(evidence, lifecycle) {
         Ok(after) => rto.rejoin_ms = Some(ms(after)),
         Err(reason) => rto.rejoin_reason = Some(reason),
     }
-    let window: Vec<&Probe> = availability::in_load(recorded)
-        .filter(|probe| probe.intended >= t0 && probe.intended < lifecycle.window_end)
-        .collect();
-    let outages = availability::outages(&window, &availability::service_method(recorded));
+    let window = t0..lifecycle.window_end.min(recorded.marks.load_end);
+    let outages = evidence
+        .outages
+        .iter()
+        .filter(|outage| window.contains(&outage.from));
+    let outages = Outages::new(outages);
     rto.outages = outages.count;
     rto.outage_ms = outages.total_ms;
     let first_failure = fault_probes.first_failure();

@@ -98,7 +98,7 @@ impl Run {
             RunOutcome::Invalid => Blame::Store,
             RunOutcome::Broken => cause.unwrap_or(Blame::Machine),
             RunOutcome::Unknown if cause.is_some() => return cause,
-            _ if self.missed().any(|gate| gate.found.is_some()) => Blame::Store,
+            _ if self.missed().next().is_some() => Blame::Store,
             // The test has a threshold on a metric that it does not measure, or did too little to be conclusive.
             RunOutcome::Valid | RunOutcome::Unknown => Blame::Test,
         })

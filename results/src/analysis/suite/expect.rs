@@ -1,12 +1,13 @@
 //! Thresholds on the metrics of a run: `rto.steady_p95: "< 5s"`, `rpo.lost: 0`, `throughput.ok: ">= 500/s"`.
 //!
-//! Thresholds are parsed before anything runs, so a typo is an error that names the metric. A metric that a run did not
-//! measure misses its threshold, because "no data" must not look like "no loss". A censored metric misses it too,
-//! unless its lower bound alone satisfies it.
+//! Thresholds are parsed before anything runs, so a typo is an error that names the metric. A threshold on a metric that a run
+//! did not measure is undecided, because "no data" must look neither like "no loss" nor like a loss. So is one that a lower
+//! bound does not decide.
 //!
 //! `no regression` may appear alone or after a comma. It is not evaluated for a single run but [over the history of
 //! suite runs](super::regression).
 
+use crate::TargetStatus;
 use crate::analysis::measure::Results;
 use crate::analysis::metrics::{self, Metric, Unit};
 use crate::analysis::statistics::censored::Reading;
@@ -165,6 +166,11 @@ impl Threshold {
         is_certain && ordering.is_some_and(|ordering| self.allowed.contains(&ordering))
     }
 
+    /// Returns whether some value from `min` on satisfies it.
+    fn may_hold_from(&self, min: f64) -> bool {
+        self.allowed.contains(&Greater) || min < self.bound || self.holds(Reading::Exactly(min))
+    }
+
     fn gate(&self, metric: &str, found: Option<Reading>) -> ThresholdResult {
         ThresholdResult {
             metric: metric.to_owned(),
@@ -183,6 +189,24 @@ impl Serialize for Threshold {
 }
 
 impl ThresholdResult {
+    /// Returns whether the threshold was met, missed, or could not be decided. Only the first counts as `passed`.
+    pub fn status(&self) -> TargetStatus {
+        if self.passed {
+            return TargetStatus::Met;
+        }
+        let Some(found) = self.found else {
+            return TargetStatus::Undecided;
+        };
+        let unit = Metric::by_name(&self.metric).map(|metric| metric.unit);
+        let threshold = unit.and_then(|unit| Threshold::parse(&self.expected, unit).ok());
+        match threshold {
+            Some(threshold) if self.at_least && threshold.may_hold_from(found) => {
+                TargetStatus::Undecided
+            }
+            _ => TargetStatus::Missed,
+        }
+    }
+
     /// Formats the measured value.
     pub fn found(&self) -> String {
         match self.found {

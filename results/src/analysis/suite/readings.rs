@@ -1,6 +1,7 @@
 //! Looks up and formats the metrics of a suite's runs and tests, which may be exact or censored.
 
 use super::summary::TestSummary;
+use crate::TargetStatus;
 use crate::amounts::{duration, percent};
 use crate::analysis::measure::Results;
 use crate::analysis::metrics::{self, Metric};
@@ -22,7 +23,27 @@ impl Run {
         }
     }
 
-    /// Describes the missed thresholds, or returns an empty string if there are none.
+    /// Returns the thresholds that it certainly missed.
+    pub fn missed(&self) -> impl Iterator<Item = &ThresholdResult> {
+        self.gates
+            .iter()
+            .filter(|gate| gate.status() == TargetStatus::Missed)
+    }
+
+    /// Returns the thresholds that it was shown neither to meet nor to miss.
+    pub fn undecided(&self) -> impl Iterator<Item = &ThresholdResult> {
+        self.gates
+            .iter()
+            .filter(|gate| gate.status() == TargetStatus::Undecided)
+    }
+
+    /// Returns whether it was recorded before [some metrics were corrected](Metric::was_corrected). Every later run that
+    /// measured anything has `ops.fail`.
+    pub(super) fn has_earlier_definitions(&self) -> bool {
+        !self.metrics.is_empty() && !self.metrics.contains_key("ops.fail")
+    }
+
+    /// Describes the thresholds that were not met, or returns an empty string if there are none.
     pub fn misses(&self) -> String {
         let describe = |gate: &ThresholdResult| match gate.found {
             None => gate.to_string(),
@@ -33,7 +54,10 @@ impl Run {
                 format!("{} is {found}, expected {}", gate.metric, gate.expected)
             }
         };
-        self.missed().map(describe).join("; ")
+        self.missed()
+            .chain(self.undecided())
+            .map(describe)
+            .join("; ")
     }
 
     /// Returns the exact value or the lower bound of the named metric.
@@ -89,6 +113,29 @@ impl TestSummary {
         let bound = self.at_least.get(metric).copied();
         Reading::from_parts(self.medians.get(metric).copied(), bound)
     }
+}
+
+/// Returns the runs of a test whose values of a metric can be compared with the newest, and the number of suite runs that are
+/// left out because they used an earlier definition.
+pub(super) fn with_one_definition<'a>(
+    history: &'a [Run],
+    test: &str,
+    metric: &Metric,
+) -> (Vec<&'a Run>, usize) {
+    let runs = Vec::from_iter(history.iter().filter(|run| run.test == test));
+    let has_current = runs
+        .iter()
+        .any(|run| !run.metrics.is_empty() && !run.has_earlier_definitions());
+    if !has_current || !metric.was_corrected() {
+        return (runs, 0);
+    }
+    let (earlier, current): (Vec<_>, Vec<_>) = runs
+        .into_iter()
+        .partition(|run| run.has_earlier_definitions());
+    let earlier = earlier
+        .iter()
+        .filter(|run| run.reading(metric.name).is_some());
+    (current, earlier.unique_by(|run| &run.night).count())
 }
 
 pub(super) fn keep(

@@ -11,6 +11,7 @@
 //! No state is stored. The history is replayed from the start, so `history.jsonl` is the only input.
 
 use super::expect::no_regression_since;
+use super::readings::with_one_definition;
 use super::summary::{Summary, TestSummary};
 use crate::amounts::pluralize;
 use crate::analysis::metrics::{Better, Metric};
@@ -195,17 +196,21 @@ pub(super) fn watch(summary: &Summary, history: &[Run]) -> Vec<RegressionStatus>
     });
     let configured: Vec<_> = configured.collect();
     let watched = configured.iter().map(|(test, metric, since)| {
-        let runs = history
-            .iter()
-            .filter(|run| run.test == test.name && run.night >= *since);
+        let (runs, left_out) = with_one_definition(history, &test.name, metric);
+        let runs = runs.into_iter().filter(|run| run.night >= *since);
         let suite_runs = values_by_suite_run(runs, metric);
-        evaluate(
+        let mut status = evaluate(
             test,
             metric,
             &suite_runs,
             &summary.night,
             Series::new(configured.len()),
-        )
+        );
+        if left_out > 0 && status.finds.is_none() {
+            status.sentence +=
+                "; it has started again, because the definition of the metric was corrected";
+        }
+        status
     });
     watched.collect()
 }

@@ -3,6 +3,7 @@
 use super::readings::keep;
 use super::regression::{self, RegressionStatus};
 use super::trend::Shift;
+use crate::TargetStatus;
 use crate::amounts::pluralize;
 use crate::analysis::explore::FindingStatus;
 use crate::analysis::metrics;
@@ -63,7 +64,7 @@ pub struct Summary {
 pub enum Outcome {
     /// Every run was valid and met its thresholds.
     Valid,
-    /// A run was inconclusive, or a planned run was not executed.
+    /// A run was inconclusive, a threshold was undecided, or a planned run was not executed.
     #[default]
     Unknown,
     /// A threshold was missed.
@@ -150,6 +151,9 @@ impl Summary {
     /// Evaluates the `no regression` thresholds. `history` holds the runs of all suite runs, including this one.
     pub fn check_regressions(&mut self, history: &[Run]) {
         self.watched = regression::watch(self, history);
+        let restart = super::trend::restart_remark(self, history);
+        self.remarks
+            .extend(restart.filter(|remark| !self.remarks.contains(remark)));
         self.outcome = self.worst();
         self.sentence = self.describe();
     }
@@ -234,6 +238,13 @@ impl Summary {
             "runs missed thresholds",
         );
         part(
+            self.original_runs()
+                .filter(|run| run.undecided().next().is_some())
+                .count(),
+            "run left a threshold undecided",
+            "runs left thresholds undecided",
+        );
+        part(
             self.regressed().count(),
             "metric regressed",
             "metrics regressed",
@@ -279,10 +290,12 @@ pub fn outcome_of(run: &Run) -> Outcome {
         RunOutcome::Unknown => Outcome::Unknown,
         RunOutcome::Broken => Outcome::Broken,
     };
-    match run.missed().next() {
-        Some(_) => verdict.max(Outcome::Missed),
-        None => verdict,
-    }
+    let thresholds = run.gates.iter().map(|gate| match gate.status() {
+        TargetStatus::Met => Outcome::Valid,
+        TargetStatus::Undecided => Outcome::Unknown,
+        TargetStatus::Missed => Outcome::Missed,
+    });
+    thresholds.fold(verdict, Outcome::max)
 }
 
 fn missing(plan: &Plan, runs: &[Run]) -> Vec<Missing> {

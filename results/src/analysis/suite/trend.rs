@@ -4,6 +4,7 @@
 //! because they were selected for failing. The significance level of [`change_points`] is corrected for the number of
 //! series.
 
+use super::readings::with_one_definition;
 use super::summary::{Summary, TestSummary};
 use crate::analysis::metrics::{Better, Metric};
 use crate::analysis::statistics::censored::{self, Reading};
@@ -19,7 +20,7 @@ const DEFAULT_METRICS: [&str; 5] = [
     "throughput.ok",
     "latency.p99",
     "outage.longest",
-    "rto.first_success_p50",
+    "rto.first_write_p50",
     "rto.steady_p50",
 ];
 /// Significance level for all series of a suite together.
@@ -100,38 +101,56 @@ pub fn trends(summary: &Summary, history: &[Run]) -> Vec<Trend> {
     trends
 }
 
+fn metrics_with_trends(test: &TestSummary) -> impl Iterator<Item = &'static Metric> {
+    let all = crate::analysis::metrics::ALL.iter();
+    all.filter(|metric| {
+        test.expect.contains_key(metric.name) || DEFAULT_METRICS.contains(&metric.name)
+    })
+}
+
 fn test_trends(test: &TestSummary, history: &[Run]) -> Vec<Trend> {
-    let planned = history
-        .iter()
-        .filter(|run| run.test == test.name && run.because == RunReason::Planned);
-    let suite_runs = BTreeMap::from_iter(planned.into_group_map_by(|run| &run.night));
-    let skipped = suite_runs.len().saturating_sub(MAX_SUITE_RUNS);
-    crate::analysis::metrics::ALL
-        .iter()
-        .filter(|metric| {
-            test.expect.contains_key(metric.name) || DEFAULT_METRICS.contains(&metric.name)
+    let trends = metrics_with_trends(test).map(|metric| {
+        let (runs, _) = with_one_definition(history, &test.name, metric);
+        let planned = runs
+            .into_iter()
+            .filter(|run| run.because == RunReason::Planned);
+        let suite_runs = BTreeMap::from_iter(planned.into_group_map_by(|run| &run.night));
+        let skipped = suite_runs.len().saturating_sub(MAX_SUITE_RUNS);
+        let points = suite_runs
+            .iter()
+            .skip(skipped)
+            .filter_map(|(suite_run, runs)| {
+                let readings =
+                    Vec::from_iter(runs.iter().filter_map(|run| run.reading(metric.name)));
+                Some((
+                    (*suite_run).to_owned(),
+                    censored::quantile(&readings, median)?,
+                ))
+            });
+        Trend {
+            test: test.name.clone(),
+            metric,
+            points: points.collect(),
+            changes: Vec::new(),
+            resolution: test.resolution,
+        }
+    });
+    trends.collect()
+}
+
+/// Returns a remark that names the trends which leave out earlier suite runs, for as long as those are the majority.
+pub(super) fn restart_remark(summary: &Summary, history: &[Run]) -> Option<String> {
+    let restarted = summary.tests.iter().flat_map(|test| {
+        metrics_with_trends(test).filter(|metric| {
+            let (runs, left_out) = with_one_definition(history, &test.name, metric);
+            left_out >= runs.iter().unique_by(|run| &run.night).count().max(1)
         })
-        .map(|metric| {
-            let suite_runs = suite_runs
-                .iter()
-                .skip(skipped)
-                .filter_map(|(suite_run, runs)| {
-                    let readings = runs.iter().filter_map(|run| run.reading(metric.name));
-                    let readings: Vec<Reading> = readings.collect();
-                    Some((
-                        (*suite_run).to_owned(),
-                        censored::quantile(&readings, median)?,
-                    ))
-                });
-            Trend {
-                test: test.name.clone(),
-                metric,
-                points: suite_runs.collect(),
-                changes: Vec::new(),
-                resolution: test.resolution,
-            }
-        })
-        .collect()
+    });
+    let names = Vec::from_iter(restarted.map(|metric| metric.name.to_owned()).unique());
+    Some(format!(
+        "The trends of {} have started again, because their definitions were corrected after 0.2.0.",
+        crate::amounts::listed(&names)?
+    ))
 }
 
 /// Returns the latest change point of each trend, with regressions first.

@@ -169,6 +169,8 @@ impl<'a> BackupCell<'a> {
         let bound = match (self.cell.backup_interval_s(), self.cell.durability) {
             (Some(_), _) => self.period_s()? + self.backup_ms? / 1e3,
             (None, Some(Durability::WithinSeconds(seconds))) => seconds,
+            // Without a bound, a loss at a random time says too little.
+            (None, _) if worst_observed > 0.0 => return None,
             (None, _) => 0.0,
         };
         Some(worst_observed.max(bound))

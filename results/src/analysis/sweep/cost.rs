@@ -18,7 +18,8 @@ pub struct Costs {
     pub kept: Option<Spread>,
     pub p50_ms: Option<Spread>,
     pub p99_ms: Option<Spread>,
-    /// Checkpoint bytes of all servers per committed entry. `None` if no run was long enough for a checkpoint.
+    /// Checkpoint bytes of all servers per committed entry. `None` if no run was long enough for a checkpoint, or the
+    /// store does not report their size.
     pub bytes_per_entry: Option<f64>,
     /// Whether `bytes_per_entry` covers all runs with these settings, because the controls had too few checkpoints.
     #[serde(default)]
@@ -63,6 +64,8 @@ pub fn costs(sweep: &Sweep) -> Vec<Costs> {
         .filter(|cell| cell.scenario == Scenario::Control)
         .map(|cell| (cell, name(cell)))
         .collect();
+    let counts_checkpoints = (sweep.repeats.iter())
+        .any(|run| run.cost.checkpoints > 0 || run.cost.longest_pause_ms.is_some());
     // A system that does not report its commit index has no rate.
     let rates = |cell: &Cell| -> Vec<f64> {
         let known = |cost: &Cost| Some(cost.entries_per_s).filter(|rate| *rate > 0.0);
@@ -96,7 +99,11 @@ pub fn costs(sweep: &Sweep) -> Vec<Costs> {
                 p99_ms: Spread::from_samples(&metric(|cost| cost.p99_ms)),
                 bytes_per_entry,
                 bytes_of_all_runs,
-                checkpoints: mean(&metric(|cost| Some(cost.checkpoints as f64))),
+                checkpoints: if counts_checkpoints {
+                    mean(&metric(|cost| Some(cost.checkpoints as f64)))
+                } else {
+                    None
+                },
                 write_amplification: mean(&metric(|cost| cost.write_amplification)),
                 longest_pause_ms: max(|cost| cost.longest_pause_ms),
                 checkpoint_ms: mean(&metric(|cost| cost.checkpoint_ms)),
@@ -119,7 +126,9 @@ fn bytes_per_entry(sweep: &Sweep, control: &Cell) -> (Option<f64>, bool) {
     let checkpoints = |costs| sum(costs, |cost| cost.checkpoints);
     let ratio = |costs| {
         let entries = sum(costs, |cost| cost.entries);
-        (entries > 0.0).then(|| sum(costs, |cost| cost.checkpoint_bytes) / entries)
+        let bytes = sum(costs, |cost| cost.checkpoint_bytes);
+        (entries > 0.0 && (bytes > 0.0 || control.interval == Some(Interval::Never)))
+            .then(|| bytes / entries)
     };
     let control_costs = Vec::from_iter(run_costs(sweep, control));
     if control.interval == Some(Interval::Never)
@@ -129,11 +138,8 @@ fn bytes_per_entry(sweep: &Sweep, control: &Cell) -> (Option<f64>, bool) {
     }
     let matching = sweep.cells.iter().filter(|cell| cell.belongs_to(control));
     let all = Vec::from_iter(matching.flat_map(|cell| run_costs(sweep, cell)));
-    if checkpoints(&all) > 0.0 {
-        (ratio(&all), true)
-    } else {
-        (None, false)
-    }
+    let bytes = ratio(&all);
+    (bytes, bytes.is_some())
 }
 
 /// Returns the costs of the cell's runs, except those that failed to start.

@@ -98,6 +98,10 @@ fn remarks(sweep: &Sweep, charts: &[Chart], costs: &[Costs]) -> Vec<String> {
     let all_runs = costs.iter().filter(|cost| cost.bytes_of_all_runs).count();
     let without_checkpoints = |cost: &&Costs| cost.bytes_per_entry.is_none() && cost.runs > 0;
     let without_checkpoints = costs.iter().filter(without_checkpoints).count();
+    let saturated = costs
+        .iter()
+        .filter(|cost| cost.runs > 0 && cost.p99_ms.is_none())
+        .count();
     let allowed_losses = sweep
         .repeats
         .iter()
@@ -121,8 +125,9 @@ fn remarks(sweep: &Sweep, charts: &[Chart], costs: &[Costs]) -> Vec<String> {
             checkpoints.", pluralize(all_runs, "setting")
         )),
         (is_checkpoint_sweep && without_checkpoints > 0).then(|| format!(
-            "For {}, no run was long enough to include a checkpoint, so the cost of checkpoints is unknown.", pluralize(without_checkpoints, "setting")
+            "For {}, the bytes of checkpoints were not measured: no run included one, or the store does not report their size.", pluralize(without_checkpoints, "setting")
         )),
+        (saturated > 0).then(|| format!("The latency of {} was not measured, because the clients did not reach their rate.", pluralize(saturated, "setting"))),
         (allowed_losses > 0).then(|| format!(
             "In {}, a power loss dropped writes that the durability settings do not protect. Such a history is invalid as \
             expected, and does not count as a violation.", pluralize(allowed_losses, "run")

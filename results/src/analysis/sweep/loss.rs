@@ -62,8 +62,13 @@ pub fn losses(sweep: &Sweep) -> Vec<Loss> {
                 .repeats_of(cell.number)
                 .filter(|repeat| repeat.acknowledged > 0 && !repeat.recoveries.is_empty())
                 .collect();
-            // A kill loses nothing that has reached the kernel.
+            // A kill loses nothing that has reached the kernel. A store that keeps writes in memory must declare that, and the
+            // run's own check has then compared the loss with the declaration.
+            let mut with_loss = runs.iter().filter(|run| run.lost > 0).peekable();
+            let is_declared =
+                with_loss.peek().is_some() && with_loss.all(|run| run.valid != Validity::Invalid);
             let durability = match cell.scenario {
+                Scenario::KillAll if is_declared => None,
                 Scenario::KillAll => Some(Durability::Always),
                 Scenario::LoseEverything => None,
                 _ => cell.durability,
@@ -79,6 +84,7 @@ fn loss(cell: u32, scenario: Scenario, durability: Option<Durability>, runs: &[&
         // A run that lost more than the known lag of the archive is invalid.
         (Scenario::LoseEverything, Validity::Invalid) => Verdict::Beyond,
         (Scenario::LoseEverything, _) => Verdict::Within,
+        (Scenario::KillAll, Validity::Valid) if durability.is_none() => Verdict::Within,
         _ => verdict(durability, run),
     });
     let verdicts: Vec<Verdict> = verdicts.collect();

@@ -1,6 +1,7 @@
 //! Analyzes a sweep. Its [`Findings`] hold recovery times with their [predictions](predicted), [losses](loss),
 //! [costs](cost) and a [recommendation](recommend).
 
+mod assessment;
 pub(crate) mod backups;
 mod calibrated;
 mod cost;
@@ -14,6 +15,7 @@ mod recommend;
 mod recovered;
 mod waiting;
 
+pub use assessment::Assessment;
 pub use cost::{Costs, Spread};
 pub(crate) use curves::rank;
 pub use curves::{Chart, Curve, CurveCell, Fit, Point, Unplaced};
@@ -26,6 +28,8 @@ pub use recommend::{CheckedCandidate, MIN_SAMPLES_FOR_P95, Recommendation, STEP,
 pub use recovered::repeat;
 pub use waiting::{Quantile, Summary};
 
+#[cfg(test)]
+mod advice_tests;
 #[cfg(test)]
 pub(crate) mod synthetic;
 

@@ -1,13 +1,16 @@
 //! Checks each setting of a sweep against the target, and ranks the settings by cost.
 
-use super::backups::BackupCell;
+use super::assessment::Assessment;
 use super::cost::{Costs, Spread};
-use super::loss::{Loss, Verdict};
+use super::curves::rank;
+use super::loss::Loss;
 use super::waiting::{Quantile, Summary};
 use crate::analysis::recommendation::{Candidate, Ranking};
+use crate::records::measurement::{Measurement, TargetStatus};
 use crate::records::reading::Reading;
-use crate::records::sweep::{Cell, Durability, Measure, Scenario, Sweep, Target};
+use crate::records::sweep::{Cell, Durability, Interval, Measure, Scenario, Sweep, Target};
 use serde::{Deserialize, Serialize};
+use std::cmp::Ordering;
 
 /// One combination of settings, checked against the target.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -26,11 +29,11 @@ pub struct CheckedCandidate {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unseen: Vec<Scenario>,
     pub durability: Option<Durability>,
-    /// Largest loss in a power failure, in seconds of writes; `None` if it was not measured.
+    /// The RPO in seconds, or a lower bound of it; `None` if it was not measured. See [`Assessment`].
     pub lost_s: Option<f64>,
     /// Whether the loss was measured with the same durability but other settings.
     pub lost_elsewhere: bool,
-    /// The ways in which it misses the target; empty if it meets it.
+    /// Why it was not shown to meet the target; empty if it meets it. [`Assessment`] says whether it misses it.
     pub misses: Vec<String>,
 }
 
@@ -110,25 +113,7 @@ pub fn recommend(
             ))
         })
         .collect();
-    checked.sort_by(|a, b| {
-        let key = |candidate: &CheckedCandidate| {
-            let known = |value: Option<f64>| value.unwrap_or(f64::INFINITY);
-            (
-                known(candidate.lost_share),
-                known(candidate.bytes_per_entry),
-            )
-        };
-        let (a, b) = (key(a), key(b));
-        a.0.total_cmp(&b.0).then(a.1.total_cmp(&b.1))
-    });
-    // Backups and uploads follow a schedule, so the longest interval is the cheapest.
-    let backup_interval = |candidate: &CheckedCandidate| {
-        sweep
-            .cell(candidate.cell)
-            .and_then(|cell| sweep.restore_interval_s(cell))
-            .unwrap_or(0.0)
-    };
-    checked.sort_by(|a, b| backup_interval(b).total_cmp(&backup_interval(a)));
+    sort_by_cost(&mut checked, sweep, costs);
     let chosen = Ranking::new(&checked)
         .position()
         .filter(|_| target.is_given());
@@ -137,6 +122,49 @@ pub fn recommend(
         judged: checked,
         chosen,
     }
+}
+
+/// Sorts the candidates from the cheapest. A cost counts only if it is known for all of them, and a longer interval wins a tie.
+fn sort_by_cost(candidates: &mut [CheckedCandidate], sweep: &Sweep, costs: &[Costs]) {
+    let interval = |cell: u32| sweep.cell(cell)?.interval.map(rank);
+    // An interval that was too long for a checkpoint costs at most what the next shorter one does.
+    let bytes = |candidate: &CheckedCandidate| {
+        let own = costs.iter().find(|cost| cost.cell == candidate.cell)?;
+        let shorter = costs.iter().filter(|cost| {
+            cost.name == own.name
+                && cost.bytes_per_entry.is_some()
+                && interval(cost.cell) <= interval(own.cell)
+        });
+        let nearest = shorter.max_by(|a, b| {
+            a.interval
+                .map(rank)
+                .partial_cmp(&b.interval.map(rank))
+                .unwrap_or(Ordering::Equal)
+        });
+        own.bytes_per_entry.or(nearest?.bytes_per_entry)
+    };
+    // Backups and uploads follow a schedule, so the longest interval is the cheapest.
+    let backups = |candidate: &CheckedCandidate| {
+        Some(-sweep.restore_interval_s(sweep.cell(candidate.cell)?)?)
+    };
+    let criteria: [&dyn Fn(&CheckedCandidate) -> Option<f64>; 4] = [
+        &backups,
+        &|candidate| candidate.lost_share,
+        &bytes,
+        &|candidate| Some(-interval(candidate.cell)?),
+    ];
+    let known = criteria
+        .into_iter()
+        .filter(|cost| candidates.iter().all(|candidate| cost(candidate).is_some()));
+    let known = Vec::from_iter(known);
+    candidates.sort_by(|a, b| {
+        let mut orders = known
+            .iter()
+            .filter_map(|cost| cost(a).partial_cmp(&cost(b)));
+        orders
+            .find(|order| order.is_ne())
+            .unwrap_or_else(|| a.settings.cmp(&b.settings))
+    });
 }
 
 /// Returns the lost share of the best throughput in whole steps, or 0 if the confidence intervals overlap. This keeps
@@ -179,49 +207,43 @@ fn check_candidate(
             });
         }
     }
-    let worst = |is_included: &dyn Fn(&Loss) -> bool| {
-        losses
-            .iter()
-            .filter(|loss| loss.verdict != Verdict::Unknown && is_included(loss))
-            .map(|loss| match (loss.lost, loss.worst_seconds) {
-                (0, _) => 0.0,
-                // A single lost write must miss an RPO of 0.
-                (_, seconds) => seconds.max(f64::MIN_POSITIVE),
-            })
-            .reduce(f64::max)
-    };
-    let is_own =
-        |loss: &Loss| loss.scenario.may_lose() && cells().any(|cell| cell.number == loss.cell);
-    let is_matching =
-        |loss: &Loss| loss.scenario == Scenario::PowerLoss && loss.durability == control.durability;
-    let backups = BackupCell::all(sweep, &Default::default())
-        .into_iter()
-        .filter(|candidate| candidate.cell.belongs_to(control));
-    let own_loss_s = backups
-        .filter_map(|candidate| candidate.worst_rpo_s())
-        .chain(worst(&is_own))
-        .reduce(f64::max);
-    let lost_s = own_loss_s.or_else(|| worst(&is_matching));
+    let assessment = Assessment::new(sweep, control, cost, losses, target);
+    let has_own_loss = cells().any(|cell| cell.scenario.may_lose());
     let mut checked = CheckedCandidate {
         cell: control.number,
-        settings: crate::amounts::assigned(&control.settings, " "),
+        settings: settings_with_unit(control),
         lost_share,
         bytes_per_entry: cost.bytes_per_entry,
         slowest,
         least_n: min_n.unwrap_or_default(),
         unseen,
         durability: control.durability,
-        lost_s,
-        lost_elsewhere: own_loss_s.is_none() && lost_s.is_some(),
+        lost_s: assessment.rpo_s.value(),
+        lost_elsewhere: !has_own_loss && matches!(assessment.rpo_s, Measurement::Predicted(_)),
         misses: Vec::new(),
     };
-    checked.misses = misses(&checked, target);
+    checked.misses = misses(&checked, &assessment, target);
     checked
 }
 
-fn misses(candidate: &CheckedCandidate, target: Target) -> Vec<String> {
+/// Formats the settings of a cell. An interval in bytes gets its unit, because the store's own setting may count in another.
+fn settings_with_unit(cell: &Cell) -> String {
+    let mut settings = cell.settings.clone();
+    if let Some(Interval::Bytes(bytes)) = cell.interval {
+        let plain = settings
+            .values_mut()
+            .filter(|value| **value == bytes.to_string());
+        plain.for_each(|value| value.push('B'));
+    }
+    crate::amounts::assigned(&settings, " ")
+}
+
+fn misses(candidate: &CheckedCandidate, assessment: &Assessment, target: Target) -> Vec<String> {
     let mut misses = Vec::new();
-    if let Some(limit) = target.rto_ms {
+    if let Some(limit) = target
+        .rto_ms
+        .filter(|limit| assessment.rto_ms.against(*limit) != TargetStatus::Met)
+    {
         match candidate.slowest {
             None => misses.push("no recovery was measured".to_owned()),
             Some(slowest) if !slowest.p95.reading().is_within(limit) => misses.push(format!(
@@ -231,6 +253,9 @@ fn misses(candidate: &CheckedCandidate, target: Target) -> Vec<String> {
                 if slowest.p95.longer { "≥ " } else { "" },
                 slowest.p95.ms.round()
             )),
+            Some(_) if candidate.unseen.is_empty() => {
+                misses.push("some recoveries were not measured".to_owned())
+            }
             Some(_) => {}
         }
         if candidate.slowest.is_some() {
@@ -239,14 +264,21 @@ fn misses(candidate: &CheckedCandidate, target: Target) -> Vec<String> {
                 .extend(unseen.map(|scenario| format!("no recovery from {scenario} was measured")));
         }
     }
-    if let Some(limit) = target.rpo_s {
-        match candidate.lost_s {
-            None => misses.push("no power loss was measured with this durability".to_owned()),
-            Some(lost) if lost > limit => {
-                misses.push(format!("up to {lost:.2} s of writes lost"));
-            }
-            Some(_) => {}
+    let rpo = assessment.rpo_s;
+    match (target.rpo_s.map(|limit| rpo.against(limit)), rpo) {
+        (None | Some(TargetStatus::Met), _) => {}
+        (Some(TargetStatus::Undecided), Measurement::AtLeast(seconds)) => {
+            misses.push(format!(
+                "at least {seconds:.2} s of writes lost, and the worst moment was not measured"
+            ));
         }
+        (_, Measurement::Missing(_)) => {
+            misses.push("no power loss was measured with this durability".to_owned())
+        }
+        _ => misses.push(format!(
+            "{} of writes lost",
+            rpo.format(|seconds| format!("{seconds:.2} s"))
+        )),
     }
     misses
 }

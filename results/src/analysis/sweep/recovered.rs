@@ -1,7 +1,8 @@
 //! Extracts a sweep's record from a checked run.
 
 use super::backups::RESTORE_PHASES;
-use crate::analysis::measure::{FaultSummary, Recovery, Results, Rto};
+use crate::analysis::measure::{FaultSummary, Pacing, Recovery, Results, Rto};
+use crate::records::reading::Reading;
 use crate::records::recorded::Recorded;
 use crate::records::sweep::{Cost, Recovered, Repeat, Scenario, WaitTime};
 use checker::history::observed::Sample;
@@ -72,12 +73,13 @@ fn recovered(
         fault: fault.id,
         service: scenario
             .takes_service()
-            .then(|| service(scenario, recorded, rto, down_ms))
+            .then(|| service(scenario, fault, rto, down_ms))
             .flatten(),
-        restart: Some(match rto.rejoin_ms {
-            Some(ms) => WaitTime::Ms(ms),
-            None => WaitTime::LongerThanMs((rto.window_ms - down_ms).max(0.0)),
-        }),
+        restart: match rto.rejoin_ms {
+            Some(ms) => Some(WaitTime::Ms(ms)),
+            None if rto.has_unknown_progress() => None,
+            None => Some(WaitTime::LongerThanMs((rto.window_ms - down_ms).max(0.0))),
+        },
         phases_ms: phases(
             rto,
             deciding_restart.map(|(_, restart_stats)| restart_stats),
@@ -116,20 +118,19 @@ fn fault_free_since(recorded: &Recorded, all: &[FaultSummary], t0: f64) -> f64 {
         .fold(load_start_ms, f64::max)
 }
 
-/// Returns the outage. If all servers were hit, their downtime is excluded, because the schedule chose it and not the
-/// system.
-fn service(scenario: Scenario, recorded: &Recorded, rto: &Rto, down_ms: f64) -> Option<WaitTime> {
+/// Returns the time to the first write. If all servers were hit, their downtime is excluded, because the schedule chose it and
+/// not the system.
+fn service(scenario: Scenario, fault: &FaultSummary, rto: &Rto, down_ms: f64) -> Option<WaitTime> {
     let before = if scenario.hits_all() { down_ms } else { 0.0 };
-    let censored = rto.cut_off("first_success");
-    match rto.first_success_ms {
+    match (fault.failover(), rto.first_write_ms) {
         // The outage belongs to the previous fault.
         _ if rto.carried_over => None,
-        _ if rto.below_resolution => Some(WaitTime::ShorterThanMs(
-            recorded.method.probe_interval as f64 / 1e6,
-        )),
-        Some(ms) => Some(WaitTime::Ms((ms - before).max(0.0))),
-        None if censored => Some(WaitTime::LongerThanMs((rto.window_ms - before).max(0.0))),
-        None => None,
+        (Some(Reading::AtLeast(ms)), _) => Some(WaitTime::LongerThanMs(ms)),
+        (_, Some(ms)) => Some(WaitTime::Ms((ms - before).max(0.0))),
+        (_, None) if rto.cut_off("first_write") => {
+            Some(WaitTime::LongerThanMs((rto.window_ms - before).max(0.0)))
+        }
+        (_, None) => None,
     }
 }
 
@@ -236,7 +237,11 @@ fn cost(recorded: &Recorded, results: &Results) -> Cost {
         let samples = recorded.samples.iter().filter(|sample| sample.up);
         samples.filter(move |sample| (from..=to).contains(&sample.time))
     };
-    let operations = results.latency.operations.get("all").filter(|q| q.n > 0);
+    let operations = results
+        .latency
+        .operations
+        .get("all")
+        .filter(|q| q.n > 0 && results.latency.pacing() != Some(Pacing::Saturated));
     let checkpoints = &results.checkpoints;
     let known = checkpoints.measured.then_some(&checkpoints.all);
     let before = recorded.samples.iter().filter(|sample| sample.time < from);
@@ -252,7 +257,10 @@ fn cost(recorded: &Recorded, results: &Results) -> Cost {
         checkpoints: checkpoints.all.written,
         checkpoint_bytes: checkpoints.all.bytes_written,
         write_amplification: checkpoints.all.write_amplification,
-        longest_pause_ms: known.map(|all| all.longest_pause_us / 1e3),
+        // A store that only counts its checkpoints reports no bytes and no pause.
+        longest_pause_ms: known
+            .filter(|all| all.written == 0 || all.bytes_written > 0)
+            .map(|all| all.longest_pause_us / 1e3),
         checkpoint_ms: mean(load_samples().map(|sample| sample.checkpoint_last_ms)),
         state_bytes: max(|sample| sample.checkpoint_chain_bytes),
         disk_bytes: recorded.run.data_bytes,

@@ -5,8 +5,9 @@ use super::tested::{Miss, VariantResult};
 use super::tuning_result::Outcome;
 use crate::analysis::recommendation::Ranking;
 use crate::analysis::trials::Effect;
+use crate::records::measurement::TargetStatus;
 use crate::records::sweep::Durability;
-use crate::records::tune::{BASELINE, Design, Factor, Level, Method, STATE_SIZE, Tuning};
+use crate::records::tune::{BASELINE, Design, Factor, Level, Method, Purpose, STATE_SIZE, Tuning};
 use checker::history::promises::Unit;
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
@@ -61,12 +62,20 @@ impl ControlledExperiment {
         experiment.matters =
             tuned.is_some_and(|factor| experiment.effect(factor).is_some_and(Effect::differs));
         for result in &mut experiment.tested {
-            result.name = name(design, tuned, result.variant);
+            result.name = name(design, tuned, result.variant, |key, value| {
+                design.with_unit(key, value)
+            });
         }
         if let Some(factor) = tuned.filter(|factor| factor.unit.is_some()) {
             experiment.extrapolate_to_full_logs(tuning, design, factor);
         }
+        // Every extrapolation rests on the recoveries of other variants.
+        let is_incomplete = tuning.trials.iter().any(|trial| {
+            matches!(trial.purpose, Some(Purpose::Recovery { .. }))
+                && trial.repeat.waited(tuning.measure()).count() < trial.repeat.recoveries.len()
+        });
         for result in &mut experiment.tested {
+            result.lacks_recoveries |= is_incomplete && design.method == Method::Restarts;
             adjust(result);
             result.check_targets(tuning);
         }
@@ -107,17 +116,24 @@ impl ControlledExperiment {
             .map_or(Vec::new(), |factor| self.levels(factor))
     }
 
-    /// Ranks the measured levels by cost. A longer interval is cheaper. For any other setting, the current value is cheapest.
+    /// Ranks the measured levels by cost. A longer interval is cheaper. For any other setting, the current value comes first, and
+    /// then the one that recovers fastest.
     pub(crate) fn ranking<'a>(&'a self, factor: &'a Factor) -> Ranking<'a, VariantResult> {
-        let longest_first = self
-            .levels(factor)
-            .into_iter()
-            .rev()
-            .map(|(_, result)| result);
-        Ranking::new(
-            longest_first
-                .sorted_by_key(|result| factor.unit.is_some() || result.variant != BASELINE),
-        )
+        let mut results = Vec::from_iter(
+            self.levels(factor)
+                .into_iter()
+                .rev()
+                .map(|(_, result)| result),
+        );
+        if factor.unit.is_none() {
+            results.sort_by(|a, b| {
+                let is_change = |result: &VariantResult| result.variant != BASELINE;
+                (is_change(a).cmp(&is_change(b)))
+                    .then(a.p95_ms.total_cmp(&b.p95_ms))
+                    .then(a.name.cmp(&b.name))
+            });
+        }
+        Ranking::new(results)
     }
 
     pub fn effect_at(&self, factor: &Factor, level: &Level) -> Option<&Effect> {
@@ -258,7 +274,7 @@ impl ControlledExperiment {
         if !can_rank && self.effect(factor).is_none() {
             return;
         }
-        let chosen = if !can_rank && current.misses.is_empty() {
+        let chosen = if !can_rank && current.status() == TargetStatus::Met {
             Some(current)
         } else if !can_rank && current.misses.contains(&Miss::Rto) {
             // If the setting has no effect, another value meets the RTO only by chance.
@@ -267,9 +283,13 @@ impl ControlledExperiment {
             self.ranking(factor).recommended()
         };
         let chosen = chosen.map(|result| result.variant);
+        let may_meet =
+            |result: &VariantResult| result.misses.is_empty() && !result.undecided.is_empty();
+        let is_undecided = levels.iter().any(|(_, result)| may_meet(result));
         self.outcome = match chosen {
             Some(BASELINE) if !can_rank => Outcome::Indifferent,
             Some(_) => Outcome::Found,
+            None if is_undecided => Outcome::Unsure,
             None => Outcome::Impossible,
         };
         self.chosen = chosen;
@@ -286,7 +306,12 @@ fn significant_size(effect: &Effect) -> f64 {
 }
 
 /// Formats the changes of a variant as `--set` takes them. The current variant is named after the tuned setting.
-fn name(design: &Design, tuned: Option<&Factor>, variant: usize) -> String {
+pub(super) fn name(
+    design: &Design,
+    tuned: Option<&Factor>,
+    variant: usize,
+    format: impl Fn(&str, &str) -> String,
+) -> String {
     let current = tuned.and_then(|factor| design.settings.get_key_value(&factor.name));
     let changes = design.variants[variant]
         .iter()
@@ -294,7 +319,7 @@ fn name(design: &Design, tuned: Option<&Factor>, variant: usize) -> String {
     let mut assignments = changes.map(|(key, value)| match key.as_str() {
         STATE_SIZE => format!("--{key} {value}"),
         _ if value.is_empty() || value.contains(' ') => format!("{key}=\"{value}\""),
-        _ => format!("{key}={value}"),
+        _ => format!("{key}={}", format(key, value)),
     });
     crate::amounts::or_else(assignments.join(", "), "the current settings")
 }

@@ -22,7 +22,11 @@ pub enum Gain {
 pub(super) fn gains(current: &[&LoadCosts], candidate: &[&LoadCosts]) -> Vec<Gain> {
     let is_gained = |gain: &Gain| {
         let (before, after) = (gain.costs(current), gain.costs(candidate));
-        before.len().min(after.len()) > 1
+        current
+            .iter()
+            .chain(candidate)
+            .all(|load| gain.is_measured(load))
+            && before.len().min(after.len()) > 1
             && after
                 .iter()
                 .all(|after| before.iter().all(|before| after * MARGIN < *before))
@@ -32,6 +36,15 @@ pub(super) fn gains(current: &[&LoadCosts], candidate: &[&LoadCosts]) -> Vec<Gai
 }
 
 impl Gain {
+    /// Returns whether a load has measured this cost. A load without a checkpoint would flatter a long interval.
+    fn is_measured(self, load: &LoadCosts) -> bool {
+        load.totals.is_some_and(|totals| match self {
+            Self::Throughput => totals.max_writes_per_s.is_measured(),
+            Self::Latency => totals.p99_ms.is_measured(),
+            Self::DiskWrites => totals.bytes_per_write.is_measured(),
+        })
+    }
+
     /// Returns the measurements to compare, of which the lower are better. Times depend on the machine, so every window counts.
     /// Bytes do not, but come in bursts, so each cluster counts with its mean.
     fn costs(self, clusters: &[&LoadCosts]) -> Vec<f64> {

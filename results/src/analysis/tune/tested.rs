@@ -1,12 +1,14 @@
 //! One variant of a tuning: its recoveries, its cost, and the targets that it misses.
 
 use super::model::SHARE;
+use super::readings::{Readings, rpo_from_runs};
 use crate::analysis::recommendation::Candidate;
 use crate::analysis::statistics::{mean, median, quantile, student, variance};
 use crate::analysis::trials::MIN_PAIRS;
+use crate::records::measurement::{Measurement, TargetStatus};
 use crate::records::reading::Reading;
 use crate::records::sweep::{Cost, WaitTime};
-use crate::records::tune::{Method, Purpose, Tuning};
+use crate::records::tune::{CostReadings, Method, Purpose, Tuning};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -30,6 +32,14 @@ pub struct VariantResult {
     pub disk_bytes: Option<f64>,
     pub written_bytes: Option<f64>,
     pub misses: Vec<Miss>,
+    /// The targets that it was shown neither to meet nor to miss.
+    #[serde(default)]
+    pub undecided: Vec<Miss>,
+    #[serde(default)]
+    pub readings: Readings,
+    /// Whether a recovery that its RTO rests on has no time.
+    #[serde(skip)]
+    pub(super) lacks_recoveries: bool,
     /// The mean recovery time of each round in which all recoveries finished.
     #[serde(skip)]
     pub(super) rounds: BTreeMap<u32, f64>,
@@ -50,7 +60,7 @@ pub enum Miss {
 
 impl Candidate for VariantResult {
     fn miss_count(&self) -> usize {
-        self.misses.len()
+        self.misses.len() + self.undecided.len()
     }
 
     fn p95(&self) -> Option<Reading> {
@@ -67,6 +77,7 @@ impl VariantResult {
     pub(super) fn new(tuning: &Tuning, method: Method, variant_index: usize) -> Option<Self> {
         let (mut recoveries, mut rounds, mut costs, mut log_entries) =
             (Vec::new(), BTreeMap::new(), Vec::new(), None);
+        let mut lacks_recoveries = false;
         for trial in &tuning.trials {
             match trial.purpose {
                 Some(Purpose::State { variant, log }) if variant == variant_index => {
@@ -77,6 +88,8 @@ impl VariantResult {
                     let mean = trial.repeat.mean_ms(tuning.measure());
                     rounds.extend(mean.map(|ms| (round, ms)));
                     recoveries.extend(trial.repeat.waited(tuning.measure()));
+                    lacks_recoveries |= trial.repeat.waited(tuning.measure()).count()
+                        < trial.repeat.recoveries.len();
                     if method == Method::Runs && !trial.repeat.run.is_empty() {
                         costs.push(&trial.repeat.cost);
                     }
@@ -108,6 +121,13 @@ impl VariantResult {
             disk_bytes: cost(|cost| Some(cost.disk_bytes? as f64)),
             written_bytes: cost(|cost| Some(cost.written_bytes? as f64)),
             misses: Vec::new(),
+            undecided: Vec::new(),
+            readings: Readings {
+                rto_ms: Measurement::default(),
+                rpo_ms: rpo_from_runs(tuning),
+                costs: CostReadings::from_trials(&costs, method),
+            },
+            lacks_recoveries,
             recoveries,
             rounds,
         })
@@ -122,20 +142,54 @@ impl VariantResult {
         (uncensored.count() as f64) < SHARE * self.recoveries.len() as f64
     }
 
-    /// Checks it against the targets. A limit on something that was not measured counts as missed.
+    /// Checks it against the targets.
     pub(super) fn check_targets(&mut self, tuning: &Tuning) {
-        let limits = tuning.limits;
+        self.readings.rto_ms = if self.is_censored() || self.misses.contains(&Miss::Unbounded) {
+            Measurement::AtLeast(self.p95_ms)
+        } else if self.lacks_recoveries {
+            Measurement::default()
+        } else if self.is_extrapolated() {
+            Measurement::Predicted(self.p95_ms)
+        } else {
+            Measurement::Measured(self.p95_ms)
+        };
+        let (
+            limits,
+            Readings {
+                rto_ms,
+                rpo_ms,
+                costs,
+            },
+        ) = (tuning.limits, self.readings);
         let bytes = |limit: Option<u64>| limit.map(|bytes| bytes as f64);
-        let p95 = (!self.is_censored()).then_some(self.p95_ms);
-        for (miss, limit, found) in [
-            (Miss::Rto, tuning.target.rto_ms, p95),
-            (Miss::Memory, bytes(limits.memory_bytes), self.memory_bytes),
-            (Miss::P99, limits.p99_ms, self.p99_ms),
-            (Miss::Disk, bytes(limits.disk_bytes), self.disk_bytes),
+        for (target, limit, reading) in [
+            (
+                Miss::Rpo,
+                tuning.target.rpo_s.map(|seconds| seconds * 1e3),
+                rpo_ms,
+            ),
+            (Miss::Rto, tuning.target.rto_ms, rto_ms),
+            (Miss::Memory, bytes(limits.memory_bytes), costs.memory_bytes),
+            (Miss::P99, limits.p99_ms, costs.p99_ms),
+            (Miss::Disk, bytes(limits.disk_bytes), costs.disk_bytes),
         ] {
-            if limit.is_some_and(|limit| found.is_none_or(|found| found > limit)) {
-                self.misses.push(miss);
+            match limit.map(|limit| reading.against(limit)) {
+                _ if self.misses.contains(&target) => {}
+                Some(TargetStatus::Missed) => self.misses.push(target),
+                Some(TargetStatus::Undecided) => self.undecided.push(target),
+                Some(TargetStatus::Met) | None => {}
             }
+        }
+    }
+
+    /// Returns whether it meets all targets together.
+    pub fn status(&self) -> TargetStatus {
+        if self.misses.iter().any(|miss| *miss != Miss::Unbounded) {
+            TargetStatus::Missed
+        } else if self.miss_count() > 0 {
+            TargetStatus::Undecided
+        } else {
+            TargetStatus::Met
         }
     }
 

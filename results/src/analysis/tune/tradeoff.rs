@@ -4,12 +4,16 @@ use super::breakdown::Breakdown;
 use super::controlled::{ControlledExperiment, NEARLY_FULL};
 use super::gain::{Gain, gains};
 use super::prediction::{Dimension, Prediction};
+use super::readings;
 use super::tested::{Miss, VariantResult};
 use super::tuning_result::{Outcome, TuningResult};
 use crate::analysis::statistics::{mean, median};
 use crate::analysis::sweep::Spread;
+use crate::records::measurement::{Measurement, TargetStatus};
 use crate::records::sweep::{Durability, WaitTime};
-use crate::records::tune::{BASELINE, Design, Level, LoadCosts, Method, Sample, Sizing, Tuning};
+use crate::records::tune::{
+    BASELINE, CostReadings, Design, Level, LoadCosts, Method, Sample, Sizing, Tuning,
+};
 use serde::Serialize;
 
 /// A recovery time counts as extrapolated if at least this share of it is.
@@ -60,6 +64,8 @@ pub struct TradeoffPoint {
     pub disk_bytes: Option<Spread>,
     /// Whether the interval is longer than the load that measured the costs, which may therefore lack a checkpoint.
     pub outlasts_load: bool,
+    /// Which of these values are measurements, and which are bounds or predictions.
+    pub readings: readings::Readings,
 }
 
 impl Tradeoff {
@@ -98,11 +104,13 @@ impl Tradeoff {
             Some(UNTESTED_MARGIN * worst_ms <= tuning.target.rto_ms?)
         };
         let mut experiment = ControlledExperiment::adjusted(tuning, design, clusters, |result| {
-            let loss = sizing.power_loss(result.variant).zip(tuning.target.rpo_s);
-            if loss.is_some_and(|(lost, rpo_s)| !lost.reading().is_within(rpo_s * 1e3))
-                && !result.misses.contains(&Miss::Rpo)
-            {
-                result.misses.push(Miss::Rpo);
+            let readings = &mut result.readings;
+            readings.rpo_ms = readings::rpo(sizing, result.variant, is_reduced, readings.rpo_ms);
+            readings.costs =
+                CostReadings::from_loads(&sizing.loads(result.variant)).unwrap_or(readings.costs);
+            if design.writes_per_s < tuning.aimed_per_s {
+                // The requested rate is beyond what the store can sustain.
+                readings.costs.p99_ms = readings.costs.p99_ms.as_lower_bound();
             }
             // Without an effect there is no slope to extrapolate with. `may_hide_a_miss` covers the current setting.
             if !measured.matters && result.variant != BASELINE && has_short_log(result) {
@@ -216,7 +224,7 @@ fn require_gain(
     design: &Design,
     sizing: &Sizing,
 ) -> Vec<Gain> {
-    let meets_targets = |result: &VariantResult| result.misses.is_empty();
+    let meets_targets = |result: &VariantResult| result.status() == TargetStatus::Met;
     if experiment.chosen.is_none() || !experiment.variant(BASELINE).is_some_and(meets_targets) {
         return Vec::new();
     }
@@ -269,7 +277,14 @@ impl TradeoffPoint {
                 _ => {}
             }
         }
-        let seconds_per_write = Vec::from_iter(load.writes_per_s.iter().map(|rate| rate.recip()));
+        let mut costs = tested.readings.costs;
+        if load.totals.is_none() {
+            let seconds_per_write =
+                Vec::from_iter(load.writes_per_s.iter().map(|rate| rate.recip()));
+            costs.max_writes_per_s = mean(&seconds_per_write).map(f64::recip).into();
+        }
+        let has_whole_cycles =
+            costs.bytes_per_write != Measurement::Missing(crate::MissingReason::PartialCycle);
         let transfers = snapshots.iter().filter(|snapshot| **snapshot).count();
         let load_writes = match sizing.unpaced_writes.min(sizing.paced_writes) {
             0 => design.writes as f64,
@@ -282,7 +297,12 @@ impl TradeoffPoint {
             setting: tested.name.clone(),
             interval_writes,
             warm_ms: median(&warm).map(|ms| ms + election_ms),
-            power_loss: sizing.power_loss(tested.variant),
+            power_loss: sizing.power_loss(tested.variant).map(|lost| {
+                match tested.readings.rpo_ms {
+                    Measurement::AtLeast(ms) => WaitTime::LongerThanMs(ms),
+                    _ => lost,
+                }
+            }),
             breakdown,
             writes: load.writes,
             rpo_s: tuning.durability.and_then(|durability| match durability {
@@ -292,18 +312,16 @@ impl TradeoffPoint {
             }),
             log_bytes: load.log_bytes,
             snapshot_transfers: (!snapshots.is_empty()).then_some((transfers, snapshots.len())),
-            max_writes_per_s: with_range(
-                mean(&seconds_per_write).map(f64::recip),
-                &load.writes_per_s,
-            ),
-            p99_ms: with_range(tested.p99_ms, &load.p99_ms),
-            disk_bytes_per_write: with_range(
-                mean(&load.disk_bytes_per_write),
-                &load.disk_bytes_per_write,
-            ),
-            memory_bytes: with_range(tested.memory_bytes, &load.memory_bytes),
-            disk_bytes: with_range(tested.disk_bytes, &load.disk_bytes),
-            outlasts_load: interval_writes.is_some_and(|writes| writes > load_writes),
+            max_writes_per_s: with_range(costs.max_writes_per_s, &load.writes_per_s),
+            p99_ms: with_range(costs.p99_ms, &load.p99_ms),
+            disk_bytes_per_write: with_range(costs.bytes_per_write, &load.disk_bytes_per_write),
+            memory_bytes: with_range(costs.memory_bytes, &load.memory_bytes),
+            disk_bytes: with_range(costs.disk_bytes, &load.disk_bytes),
+            readings: tested.readings,
+            outlasts_load: match load.totals {
+                Some(_) => !has_whole_cycles,
+                None => interval_writes.is_some_and(|writes| writes > load_writes),
+            },
         }
     }
 }
@@ -325,13 +343,14 @@ fn pooled(clusters: &[&LoadCosts]) -> LoadCosts {
         disk_bytes: all(|load| &load.disk_bytes),
         log_bytes: clusters.first().and_then(|load| load.log_bytes),
         writes: clusters.first().and_then(|load| load.writes),
+        totals: CostReadings::from_loads(clusters),
     }
 }
 
-fn with_range(value: Option<f64>, parts: &[f64]) -> Option<Spread> {
+fn with_range(value: Measurement, parts: &[f64]) -> Option<Spread> {
     let parts = parts.iter().copied().filter(|_| parts.len() > 1);
     Some(Spread {
-        mean: value?,
+        mean: value.value()?,
         low: parts.clone().reduce(f64::min),
         high: parts.reduce(f64::max),
     })

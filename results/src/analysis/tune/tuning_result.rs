@@ -177,7 +177,13 @@ impl TuningResult {
             let has_settings =
                 |trial: &&Trial| trial.cell.settings == design.variants[tested.variant];
             SettingRuns {
-                assignment: tested.name.replace('"', ""),
+                assignment: super::controlled::name(
+                    design,
+                    experiment.factor(design),
+                    tested.variant,
+                    |_, value| value.to_owned(),
+                )
+                .replace('"', ""),
                 likely_ms: Some(tested.p95_ms),
                 per_hour: level
                     .interval

@@ -186,12 +186,6 @@ pub struct FailingSeed {
     pub spec: serde_json::Value,
 }
 
-impl Run {
-    pub fn missed(&self) -> impl Iterator<Item = &ThresholdResult> {
-        self.gates.iter().filter(|gate| !gate.passed)
-    }
-}
-
 impl FailingSeed {
     /// Creates the entry for a run that found a violation, taking its spec from the plan.
     pub fn from_run(run: &Run, plan: &Plan) -> Self {

@@ -105,6 +105,17 @@ pub enum Purpose {
 }
 
 impl Design {
+    /// Adds its unit to a plain number of bytes. The store's own setting may count in another: PostgreSQL reads megabytes.
+    pub(crate) fn with_unit(&self, setting: &str, value: &str) -> String {
+        let is_size = (self.factors.iter())
+            .any(|factor| factor.name == setting && factor.unit == Some(Unit::Bytes));
+        if is_size && value.parse::<u64>().is_ok_and(|bytes| bytes > 0) {
+            format!("{value}B")
+        } else {
+            value.to_owned()
+        }
+    }
+
     pub fn is_laid_out(&self) -> bool {
         !self.variants.is_empty()
     }

@@ -7,7 +7,7 @@ mod store;
 
 pub use design::{BASELINE, Design, Factor, Level, Limits, Method, Purpose, STATE_SIZE};
 pub use record::{Trial, Tuning};
-pub use sizing::{LoadCosts, Sample, Sizing, SmallerState};
+pub use sizing::{CostReadings, LoadCosts, Sample, Sizing, SmallerState};
 pub use store::Store;
 
 #[doc(hidden)]

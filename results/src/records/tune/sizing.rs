@@ -3,6 +3,7 @@
 //! They are stored beside the [`Tuning`](super::Tuning), in `sizing.json` and `samples.jsonl`.
 
 use crate::records::campaign::{Campaign, Header};
+use crate::records::measurement::Measurement;
 use crate::records::run_dir::Result;
 use crate::records::sweep::WaitTime;
 use serde::{Deserialize, Serialize};
@@ -45,6 +46,8 @@ pub struct Sizing {
     /// Number of writes in the two load phases that measure overhead: one unthrottled, one at the target write rate.
     pub unpaced_writes: u64,
     pub paced_writes: u64,
+    /// The writes per second that the store accepted at full speed in the pilot.
+    pub max_writes_per_s: Option<f64>,
     /// Estimated duration of one recovery trial, in seconds.
     pub trial_s: f64,
     /// Estimated peak disk usage until there is a first answer.
@@ -92,7 +95,14 @@ pub enum Sample {
         cpu_ms: f64,
         read_bytes: Option<u64>,
     },
-    /// The period whose acknowledged writes a power loss took, and whether only the last checkpoint survived.
+    /// The period whose acknowledged writes a crash took from the stated data. It is exact if the crash was at the worst moment,
+    /// and a lower bound otherwise.
+    Loss {
+        variant: usize,
+        lost: WaitTime,
+        is_back_at_checkpoint: bool,
+    },
+    /// Like `Loss`, but from an empty server, as 0.2.0 and earlier measured it.
     PowerLoss {
         variant: usize,
         lost: WaitTime,
@@ -117,6 +127,23 @@ pub struct LoadCosts {
     pub log_bytes: Option<u64>,
     /// Number of writes on top of the base state.
     pub writes: Option<u64>,
+    /// The costs over the whole load. `None` in the tunings of 0.2.0 and earlier.
+    pub totals: Option<CostReadings>,
+}
+
+/// The costs of a setting. A load must span whole checkpoint cycles to measure them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct CostReadings {
+    pub max_writes_per_s: Measurement,
+    /// The latency at the write rate, from when each write was due.
+    pub p99_ms: Measurement,
+    /// The bytes that the disks of all servers received, for each write.
+    pub bytes_per_write: Measurement,
+    /// The peaks of the largest server.
+    pub memory_bytes: Measurement,
+    pub disk_bytes: Measurement,
 }
 
 impl Header for Sizing {
@@ -181,10 +208,15 @@ impl Sizing {
         self.loads(of).iter().filter_map(|costs| costs.writes).min()
     }
 
-    /// Returns the measured RPO of a variant.
+    /// Returns the RPO of a variant. A loss from less than the user's data is a lower bound, because a checkpoint takes longer
+    /// with more.
     pub fn power_loss(&self, of: usize) -> Option<WaitTime> {
         self.samples.iter().find_map(|sample| match *sample {
-            Sample::PowerLoss { variant, lost, .. } if variant == of => Some(lost),
+            Sample::Loss { variant, lost, .. } if variant == of => Some(lost),
+            Sample::PowerLoss { variant, lost, .. } if variant == of => Some(match lost {
+                WaitTime::Ms(ms) if ms > 0.0 => WaitTime::LongerThanMs(ms),
+                other => other,
+            }),
             _ => None,
         })
     }
@@ -192,7 +224,11 @@ impl Sizing {
     /// Returns whether power losses were measured, and each left nothing but the last checkpoint.
     pub fn keeps_only_checkpoints(&self) -> bool {
         let losses = self.samples.iter().filter_map(|sample| match *sample {
-            Sample::PowerLoss {
+            Sample::Loss {
+                is_back_at_checkpoint,
+                ..
+            }
+            | Sample::PowerLoss {
                 is_back_at_checkpoint,
                 ..
             } => Some(is_back_at_checkpoint),

@@ -243,7 +243,7 @@ fn method(comparison: &Comparison) -> Block {
         two equal sides would show such a difference, in any metric, in at most {:.0} of 100 comparisons. The table of all \
         metrics shows means, which are geometric where all values are positive, and medians where some are only bounds. Its ranges are uncorrected 95 % confidence intervals, so one in twenty excludes zero by \
         chance. Within noise means that no difference was shown, not that the sides are equal. ≥ marks a lower bound, for a \
-        recovery that had not ended when the next fault started.",
+        recovery that had not ended in time, or a latency at a rate that was not reached.",
         comparison.alpha * 100.0
     );
     Block::folded("Method", vec![explained(text)])

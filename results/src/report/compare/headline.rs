@@ -8,7 +8,18 @@ use crate::report::document::{Block, Facts, Rows, Text, strong};
 
 pub(super) fn table(comparison: &Comparison, group: &Group, context: &Context) -> Block {
     let names = headline::names_in(group, context);
-    let sides = |headline: &Headline, row: &Row| headline.values(comparison, row);
+    let sides = |headline: &Headline, row: &Row| {
+        let mut values = headline.values(comparison, row);
+        for (text, side) in values.iter_mut().zip([&row.base, &row.new]) {
+            if let Some(side) = side
+                .as_ref()
+                .filter(|side| side.at_least && headline.is_failover())
+            {
+                *text = format!("no failover within {}", value(side.median, row.unit()));
+            }
+        }
+        values
+    };
     Rows::new(headline::shared_by(group))
         .stacked()
         .text("metric", |(headline, _)| headline.title)
@@ -84,7 +95,7 @@ pub(super) fn conditions(comparison: &Comparison) -> Facts {
         .with_any(
             "recovery",
             describe(&[(
-                "from the fault to the first successful request, measured in steps of ",
+                "from the fault to the first acknowledged write, measured in steps of ",
                 "probe_every",
                 "",
             )]),

@@ -42,7 +42,7 @@ struct Times<'a> {
     rto: &'a Rto,
     heal: Option<f64>,
     healed: Option<f64>,
-    first_success: Option<f64>,
+    first_write: Option<f64>,
 }
 
 impl<'a> Times<'a> {
@@ -54,8 +54,8 @@ impl<'a> Times<'a> {
             rto,
             heal: after(fault.heal_ms),
             healed: after(fault.healed_ms),
-            first_success: rto
-                .first_success_ms
+            first_write: rto
+                .first_write_ms
                 .filter(|ms| *ms >= results.rto.resolution_ms),
         })
     }
@@ -78,7 +78,7 @@ impl<'a> Times<'a> {
             self.healed,
             self.rejoined(),
             self.rto.steady_ms,
-            self.first_success,
+            self.first_write,
             self.elected(),
         ]
         .into_iter()
@@ -91,7 +91,7 @@ impl<'a> Times<'a> {
 const PHASES: [(&str, Color); 5] = [
     ("until detected", Color::Amber),
     ("electing", Color::Pink),
-    ("until served", Color::Red),
+    ("until a write", Color::Red),
     ("until steady", Color::Blue),
     ("catching up", Color::Green),
 ];
@@ -164,12 +164,12 @@ pub(super) fn overview(results: &Results) -> Option<Plot> {
                 );
             }
             let resolution = results.rto.resolution_ms;
-            let (value, color) = match (times.first_success, times.rto) {
+            let (value, color) = match (times.first_write, times.rto) {
                 (Some(ms), _) => (duration(ms), Color::Ink),
                 (None, rto) if rto.below_resolution && !rto.due => {
                     ("no outage".to_owned(), Color::Muted)
                 }
-                (None, rto) if rto.first_success_ms.is_some() => {
+                (None, rto) if rto.first_write_ms.is_some() => {
                     (format!("< {}", duration(resolution)), Color::Muted)
                 }
                 (None, rto) if !rto.censored.is_empty() => {
@@ -183,11 +183,11 @@ pub(super) fn overview(results: &Results) -> Option<Plot> {
     }))
 }
 
-/// Draws the outage in segments until detection, election and first success, and then a thinner bar until steady state.
+/// Draws the outage in segments until detection, election and the first write, and then a thinner bar until steady state.
 fn segments(canvas: &mut Canvas, x: &Axis, times: &Times<'_>, y: (i32, i32)) {
-    let is_censored = times.rto.cut_off("first_success");
+    let is_censored = times.rto.cut_off("first_write");
     let outage_end = times
-        .first_success
+        .first_write
         .or(is_censored.then_some(times.rto.window_ms));
     let mut from = 0.0;
     if let Some(first) = outage_end {

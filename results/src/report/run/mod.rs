@@ -13,7 +13,7 @@ mod state;
 mod times;
 
 use crate::amounts::{count, duration, optional, percent, pluralize};
-use crate::analysis::measure::{Lane, Quantiles, Results};
+use crate::analysis::measure::{Lane, Pacing, Quantiles, Results, STALLED};
 use crate::analysis::metrics::Metric;
 use crate::report::document::{
     Block, Document, Facts, KeyMetric, Rows, Section, Text, code, footer, texts,
@@ -135,10 +135,22 @@ fn facts(results: &Results) -> Facts {
 fn key_metrics(results: &Results) -> Vec<KeyMetric> {
     let (rto, rpo) = (&results.rto, &results.rpo);
     let permitted = crate::PermittedLosses::from_checks(&results.checks);
-    let first = &rto.all.first_success;
+    let first = &rto.all.first_write;
     let service = &results.availability.service;
     let client_latency = results.latency.operations.get("all");
     let not_measured = || "not measured".to_owned();
+    let stalled = results.availability.by_connection.get(STALLED);
+    let stalled = stalled.map_or(String::new(), |lane| {
+        format!(
+            "; open connections stalled for another {}",
+            duration(lane.outages.total_ms)
+        )
+    });
+    let (bound, timed) = match results.latency.pacing() {
+        Some(Pacing::AtRate) => ("", "from when each request was due"),
+        Some(Pacing::Saturated) => ("≥ ", "the rate was not reached"),
+        Some(Pacing::Unpaced) | None => ("", "closed loop"),
+    };
     vec![
         KeyMetric {
             name: "RTO",
@@ -152,21 +164,22 @@ fn key_metrics(results: &Results) -> Vec<KeyMetric> {
                 _ if results.run.unprobed => "not measured: no probes".to_owned(),
                 0 => "no fault hit the leader or a majority".to_owned(),
                 due => format!(
-                    "first success p50 {}, p95 {}, max {} over {} of {}{} (resolution {})",
+                    "first write p50 {}, p95 {}, max {} over {} of {}{}{} (resolution {})",
                     results.format_probed_reading(first.p50()),
                     results.format_probed_reading(first.p95()),
                     results.format_probed_reading(first.max()),
                     first.n,
                     pluralize(due as usize, "fault"),
-                    match rto.all.censored {
+                    match first.cut_off {
                         0 => String::new(),
                         censored_count =>
                             format!("; {censored_count} not recovered before the next fault"),
                     },
+                    no_failover(results),
                     duration(rto.resolution_ms)
                 ),
             },
-            bad: rto.all.censored > 0,
+            bad: first.cut_off > 0,
         },
         KeyMetric {
             name: "RPO",
@@ -185,9 +198,9 @@ fn key_metrics(results: &Results) -> Vec<KeyMetric> {
             name: "available",
             value: service.up_ratio.map_or_else(not_measured, percent).into(),
             said: match service.up_ratio.zip(service.ratio) {
-                None => "not measured: no probes".to_owned(),
+                None => "not measured: no probe wrote".to_owned(),
                 Some((up, served)) => format!(
-                    "{} of the time; {}, longest {}, total {}; {} of {} probes served{}",
+                    "{} of the time; {}, longest {}, total {}{stalled}; {} of {} probes served{}",
                     percent(up),
                     pluralize(service.outages.count as usize, "outage"),
                     duration(service.outages.longest_ms),
@@ -207,11 +220,13 @@ fn key_metrics(results: &Results) -> Vec<KeyMetric> {
         KeyMetric {
             name: "latency",
             value: client_latency
-                .map_or("none".into(), |all| format!("p99 {}", duration(all.p99_ms)))
+                .map_or("none".into(), |all| {
+                    format!("p99 {bound}{}", duration(all.p99_ms))
+                })
                 .into(),
             said: client_latency.map_or("no operation succeeded".to_owned(), |all| {
                 format!(
-                    "p50 {}, p99 {}, p99.9 {}, max {} (closed loop)",
+                    "p50 {bound}{}, p99 {bound}{}, p99.9 {bound}{}, max {bound}{} ({timed})",
                     duration(all.p50_ms),
                     duration(all.p99_ms),
                     duration(all.p99_9_ms),
@@ -221,6 +236,27 @@ fn key_metrics(results: &Results) -> Vec<KeyMetric> {
             bad: false,
         },
     ]
+}
+
+/// Returns a clause about the faults that were healed before another server had taken over, or an empty string.
+fn no_failover(results: &Results) -> String {
+    let failovers = results.faults.iter().filter_map(|fault| fault.failover());
+    let bounds = Vec::from_iter(
+        failovers
+            .filter(|time| !time.is_exact())
+            .map(|time| time.known()),
+    );
+    bounds
+        .iter()
+        .copied()
+        .reduce(f64::min)
+        .map_or(String::new(), |ms| {
+            format!(
+                "; no failover within {} after {}",
+                duration(ms),
+                pluralize(bounds.len(), "fault")
+            )
+        })
 }
 
 fn timeline(plots: &Plots) -> Section {
@@ -248,10 +284,10 @@ fn latency(results: &Results) -> Section {
         .number("p99", |(_, (_, all))| duration(all.p99_ms))
         .number("p99.9", |(_, (_, all))| duration(all.p99_9_ms))
         .number("max", |(_, (_, all))| duration(all.max_ms));
-    let method = "Clients run in a closed loop: each waits for its response before sending the next request, so a stall \
-    counts once per client. Probes run in an open loop: each is timed from its scheduled send time, so a stall counts \
-    for every probe that it delays, and their latency can be much higher. Only successful requests are included here. \
-    The others count toward availability.";
+    let method = "Latency counts from when a request was due. Each client waits for its response, so the requests that are \
+        due during a stall are not sent. They are counted with the time that they would have waited, unless the load has no \
+        fixed rate. Probes are sent on a schedule of their own. Only successful requests are included here. The others count \
+        toward availability.";
     Section::new("latency", "Latency")
         .push_detail(rows)
         .push_detail(Block::folded(
@@ -280,22 +316,15 @@ fn availability(results: &Results) -> Section {
         .number("p95", |(_, lane)| optional(lane.outages.p95_ms))
         .number("longest", |(_, lane)| duration(lane.outages.longest_ms))
         .number("total", |(_, lane)| duration(lane.outages.total_ms));
-    let mut method = format!(
-        "A probe counts as served if it succeeded within {} of its scheduled send time. An outage is a sequence of \
-        windows of {} in which less than {} of the probes were served. Its resolution is {}, the probe interval. The \
-        service means all nodes together, so one node of five being down is not a service outage.",
-        duration(found.late_ms),
-        duration(found.window_ms),
-        percent(found.threshold),
-        duration(found.resolution_ms)
+    let method = format!(
+        "An outage is a period in which no server acknowledged a write, of a client or of a probe. Every server must have \
+         refused a write in it or kept one waiting, unless it follows the loss of the leader. A stall of less than {late} counts \
+         as latency. The resolution is {}, the probe interval. The other rows apply this rule to a part of the probes, so they \
+         are coarser. Stalled connections went on waiting although their server served new ones. A probe counts as served if it \
+         succeeded within {late} of its scheduled send time.",
+        duration(found.resolution_ms),
+        late = duration(found.late_ms),
     );
-    if found.taking_writes < 1.0 {
-        method += &format!(
-            " Before the first fault, some servers rejected every write, and {} of the probes went to the other servers. The \
-            threshold for the service is scaled by that fraction.",
-            percent(found.taking_writes)
-        );
-    }
     Section::new("availability", "Availability")
         .push_detail(rows)
         .push_detail(Block::folded(

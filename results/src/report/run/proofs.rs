@@ -44,6 +44,7 @@ fn check(name: &str, verdict: &Verdict, results: &Results) -> Card {
     let mut details = verdict.details.clone();
     // These have sections of their own.
     details.remove(Suspect::DETAIL);
+    details.remove(checker::UnknownReason::DETAIL);
     details.remove(BackupMetrics::DETAIL);
     details.remove(headline::DETAIL);
     details.remove(headline::NODES_DETAIL);

@@ -20,7 +20,7 @@ pub(super) fn section(results: &Results, plots: &Plots) -> Section {
     section
         .explain("Each row starts when the fault took effect (t0). The thick bar is the outage. The thin blue bar lasts until \
         throughput and p99 had recovered, and the green bar shows the targets catching up after the heal. The pale \
-        background is the fault itself. The time to the first success is on the right.")
+        background is the fault itself. The time to the first write is on the right.")
         .plots(charts, false)
         .push(kinds(results))
         .push_detail(heading("Fault by fault"))
@@ -57,24 +57,24 @@ fn kinds(results: &Results) -> Rows<(&str, &KindRto, u64)> {
     let kinds = results.rto.by_kind.iter();
     let kinds = kinds.map(|(name, kind)| (name.as_str(), kind, due(name)));
     let all = [("all", &results.rto.all, results.rto.due)];
-    let format_first_success = |reading: Option<Reading>| results.format_probed_reading(reading);
+    let format_probed = |reading: Option<Reading>| results.format_probed_reading(reading);
     let format_sampled = |reading: Option<Reading>| results.format_sampled_reading(reading);
     Rows::new(kinds.chain(all))
         .text("after", |(name, ..)| *name)
         .number("faults", |(_, kind, _)| kind.effective)
-        .number("with RTO", |(_, kind, due)| match kind.censored {
+        .number("with RTO", |(_, kind, due)| match kind.first_write.cut_off {
             0 => due.to_string(),
             censored_count => format!("{due}, {censored_count} censored"),
         })
-        .meaning("Faults that hit the leader or a majority; censored: no probe succeeded before the next fault or the end of the run")
-        .group("first success")
-        .number("p50", |(_, kind, _)| format_first_success(kind.first_success.p50()))
+        .meaning("Faults that hit the leader or a majority; censored: no write succeeded before the next fault or the end of the run")
+        .group("first write")
+        .number("p50", |(_, kind, _)| format_probed(kind.first_write.p50()))
         .wide(true)
-        .number("p95", |(_, kind, _)| format_first_success(kind.first_success.p95()))
+        .number("p95", |(_, kind, _)| format_probed(kind.first_write.p95()))
         .wide(false)
-        .number("max", |(_, kind, _)| format_first_success(kind.first_success.max()))
+        .number("max", |(_, kind, _)| format_probed(kind.first_write.max()))
         .group("")
-        .number("first write p50", |(_, kind, _)| format_first_success(kind.first_write.p50()))
+        .number("first success p50", |(_, kind, _)| format_probed(kind.first_success.p50()))
         .number("steady p50", |(_, kind, _)| format_reading(0.0, kind.steady.p50()))
         .group("caught up")
         .number("p50", |(_, kind, _)| match kind.rejoin.p50() {
@@ -189,6 +189,11 @@ fn definitions(results: &Results) -> Block {
             transfer counts from its request, because the leader accepts no writes from then on."
                 .to_owned(),
         ),
+        ("first write", format!(
+            "the RTO: the time until a write that was sent after t0 was acknowledged. An isolated leader does not count. If \
+             the fault was healed first, the time may be that of the old leader's return, and the summary says \"no failover\". \
+             The resolution is {probes}."
+        )),
         (
             "first success",
             format!(
@@ -220,7 +225,7 @@ fn definitions(results: &Results) -> Block {
             "caught up",
             format!(
                 "the time from the start of the heal until every target had applied all entries that were known to be \
-                committed when it returned. The resolution is {samples}."
+                committed when it returned. A server that reports no index must hold a write that was made at the heal. The resolution is {samples}."
             ),
         ),
         (

@@ -191,8 +191,8 @@ fn missing(summary: &Summary) -> Section {
 const DEFAULT_METRICS: [&str; 5] = [
     "throughput.ok",
     "availability.up",
-    "rto.first_success_p50",
-    "rto.first_success_max",
+    "rto.first_write_p50",
+    "rto.first_write_max",
     "rpo.lost",
 ];
 
@@ -311,9 +311,10 @@ fn runs(summary: &Summary, links: Links) -> Section {
                 RunOutcome::Unknown => "unknown".into(),
                 RunOutcome::Invalid | RunOutcome::Broken => bad(run.ended),
             };
-            match run.missed().count() {
-                0 => ended,
-                missed => ended + ", " + bad(format!("missed {missed}")),
+            match (run.missed().count(), run.undecided().count()) {
+                (0, 0) => ended,
+                (0, undecided) => ended + format!(", {undecided} undecided").as_str(),
+                (missed, _) => ended + ", " + bad(format!("missed {missed}")),
             }
         })
         .number("took", |run| duration(run.took_s * 1e3))

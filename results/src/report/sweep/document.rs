@@ -51,7 +51,7 @@ pub fn document_with_buckets(
         sections.push(Section::new("method", "Machine").push_detail(machine(sweep)));
     } else {
         sections.extend([
-            recommendation(findings),
+            recommendation(sweep, findings),
             recoveries(findings),
             changes(findings),
             losses(sweep, findings),
@@ -62,7 +62,7 @@ pub fn document_with_buckets(
     Document {
         title: format!("Sweep {}", sweep.name),
         heading: format!("Recovery and cost by {subject}").into(),
-        said: texts(wording::recommendation_sentences(findings)),
+        said: texts(wording::recommendation_sentences(sweep, findings)),
         facts,
         commands: vec![("resume with", sweep.resume.clone())],
         sections,
@@ -97,8 +97,8 @@ fn changes(findings: &Findings) -> Section {
         .push_details(explanation)
 }
 
-fn recommendation(findings: &Findings) -> Section {
-    let found = &findings.recommendation;
+fn recommendation(sweep: &Sweep, findings: &Findings) -> Section {
+    let (found, assessments) = (&findings.recommendation, findings.assessments(sweep));
     type CandidateRow<'a> = (usize, &'a CheckedCandidate);
     let rows = Rows::new(found.judged.iter().enumerate())
         .text("", |(at, _)| {
@@ -135,15 +135,21 @@ fn recommendation(findings: &Findings) -> Section {
         .group("")
         .number("n", |(_, row)| row.least_n)
         .meaning("The smallest number of recoveries in any scenario")
-        .text("lost", |(_, row)| match row.lost_s {
-            None => "not measured".to_owned(),
-            Some(0.0) => "nothing".to_owned(),
-            Some(seconds) => format!("up to {}", duration(seconds * 1e3)),
+        .text("lost", |(at, _)| {
+            match assessments
+                .get(*at)
+                .map(|assessment| assessment.rpo_s)
+                .unwrap_or_default()
+            {
+                crate::Measurement::Measured(0.0) => "nothing".to_owned(),
+                reading => reading.format(|seconds| duration(seconds * 1e3)),
+            }
         })
         .text("misses", |(_, row)| row.misses.join("; "));
     Section::new("recommendation", "Settings by cost").push(rows).explain(format!(
             "Settings are ordered from the cheapest. The cost is the throughput lost relative to the best setting, in steps of \
-            {} (smaller differences are noise). Ties are ordered by checkpoint bytes per entry.",
+            {} (smaller differences are noise). Ties are ordered by checkpoint bytes per entry, if the store reports them, and then from \
+         the longest interval.",
             percent(STEP)
         ))
 }
@@ -154,7 +160,7 @@ fn recoveries(findings: &Findings) -> Section {
         .iter()
         .flat_map(|chart| recovery(findings, chart));
     let section = Section::new("rto", "Recovery time")
-        .explain("Service is the time from the fault until clients were served again. If all servers were hit, it starts at their \
+        .explain("Service is the time from the fault until a write was acknowledged. If all servers were hit, it starts at their \
         restart. Restart is the time until the slowest affected server had applied everything that was committed when it \
         returned. It is omitted if all servers were hit, because service then includes it. Each point is one recovery.")
         .blocks(charts);

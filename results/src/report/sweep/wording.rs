@@ -1,22 +1,35 @@
 //! Formats the findings of a sweep for the page, the terminal and Markdown.
 
+use crate::TargetStatus;
 use crate::amounts;
 use crate::amounts::{or_else, ranged, rate};
 use crate::analysis::metrics::{Unit, reading};
 use crate::report::recommendation::{self, Wording};
 use crate::sweep::{
     CheckedCandidate, Durability, Findings, Fit, Loss, MIN_SAMPLES_FOR_P95, Measured, Quantile,
-    Recommendation, Scenario, Spread, Summary, Target, Verdict,
+    Recommendation, Scenario, Spread, Summary, Sweep, Target, Verdict,
 };
 use itertools::Itertools;
 
 /// Returns the recommendation in a few sentences.
-pub fn recommendation_sentences(findings: &Findings) -> Vec<String> {
+pub fn recommendation_sentences(sweep: &Sweep, findings: &Findings) -> Vec<String> {
     let recommendation = &findings.recommendation;
     let mut lines = Vec::from_iter(recommendation::violations(findings.violations.len()));
     if recommendation.target.is_given() {
         let (ranking, target) = (recommendation.ranking(), target(recommendation.target));
-        lines.extend(recommendation::sentences(&ranking, &target, recommendation));
+        let candidates = recommendation
+            .judged
+            .iter()
+            .zip(findings.assessments(sweep));
+        let mut undecided =
+            candidates.filter(|(_, assessment)| assessment.status == TargetStatus::Undecided);
+        match undecided.next() {
+            Some((open, _)) if recommendation.chosen.is_none() => lines.extend([
+                format!("It is undecided whether any setting meets {target}."),
+                format!("With {}: {}.", named(open), open.misses.join("; ")),
+            ]),
+            _ => lines.extend(recommendation::sentences(&ranking, &target, recommendation)),
+        }
     } else {
         lines.push("No target was given. Pass one, such as --rto 2s --rpo 0, to get the cheapest setting that meets it.".to_owned());
     }
@@ -148,6 +161,7 @@ pub fn lost(loss: &Loss) -> String {
 
 pub fn allowed(loss: &Loss) -> String {
     match (loss.scenario, loss.durability) {
+        (Scenario::KillAll, None) => "what its description declares".to_owned(),
         (Scenario::KillAll, _) => "nothing: a kill keeps the page cache".to_owned(),
         (_, Some(Durability::Always)) => "nothing".to_owned(),
         (_, Some(Durability::WithinSeconds(seconds))) => {

@@ -2,15 +2,16 @@
 
 use super::Report;
 use super::wording::{fault_name, out_of_time};
-use crate::amounts::{count, duration, optional, size};
+use crate::amounts::{count, duration, size};
 use crate::report::document::{Facts, Section, Text, Tone, bad, badged};
 use crate::report::effects::{self, value};
 use crate::report::recommendation::{self, Wording};
-use crate::report::sweep::wording::{self, bytes};
+use crate::report::sweep::wording;
 use crate::trials::Finding;
 use crate::tune::{
     BASELINE, Factor, Method, Miss, Outcome, Purpose, STATE_SIZE, Tuning, VariantResult,
 };
+use crate::{Measurement, TargetStatus};
 use checker::Validity;
 use itertools::Itertools;
 use text::shell;
@@ -40,23 +41,42 @@ impl Wording<VariantResult> for Report<'_> {
     }
 
     fn misses(&self, result: &VariantResult) -> String {
-        let mut misses = result.misses.iter().map(|miss| match miss {
-            Miss::Rto => format!("recovery takes {}", self.estimate(result)),
-            Miss::Unbounded => "its log grows beyond what was measured".to_owned(),
-            Miss::Rpo => {
-                let lost = self.sizing.power_loss(result.variant);
-                let rpo_ms = self.tuning.target.rpo_s.unwrap_or_default() * 1e3;
-                match lost.filter(|lost| !lost.reading().is_within(rpo_ms)) {
-                    Some(lost) => {
-                        format!("a power loss took {} of writes", super::reasons::lost(lost))
-                    }
-                    None => "the writes between two checkpoints exceed the RPO".to_owned(),
+        let (costs, bytes) = (result.readings.costs, |bytes: f64| size(bytes as u64));
+        let describe =
+            |name: &str, reading: Measurement, format: &dyn Fn(f64) -> String| match reading {
+                Measurement::Missing(reason) => {
+                    format!("{name} was not measured, because {reason}")
                 }
-            }
-            Miss::Memory => format!("memory is {}", bytes(result.memory_bytes)),
-            Miss::P99 => format!("p99 is {}", optional(result.p99_ms)),
-            Miss::Disk => format!("disk usage is {}", bytes(result.disk_bytes)),
-        });
+                _ => format!("{name} is {}", reading.format(format)),
+            };
+        let rpo = result.readings.rpo_ms;
+        let rpo_ms = self.tuning.target.rpo_s.map(|seconds| seconds * 1e3);
+        let is_unbounded = result.misses.contains(&Miss::Unbounded);
+        let undecided = result
+            .undecided
+            .iter()
+            .filter(|target| !is_unbounded || **target != Miss::Rto);
+        let mut misses = result
+            .misses
+            .iter()
+            .chain(undecided)
+            .map(|miss| match miss {
+                Miss::Rto if result.readings.rto_ms.value().is_none() => {
+                    describe("recovery time", result.readings.rto_ms, &duration)
+                }
+                Miss::Rto => format!("recovery takes {}", self.estimate(result)),
+                Miss::Unbounded => "its log grows beyond what was measured".to_owned(),
+                Miss::Rpo if result.undecided.contains(miss) => describe("the RPO", rpo, &duration),
+                Miss::Rpo
+                    if rpo_ms.is_some_and(|limit| rpo.against(limit) == TargetStatus::Missed) =>
+                {
+                    format!("a power loss takes {} of writes", rpo.format(duration))
+                }
+                Miss::Rpo => "the writes between two checkpoints exceed the RPO".to_owned(),
+                Miss::Memory => describe("memory", costs.memory_bytes, &bytes),
+                Miss::P99 => describe("p99", costs.p99_ms, &duration),
+                Miss::Disk => describe("disk usage", costs.disk_bytes, &bytes),
+            });
         misses.join("; ")
     }
 
@@ -119,7 +139,13 @@ impl Report<'_> {
                 let levels = factor
                     .screened()
                     .filter(|level| self.found.variant(level.variant).is_none());
-                levels.map(|level| format!("{}={}", factor.name, value(&level.value)))
+                levels.map(|level| {
+                    format!(
+                        "{}={}",
+                        factor.name,
+                        value(&self.design.with_unit(&factor.name, &level.value))
+                    )
+                })
             })
             .join(", ");
         (!missing.is_empty() && self.found.outcome != Outcome::Unsure)
@@ -135,7 +161,7 @@ impl Report<'_> {
         let (current, ranking) = (found.variant(BASELINE)?, found.ranking(factor));
         let chosen = found.chosen.and_then(|variant| found.variant(variant));
         let current_miss = || {
-            let is_unknown = current.misses == [Miss::Unbounded];
+            let is_unknown = current.status() == TargetStatus::Undecided;
             let misses = if is_unknown { "may miss" } else { "misses" };
             format!(
                 "The current {} {misses} the target: {}.",
@@ -143,7 +169,17 @@ impl Report<'_> {
                 self.misses(current)
             )
         };
+        let levels = found.levels(factor).into_iter().map(|(_, result)| result);
+        let undecided =
+            levels.filter(|result| result.misses.is_empty() && !result.undecided.is_empty());
+        let undecided = undecided.min_by_key(|result| result.variant != BASELINE);
         let mut lines = match found.outcome {
+            Outcome::Unsure if let Some(open) = undecided => {
+                return Some(vec![
+                    format!("It is undecided whether any setting meets {targets}."),
+                    format!("With {}, {}.", open.name, self.misses(open)),
+                ]);
+            }
             Outcome::Unsure if !current.misses.is_empty() && self.sizing.is_staged() => {
                 return Some(vec![out_of_time(self.tuning), current_miss()]);
             }
@@ -180,7 +216,7 @@ impl Report<'_> {
         let mentioned = chosen.or(fastest).unwrap_or(current);
         lines.extend(self.borderline_warning(mentioned));
         if mentioned.variant != BASELINE {
-            lines.push(if current.misses.is_empty() {
+            lines.push(if current.status() == TargetStatus::Met {
                 format!(
                     "The current {} also meets the target, at {}.",
                     current.name,
@@ -206,7 +242,9 @@ impl Report<'_> {
 
     fn effect(&self, factor: &Factor) -> Option<String> {
         let effect = self.found.effect(factor)?;
-        let (from, to, pairs) = (value(&effect.from), value(&effect.to), effect.pairs);
+        let [from, to] = [&effect.from, &effect.to]
+            .map(|text| value(&self.design.with_unit(&factor.name, text)).to_string());
+        let pairs = effect.pairs;
         let change = match factor.name.as_str() {
             STATE_SIZE => format!("A state of {to} instead of {from}"),
             name => format!("{name}={to} instead of {from}"),
@@ -283,8 +321,8 @@ impl Report<'_> {
         });
         match Vec::from_iter(names) {
             _ if self.found.chosen == Some(result.variant) => badged(Tone::Good, "recommended"),
-            _ if result.misses == [Miss::Unbounded] => "unknown".into(),
-            names if names.is_empty() && self.tradeoff.is_unpredictable => "unknown".into(),
+            _ if result.status() == TargetStatus::Undecided => "undecided".into(),
+            names if names.is_empty() && self.tradeoff.is_unpredictable => "undecided".into(),
             names if names.is_empty() => "met".into(),
             names => bad(format!("misses {}", names.join(", "))),
         }
@@ -303,7 +341,7 @@ impl Report<'_> {
         let mut settings = design
             .settings
             .iter()
-            .map(|(key, set)| format!("{key}={}", value(set)));
+            .map(|(key, set)| format!("{key}={}", value(&design.with_unit(key, set))));
         let facts = Facts::default()
             .with_all(&design.conditions)
             .with_any("load", load)

@@ -1,10 +1,11 @@
 //! The trade-off plot: recovery time, recovery point and each cost, in panels that share the interval axis.
 
 use super::Report;
+use crate::Measurement;
 use crate::amounts::{count, duration, size};
 use crate::report::draw::{Axis, Canvas, Color, Font, Frame, Line, Plot, Side};
 use crate::sweep::{Spread, WaitTime};
-use crate::tune::{TradeoffPoint, Tuning, VariantResult};
+use crate::tune::{CostReadings, TradeoffPoint, Tuning, VariantResult};
 
 const WIDTH: i32 = 480;
 const LEFT: i32 = 72;
@@ -29,6 +30,7 @@ struct Column<'a> {
 struct Cost {
     title: &'static str,
     value: fn(&TradeoffPoint) -> Option<Spread>,
+    reading: fn(&CostReadings) -> Measurement,
     unit: Unit,
     limit: Option<f64>,
 }
@@ -104,9 +106,10 @@ pub(super) fn plot(report: &Report<'_>) -> Option<Plot> {
 }
 
 fn costs(tuning: &Tuning) -> Vec<Cost> {
-    let cost = |title, value, unit, limit| Cost {
+    let cost = |title, value, reading, unit, limit| Cost {
         title,
         value,
+        reading,
         unit,
         limit,
     };
@@ -115,30 +118,35 @@ fn costs(tuning: &Tuning) -> Vec<Cost> {
         cost(
             "Maximum writes per second",
             |point| point.max_writes_per_s,
+            |costs| costs.max_writes_per_s,
             Unit::Count,
             None,
         ),
         cost(
             "p99 write latency",
             |point| point.p99_ms,
+            |costs| costs.p99_ms,
             Unit::Milliseconds,
             limits.p99_ms,
         ),
         cost(
             "Bytes written to disk per write",
             |point| point.disk_bytes_per_write,
+            |costs| costs.bytes_per_write,
             Unit::Bytes,
             None,
         ),
         cost(
             "Peak memory",
             |point| point.memory_bytes,
+            |costs| costs.memory_bytes,
             Unit::Bytes,
             bytes(limits.memory_bytes),
         ),
         cost(
             "Peak disk usage",
             |point| point.disk_bytes,
+            |costs| costs.disk_bytes,
             Unit::Bytes,
             bytes(limits.disk_bytes),
         ),
@@ -315,7 +323,12 @@ impl Panels<'_> {
     }
 
     fn cost(&mut self, cost: &Cost) {
-        let spread = |column: &Column| (cost.value)(column.point);
+        let reading = |column: &Column| (cost.reading)(&column.point.readings.costs);
+        // An upper bound is left out, because the plots have no mark for one.
+        let spread = |column: &Column| match reading(column) {
+            Measurement::AtMost(_) => None,
+            _ => (cost.value)(column.point),
+        };
         let values = self.columns.iter().filter_map(spread);
         let highs = values.map(|spread| spread.high.unwrap_or(spread.mean));
         let y = self.begin((cost.title, PANEL_HEIGHT, cost.unit), highs, cost.limit);
@@ -327,6 +340,11 @@ impl Panels<'_> {
             }
         }
         self.series(&y, Color::Blue, |column| Some(spread(column)?.mean));
+        for column in self.columns {
+            if let Measurement::AtLeast(value) = reading(column) {
+                self.canvas.at_least((column.x, y.at(value)), Color::Ink);
+            }
+        }
     }
 
     /// Labels the intervals below the current panel. A label that would overlap the previous one is left out.

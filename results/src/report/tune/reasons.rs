@@ -6,7 +6,7 @@ use crate::amounts::{count, duration, optional, size};
 use crate::report::document::{Rows, Section, code};
 use crate::report::recommendation::Wording;
 use crate::sweep::{Spread, WaitTime};
-use crate::tune::{BASELINE, Gain, Miss, TradeoffPoint, VariantResult};
+use crate::tune::{BASELINE, Gain, TradeoffPoint, VariantResult};
 use itertools::Itertools;
 
 /// Formats the period whose writes a power loss took.
@@ -36,7 +36,7 @@ impl Report<'_> {
         } else if let Some(gains) = self.gains(chosen.variant) {
             format!("Use {name}: it meets {targets}, with {gains}.")
         } else if (self.found.variant(BASELINE))
-            .is_some_and(|current| current.misses == [Miss::Unbounded])
+            .is_some_and(|current| current.status() == crate::TargetStatus::Undecided)
         {
             format!("Use {name}: it meets {targets}, and the current setting was not shown to.")
         } else {
@@ -126,17 +126,25 @@ impl Report<'_> {
             let why = self.sizing.why_no_power_loss.as_ref()?;
             return Some(format!("The RPO was not measured: {why}."));
         };
-        Some(if time == WaitTime::Ms(0.0) {
-            format!(
-                "With {}, a power loss took no acknowledged write.",
-                point.setting
-            )
-        } else {
-            format!(
-                "With {}, a power loss took {} of acknowledged writes.",
-                point.setting,
+        let setting = &point.setting;
+        Some(match time {
+            WaitTime::Ms(0.0) => {
+                format!("With {setting}, a power loss took no acknowledged write.")
+            }
+            WaitTime::LongerThanMs(_) => {
+                let why = self.sizing.why_no_power_loss.as_ref().map_or_else(
+                    || "it did not hit the worst moment of a checkpoint cycle with all of your data".to_owned(),
+                    |why| format!("it was only a kill: {why}"),
+                );
+                format!(
+                    "With {setting}, a crash took {} of acknowledged writes. That is a lower bound, because {why}.",
+                    lost(time)
+                )
+            }
+            _ => format!(
+                "With {setting}, a crash at the worst moment took {} of acknowledged writes.",
                 lost(time)
-            )
+            ),
         })
     }
 

@@ -9,6 +9,7 @@ use crate::report::effects;
 use crate::report::sweep::wording::percent;
 use crate::sweep::{Scenario, Spread};
 use crate::tune::{Dimension, FitCheck, Method, VariantResult};
+use crate::{Measurement, MissingReason};
 use itertools::Itertools;
 use maud::PreEscaped;
 
@@ -85,6 +86,12 @@ impl Report<'_> {
         };
         let mut lines = self.time_sentences();
         lines.extend(self.loss_sentence());
+        if design.writes_per_s < self.tuning.aimed_per_s {
+            lines.push(format!(
+                "The rate was not reached: the store cannot sustain {} writes per second on this machine, so latencies are lower bounds.",
+                count(self.tuning.aimed_per_s as u64)
+            ));
+        }
         let state = if self.sizing.source.is_some() {
             "your data"
         } else {
@@ -200,8 +207,15 @@ impl Report<'_> {
                 bytes.or(row.log.map(count))
             })
         };
-        let rows = rows.number("RPO", |row| {
-            point(row)?.power_loss.map(super::reasons::lost)
+        let rows = rows.number("RPO", |row| match row.readings.rpo_ms {
+            Measurement::Missing(_) => None,
+            reading => Some(reading.format(|ms| {
+                if ms > 0.0 {
+                    duration(ms)
+                } else {
+                    "0".to_owned()
+                }
+            })),
         });
         let extrapolated = tested
             .iter()
@@ -264,29 +278,57 @@ Some(plot) => section
                 code(&point.setting) + if point.outlasts_load { " *" } else { "" }
             })
             .number("max writes/s", |point| {
-                spread(point.max_writes_per_s, |rate| count(rate as u64))
+                cost(
+                    point.readings.costs.max_writes_per_s,
+                    point.max_writes_per_s,
+                    |rate| count(rate as u64),
+                )
             })
-            .number("p99", |point| spread(point.p99_ms, duration))
+            .number("p99", |point| {
+                cost(point.readings.costs.p99_ms, point.p99_ms, duration)
+            })
             .number("written per write", |point| {
-                spread(point.disk_bytes_per_write, bytes)
+                cost(
+                    point.readings.costs.bytes_per_write,
+                    point.disk_bytes_per_write,
+                    bytes,
+                )
             })
-            .number("memory", |point| spread(point.memory_bytes, bytes))
+            .number("memory", |point| {
+                cost(point.readings.costs.memory_bytes, point.memory_bytes, bytes)
+            })
             .wide(true)
             .number("writes", |point| point.writes.map(count))
-            .number("disk", |point| spread(point.disk_bytes, bytes));
+            .number("disk", |point| {
+                cost(point.readings.costs.disk_bytes, point.disk_bytes, bytes)
+            });
         let outlasts = self.tradeoff.points.iter().any(|point| point.outlasts_load);
         let note = outlasts.then_some(
-            "* The interval is longer than the measured load, so these costs may not include a checkpoint.",
+            "* A checkpoint cycle did not fit into the load, so some of these costs are bounds or are missing. A longer --for \
+             allows longer cycles.",
         );
-        let section = Section::new("costs", "Costs").push(rows).push_all(note);
+        let reasons = self.tradeoff.points.iter().filter_map(|point| {
+            match point.readings.costs.bytes_per_write {
+                Measurement::Missing(MissingReason::PartialCycle | MissingReason::NoSample) => None,
+                Measurement::Missing(reason) => Some(format!(
+                    "The written bytes were not measured, because {reason}."
+                )),
+                _ => None,
+            }
+        });
+        let section = Section::new("costs", "Costs")
+            .push(rows)
+            .push_all(note)
+            .push_all(reasons.unique().map(Text::from));
         if self.sizing.unpaced_writes == 0 {
             return section.explain("These are medians over the loads of each setting. Small differences may be chance.");
         }
         section.explain(format!(
-            "Every setting got {} writes at full speed, which gave the throughput, and then {} at the write rate, which gave the \
-             latency and the bytes that all servers wrote. These have their range over consecutive windows of the load. Memory and \
-             disk are the peak of the largest server, with the range over all that were measured. Settings are loaded one after the other, so \
-             other activity on the machine can cause differences: do not trust one whose ranges overlap.",
+            "Every setting got at least {} writes at full speed, which gave the throughput, and then {} at the write rate, which gave \
+             the latency and the bytes that the disks received. Each load is extended to whole checkpoint cycles. Latency counts from \
+             when a write was due. Throughput and latency have their range over consecutive windows of the load. Memory and disk are \
+             the peak of the largest server with all its processes. Settings are loaded one after the other, so other activity on the \
+             machine can cause differences: do not trust one whose ranges overlap.",
             count(self.sizing.unpaced_writes),
             count(self.sizing.paced_writes),
         ))
@@ -369,6 +411,20 @@ Some(plot) => section
         self.sizing
             .is_throttled()
             .then(|| format!("{limits} for each server in cold recoveries"))
+    }
+}
+
+/// Formats a cost. Only a measured one has its range.
+fn cost(
+    reading: Measurement,
+    range: Option<Spread>,
+    format: impl Fn(f64) -> String,
+) -> Option<String> {
+    match reading {
+        Measurement::Measured(_) | Measurement::Missing(MissingReason::NoSample) => {
+            spread(range, format)
+        }
+        _ => Some(reading.format(format)),
     }
 }
 

@@ -119,7 +119,7 @@ impl Row {
             resolution: Resolution::from_results(results),
             faults: results.faults.len(),
             faults_effective: effective.count(),
-            rto: results.format_probed_reading(results.rto.all.first_success.p50()),
+            rto: results.format_probed_reading(results.rto.all.first_write.p50()),
             rpo_lost: results.rpo.measured.then_some(results.rpo.lost),
             load_seconds: results.load_seconds(),
             metrics: metrics::ALL

@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 const ALPHA: f64 = 0.01;
 /// Maximum number of runs, because change-point detection takes quadratic time. The newest ones are used.
 const MAX_POINTS: usize = 500;
-const DEFAULT_METRIC: &str = "rto.first_success_p50";
+const DEFAULT_METRIC: &str = "rto.first_write_p50";
 
 /// Renders the page. If `name` is empty, it has only the form.
 pub fn render(rows: &[Row], name: &str, metric: &str) -> String {

@@ -527,6 +527,7 @@ impl Filesystem for Server {
     ) {
         let caller = request.pid();
         self.0.throttle.wait(0);
+        self.0.activity.lock().syncs += 1;
         let mutation = Mutation::new(self, request, Kind::Sync, &[File(ino)]);
         let respond = |server: &Self, result| server.reply_to_sync(reply, result);
         if self.0.completes_write(fh, caller) {

@@ -13,6 +13,7 @@ mod stream;
 
 use super::second_opinion::Evidence;
 use super::{Linearizable, name};
+use crate::UnknownReason;
 use crate::model::Model;
 use crate::verdict::{Budget, OnlineChecker, Verdict};
 use crate::{Event, Key, Phase, ProcessId};
@@ -145,7 +146,7 @@ impl<M: Model> OnlineLinearizable<M> {
         if self.end.is_none() {
             self.advance_all(true);
         }
-        let undecided: Vec<(&Option<Key>, &str)> = self
+        let undecided: Vec<_> = self
             .streams
             .iter()
             .filter_map(|(key, stream)| Some((key, stream.abandoned()?)))
@@ -153,7 +154,7 @@ impl<M: Model> OnlineLinearizable<M> {
         let verdict = match (self.end.take(), undecided.first()) {
             (Some(verdict), _) => verdict,
             (None, _) if !self.succeeded => crate::stats::nothing_succeeded(false),
-            (None, Some((key, why))) => Verdict::unknown(format!(
+            (None, Some((key, (reason, why)))) => reason.verdict(format!(
                 "{} of {} objects undecided; {}: {why}",
                 undecided.len(),
                 self.streams.len(),
@@ -238,7 +239,7 @@ impl<M: Model> OnlineLinearizable<M> {
         }
         self.spent += started.elapsed();
         if self.end.is_none() && bytes(self.buffered) > self.budget.memory {
-            self.end = Some(Verdict::unknown(format!(
+            self.end = Some(UnknownReason::MemoryLimit.verdict(format!(
                 "memory ran out after {} events: {} operations were still waiting to be checked",
                 self.events, self.buffered
             )));

@@ -1,5 +1,6 @@
 //! The state of the online check for one object.
 
+use crate::UnknownReason;
 use crate::history::Operation;
 use crate::linearizability::breadth::Breadth;
 use crate::linearizability::entries::{Entries, NO_DEADLINE, Segment, Values};
@@ -54,7 +55,7 @@ pub struct Stream<M> {
     completed: usize,
     /// Whether any configuration was discarded because of [`MAX_ALTERNATIVES`].
     discarded: bool,
-    abandoned: Option<String>,
+    abandoned: Option<(UnknownReason, String)>,
 }
 
 pub enum Advance {
@@ -182,8 +183,8 @@ impl<M: Model> Stream<M> {
     }
 
     /// Returns the reason why checking this object was abandoned, if it was.
-    pub fn abandoned(&self) -> Option<&str> {
-        self.abandoned.as_deref()
+    pub fn abandoned(&self) -> Option<&(UnknownReason, String)> {
+        self.abandoned.as_ref()
     }
 
     /// Advances the check to the invocation of the oldest pending operation, or to the end if `last` is set. `retire` gets the
@@ -225,8 +226,10 @@ impl<M: Model> Stream<M> {
         let outcome =
             match self.search_segment(&segment, until, observed_later, budget, configurations) {
                 Ok(outcome) => outcome,
-                Err(Limit::Memory) => return self.abandon("memory ran out", &segment),
-                Err(_) => return self.abandon("time ran out", &segment),
+                Err(Limit::Memory) => {
+                    return self.abandon(UnknownReason::MemoryLimit, "memory ran out", &segment);
+                }
+                Err(_) => return self.abandon(UnknownReason::TimeLimit, "time ran out", &segment),
             };
         match outcome {
             SegmentOutcome::Refuted(culprit) => {
@@ -235,6 +238,7 @@ impl<M: Model> Stream<M> {
                 Advance::Refuted(culprit)
             }
             SegmentOutcome::Inconclusive => self.abandon(
+                UnknownReason::WorkLimit,
                 "there are too many combinations of indeterminate writes",
                 &segment,
             ),
@@ -296,11 +300,14 @@ impl<M: Model> Stream<M> {
             .chain(&self.unchecked)
     }
 
-    fn abandon(&mut self, why: &str, segment: &[BufferedOp]) -> Advance {
+    fn abandon(&mut self, reason: UnknownReason, why: &str, segment: &[BufferedOp]) -> Advance {
         let from = segment
             .first()
             .map_or(0, |buffered| buffered.invocation.index);
-        self.abandoned = Some(format!("{why} in the operations starting at index {from}"));
+        self.abandoned = Some((
+            reason,
+            format!("{why} in the operations starting at index {from}"),
+        ));
         self.frontier = Vec::new();
         self.unchecked = VecDeque::new();
         self.parked = HashMap::new();

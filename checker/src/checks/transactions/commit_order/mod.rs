@@ -60,7 +60,9 @@ impl CommitOrder {
         let committed = all.iter().filter(|txn| txn.operation.is_ok()).count();
         let verdict = match violation {
             Some(violation) => self.violated(violation),
-            None if committed == 0 => Verdict::unknown("no rw-register transaction was committed"),
+            None if committed == 0 => {
+                Verdict::too_little_data("no rw-register transaction was committed")
+            }
             None if ambiguities.count > 0 => Verdict::unknown(ambiguities.why),
             None => Verdict::valid(),
         };
@@ -214,7 +216,7 @@ impl Checker for CommitOrder {
     fn check(&self, history: &History, budget: Budget) -> Verdict {
         let verdict = self.run_check(history, &mut Meter::new(budget));
         verdict
-            .unwrap_or_else(|cause| Verdict::unknown(cause.to_string()))
+            .unwrap_or_else(|cause| cause.verdict())
             .with("model", self.level())
     }
 }

@@ -50,7 +50,7 @@ impl CommitOrder {
         let verdict = match accesses.violation(self, &names, meter) {
             Ok(Some(violation)) => self.violated(violation),
             Ok(None) => Verdict::valid(),
-            Err(exhausted) => Verdict::unknown(exhausted.to_string()),
+            Err(exhausted) => exhausted.verdict(),
         };
         Some(
             verdict

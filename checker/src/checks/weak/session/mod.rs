@@ -254,9 +254,9 @@ impl Checker for Session {
                     refuted.truncate(20);
                     verdict.with("refuted", refuted)
                 }
-                None if reads == 0 => {
-                    Verdict::unknown("no register read succeeded, so there is nothing to check")
-                }
+                None if reads == 0 => Verdict::too_little_data(
+                    "no register read succeeded, so there is nothing to check",
+                ),
                 None if ambiguous > 0 => Verdict::unknown(format!(
                     "{ambiguous} of {reads} reads saw values that were written more than once; session guarantees can be checked only for unique values"
                 )),

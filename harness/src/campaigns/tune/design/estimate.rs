@@ -13,7 +13,7 @@ use results::trials::MIN_PAIRS;
 use results::tune::{BASELINE, Level, Method, Tuning};
 use std::time::Duration;
 
-/// Assumed time of a power loss with its load, besides the three starts that it needs.
+/// Assumed time of a power loss with its load, besides the cluster that it needs.
 const POWER_LOSS_S: f64 = 2.0;
 /// Assumed time that the cluster of the final check needs to form, if the pilot had a single server.
 const FORMING_S: f64 = 10.0;
@@ -169,7 +169,8 @@ impl Planner<'_> {
         sizing.max_states = Some(logs.len() + refinements.min(all_logs.len() - logs.len()));
 
         let levels = (sizing.first.iter()).filter(|variant| !sizing.is_smaller(**variant));
-        let losses_s = levels.count() as f64 * (POWER_LOSS_S + 3.0 * deploy_s);
+        let losses_s =
+            levels.count() as f64 * (POWER_LOSS_S + deploy_s + clone_s(design.prefill_bytes));
         let other_s = losses_s + bases_s + MIN_ROUNDS * round_s;
         (*planned_s, *min_s) = (other_s + states_s, other_s + states_s / clusters);
     }

@@ -137,6 +137,7 @@ impl Planner<'_> {
             let max = self.fixed_writes().map_or(u64::MAX, |writes| writes / 4);
             let writes =
                 |share: f64, rate: f64| two_digits(share * budget_s * rate).min(max).max(100);
+            sizing.max_writes_per_s = Some(max_per_s);
             sizing.unpaced_writes = writes(UNPACED_SHARE, max_per_s);
             sizing.paced_writes = writes(PACED_SHARE, rate);
         }

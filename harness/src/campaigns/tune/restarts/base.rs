@@ -219,20 +219,25 @@ impl Restarts {
 
     /// Starts a cluster with the settings of `checked` on a copy of a base state.
     pub(super) async fn clone_base(&self, checked: &ValidatedTest, bytes: u64) -> Result<()> {
+        self.copy_base(checked, bytes).await?;
+        self.resume(checked).await
+    }
+
+    /// Like [`Self::clone_base`], but leaves the servers stopped.
+    pub(super) async fn copy_base(&self, checked: &ValidatedTest, bytes: u64) -> Result<()> {
         // A first start on empty nodes writes the configuration files, which contain the settings.
         let system: &dyn System = checked.system.as_ref();
         self.deploy(system).await?;
         self.kill(system).await?;
         if let Some(machines) = self.machines() {
-            machines.clone_base(bytes).await?;
-            return self.resume(checked).await;
+            return machines.clone_base(bytes).await;
         }
         for node in self.environment().nodes() {
             let data = systems::data_dir(node.as_ref());
             mirror::sync(&self.base_path(bytes).join(node.id().to_string()), &data)
                 .harness_at(&data)?;
         }
-        self.resume(checked).await
+        Ok(())
     }
 
     /// Saves disk space by linking the files that a variant has not changed to those of its base state.

@@ -3,13 +3,16 @@
 //! Unlike a restart, this trial continues on the files that the previous one left. Successive absences therefore fall on
 //! different parts of the checkpoint cycle, as they do in production. The first one always includes a checkpoint.
 
-use super::{KILL_TIMEOUT, Restarts, applied, nominal_time, overwrites, rename, status};
+use super::{
+    KILL_TIMEOUT, POLL_INTERVAL, Restarts, applied, nominal_time, overwrites, rename, status,
+};
 use crate::campaigns::tune::page_cache::PageCache;
 use crate::exit::{At as _, Failure, Result};
 use crate::progress::Progress;
 use crate::run::maintenance::Maintenance;
 use crate::run::prepare::ValidatedTest;
 use crate::run::servers;
+use crate::watch::{catch_up::Marker, requests::Requests};
 use results::sweep::WaitTime;
 use results::tune::Design;
 use std::time::Duration;
@@ -27,6 +30,8 @@ pub struct Absence<'a> {
     pub design: &'a Design,
     pub seconds: f64,
     pub seed: u64,
+    /// The number of the round, from 1.
+    pub round: u32,
     /// Maximum time to catch up.
     pub limit: Duration,
 }
@@ -42,13 +47,17 @@ impl Restarts {
     ) -> Result<(WaitTime, Option<bool>)> {
         checked.system = self.prepared(slot, checked).await?;
         let (system, environment) = (checked.system.as_ref(), self.environment().clone());
-        let (nodes, marker) = (self.directory.join("nodes"), self.path(slot, "nodes.txt"));
-        std::fs::remove_file(&marker).harness_at(&marker)?;
+        let (nodes, seal) = (self.directory.join("nodes"), self.path(slot, "nodes.txt"));
+        std::fs::remove_file(&seal).harness_at(&seal)?;
         files::remove_dir(&nodes)?;
         rename(&self.path(slot, "kept"), &nodes)?;
         self.resume(checked).await?;
 
-        let (leader, _) = self.leader_index(system).await?;
+        let leader = self
+            .leader(system)
+            .await
+            .ok_or_else(|| Failure::harness("no server responds"))?
+            .0;
         let follower = environment
             .nodes()
             .iter()
@@ -65,7 +74,14 @@ impl Restarts {
             .run_during(|| nominal_time(&writes, absence.design), load)
             .await?;
         self.await_idle(checked).await;
-        let (_, index) = self.leader_index(system).await?;
+        let index = self
+            .leader(system)
+            .await
+            .and_then(|(_, status)| status.applied);
+        let marker = match index {
+            Some(_) => None,
+            None => Some(self.write_marker(system, &leader, absence).await?),
+        };
 
         self.prepare_disk(follower.as_ref(), PageCache::Cold)?;
         let logs = servers::require(system)?.processes().logs(follower.id());
@@ -75,7 +91,14 @@ impl Restarts {
         );
         let start = Instant::now();
         servers::require(system)?.start(follower.id()).await?;
-        let caught_up = timeout(absence.limit, applied(system, follower.id(), index)).await;
+        let catching_up = async {
+            if let Some(index) = index {
+                applied(system, follower.id(), index).await;
+            } else if let Some(marker) = &marker {
+                marker.await_on(follower.id()).await;
+            }
+        };
+        let caught_up = timeout(absence.limit, catching_up).await;
         let ms = start.elapsed().as_secs_f64() * 1e3;
         let waited = caught_up.map_or(WaitTime::LongerThanMs(ms), |()| WaitTime::Ms(ms));
 
@@ -100,15 +123,25 @@ impl Restarts {
         Ok((waited, installed.map(|count| count > 0).or(logged)))
     }
 
-    /// Returns the leader and the index that it has applied.
-    async fn leader_index(&self, system: &dyn System) -> Result<(NodeId, u64)> {
-        let leader = self.leader(system).await;
-        leader.and_then(|(node, status)| Some((node, status.applied?))).ok_or_else(|| {
+    /// Writes the marker by which the catch-up of a store without a log index is seen.
+    async fn write_marker<'a>(
+        &self,
+        system: &'a dyn System,
+        leader: &NodeId,
+        absence: &Absence<'_>,
+    ) -> Result<Marker<'a>> {
+        let requests = Requests::choose(|op| system.supports(op), &[]);
+        let marker = requests
+            .and_then(|requests| Marker::new(system, requests, absence.round, POLL_INTERVAL));
+        let marker = marker.ok_or_else(|| {
             Failure::usage(format!(
-                "--after lag cannot tell when a follower of {} has caught up: its status has no `applied`. Add it under \
-                 `server.status.reports` (docs/description.md)",
+                "--after lag cannot tell when a follower of {} has caught up. Add `applied` under `server.status.reports`, or \
+                 `local-reads` (docs/description.md)",
                 system.name()
             ))
-        })
+        })?;
+        let written = timeout(absence.limit, marker.write(std::slice::from_ref(leader))).await;
+        written.map_err(|_| Failure::harness(format!("{leader} accepts no writes")))?;
+        Ok(marker)
     }
 }

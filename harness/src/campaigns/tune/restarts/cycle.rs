@@ -13,31 +13,103 @@ use tokio::time::{Instant, sleep, timeout};
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// A checkpoint may come this much later than twice its interval.
 const MAX_DELAY: Duration = Duration::from_secs(2);
+/// A checkpoint is assumed to write at least this fast.
+const MIN_CHECKPOINT_BYTES_PER_S: u64 = 16 << 20;
 /// A cycle that is shorter than the one before it is missed. This bounds the attempts.
 const MAX_CYCLES: usize = 4;
+/// A gap between two syncs is awaited up to this share, which leaves time for the crash.
+const GAP_SHARE: f64 = 0.9;
 /// Writes per second that keep a store from skipping its checkpoints.
 const IDLE_RATE: f64 = 10.0;
 
+/// A moment just before a periodic event.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct EndOfCycle {
+    /// The time since the last event.
+    pub age: Duration,
+    /// The longest time that was seen between two events.
+    pub length: Duration,
+}
+
+/// Waits until an event is almost due. `next` waits for the next one. Returns `None` if one takes longer than `limit`, or they
+/// are too irregular.
+pub(super) async fn await_end<F: Future<Output = ()>>(
+    next: impl Fn() -> F,
+    limit: Duration,
+) -> Option<EndOfCycle> {
+    timeout(limit, next()).await.ok()?;
+    let start = Instant::now();
+    timeout(limit, next()).await.ok()?;
+    let (mut last, mut length) = (start.elapsed(), start.elapsed());
+    for _ in 0..MAX_CYCLES {
+        let (start, age) = (
+            Instant::now(),
+            last.mul_f64(LOG_FILL)
+                .saturating_sub(4 * POLL_INTERVAL)
+                .max(last / 2),
+        );
+        if timeout(age, next()).await.is_err() {
+            return Some(EndOfCycle { age, length });
+        }
+        last = start.elapsed();
+        length = length.max(last);
+    }
+    None
+}
+
+/// Like [`await_end`], for events that come in bursts: watches them for `limit`, and then waits until a gap is almost as long as
+/// the longest.
+pub(super) async fn await_longest_gap<F: Future<Output = ()>>(
+    next: impl Fn() -> F,
+    limit: Duration,
+) -> Option<EndOfCycle> {
+    timeout(limit, next()).await.ok()?;
+    let (first, mut length) = (Instant::now(), Duration::ZERO);
+    while first.elapsed() < limit {
+        let start = Instant::now();
+        timeout(limit, next()).await.ok()?;
+        length = length.max(start.elapsed());
+    }
+    let age = length.mul_f64(GAP_SHARE);
+    let gap = async { while timeout(age, next()).await.is_ok() {} };
+    timeout(2 * limit, gap).await.ok()?;
+    Some(EndOfCycle { age, length })
+}
+
+/// Returns the longest time that may pass between two checkpoints which are set to be `interval` apart.
+pub(super) fn cycle_timeout(checked: &ValidatedTest, interval: Duration) -> Duration {
+    2 * interval
+        + MAX_DELAY
+        + Duration::from_secs(checked.spec.prefill.0 / MIN_CHECKPOINT_BYTES_PER_S)
+}
+
 impl Restarts {
-    /// Waits until a checkpoint is almost due, and returns the age of the last one. Returns `None` if none was seen.
+    /// Waits until a checkpoint is almost complete.
     pub(super) async fn await_end_of_cycle(
         &self,
-        system: &dyn System,
+        checked: &ValidatedTest,
         interval: Duration,
-    ) -> Option<Duration> {
-        let mut age = 2 * interval + MAX_DELAY;
-        timeout(age, self.next_checkpoint(system)).await.ok()?;
-        for _ in 0..MAX_CYCLES {
-            let start = Instant::now();
-            if timeout(age, self.next_checkpoint(system)).await.is_err() {
-                return Some(age);
-            }
-            age = start
-                .elapsed()
-                .mul_f64(LOG_FILL)
-                .saturating_sub(4 * POLL_INTERVAL);
-        }
-        None
+    ) -> Option<EndOfCycle> {
+        await_end(
+            || self.next_checkpoint(checked.system.as_ref()),
+            cycle_timeout(checked, interval),
+        )
+        .await
+    }
+
+    /// Returns whether [`Self::next_checkpoint`] can ever return.
+    pub(super) async fn shows_checkpoints(&self, system: &dyn System) -> bool {
+        self.inspect_leader(system)
+            .await
+            .is_some_and(|(status, files)| {
+                let counts = [
+                    status.checkpoint_index,
+                    status.checkpoints_written,
+                    files.log_entries,
+                    files.log_bytes,
+                ];
+                files.checkpoint_modified.is_some() || counts.iter().any(Option::is_some)
+            })
     }
 
     /// If the store checkpoints on a timer and reveals no log, waits for a checkpoint that began after the last write. A kill
@@ -79,7 +151,7 @@ impl Restarts {
     }
 
     /// Waits until the leader has another checkpoint, or a shorter log.
-    async fn next_checkpoint(&self, system: &dyn System) {
+    pub(super) async fn next_checkpoint(&self, system: &dyn System) {
         let (mut first, mut longest) = (None, None);
         loop {
             let start = Instant::now();
@@ -98,5 +170,66 @@ impl Restarts {
             // An inspection may run a command, which must not take much of the CPU.
             sleep(POLL_INTERVAL.max(4 * start.elapsed())).await;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the end of a cycle of events at these times, and the time at which it was reached.
+    async fn end_with(seconds: &[f64], limit_s: u64) -> Option<(EndOfCycle, f64)> {
+        let start = Instant::now();
+        let next = || async {
+            let mut times = seconds
+                .iter()
+                .map(|at| start + Duration::from_secs_f64(*at));
+            match times.find(|at| *at > Instant::now()) {
+                Some(at) => tokio::time::sleep_until(at).await,
+                None => std::future::pending().await,
+            }
+        };
+        let end = await_end(next, Duration::from_secs(limit_s)).await?;
+        Some((end, start.elapsed().as_secs_f64()))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_end_is_just_before_a_checkpoint_completes_however_long_it_takes() {
+        // `save 3 1` with a save of 8 s.
+        let (end, at) = end_with(&[11.0, 22.0, 33.0], 40).await.unwrap();
+        assert!((32.4..33.0).contains(&at), "{at}");
+        assert_eq!(end.length.as_secs(), 11);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_early_checkpoint_starts_another_attempt() {
+        let (end, at) = end_with(&[1.0, 11.0, 19.0, 27.0], 40).await.unwrap();
+        assert!((26.4..27.0).contains(&at), "{at}");
+        assert_eq!(end.length.as_secs(), 10);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn syncs_between_those_of_a_timer_do_not_shorten_the_gap() {
+        let start = Instant::now();
+        let times = (1..20).flat_map(|second| {
+            [1_000 * second]
+                .into_iter()
+                .chain((second % 2 == 1).then_some(1_000 * second + 300))
+        });
+        let times = Vec::from_iter(times.map(|ms| start + Duration::from_millis(ms)));
+        let next =
+            || tokio::time::sleep_until(*times.iter().find(|at| **at > Instant::now()).unwrap());
+        let end = await_longest_gap(next, Duration::from_secs(3))
+            .await
+            .unwrap();
+        assert_eq!(
+            (end.length.as_millis(), start.elapsed().as_millis()),
+            (1_000, 4_900)
+        );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_single_checkpoint_is_no_cycle() {
+        assert_eq!(end_with(&[1.0], 8).await, None);
     }
 }

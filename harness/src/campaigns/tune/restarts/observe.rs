@@ -9,14 +9,15 @@ use futures::future::join_all;
 use results::sweep::Cost;
 use std::time::Duration;
 use systems::{LogFiles, ServerStatus, System};
-use testbed::process::usage::{Usage, cpu_time_and_bytes_read};
+use testbed::process::device_writes::WriteCounters;
+use testbed::process::usage::{cpu_time_and_bytes_read, dirtied_bytes};
 use testbed::{Node, NodeId};
 use tokio::time::{Instant, sleep, timeout};
 
 /// After this time, writes of up to this size in each `IDLE` period count as idle. A checkpoint may be spread over minutes.
 const TRICKLE: (Duration, u64) = (Duration::from_secs(15), 2 << 20);
 
-/// The peak usage of each server, in bytes.
+/// The peak usage of each server, in bytes. It is 0 if no sample succeeded.
 pub(super) struct Peaks {
     pub memory: Vec<u64>,
     pub disk: Vec<u64>,
@@ -75,9 +76,8 @@ impl Restarts {
         let statuses = self.statuses(system).await;
         let statuses = || statuses.iter().map(|(_, status)| status);
         Cost {
-            resident_bytes: peaks.memory.iter().copied().max(),
-            disk_bytes: peaks.disk.iter().copied().max(),
-            written_bytes: self.written_bytes(system),
+            resident_bytes: largest(&peaks.memory),
+            disk_bytes: largest(&peaks.disk),
             checkpoints: statuses()
                 .filter_map(|status| status.checkpoints_written)
                 .sum(),
@@ -135,7 +135,7 @@ impl Restarts {
         let (system, limit) = (checked.system.as_ref(), state_timeout(checked));
         let activity = async || {
             let stored: u64 = self.data_bytes().await.iter().sum();
-            (stored, self.written_bytes(system).unwrap_or(0))
+            (stored, self.dirtied_bytes(system))
         };
         let (start, mut before) = (Instant::now(), activity().await);
         while start.elapsed() < limit / 4 {
@@ -168,13 +168,27 @@ impl Restarts {
         statuses.min_by_key(|(_, status)| status.role != "leader")
     }
 
-    /// Returns the number of bytes that all servers have written to disk since they started.
-    pub(super) fn written_bytes(&self, system: &dyn System) -> Option<u64> {
+    /// Returns a count that grows while a local server writes.
+    fn dirtied_bytes(&self, system: &dyn System) -> u64 {
+        if self.is_remote {
+            return 0;
+        }
         let nodes = self.environment().nodes().iter();
-        nodes
-            .filter_map(|node| servers::process(system, node.id()))
-            .map(|server| (!self.is_remote).then(|| Usage::measure(&server).written)?)
-            .sum()
+        let servers = nodes.filter_map(|node| servers::process(system, node.id()));
+        servers.filter_map(|server| dirtied_bytes(&server)).sum()
+    }
+
+    /// Flushes the disks of all servers, and returns the counters of their writes if all have them.
+    pub(super) async fn write_counters(&self, system: &dyn System) -> Option<Vec<WriteCounters>> {
+        let mut counters = Vec::new();
+        for node in self.environment().nodes() {
+            let (server, data) = (
+                servers::process(system, node.id())?,
+                systems::data_dir(node.as_ref()),
+            );
+            counters.push(node.write_counters(&server, &data).await.ok()??);
+        }
+        Some(counters)
     }
 
     /// Returns the CPU time of the first server, and the bytes that it has read from disk.
@@ -192,8 +206,7 @@ impl Restarts {
 
     async fn resident_bytes(&self, system: &dyn System, node: &dyn Node) -> u64 {
         match servers::process(system, node.id()) {
-            Some(server) if self.is_remote => node.resident(&server).await.unwrap_or(0),
-            Some(server) => Usage::measure(&server).resident,
+            Some(server) => node.memory(&server).await.unwrap_or(0),
             None => 0,
         }
     }
@@ -225,5 +238,14 @@ impl Restarts {
             None => LogFiles::default(),
         };
         Some((status, files))
+    }
+}
+
+/// Returns the largest of the servers' peaks, unless one of them is unknown.
+fn largest(peaks: &[u64]) -> Option<u64> {
+    if peaks.contains(&0) {
+        None
+    } else {
+        peaks.iter().copied().max()
     }
 }

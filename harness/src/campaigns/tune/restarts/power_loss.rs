@@ -1,12 +1,14 @@
-//! Measures the RPO: beside the load, a client writes rising numbers to one key until all servers lose power. The number that
+//! Measures the RPO: beside the load, a client writes rising numbers to one key until all servers crash. The number that
 //! the key holds afterwards tells how far the store went back.
 
+use super::cycle::{EndOfCycle, await_longest_gap};
 use super::{POLL_INTERVAL, Restarts};
 use crate::exit::{Failure, Result};
+use crate::progress::Progress;
 use crate::run::READY_TIMEOUT;
 use crate::run::prepare::ValidatedTest;
 use checker::{Key, Op, Outcome, Ret, Value};
-use results::sweep::WaitTime;
+
 use std::convert::Infallible;
 use std::time::Duration;
 use systems::Client;
@@ -14,38 +16,68 @@ use testbed::disk;
 use tokio::time::{Instant, sleep, timeout};
 
 const KEY: Key = Key::Int(workloads::keys::PROBES + 1);
-/// A loss reaches back to the last checkpoint if it covers this share of the time since.
+/// A loss reaches back to the start of a cycle if it covers this share of the time since.
 const MIN_SHARE_OF_CYCLE: f64 = 0.8;
 
-/// When the power fails.
-#[derive(Clone, Copy)]
-pub enum Moment {
-    After(Duration),
-    /// Just before a checkpoint, given the expected time between two.
-    EndOfCycle(Duration),
+/// A store that syncs on a timer is assumed to do so at least this often.
+const MAX_SYNC_INTERVAL: Duration = Duration::from_secs(3);
+const SYNC_POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+/// How the servers crash.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Crash {
+    /// They run on simulated disks, which forget what was not synced.
+    PowerLoss,
+    /// They run on the real disks, at full speed.
+    Kill,
 }
 
+/// When the servers crash.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Moment {
+    After(Duration),
+    /// Just before a checkpoint completes, given the expected time between two.
+    BeforeCheckpoint(Duration),
+    /// Just before a sync. It needs simulated disks.
+    BeforeSync,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Loss {
-    /// Time from the last write that survived to the last that was acknowledged. It is a lower bound if none survived.
-    pub period: WaitTime,
-    /// Whether nothing but the last checkpoint, if there was one, survived.
-    pub is_back_at_checkpoint: bool,
+    /// Milliseconds from the last write that survived to the last that was acknowledged. At the end of a cycle, this includes the
+    /// rest of the cycle.
+    pub ms: f64,
+    /// Whether the crash was at the end of a cycle and took all of it, so that no other moment loses more.
+    pub is_worst: bool,
+    /// Whether no write survived.
+    pub is_total: bool,
 }
 
 impl Restarts {
-    /// Runs a new cluster at `rate` writes per second, and cuts its power.
-    pub async fn lose_power(
+    /// Runs a cluster with the state of `checked` at `rate` writes per second, and crashes it.
+    pub async fn crash(
         &mut self,
         checked: &ValidatedTest,
+        is_clonable: bool,
         rate: f64,
-        moment: Moment,
+        (crash, moment): (Crash, Moment),
+        progress: &Progress,
     ) -> Result<Loss> {
         let system = checked.system.as_ref();
-        self.bootstrap(system).await?;
-        for node in self.environment().clone().nodes() {
-            let data = systems::data_dir(node.as_ref());
-            self.disks
-                .push(disk::mount_throttled(&data, None, Duration::ZERO)?);
+        if is_clonable {
+            self.copy_base(checked, checked.spec.prefill.0).await?;
+        } else {
+            self.deploy(system).await?;
+            system.ready(READY_TIMEOUT).await?;
+            self.fill(checked, 0, 0, progress).await?;
+            self.kill(system).await?;
+        }
+        if crash == Crash::PowerLoss {
+            for node in self.environment().clone().nodes() {
+                let data = systems::data_dir(node.as_ref());
+                self.disks
+                    .push(disk::mount_throttled(&data, None, Duration::ZERO)?);
+            }
         }
         self.start_serving(checked).await?;
         let wait = async {
@@ -54,16 +86,21 @@ impl Restarts {
                     sleep(time).await;
                     None
                 }
-                Moment::EndOfCycle(interval) => self.await_end_of_cycle(system, interval).await,
+                Moment::BeforeCheckpoint(interval) => {
+                    self.await_end_of_cycle(checked, interval).await
+                }
+                Moment::BeforeSync => {
+                    await_longest_gap(|| self.next_sync(), MAX_SYNC_INTERVAL).await
+                }
             }
         };
         let mut acknowledged = Vec::new();
-        let (checkpoint_age, _) = tokio::select! {
+        let (end, _) = tokio::select! {
             done = self.write_during(checked, rate, wait) => done?,
             failed = self.count(checked, &mut acknowledged) => match failed? {},
         };
         self.kill(system).await?;
-        let mut has_used_disk = false;
+        let mut has_used_disk = crash == Crash::Kill;
         for disk in self.disks.drain(..) {
             has_used_disk |= disk
                 .activity()?
@@ -93,8 +130,20 @@ impl Restarts {
                     ));
                 }
             };
-        Loss::new(&acknowledged, survivor, checkpoint_age)
+        Loss::new(&acknowledged, survivor, end)
             .ok_or_else(|| Failure::harness("no write succeeded before the power loss"))
+    }
+
+    /// Waits until a server asks its simulated disk for a sync.
+    async fn next_sync(&self) {
+        let syncs = || -> u64 {
+            let activities = self.disks.iter().filter_map(|disk| disk.activity().ok()?);
+            activities.map(|activity| activity.syncs).sum()
+        };
+        let before = syncs();
+        while syncs() == before {
+            sleep(SYNC_POLL_INTERVAL).await;
+        }
     }
 
     /// Writes 0, 1, 2 and so on, and records when each was acknowledged.
@@ -140,15 +189,17 @@ impl Loss {
     fn new(
         acknowledged: &[Instant],
         survivor: Option<usize>,
-        checkpoint_age: Option<Duration>,
+        end: Option<EndOfCycle>,
     ) -> Option<Self> {
         let last = acknowledged.last()?;
         let lost = *last - *acknowledged.get(survivor.unwrap_or(0)).unwrap_or(last);
-        let ms = lost.as_secs_f64() * 1e3;
+        let end =
+            end.filter(|end| survivor.is_some() && lost > end.age.mul_f64(MIN_SHARE_OF_CYCLE));
+        let rest = end.map_or(Duration::ZERO, |end| end.length.saturating_sub(end.age));
         Some(Self {
-            period: survivor.map_or(WaitTime::LongerThanMs(ms), |_| WaitTime::Ms(ms)),
-            is_back_at_checkpoint: survivor.is_none()
-                || checkpoint_age.is_some_and(|age| lost > age.mul_f64(MIN_SHARE_OF_CYCLE)),
+            ms: (lost + rest).as_secs_f64() * 1e3,
+            is_worst: end.is_some(),
+            is_total: survivor.is_none(),
         })
     }
 }
@@ -157,20 +208,34 @@ impl Loss {
 mod tests {
     use super::*;
 
-    #[test]
-    fn the_loss_runs_from_the_last_survivor_to_the_last_acknowledged_write() {
+    /// Returns the loss after 20 s of writes that are 10 ms apart.
+    fn loss(survivor: Option<usize>, cycle_s: Option<(u64, u64)>) -> (f64, bool) {
         let start = Instant::now();
-        let acknowledged = [0, 1, 2, 3].map(|seconds| start + Duration::from_secs(seconds));
-        for (survivor, expected) in [
-            (Some(4), (WaitTime::Ms(0.0), false)),
-            (Some(3), (WaitTime::Ms(0.0), false)),
-            (Some(2), (WaitTime::Ms(1_000.0), false)),
-            (Some(1), (WaitTime::Ms(2_000.0), true)),
-            (None, (WaitTime::LongerThanMs(3_000.0), true)),
-        ] {
-            let loss = Loss::new(&acknowledged, survivor, Some(Duration::from_secs(2))).unwrap();
-            assert_eq!((loss.period, loss.is_back_at_checkpoint), expected);
-        }
-        assert!(Loss::new(&[], None, None).is_none());
+        let acknowledged =
+            Vec::from_iter((0..=2_000).map(|n| start + Duration::from_millis(10 * n)));
+        let end = cycle_s.map(|(age, length)| EndOfCycle {
+            age: Duration::from_secs(age),
+            length: Duration::from_secs(length),
+        });
+        let loss = Loss::new(&acknowledged, survivor, end).unwrap();
+        (loss.ms.round(), loss.is_worst)
+    }
+
+    #[test]
+    fn the_worst_loss_is_a_whole_cycle_and_the_time_of_a_checkpoint() {
+        assert_eq!(loss(Some(200), Some((10, 11))), (19_000.0, true));
+    }
+
+    #[test]
+    fn a_loss_at_another_moment_is_not_the_worst() {
+        assert_eq!(loss(Some(200), None), (18_000.0, false));
+        assert_eq!(loss(Some(1_950), Some((10, 11))), (500.0, false));
+        assert_eq!(loss(None, Some((10, 11))), (20_000.0, false));
+    }
+
+    #[test]
+    fn a_write_that_was_in_flight_may_survive() {
+        assert_eq!(loss(Some(2_001), None), (0.0, false));
+        assert_eq!(Loss::new(&[], None, None), None);
     }
 }

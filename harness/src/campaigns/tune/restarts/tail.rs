@@ -1,11 +1,11 @@
-//! Writes what a variant adds to the base state: two loads that measure its costs, and then the writes that fill its log.
+//! Writes what a variant adds to the base state: two loads that measure its [costs](super::costs), and then the writes that fill its log.
 //!
-//! The two loads are the same for all variants. A short interval then gets about as many writes as fill the longest log, because
+//! A short interval gets about as many writes as fill the longest log, because
 //! writes also fragment a database and add log files, whatever the setting is. The last part is a feedback loop on the measured
 //! log length, so the crash comes just before a checkpoint no matter when the earlier ones happened.
 
 use super::observe::Log;
-use super::{POLL_INTERVAL, Restarts, WRITES_TO_START, nominal_time, overwrites};
+use super::{Restarts, nominal_time, overwrites};
 use crate::campaigns::tune::design::{
     CYCLES_TO_ALIGN, LOG_FILL, is_time, longest_variant, number_of, target_log, writes_per_unit,
 };
@@ -15,8 +15,8 @@ use crate::run::READY_TIMEOUT;
 use crate::run::maintenance::Maintenance;
 use crate::run::prefill::Writes;
 use crate::run::prepare::ValidatedTest;
+use results::Measurement;
 use results::amounts::count;
-use results::statistics::{median, quantile};
 use results::sweep::{Cost, Scenario};
 use results::tune::{Design, LoadCosts, Sizing, Tuning};
 use std::cell::Cell;
@@ -27,8 +27,9 @@ use testbed::files;
 use tokio::time::{Instant, sleep};
 use workloads::seed::derive;
 
-/// Number of windows into which a load is divided. The range of six covers the true median with 97 % confidence.
-const WINDOWS: u64 = 6;
+/// Interval at which the progress of a load is noted.
+const MARK_INTERVAL: Duration = Duration::from_millis(10);
+const MARKS_PER_UPDATE: usize = 50;
 /// A log is long enough at this share of its target.
 const MIN_FILL: f64 = 0.9;
 /// A log beyond this multiple of its interval grew while a checkpoint raced with the load at full speed.
@@ -58,18 +59,19 @@ pub struct Tail<'a> {
     pub progress: &'a Progress,
 }
 
-/// The progress of a load at the boundary of a window.
-struct Mark {
-    at: Instant,
-    writes: u64,
-    disk_bytes: Option<u64>,
+/// What was observed of one load.
+pub(super) struct Load {
+    /// The latency of each write, if the load was paced.
+    pub latencies: Vec<f64>,
+    /// Its progress, from its start to its end: the time, and the number of completed writes.
+    pub marks: Vec<(Instant, u64)>,
 }
 
 /// Writes the tail of one variant.
-struct Writer<'a> {
-    restarts: &'a Restarts,
-    tail: &'a Tail<'a>,
-    checked: &'a ValidatedTest,
+pub(super) struct Writer<'a> {
+    pub restarts: &'a Restarts,
+    pub tail: &'a Tail<'a>,
+    pub checked: &'a ValidatedTest,
     maintenance: Maintenance<'a>,
     /// Number of writes so far.
     written: Cell<u64>,
@@ -102,10 +104,24 @@ impl Restarts {
             written: Cell::new(0),
         };
         let load = async { Ok((writer.measure_costs().await?, writer.fill_log().await?)) };
-        let (((cost, mut costs), log), peaks) = self.with_peaks(system, load).await?;
+        let (((cost, mut costs, has_checkpoint), log), peaks) =
+            self.with_peaks(system, load).await?;
         let cost = self.complete(system, cost, &peaks).await;
         let floats = |peaks: &[u64]| peaks.iter().map(|bytes| *bytes as f64).collect();
         (costs.memory_bytes, costs.disk_bytes) = (floats(&peaks.memory), floats(&peaks.disk));
+        if let Some(totals) = &mut costs.totals {
+            // A checkpoint may need more of both.
+            let peak = |bytes: Option<u64>| {
+                let peak = Measurement::from(bytes.map(|bytes| bytes as f64));
+                if has_checkpoint {
+                    peak
+                } else {
+                    peak.as_lower_bound()
+                }
+            };
+            (totals.memory_bytes, totals.disk_bytes) =
+                (peak(cost.resident_bytes), peak(cost.disk_bytes));
+        }
         costs.log_bytes = log.and_then(|log| log.bytes);
         costs.writes = Some(writer.written.get());
         self.keep(slot, checked).await?;
@@ -119,52 +135,21 @@ impl Restarts {
 }
 
 impl Writer<'_> {
-    async fn measure_costs(&self) -> Result<(Cost, LoadCosts)> {
-        let (sizing, rate) = (self.tail.sizing, self.tail.design.writes_per_s);
-        if self.checked.system.clients_are_programs() && !sizing.is_converted {
-            let clients = overwrites(&self.checked.spec, 0, 0).clients as u64;
-            self.write("start the clients", WRITES_TO_START * clients, None)
-                .await?;
-        }
-        let (_, unpaced) = self
-            .write("full speed", sizing.unpaced_writes, None)
-            .await?;
-        self.restarts.settle(self.checked).await;
-        let (latencies, paced) = self
-            .write("write rate", sizing.paced_writes, Some(rate))
-            .await?;
-
-        let speed = |from: &Mark, to: &Mark| {
-            (to.writes - from.writes) as f64 / (to.at - from.at).as_secs_f64()
-        };
-        let mut costs = LoadCosts::default();
-        costs.writes_per_s = unpaced
-            .windows(2)
-            .filter(|pair| pair[1].writes > pair[0].writes)
-            .map(|pair| speed(&pair[0], &pair[1]))
-            .collect();
-        let windows = latencies.chunks(latencies.len().div_ceil(WINDOWS as usize).max(1));
-        costs.p99_ms = windows
-            .filter_map(|window| quantile(window, 0.99))
-            .collect();
-        costs.disk_bytes_per_write = Vec::from_iter(paced.windows(2).filter_map(|pair| {
-            let bytes = pair[1].disk_bytes?.saturating_sub(pair[0].disk_bytes?);
-            Some(bytes as f64 / (pair[1].writes - pair[0].writes) as f64)
-        }));
-        let cost = Cost {
-            entries_per_s: speed(&paced[0], &paced[paced.len() - 1]),
-            entries: sizing.unpaced_writes + sizing.paced_writes,
-            p50_ms: median(&latencies),
-            p99_ms: quantile(&latencies, 0.99),
-            ..Cost::default()
-        };
-        Ok((cost, costs))
+    /// Returns the variant's interval in writes, or `None` if it has no checkpoints. A percentage refers to `checkpoint_bytes`.
+    pub(super) fn interval(&self, checkpoint_bytes: u64) -> Option<f64> {
+        let Tail {
+            tuning,
+            design,
+            setting,
+            ..
+        } = self.tail;
+        let number = number_of(setting, self.checked.settings().get(setting.key)?)?;
+        Some(number as f64 * writes_per_unit(setting.unit, tuning, design, checkpoint_bytes))
     }
 
     /// Writes until a checkpoint is almost due. Returns the log if the store reveals it.
     async fn fill_log(&self) -> Result<Option<Log>> {
         let Tail {
-            tuning,
             design,
             sizing,
             setting,
@@ -176,18 +161,12 @@ impl Writer<'_> {
             return Ok(self.restarts.log(self.checked).await);
         }
         let state_bytes = self.checked.spec.prefill.0;
-        let settings = self.checked.settings();
-        let number = settings
-            .get(setting.key)
-            .and_then(|value| number_of(setting, value));
-        let interval_for = |checkpoint_bytes| {
-            let per_unit = writes_per_unit(setting.unit, tuning, design, checkpoint_bytes);
-            number.map(|number| number as f64 * per_unit)
-        };
         let longest = target_log(design, setting.unit, None, state_bytes);
-        let own = interval_for(state_bytes).map_or(longest, |writes| writes.min(longest));
+        let own = self
+            .interval(state_bytes)
+            .map_or(longest, |writes| writes.min(longest));
         if is_time(setting.unit) {
-            return self.fill_by_time(interval_for(state_bytes), longest).await;
+            return self.fill_by_time(self.interval(state_bytes), longest).await;
         }
         if self.is_padded() && own < LOG_FILL * longest {
             // The size of a write in the log is only assumed, so what the longest log really took is the better guide.
@@ -217,8 +196,10 @@ impl Writer<'_> {
             let checkpoint_bytes = log
                 .and_then(|log| log.checkpoint_bytes)
                 .unwrap_or(state_bytes);
-            let (interval, written) =
-                (interval_for(checkpoint_bytes), prefill + self.written.get());
+            let (interval, written) = (
+                self.interval(checkpoint_bytes),
+                prefill + self.written.get(),
+            );
             let mut target = target_log(design, setting.unit, interval, state_bytes);
             if attempt >= FULL_LENGTH_ATTEMPTS
                 && log.is_some_and(|log| (log.writes as f64) < peak.get())
@@ -312,79 +293,75 @@ impl Writer<'_> {
             let padding = (CYCLES_TO_ALIGN * (longest - interval)) as u64;
             self.write("same writes", padding, None).await?;
         }
-        let end = restarts.await_end_of_cycle(
-            self.checked.system.as_ref(),
-            Duration::from_secs_f64(interval / rate),
-        );
+        let end =
+            restarts.await_end_of_cycle(self.checked, Duration::from_secs_f64(interval / rate));
         let (_, writes) = restarts.write_during(self.checked, rate, end).await?;
         self.written.update(|written| written + writes);
         Ok(restarts.log(self.checked).await)
     }
 
-    /// Sends one load. Returns its latencies if it is paced, and the boundaries of its windows.
-    async fn write(
-        &self,
-        phase: &str,
-        total: u64,
-        rate: Option<f64>,
-    ) -> Result<(Vec<f64>, Vec<Mark>)> {
+    /// Sends one load.
+    pub(super) async fn write(&self, phase: &str, total: u64, rate: Option<f64>) -> Result<Load> {
         self.write_until(phase, total, rate, std::future::pending())
             .await
     }
 
-    /// Like [`Self::write`], but ends early, without latencies, when `end` completes.
-    async fn write_until(
+    /// Like [`Self::write`], but leaves out the writes that are due after `end` has completed.
+    pub(super) async fn write_until(
         &self,
         phase: &str,
         total: u64,
         rate: Option<f64>,
         end: impl Future<Output = ()>,
-    ) -> Result<(Vec<f64>, Vec<Mark>)> {
+    ) -> Result<Load> {
         let Tail {
             tuning,
             design,
             progress,
             ..
         } = self.tail;
-        let system = self.checked.system.as_ref();
         let writes = Writes {
             rate,
             ..overwrites(&self.checked.spec, total, derive(tuning.seed, phase))
         };
-        let mark = |writes: u64| Mark {
-            at: Instant::now(),
-            writes,
-            disk_bytes: self.restarts.written_bytes(system),
+        // Each client has taken the number of its next write.
+        let done = || {
+            writes
+                .begun
+                .load(Ordering::Relaxed)
+                .saturating_sub(writes.clients as u64)
+                .min(total)
         };
-        let mut marks = vec![mark(0)];
+        let mut marks = vec![(Instant::now(), 0)];
         let marking = async {
             loop {
-                sleep(POLL_INTERVAL).await;
-                let done = writes
-                    .begun
-                    .load(Ordering::Relaxed)
-                    .saturating_sub(writes.clients as u64);
-                let window = |writes: u64| writes * WINDOWS / total.max(1);
-                if done < total && window(done) > window(marks[marks.len() - 1].writes) {
-                    marks.push(mark(done));
+                sleep(MARK_INTERVAL).await;
+                marks.push((Instant::now(), done()));
+                if marks.len() % MARKS_PER_UPDATE == 0 {
                     progress.show(format!(
                         "{phase}: {} of {} writes",
-                        count(done),
+                        count(done()),
                         count(total)
                     ));
                 }
             }
         };
+        let ending = async {
+            end.await;
+            writes.ends_at.get_or_init(Instant::now);
+            std::future::pending().await
+        };
         let expected = Duration::from_secs_f64(total as f64 / design.writes_per_s);
-        let load = self.restarts.send(system, &writes, expected);
+        let load = self
+            .restarts
+            .send(self.checked.system.as_ref(), &writes, expected);
         let latencies = tokio::select! {
             done = self.maintenance.run_during(|| nominal_time(&writes, design), load) => done?,
             never = marking => never,
-            () = end => Vec::new(),
+            never = ending => never,
         };
-        let total = total.min(writes.begun.load(Ordering::Relaxed));
-        marks.push(mark(total));
-        self.written.update(|written| written + total);
-        Ok((latencies, marks))
+        marks.push((Instant::now(), done()));
+        self.written.update(|written| written + done());
+        Ok(Load { latencies, marks })
     }
 }

@@ -11,7 +11,7 @@ use crate::campaigns::tune::steps::CHECK_S;
 use crate::exit::{Failure, Result};
 
 use crate::spec::Span;
-use results::sweep::{Cell, Durability, Scenario, WaitTime};
+use results::sweep::{Cell, Durability, Scenario};
 use results::trials;
 use results::tune::{Method, Purpose, Sizing};
 use std::time::Duration;
@@ -46,7 +46,7 @@ impl Trials<'_> {
                 .await;
         }
         if self.tuning.target.rpo_s.is_some()
-            && lost.is_none_or(|lost| lost == WaitTime::Ms(0.0))
+            && lost.is_none_or(|lost| lost.reading().known() == 0.0)
             && self.tuning.durability != Some(Durability::Checkpointed)
         {
             match self

@@ -194,6 +194,7 @@ impl Trials<'_> {
                 seconds: sizing.away_s,
                 seed: trials::seed(self.tuning.seed, round),
                 limit,
+                round,
             };
             let progress = self.session.progress();
             let (waited, snapshot) = restarts

@@ -333,6 +333,6 @@ fn a_period_that_could_not_be_checked_is_unknown() {
         };
         let losses = Losses::new(declared, timeline, &history, Vec::new());
         let verdicts = losses.check(&history, &checkers, budget, |_, _| {});
-        assert!(verdicts.values().any(is_exhausted), "{name}: {verdicts:?}");
+        assert!(verdicts.values().any(has_given_up), "{name}: {verdicts:?}");
     }
 }

@@ -1,0 +1,200 @@
+//! A value together with what it rests on, and the one rule by which it is checked against a target.
+//!
+//! A value that was not measured has no number, so it cannot be mistaken for 0 or for infinity.
+
+use super::reading::Reading;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// What is known about a quantity.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "basis", content = "value", rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Measurement {
+    Measured(f64),
+    AtLeast(f64),
+    AtMost(f64),
+    /// Derived from other measurements, by a model or by a promise of the store that they confirm.
+    Predicted(f64),
+    #[serde(rename = "not-measured")]
+    Missing(MissingReason),
+}
+
+/// Why a quantity was not measured.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum MissingReason {
+    /// No trial measured it, or one of the trials has no value.
+    NoSample,
+    /// The store's status lacks what is needed.
+    NotReported,
+    /// The load covered only a part of a checkpoint cycle.
+    PartialCycle,
+    /// The data are not on a block device whose writes the kernel counts.
+    NoDeviceCounter,
+    /// Other programs wrote to disk at the same time.
+    OtherWriters,
+    /// An earlier release measured it with an instrument that was wrong.
+    EarlierRelease,
+}
+
+/// Whether a target holds. The variants are ordered so that `max` combines several targets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum TargetStatus {
+    Met,
+    Undecided,
+    Missed,
+}
+
+impl Default for Measurement {
+    fn default() -> Self {
+        Self::Missing(MissingReason::NoSample)
+    }
+}
+
+impl From<Reading> for Measurement {
+    fn from(reading: Reading) -> Self {
+        match reading {
+            Reading::Exactly(value) => Self::Measured(value),
+            Reading::AtLeast(value) => Self::AtLeast(value),
+        }
+    }
+}
+
+impl From<Option<f64>> for Measurement {
+    fn from(value: Option<f64>) -> Self {
+        value.map_or_else(Self::default, Self::Measured)
+    }
+}
+
+impl Measurement {
+    /// Checks it against an upper limit.
+    pub fn against(self, limit: f64) -> TargetStatus {
+        match self {
+            Self::Measured(value) | Self::Predicted(value) | Self::AtMost(value)
+                if value <= limit =>
+            {
+                TargetStatus::Met
+            }
+            Self::Measured(value) | Self::Predicted(value) | Self::AtLeast(value)
+                if value > limit =>
+            {
+                TargetStatus::Missed
+            }
+            _ => TargetStatus::Undecided,
+        }
+    }
+
+    /// Returns the value, the bound or the prediction, for display.
+    pub fn value(self) -> Option<f64> {
+        match self {
+            Self::Measured(value)
+            | Self::AtLeast(value)
+            | Self::AtMost(value)
+            | Self::Predicted(value) => Some(value),
+            Self::Missing(_) => None,
+        }
+    }
+
+    pub fn is_measured(self) -> bool {
+        matches!(self, Self::Measured(_))
+    }
+
+    /// Returns what remains if the conditions of the measurement can only have made the value too low.
+    #[must_use]
+    pub fn as_lower_bound(self) -> Self {
+        match self {
+            Self::Measured(value) | Self::Predicted(value) => Self::AtLeast(value),
+            Self::AtMost(_) => Self::default(),
+            Self::AtLeast(_) | Self::Missing(_) => self,
+        }
+    }
+
+    /// Applies a statistic that never falls when a value rises, such as the median. The result is only as certain as the least
+    /// certain part.
+    pub(crate) fn combine(parts: &[Self], statistic: impl Fn(&[f64]) -> Option<f64>) -> Self {
+        if let Some(missing) = parts.iter().find(|part| part.value().is_none()) {
+            return *missing;
+        }
+        let Some(value) = statistic(&Vec::from_iter(
+            parts.iter().filter_map(|part| part.value()),
+        )) else {
+            return Self::default();
+        };
+        let has = |kind: fn(&Self) -> bool| parts.iter().any(kind);
+        match (
+            has(|part| matches!(part, Self::AtLeast(_))),
+            has(|part| matches!(part, Self::AtMost(_))),
+        ) {
+            (true, true) => Self::default(),
+            (true, false) => Self::AtLeast(value),
+            (false, true) => Self::AtMost(value),
+            (false, false) if has(|part| matches!(part, Self::Predicted(_))) => {
+                Self::Predicted(value)
+            }
+            (false, false) => Self::Measured(value),
+        }
+    }
+
+    /// Formats it for a table, as in `≥ 2.40 s`.
+    pub fn format(self, amount: impl Fn(f64) -> String) -> String {
+        match self {
+            Self::Measured(value) => amount(value),
+            Self::AtLeast(value) => format!("≥ {}", amount(value)),
+            Self::AtMost(value) => format!("≤ {}", amount(value)),
+            Self::Predicted(value) => format!("{} (predicted)", amount(value)),
+            Self::Missing(_) => "not measured".to_owned(),
+        }
+    }
+}
+
+impl fmt::Display for MissingReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::NoSample => "a trial is missing, or has no value",
+            Self::NotReported => "the store does not report it",
+            Self::PartialCycle => "the load was shorter than a checkpoint cycle",
+            Self::NoDeviceCounter => {
+                "the data are not on a block device whose writes the kernel counts"
+            }
+            Self::OtherWriters => "other programs wrote to disk at the same time",
+            Self::EarlierRelease => "an earlier release counted it wrongly",
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Measurement::*;
+    use super::TargetStatus::*;
+    use super::*;
+
+    #[test]
+    fn only_what_is_known_decides_a_target() {
+        for (measurement, status) in [
+            (Measured(5.0), Met),
+            (Measured(5.1), Missed),
+            (Predicted(4.0), Met),
+            (Predicted(6.0), Missed),
+            (AtLeast(0.0), Undecided),
+            (AtLeast(5.0), Undecided),
+            (AtLeast(5.1), Missed),
+            (AtMost(5.0), Met),
+            (AtMost(6.0), Undecided),
+            (Measured(f64::NAN), Undecided),
+            (Missing(MissingReason::NoSample), Undecided),
+        ] {
+            assert_eq!(measurement.against(5.0), status, "{measurement:?}");
+        }
+    }
+
+    #[test]
+    fn a_missing_value_is_stored_with_its_reason() {
+        let json = serde_json::json!(Missing(MissingReason::OtherWriters));
+        let expected = serde_json::json!({"basis": "not-measured", "value": "other-writers"});
+        assert_eq!(json, expected);
+    }
+}

@@ -1,0 +1,80 @@
+# A store whose times, bytes and losses are set by dials. scripts/calibrate compares shakedown's figures with them.
+system: planted
+about: a store that waits instead of computing, and logs what really happened
+port: 6379
+
+defaults: {nodes: 3, workloads: [register, ledger]}
+
+settings:
+  truth: {default: "", help: "a directory that all servers can reach; it holds their common log, and truth.jsonl"}
+  followers: {default: forward, one-of: [forward, refuse], help: what a follower does with a write; it serves reads if it forwards}
+  indexes: {default: "yes", one-of: ["yes", "no"], help: whether the status has log indexes}
+  failover.ms: {default: 1000, from: 100, to: 100000, help: silence of the leader after which another server takes over}
+  load.ms: {default: 200, from: 0, to: 100000, help: time to load the checkpoint}
+  replay.us: {default: 0, from: 0, to: 100000, help: time to replay one entry}
+  catch-up.ms: {default: 500, from: 0, to: 100000, help: time that a returning follower then needs}
+  every: {default: 1000000, from: 100, to: 100000000, means: interval-entries, help: entries between two checkpoints}
+  checkpoint.ms: {default: 300, from: 0, to: 100000, help: time that a checkpoint takes after its stall}
+  checkpoint.kib: {default: 64, from: 1, to: 1000000, help: size of a checkpoint}
+  stall.ms: {default: 0, from: 0, to: 100000, help: time for which the start of a checkpoint stops the server}
+  keeps: {default: all, one-of: [all, synced, checkpoint], help: what a single server keeps in a crash}
+  sync.ms: {default: 1000, from: 10, to: 100000, help: "time between two syncs of the log, with keeps=synced"}
+  memory.mib: {default: 8, from: 1, to: 10000, help: memory that all workers hold together}
+  workers: {default: 2, from: 1, to: 64, help: processes besides the server}
+  rate: {default: 2000, from: 1, to: 1000000, help: maximum writes per second}
+
+server:
+  start:
+    - python3
+    - -S
+    - "{here}/server.py"
+    - node={node}
+    - address={addr}
+    - first={first.addr}
+    - count={count}
+    - run={run}
+    - data={data}
+    - truth={set.truth}
+    - followers={set.followers}
+    - indexes={set.indexes}
+    - failover.ms={set.failover.ms}
+    - load.ms={set.load.ms}
+    - replay.us={set.replay.us}
+    - catch-up.ms={set.catch-up.ms}
+    - every={set.every}
+    - checkpoint.ms={set.checkpoint.ms}
+    - checkpoint.kib={set.checkpoint.kib}
+    - stall.ms={set.stall.ms}
+    - keeps={set.keeps}
+    - sync.ms={set.sync.ms}
+    - memory.mib={set.memory.mib}
+    - workers={set.workers}
+    - rate={set.rate}
+  ready: {redis: [INFO]}
+  status:
+    redis: [INFO]
+    is-leader: {field.role: leader}
+    reports: {term: field.term, commit: field.commit, applied: field.applied}
+
+durability:
+  may-lose:
+    - {when: {keeps: checkpoint}, at: [kill, power-loss]}
+    - {when: {keeps: synced}, at: [power-loss]}
+
+tuning:
+  checkpoint-files: "checkpoint-{index}"
+
+# scripts/calibrate replaces the rest to reach the store through client.py.
+operations:
+  read: {redis: [GET, "{key}"], value: json}
+  write: {redis: [SET, "{key}", "{value}"]}
+  cas: {redis: [CAS, "{key}", "{from}", "{to}"], ok: {json: 1}, fail: {json: 0}}
+  append: {redis: [RPUSH, "{key}", "{value}"]}
+  list: {redis: [LRANGE, "{key}"], value: json}
+
+local-reads:
+  read: {redis: [LOCAL, GET, "{key}"], value: json}
+  list: {redis: [LOCAL, LRANGE, "{key}"], value: json}
+
+fail:
+  error: [REFUSED]

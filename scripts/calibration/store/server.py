@@ -1,0 +1,261 @@
+"""The server of planted.yaml. Its arguments are NAME=VALUE, and it speaks the Redis protocol.
+
+The servers of a cluster append to one common log file, so they agree without a consensus protocol. An entry counts if its writer
+is the leader at that place in the log. A single server has the log in its data directory, where a crash can take a part of it.
+"""
+
+import asyncio
+import json
+import mmap
+import os
+import signal
+import sys
+import time
+from pathlib import Path
+from typing import Any
+
+OPTIONS = dict(argument.split("=", 1) for argument in sys.argv[1:])
+ADDRESS, DATA, TRUTH = OPTIONS["address"], Path(OPTIONS["data"]), Path(OPTIONS["truth"])
+IS_ALONE = OPTIONS["count"] == "1"
+PORT = 6379
+TICK_S = 0.01
+# Longer values are filler that no check reads, so the log leaves them out.
+MAX_VALUE = 100
+READS = ("GET", "LRANGE")
+REFUSED = b"-REFUSED not the leader\r\n"
+
+
+def seconds(dial: str) -> float:
+    return int(OPTIONS[dial]) / (1e6 if dial.endswith(".us") else 1e3)
+
+
+def process_age_s() -> float:
+    ticks = int(Path("/proc/self/stat").read_text().rsplit(")", 1)[1].split()[19])
+    return time.clock_gettime(time.CLOCK_BOOTTIME) - ticks / os.sysconf("SC_CLK_TCK")
+
+
+def record(event: str, **facts: float) -> None:
+    line = {"event": event, "node": OPTIONS["node"], "run": OPTIONS["run"], "at": time.monotonic(), **facts}
+    with (TRUTH / "truth.jsonl").open("a") as truth:
+        truth.write(json.dumps(line) + "\n")
+
+
+def encode(value: object) -> bytes:
+    if isinstance(value, list):
+        return b"*%d\r\n" % len(value) + b"".join(map(encode, value))
+    if isinstance(value, str):
+        return b"$%d\r\n%s\r\n" % (len(value), value.encode())
+    return b"$-1\r\n" if value is None else f":{value}\r\n".encode()
+
+
+def start_workers() -> None:
+    """Starts the processes that hold the memory. The kernel fills it, which takes little time."""
+    count = int(OPTIONS["workers"])
+    for _ in range(count):
+        if os.fork() == 0:
+            size = (int(OPTIONS["memory.mib"]) << 20) // count
+            with mmap.mmap(-1, size, mmap.MAP_PRIVATE | mmap.MAP_POPULATE):
+                signal.pause()
+
+
+class Server:
+    def __init__(self) -> None:
+        log = DATA / "log" if IS_ALONE else TRUTH / f"{OPTIONS['run']}.log"
+        self.log = os.open(log, os.O_RDWR | os.O_CREAT | os.O_APPEND)
+        self.heartbeat = os.open(TRUTH / f"{OPTIONS['run']}.heartbeat", os.O_RDWR | os.O_CREAT)
+        self.is_checkpointing = False
+        self.next_slot = 0.0
+        self.behind: tuple[int, dict[str, Any]] | None = None
+        """The index and the values that a follower shows until it has caught up."""
+        self.responses: dict[int, bytes] = {}
+        self.load_checkpoint()
+
+    def load_checkpoint(self) -> None:
+        checkpoints = sorted(DATA.glob("checkpoint-*"), key=lambda path: int(path.name.split("-")[1]))
+        empty = {"values": {}, "index": 0, "offset": 0, "term": 1, "leader": OPTIONS["first"]}
+        saved = json.loads(checkpoints[-1].read_bytes()) if checkpoints else empty
+        self.values: dict[str, Any] = saved["values"]
+        self.index: int = saved["index"]
+        self.offset: int = saved["offset"]
+        self.term: int = saved["term"]
+        self.leader: str = OPTIONS["first"] if IS_ALONE else saved["leader"]
+        self.checkpointed = self.index
+
+    def recover(self) -> None:
+        self.follow_log()
+        replayed = self.index - self.checkpointed
+        if IS_ALONE and OPTIONS["keeps"] == "checkpoint":
+            # The replay takes its time, and is then forgotten.
+            self.load_checkpoint()
+        if IS_ALONE:
+            # A power loss may have taken the part of the log that the checkpoint covers.
+            os.ftruncate(self.log, self.offset)
+        if (DATA / "started").exists():
+            time.sleep(seconds("load.ms") + replayed * seconds("replay.us"))
+            if self.leader != ADDRESS:
+                self.behind = (0, {})
+        (DATA / "started").touch()
+        resident_kib = int(Path("/proc/self/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE") >> 10
+        record("ready", age_ms=process_age_s() * 1e3, replayed=replayed, resident_kib=resident_kib)
+
+    def follow_log(self) -> None:
+        while chunk := os.pread(self.log, 1 << 20, self.offset):
+            complete = chunk[: chunk.rfind(b"\n") + 1]
+            if not complete:
+                return
+            self.offset += len(complete)
+            for line in complete.decode().splitlines():
+                self.apply(*line.split(" "))
+
+    def apply(self, term: str, command: str, *arguments: str) -> None:
+        response = REFUSED
+        if command == "LEAD" and int(term) == self.term + 1:
+            self.term, self.leader = int(term), arguments[0]
+        elif command != "LEAD" and int(term) == self.term:
+            self.index += 1
+            response = b"+OK\r\n"
+            if command == "SET":
+                self.values[arguments[0]] = arguments[1]
+            elif command == "RPUSH":
+                self.values.setdefault(arguments[0], []).append(arguments[1])
+            elif command == "CAS":
+                matches = self.values.get(arguments[0]) == arguments[1]
+                if matches:
+                    self.values[arguments[0]] = arguments[2]
+                response = encode(int(matches))
+        if command != "LEAD":
+            self.responses[int(term)] = response
+
+    async def write(self, words: list[str]) -> bytes:
+        self.next_slot = max(self.next_slot + 1 / int(OPTIONS["rate"]), time.monotonic() - TICK_S)
+        await asyncio.sleep(self.next_slot - time.monotonic())
+        self.follow_log()
+        if self.leader != ADDRESS:
+            return REFUSED
+        # Only this server writes in its term, so the last response of that term is its own.
+        term = self.term
+        os.write(self.log, " ".join([str(term), *(words if len(words[-1]) <= MAX_VALUE else ["FILL"])]).encode() + b"\n")
+        if IS_ALONE and OPTIONS["keeps"] == "all":
+            os.fdatasync(self.log)
+        self.follow_log()
+        response = self.responses[term]
+        self.checkpoint_if_due()
+        return response
+
+    def read(self, words: list[str], is_local: bool) -> bytes:
+        self.follow_log()
+        if not is_local and self.leader != ADDRESS and OPTIONS["followers"] == "refuse":
+            return REFUSED
+        values = self.behind[1] if is_local and self.behind else self.values
+        return encode(values.get(words[1], [] if words[0] == "LRANGE" else None))
+
+    def status(self) -> bytes:
+        self.follow_log()
+        fields = [f"role:{'leader' if self.leader == ADDRESS else 'follower'}", f"term:{self.term}"]
+        if OPTIONS["indexes"] == "yes":
+            fields += [f"commit:{self.index}", f"applied:{self.behind[0] if self.behind else self.index}"]
+        return encode("\r\n".join(fields))
+
+    def checkpoint_if_due(self) -> None:
+        if self.is_checkpointing or self.index - self.checkpointed < int(OPTIONS["every"]):
+            return
+        self.is_checkpointing, self.checkpointed = True, self.index
+        state = {"values": self.values, "index": self.index, "offset": self.offset, "term": self.term, "leader": self.leader}
+        start = time.monotonic()
+        time.sleep(seconds("stall.ms"))
+        record("stall", ms=(time.monotonic() - start) * 1e3)
+        self.checkpointing = asyncio.create_task(self.save(json.dumps(state).encode(), self.index, start))
+
+    async def save(self, state: bytes, index: int, start: float) -> None:
+        def write() -> None:
+            with (DATA / "unfinished").open("wb") as file:
+                file.write(state.ljust(int(OPTIONS["checkpoint.kib"]) << 10))
+                file.flush()
+                os.fsync(file)
+
+        await asyncio.gather(asyncio.to_thread(write), asyncio.sleep(seconds("checkpoint.ms")))
+        earlier = list(DATA.glob("checkpoint-*"))
+        (DATA / "unfinished").rename(DATA / f"checkpoint-{index}")
+        for path in earlier:
+            path.unlink()
+        record("checkpoint", ms=(time.monotonic() - start) * 1e3)
+        self.is_checkpointing = False
+
+    async def keep_leadership(self) -> None:
+        """Sends the heartbeats of a leader, or takes over when they have stopped."""
+        start = time.monotonic()
+        while not IS_ALONE:
+            self.follow_log()
+            self.checkpoint_if_due()
+            now = time.monotonic()
+            last = float(os.pread(self.heartbeat, 20, 0) or start)
+            if self.behind and now - start >= seconds("catch-up.ms"):
+                self.behind = None
+                record("caught-up", age_ms=process_age_s() * 1e3)
+            if self.leader == ADDRESS:
+                os.pwrite(self.heartbeat, b"%20.6f" % now, 0)
+            elif now - max(last, start) >= seconds("failover.ms") and not self.behind:
+                os.write(self.log, f"{self.term + 1} LEAD {ADDRESS}\n".encode())
+                os.pwrite(self.heartbeat, b"%20.6f" % now, 0)
+                self.follow_log()
+                if self.leader == ADDRESS:
+                    record("elected", gap_ms=(now - last) * 1e3)
+            await asyncio.sleep(TICK_S)
+
+    async def sync_on_a_timer(self) -> None:
+        while OPTIONS["keeps"] == "synced":
+            os.fdatasync(self.log)
+            await asyncio.sleep(seconds("sync.ms"))
+
+    async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        links: dict[str, tuple[asyncio.StreamReader, asyncio.StreamWriter]] = {}
+        try:
+            while head := await reader.readline():
+                words = []
+                for _ in range(int(head[1:])):
+                    words.append((await reader.readexactly(int((await reader.readline())[1:]) + 2))[:-2].decode())
+                if words[0] == "INFO":
+                    writer.write(self.status())
+                elif words[0] == "LOCAL":
+                    writer.write(self.read(words[1:], is_local=True))
+                elif words[0] in READS:
+                    writer.write(self.read(words, is_local=False))
+                elif words[0] == "FORWARDED":
+                    writer.write(await self.write(words[1:]))
+                elif self.leader == ADDRESS:
+                    writer.write(await self.write(words))
+                else:
+                    writer.write(await self.forward(words, links))
+        except (OSError, asyncio.IncompleteReadError):
+            pass
+        for connection in [writer, *(link[1] for link in links.values())]:
+            connection.close()
+
+    async def forward(self, words: list[str], links: dict[str, tuple[asyncio.StreamReader, asyncio.StreamWriter]]) -> bytes:
+        leader = self.leader
+        if OPTIONS["followers"] == "refuse":
+            return REFUSED
+        if leader not in links or links[leader][0].at_eof():
+            try:
+                links[leader] = await asyncio.open_connection(leader, PORT)
+            except OSError:
+                return REFUSED
+        reader, writer = links[leader]
+        writer.write(encode(["FORWARDED", *words]))
+        return await reader.readuntil(b"\r\n")
+
+
+async def serve(server: Server) -> None:
+    listener = await asyncio.start_server(server.serve, ADDRESS, PORT, backlog=1024)
+    await asyncio.gather(listener.serve_forever(), server.keep_leadership(), server.sync_on_a_timer())
+
+
+def main() -> None:
+    start_workers()
+    server = Server()
+    server.recover()
+    asyncio.run(serve(server))
+
+
+if __name__ == "__main__":
+    main()
