@@ -16,14 +16,14 @@ defaults:
 expect:
   rpo.lost: 0
   rpo.lost_seconds: 0
-  rto.first_success_p95: "< 10s"
+  rto.first_write_p95: "< 10s"
 
 tests:
   # The control: the store's behaviour without faults.
   - name: calm
     nemesis: []
     expect:
-      rto.first_success_p95: ~
+      rto.first_write_p95: ~
       throughput.ok: ">= 200/s, no regression"
       latency.p50: no regression
       latency.p99: no regression
@@ -33,13 +33,13 @@ tests:
     nemesis: [kill, pause, partition, lag, transfer, members]
     time: 120s
 
-  # Thresholds on recovery times would count as missed for faults that never cause an outage.
+  # Thresholds on recovery times would be undecided for faults that never cause an outage.
   - name: fault
-    expect: {rto.first_success_p50: no regression}
+    expect: {rto.first_write_p50: no regression}
     vary:
       nemesis: [[kill], [pause], [partition]]
   - name: quiet-fault
-    expect: {rto.first_success_p95: ~}
+    expect: {rto.first_write_p95: ~}
     vary:
       nemesis: [[lag], [transfer], [members]]
 

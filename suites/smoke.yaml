@@ -26,7 +26,7 @@ tests:
   - name: leader-killed
     nemesis: [kill]
     time: 12s
-    expect: {rto.first_success_p95: "< 10s"}
+    expect: {rto.first_write_p95: "< 10s"}
 
   # A follower falls behind the compacted log and must catch up from a snapshot.
   - name: lag

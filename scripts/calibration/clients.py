@@ -1,5 +1,7 @@
 """Minimal clients of the real stores, for the controls. They share nothing with shakedown's."""
 
+from __future__ import annotations
+
 import base64
 import http.client
 import json

@@ -160,7 +160,13 @@ def sweep(setup: Setup) -> list[Row]:
         "base": setup.spec(setup.memory),
         "vary": {"every": [1_000_000]},
         "scenarios": ["kill-leader", "kill-follower", "kill-all"],
-        **{"recoveries": 1, "controls": 1, "control_time": "4s", "warmup": "1s", "spread": "500ms", "gap": "4s", "shared": False},
+        "recoveries": 1,
+        "controls": 1,
+        "control_time": "6s",
+        "warmup": "1s",
+        "spread": "500ms",
+        "gap": "4s",
+        "shared": False,
     }
     report = setup.run(["sweep", "spec.yaml", "--rto", "1m"], spec)
     scenarios = {cell["number"]: cell["scenario"] for cell in report["sweep"]["cells"]}
@@ -169,7 +175,7 @@ def sweep(setup: Setup) -> list[Row]:
     rows, step = [], report["sweep"]["probe_ms"]
     for run, cluster in zip(report["sweep"]["repeats"], clusters, strict=True):
         ready, elected, caught_up = ([line for line in setup.truth(event) if line["run"] == cluster] for event in ("ready", "elected", "caught-up"))
-        scenario, recovery = scenarios[run["cell"]], next(iter(run["recoveries"]), {})
+        scenario, recovery = scenarios[run["cell"]], run["recoveries"][0] if run["recoveries"] else {}
         service, restart = Reading.waited(recovery.get("service")), Reading.waited(recovery.get("restart"))
         if scenario == "kill-leader":
             rows.append(row("sweep: failover", service, elected[0]["gap_ms"] if elected else setup.dials["failover.ms"], step))

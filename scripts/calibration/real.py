@@ -44,7 +44,7 @@ def failover(store: str, program: Path, directory: Path) -> list[Row]:
     leader = {"kind": "kill", "target": "leader", "start_ms": 1000 * (4 + recovery_s), "duration_ms": 1000 * recovery_s, "pause_ms": 500}
     load = {"nodes": 3, "clients": 6, "rate": 50, "min_ops": 20, "prefill": "64KiB", "time": f"{5 + 2 * recovery_s}s"}
     (directory / "spec.yaml").write_text(json.dumps({"system": system, "env": "loopback", "schedule": [follower, leader], **load}))
-    truth, output = control("observer", [store, str(FOLLOWER_DOWN_S), str(program), "test", "spec.yaml", "--json"], directory)
+    truth, output = control("observer", [store, str(FOLLOWER_DOWN_S), str(recovery_s), str(program), "test", "spec.yaml", "--json"], directory)
     results = json.loads(output)
     follower_rto, leader_rto = (fault["rto"] for fault in results["faults"][:2])
     step = results["availability"]["resolution_ms"] + truth["resolution_ms"]

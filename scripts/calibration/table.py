@@ -1,5 +1,7 @@
 """A reading beside its truth, the rule by which the two agree, and the tables that show them."""
 
+from __future__ import annotations
+
 from collections import defaultdict
 from dataclasses import dataclass
 from typing import Any
@@ -16,18 +18,18 @@ class Reading:
     reason: str = ""
 
     @staticmethod
-    def exact(value: float | None) -> "Reading":
+    def exact(value: float | None) -> Reading:
         return Reading(MISSING if value is None else MEASURED, value)
 
     @staticmethod
-    def typed(json: dict[str, Any], scale: float = 1.0) -> "Reading":
+    def typed(json: dict[str, Any], scale: float = 1.0) -> Reading:
         """Converts a typed reading of shakedown."""
         if json["basis"] == MISSING:
             return Reading(MISSING, None, json["value"])
         return Reading(json["basis"], json["value"] * scale)
 
     @staticmethod
-    def waited(json: dict[str, float] | None) -> "Reading":
+    def waited(json: dict[str, float] | None) -> Reading:
         """Converts a duration of a sweep or a tuning."""
         if json is None:
             return Reading(MISSING, None)
@@ -49,7 +51,7 @@ class Row:
     """The range of a control that was repeated."""
 
     @staticmethod
-    def from_json(json: dict[str, Any]) -> "Row":
+    def from_json(json: dict[str, Any]) -> Row:
         return Row(**{**json, "reading": Reading(**json["reading"])})
 
     def verdict(self) -> str:

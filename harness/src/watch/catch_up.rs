@@ -64,14 +64,19 @@ impl<'a> Marker<'a> {
 
     /// Waits until the server's own copy has the marker. The caller must set a timeout.
     pub async fn await_on(&self, node: &NodeId) {
-        let start = Instant::now();
+        let (start, mut client) = (Instant::now(), None);
         loop {
-            // Each read has a new connection, because a client may cache its reads for as long as that lasts.
-            if let Ok(mut client) = self.system.connect(node).await
-                && number_in(&client.read_own(&self.read, self.timeout()).await)
+            if client.is_none() {
+                client = self.system.connect(node).await.ok();
+            }
+            if let Some(client) = &mut client {
+                if number_in(&client.read_own(&self.read, self.timeout()).await)
                     >= Some(self.number.into())
-            {
-                return;
+                {
+                    return;
+                }
+                // A client may cache its reads for the lifetime of its connection.
+                client.disconnect();
             }
             self.pause(start).await;
         }

@@ -14,22 +14,38 @@ fn project() -> Project {
 fn a_comparison_fails_for_a_violation_and_is_unknown_if_it_judged_nothing() {
     let project = project();
     let (valid, invalid) = (sixth::RUN, sixth::FINDING);
-    project.run(&format!("compare {valid} {invalid} --fail-on-regression"), INVALID);
-    project.run(&format!("compare {invalid} {valid} --fail-on-regression"), UNKNOWN);
-    project.run(&format!("compare {valid} {valid} --fail-on-regression"), UNKNOWN);
+    project.run(
+        &format!("compare {valid} {invalid} --fail-on-regression"),
+        INVALID,
+    );
+    project.run(
+        &format!("compare {invalid} {valid} --fail-on-regression"),
+        UNKNOWN,
+    );
+    project.run(
+        &format!("compare {valid} {valid} --fail-on-regression"),
+        UNKNOWN,
+    );
     project.run(&format!("compare {valid} {invalid}"), VALID);
 }
 
 #[test]
 fn each_repeat_of_a_test_keeps_its_page() {
     let project = project();
-    let test = "test --system null --nemesis none --time 300ms --quiet-period 0s --min-ops 1 --prefill 0B";
-    project.run(&format!("{test} --seed 7 --repeats 2 --html page.html -q"), VALID);
+    let test =
+        "test --system null --nemesis none --time 300ms --quiet-period 0s --min-ops 1 --prefill 0B";
+    project.run(
+        &format!("{test} --seed 7 --repeats 2 --html page.html -q"),
+        VALID,
+    );
     assert_ne!(project.read("page-7.html"), project.read("page-8.html"));
 }
 
 #[test]
 fn a_tuning_is_not_resumed_with_another_fault() {
     let project = project();
-    project.run(&format!("tune {} --resume --for 1s --after lag", sixth::TUNING), USAGE);
+    project.run(
+        &format!("tune {} --resume --for 1s --after lag", sixth::TUNING),
+        USAGE,
+    );
 }

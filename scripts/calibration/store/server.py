@@ -73,7 +73,7 @@ class Server:
     def load_checkpoint(self) -> None:
         checkpoints = sorted(DATA.glob("checkpoint-*"), key=lambda path: int(path.name.split("-")[1]))
         empty = {"values": {}, "index": 0, "offset": 0, "term": 1, "leader": OPTIONS["first"]}
-        saved = json.loads(checkpoints[-1].read_bytes()) if checkpoints else empty
+        saved: dict[str, Any] = json.loads(checkpoints[-1].read_bytes()) if checkpoints else empty
         self.values: dict[str, Any] = saved["values"]
         self.index: int = saved["index"]
         self.offset: int = saved["offset"]

@@ -29,8 +29,9 @@ struct Script {
     waits: usize,
     /// Countdown of calls until `is_steady` returns true.
     unsteady: usize,
-/// When another server takes over from a leader that was removed.
-failover_at: Option<Instant>, }
+    /// When another server takes over from a leader that was removed.
+    failover_at: Option<Instant>,
+}
 
 impl Observer for Script {
     fn step(&mut self, record: &FaultRecord) {

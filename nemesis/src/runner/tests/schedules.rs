@@ -266,16 +266,34 @@ fn wrong_details_are_refused_by_name() {
 
 #[tokio::test(start_paused = true)]
 async fn a_leader_stays_down_until_another_server_has_taken_over() {
-    for (target, failover_s, down_s) in [("leader", 30, 30), ("leader", 1, 2), ("leader", 600, 60), ("follower", 30, 2)] {
+    for (target, failover_s, down_s) in [
+        ("leader", 30, 30),
+        ("leader", 1, 2),
+        ("leader", 600, 60),
+        ("follower", 30, 2),
+    ] {
         let plan = plan_from_rows(json!([
             ["kill", target, 0, 2_000, {"failover_within_ms": "1m"}],
             ["pause", "follower", 3_000, 100],
         ]));
-        let plan = FaultPlan { duration_ms: 5_000, ..plan };
-        let script = Script { failover_at: Some(Instant::now() + Duration::from_secs(failover_s)), ..Script::default() };
+        let plan = FaultPlan {
+            duration_ms: 5_000,
+            ..plan
+        };
+        let script = Script {
+            failover_at: Some(Instant::now() + Duration::from_secs(failover_s)),
+            ..Script::default()
+        };
         let trial = trial_with_observer(&plan, &[], None, script).await;
         let down = trial.record(1, Step::Heal).time - trial.record(1, Step::Effective).time;
-        assert_eq!((down as f64 / 1e9).round() as u64, down_s, "{target}, {failover_s}");
-        assert_eq!(trial.summary.healed, 2, "the wait must not cost the next fault");
+        assert_eq!(
+            (down as f64 / 1e9).round() as u64,
+            down_s,
+            "{target}, {failover_s}"
+        );
+        assert_eq!(
+            trial.summary.healed, 2,
+            "the wait must not cost the next fault"
+        );
     }
 }

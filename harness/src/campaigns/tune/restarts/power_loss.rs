@@ -17,7 +17,9 @@ use tokio::time::{Instant, sleep, timeout};
 
 const KEY: Key = Key::Int(workloads::keys::PROBES + 1);
 /// A loss reaches back to the start of a cycle if it covers this share of the time since.
-const MIN_SHARE_OF_CYCLE: f64 = 0.8;
+const MIN_SHARE_OF_CYCLE: f64 = 0.9;
+/// The rising numbers are a part of the write rate: up to half of it, and up to this many a second.
+const MAX_COUNTER_RATE: f64 = 100.0;
 
 /// A store that syncs on a timer is assumed to do so at least this often.
 const MAX_SYNC_INTERVAL: Duration = Duration::from_secs(3);
@@ -44,8 +46,8 @@ pub enum Moment {
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Loss {
-    /// Milliseconds from the last write that survived to the last that was acknowledged. At the end of a cycle, this includes the
-    /// rest of the cycle.
+    /// Milliseconds from the last write that survived to the last that was acknowledged. For the worst loss, they last until the
+    /// end of the cycle.
     pub ms: f64,
     /// Whether the crash was at the end of a cycle and took all of it, so that no other moment loses more.
     pub is_worst: bool,
@@ -94,11 +96,11 @@ impl Restarts {
                 }
             }
         };
-        let mut acknowledged = Vec::new();
+        let (mut acknowledged, counter_rate) = (Vec::new(), MAX_COUNTER_RATE.min(rate / 2.0));
         let (end, _) = tokio::select! {
-            done = self.write_during(checked, rate, wait) => done?,
-            failed = self.count(checked, &mut acknowledged) => match failed? {},
-        };
+        done = self.write_during(checked, rate - counter_rate, wait) => done?,
+        failed = self.count(checked, counter_rate, &mut acknowledged) => match failed? {}, };
+        let crashed = Instant::now();
         self.kill(system).await?;
         let mut has_used_disk = crash == Crash::Kill;
         for disk in self.disks.drain(..) {
@@ -130,7 +132,7 @@ impl Restarts {
                     ));
                 }
             };
-        Loss::new(&acknowledged, survivor, end)
+        Loss::new(&acknowledged, survivor, crashed, end)
             .ok_or_else(|| Failure::harness("no write succeeded before the power loss"))
     }
 
@@ -150,15 +152,19 @@ impl Restarts {
     async fn count(
         &self,
         checked: &ValidatedTest,
+        rate: f64,
         acknowledged: &mut Vec<Instant>,
     ) -> Result<Infallible> {
-        let mut client = None;
+        let (mut client, mut ticks) = (
+            None,
+            tokio::time::interval(Duration::from_secs_f64(rate.recip())),
+        );
         loop {
+            ticks.tick().await;
             let value = Value::Int(acknowledged.len() as i64);
             self.retry(checked, &mut client, &Op::Write { key: KEY, value })
                 .await?;
             acknowledged.push(Instant::now());
-            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -189,15 +195,20 @@ impl Loss {
     fn new(
         acknowledged: &[Instant],
         survivor: Option<usize>,
+        crashed: Instant,
         end: Option<EndOfCycle>,
     ) -> Option<Self> {
-        let last = acknowledged.last()?;
-        let lost = *last - *acknowledged.get(survivor.unwrap_or(0)).unwrap_or(last);
-        let end =
-            end.filter(|end| survivor.is_some() && lost > end.age.mul_f64(MIN_SHARE_OF_CYCLE));
-        let rest = end.map_or(Duration::ZERO, |end| end.length.saturating_sub(end.age));
+        let last = *acknowledged.last()?;
+        let survived = *acknowledged.get(survivor.unwrap_or(0)).unwrap_or(&last);
+        let has_lost_cycle = |end: &EndOfCycle| {
+            survivor.is_some()
+                && survived < last
+                && crashed - survived > end.age.mul_f64(MIN_SHARE_OF_CYCLE)
+        };
+        let end = end.filter(has_lost_cycle);
+        let until = end.map_or(last, |end| crashed + end.length.saturating_sub(end.age));
         Some(Self {
-            ms: (lost + rest).as_secs_f64() * 1e3,
+            ms: (until - survived).as_secs_f64() * 1e3,
             is_worst: end.is_some(),
             is_total: survivor.is_none(),
         })
@@ -217,7 +228,7 @@ mod tests {
             age: Duration::from_secs(age),
             length: Duration::from_secs(length),
         });
-        let loss = Loss::new(&acknowledged, survivor, end).unwrap();
+        let loss = Loss::new(&acknowledged, survivor, acknowledged[2_000], end).unwrap();
         (loss.ms.round(), loss.is_worst)
     }
 
@@ -236,6 +247,6 @@ mod tests {
     #[test]
     fn a_write_that_was_in_flight_may_survive() {
         assert_eq!(loss(Some(2_001), None), (0.0, false));
-        assert_eq!(Loss::new(&[], None, None), None);
+        assert_eq!(Loss::new(&[], None, Instant::now(), None), None);
     }
 }
