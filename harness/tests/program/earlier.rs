@@ -168,7 +168,7 @@ fn every_kind_of_directory_of_8ebd162_is_read_and_resumed() {
     assert_eq!(code, 2, "{stdout}{stderr}");
     let after = results(&sandbox, run);
     for part in ["valid", "reason", "ops", "gates", "rto", "rpo", "faults"] {
-        assert_eq!(after[part], before[part], "{part}");
+        assert_preserved(&before[part], &after[part], part);
     }
 
     let suite = sandbox.write(
@@ -215,12 +215,35 @@ fn succeed(sandbox: &Sandbox, args: &[&str]) -> String {
     stdout
 }
 
-/// Asserts that every value of `before` is unchanged in `after`. Objects may have gained fields.
+/// The fields whose definitions were corrected after 0.2.0, or that follow from one. The changelog lists the errors.
+const CORRECTED: [&str; 12] = [
+    "outages",
+    "outage_ms",
+    "up_ratio",
+    "first_write",
+    "first_write_ms",
+    "steady",
+    "steady_ms",
+    "rejoin",
+    "rejoin_ms",
+    "timeline",
+    "operations_loop",
+    "disk_bytes_per_write",
+];
+
+/// Asserts that every value of `before` is unchanged in `after`, unless it was wrong. Objects may have gained fields.
 pub fn assert_preserved(before: &Value, after: &Value, path: &str) {
     match (before, after) {
         (Value::Object(fields), Value::Object(_)) => {
             for (name, value) in fields {
-                assert_preserved(value, &after[name], &format!("{path}.{name}"));
+                let is_latency = path.contains("latency.operations") && name.ends_with("_ms");
+                if is_latency || CORRECTED.contains(&name.as_str()) {
+                    assert!(after.get(name).is_some(), "{path}.{name} is gone");
+                } else if name == "rows" {
+                    assert_metrics_preserved(value, &after[name], path);
+                } else if name != "sentence" || before.get("groups").is_none() {
+                    assert_preserved(value, &after[name], &format!("{path}.{name}"));
+                }
             }
         }
         (Value::Array(old), Value::Array(new)) if old.len() == new.len() => {
@@ -242,6 +265,17 @@ pub fn assert_preserved(before: &Value, after: &Value, path: &str) {
             );
         }
         _ => assert_eq!(after, before, "{path}"),
+    }
+}
+
+/// Like [`assert_preserved`] for the rows of a comparison, which may have gained metrics.
+fn assert_metrics_preserved(before: &Value, after: &Value, path: &str) {
+    for old in before.as_array().unwrap() {
+        let mut rows = after.as_array().unwrap().iter();
+        let new = rows
+            .find(|new| new["metric"] == old["metric"])
+            .unwrap_or_else(|| panic!("{path}: {old} is gone"));
+        assert_preserved(old, new, path);
     }
 }
 

@@ -1,1 +1,87 @@
 //! Tests that what release 54903f12 stored still opens, and that its wrong figures are corrected or marked.
+
+use crate::disk::VALID;
+use crate::earlier::assert_preserved;
+use crate::faults::can_inject;
+use crate::fixtures::{self, Project, seventh};
+use crate::runs::cluster_permit;
+use crate::tools::has;
+use serde_json::Value;
+
+const UNKNOWN: i32 = 2;
+
+fn project() -> Project {
+    Project::new(fixtures::copy_seventh_to)
+}
+
+#[test]
+fn a_dead_follower_is_no_longer_an_outage() {
+    let project = project();
+    let outages = |results: Value| results["availability"]["service"]["outages"]["count"].clone();
+    assert_eq!(
+        outages(project.json(&format!("{}/results.json", seventh::RUN))),
+        5
+    );
+    assert_eq!(outages(project.analyze(seventh::RUN, VALID, &[])), 0);
+}
+
+#[test]
+fn campaigns_are_reported_with_the_same_results() {
+    let project = project();
+    for (command, directory, flags, file) in [
+        ("sweep", seventh::SWEEP, "--report", "results.json"),
+        ("compare", seventh::COMPARISON, "--resume", "compare.json"),
+    ] {
+        let (before, after) = project.regenerate(
+            &format!("{directory}/{file}"),
+            &format!("{command} {directory} {flags}"),
+            VALID,
+        );
+        assert_preserved(&before, &after, directory);
+    }
+}
+
+#[test]
+fn a_tuning_keeps_its_answer_but_its_latency_meets_no_limit() {
+    let (project, file) = (project(), format!("{}/results.json", seventh::TUNING));
+    // No trial fits into this time.
+    let resume = format!("tune {} --resume --for 1s", seventh::TUNING);
+    let (before, after) = project.regenerate(&file, &resume, VALID);
+    for part in ["outcome", "sentence", "answer", "effects", "trials"] {
+        assert_preserved(&before[part], &after[part], part);
+    }
+    let report = project.run(&format!("{resume} --p99 10s"), UNKNOWN);
+    assert!(
+        report.contains("undecided") && report.contains("p99 is ≥"),
+        "{report}"
+    );
+}
+
+#[test]
+fn a_suite_continues_its_history_and_says_which_trends_start_again() {
+    let (project, history) = (project(), "runs/suites/small/history.jsonl");
+    let before = project.read(history);
+    let report = project.run("suite small.yaml -q", VALID);
+    assert!(project.read(history).starts_with(&before));
+    assert!(
+        report.contains("latency.p99") && report.contains("started again"),
+        "{report}"
+    );
+}
+
+#[test]
+fn an_accepted_finding_is_still_known() {
+    if !has(&["python3"]) || !can_inject("power-loss") {
+        return;
+    }
+    let (_permit, project) = (cluster_permit(), project());
+    let command = "explore explore.yaml --known known-findings.yaml --without power-loss --only idle --for 10s --jobs 1 --json";
+    let (_, stdout, stderr) = project.0.run(&Vec::from_iter(command.split(' ')));
+    let summary: Value = serde_json::from_str(&stdout).expect(&stderr);
+    assert!(
+        summary["statuses"]
+            .to_string()
+            .contains("wrong-data-d96d6c"),
+        "{stdout}"
+    );
+}

@@ -33,7 +33,7 @@ fn a_comparison_fails_for_a_violation_and_is_unknown_if_it_judged_nothing() {
 fn each_repeat_of_a_test_keeps_its_page() {
     let project = project();
     let test =
-        "test --system null --nemesis none --time 300ms --quiet-period 0s --min-ops 1 --prefill 0B";
+        "test --system null --nemesis none --time 1s --quiet-period 0s --min-ops 1 --prefill 0B";
     project.run(
         &format!("{test} --seed 7 --repeats 2 --html page.html -q"),
         VALID,

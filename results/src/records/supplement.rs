@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 const WRITE_PROBES: &str = "write-probes.jsonl";
 const CATCH_UPS: &str = "catch-ups.jsonl";
 
-/// What [`measure_with`](crate::measure::measure_with) needs besides the other records. Earlier releases recorded no probes of
+/// What the measurements need besides the other records. Earlier releases recorded no probes of
 /// these kinds.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]

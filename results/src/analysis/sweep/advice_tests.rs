@@ -1,7 +1,7 @@
 //! What was not measured is never met, and the order of the cells never changes the advice.
 
 use super::synthetic::Synthetic;
-use super::{Verdict, analyse};
+use super::{Assessment, Costs, Verdict, analyse, cost::costs, loss::losses, recommend::recommend};
 use crate::analysis::statistics::random::Random;
 use crate::records::sweep::*;
 use crate::{Measurement, TargetStatus};
@@ -12,39 +12,40 @@ fn target(rto_ms: Option<f64>, rpo_s: Option<f64>) -> Target {
     Target { rto_ms, rpo_s }
 }
 
-fn statuses(sweep: &Sweep, target: Target) -> BTreeMap<u32, TargetStatus> {
-    let assessments = analyse(sweep, target).assessments(sweep).into_iter();
-    assessments
-        .map(|found| (found.cell, found.status))
-        .collect()
-}
-
-fn advice(sweep: &Sweep, target: Target) -> Option<String> {
-    Some(
-        analyse(sweep, target)
-            .recommendation
-            .chosen()?
-            .settings
-            .clone(),
+fn recommendation(sweep: &Sweep, target: Target) -> (Option<String>, BTreeMap<u32, TargetStatus>) {
+    let (costs, losses) = (costs(sweep), losses(sweep));
+    let status = |cost: &Costs| {
+        Assessment::new(sweep, sweep.cell(cost.cell).unwrap(), cost, &losses, target).status
+    };
+    let advice = recommend(sweep, &costs, &losses, target)
+        .chosen()
+        .map(|chosen| chosen.settings.clone());
+    (
+        advice,
+        costs.iter().map(|cost| (cost.cell, status(cost))).collect(),
     )
 }
 
 #[test]
 fn removing_readings_meets_no_target_and_the_order_changes_no_advice() {
     let mut seen = BTreeMap::<TargetStatus, u32>::new();
-    for seed in 0..20 {
+    for seed in 0..30 {
         let mut random = Random::new(seed);
         let mut sweep = Synthetic {
             seed,
-            recoveries: 3,
+            recoveries: 2,
             ..Synthetic::default()
         }
         .sweep();
+        // Confidence intervals take most of the time, and need two values.
+        sweep
+            .repeats
+            .retain(|run| run.number == 1 || seed % 10 == 0 && run.number == 2);
         let target = target(
             Some(400.0 + 1_500.0 * random.unit()),
             [None, Some(0.0), Some(2.0)][random.below(3)],
         );
-        let (before, share) = (statuses(&sweep, target), 0.3 * random.unit());
+        let (before, share) = (recommendation(&sweep, target).1, 0.3 * random.unit());
         for run in &mut sweep.repeats {
             for recovery in run.recoveries.iter_mut().filter(|_| random.unit() < share) {
                 (recovery.service, recovery.restart) = (None, None);
@@ -61,18 +62,19 @@ fn removing_readings_meets_no_target_and_the_order_changes_no_advice() {
                 run.cost = Cost::default();
             }
         }
-        for (cell, status) in statuses(&sweep, target) {
+        let (advice, after) = recommendation(&sweep, target);
+        for (cell, status) in after {
             assert!(
                 status == before[&cell] || status == TargetStatus::Undecided,
                 "seed {seed}, cell {cell}: {status:?}"
             );
             *seen.entry(status).or_default() += 1;
         }
-        let original = advice(&sweep, target);
+
         for at in 1..sweep.cells.len() {
             sweep.cells.swap(at, random.below(at + 1));
         }
-        assert_eq!(advice(&sweep, target), original, "seed {seed}");
+        assert_eq!(recommendation(&sweep, target).0, advice, "seed {seed}");
     }
     assert_eq!(seen.len(), 3, "{seen:?}");
 }

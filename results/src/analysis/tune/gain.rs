@@ -60,11 +60,18 @@ impl Gain {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Measurement;
+    use crate::records::tune::CostReadings;
 
     fn load(writes_per_s: [f64; 2], disk_bytes_per_write: [f64; 2]) -> LoadCosts {
         LoadCosts {
             writes_per_s: writes_per_s.into(),
             disk_bytes_per_write: disk_bytes_per_write.into(),
+            totals: Some(CostReadings {
+                max_writes_per_s: Measurement::Measured(writes_per_s[0]),
+                bytes_per_write: Measurement::Measured(disk_bytes_per_write[0]),
+                ..CostReadings::default()
+            }),
             ..LoadCosts::default()
         }
     }
@@ -82,6 +89,11 @@ mod tests {
         );
         assert_eq!(gains(&current, &[&cheap, &costly]), []);
         assert_eq!(gains(&current, &[]), []);
+        let without_checkpoint = LoadCosts {
+            totals: Some(CostReadings::default()),
+            ..cheap.clone()
+        };
+        assert_eq!(gains(&current, &[&without_checkpoint; 2]), []);
         assert_eq!(gains(&[&cheap, &cheap], &current), []);
     }
 }

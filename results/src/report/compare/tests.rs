@@ -395,7 +395,7 @@ fn interleaved(random: &mut Random, recovery: f64) -> Comparison {
         for (seed, run) in side.runs.iter_mut().enumerate() {
             run.results.seed = seed as u64;
             run.subject.insert("system".into(), system.into());
-            let recovered = &mut run.results.rto.all.first_success.p50_ms;
+            let recovered = &mut run.results.rto.all.first_write.p50_ms;
             *recovered = recovered.map(|ms| ms * times);
         }
         side

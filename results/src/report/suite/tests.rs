@@ -32,7 +32,7 @@ fn default_metrics_are_shown_without_a_threshold() {
     let column = |name: &str| page.contains(&format!(">{name}</th>"));
     assert!(column("throughput.ok") && column("availability.up") && column("rpo.lost"));
     assert!(page.contains("<td class=\"n\">123</td>"));
-    assert!(!column("rto.first_success_p50") && !column("latency.p50"));
+    assert!(!column("rto.first_write_p50") && !column("latency.p50"));
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn times_below_the_resolution_and_run_counts_are_formatted_consistently() {
     let mut below_resolution = run(1, "a", 1, RunOutcome::Invalid);
     below_resolution
         .metrics
-        .insert("rto.first_success_p50".into(), 0.0);
+        .insert("rto.first_write_p50".into(), 0.0);
     below_resolution.resolution.probes_ms = 20.0;
     let rerun = Run {
         because: crate::suite::RunReason::Rerun,

@@ -234,7 +234,7 @@ fn incomplete_and_empty_sweeps_can_be_rendered() {
     half.repeats.truncate(7);
     half.calibration = Calibration::default();
     for (sweep, conclusion) in [
-        (half, "No setting meets"),
+        (half, "It is undecided whether any setting meets"),
         (Sweep::default(), "No recovery was measured"),
     ] {
         let findings = analyse(&sweep, rto(500.0));
@@ -286,7 +286,7 @@ fn controls_without_checkpoints_do_not_determine_the_checkpoint_cost() {
     assert!(
         remarks
             .iter()
-            .any(|remark| remark.contains("the cost of checkpoints is unknown")),
+            .any(|remark| remark.contains("the bytes of checkpoints were not measured")),
         "{remarks:?}"
     );
 }

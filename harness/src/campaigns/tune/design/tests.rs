@@ -6,12 +6,13 @@ use super::planner::Plan;
 use super::*;
 use crate::campaigns::tune::steps::{self, TuningStep};
 use itertools::Itertools;
+use results::Measurement;
 use results::amounts::size;
 use results::statistics::random::Random;
 use results::sweep::{Cell, Recovered, Repeat, Scenario, WaitTime};
 use results::tune::{
-    BASELINE, Dimension, LoadCosts, Method, Outcome, Purpose, Sample, Sizing, Tradeoff, Trial,
-    TuningResult,
+    BASELINE, CostReadings, Dimension, LoadCosts, Method, Outcome, Purpose, Sample, Sizing,
+    Tradeoff, Trial, TuningResult,
 };
 use std::collections::BTreeSet;
 
@@ -144,10 +145,15 @@ impl Case {
                 LoadCosts::default(),
             );
             costs.p99_ms = vec![(self.p99_ms)(log); 2];
+            let mut totals = CostReadings::default();
+            totals.p99_ms = Measurement::Measured(costs.p99_ms[0]);
+            totals.memory_bytes =
+                Measurement::Measured((50 * MIB) as f64 + 1_024.0 * level.log.unwrap());
+            costs.totals = Some(totals);
             let lost_ms = (self.lost_ms)(log);
             sizing.samples.extend([
                 Sample::Load { variant, costs },
-                Sample::PowerLoss {
+                Sample::Loss {
                     variant,
                     lost: WaitTime::Ms(lost_ms),
                     is_back_at_checkpoint: lost_ms > 0.0,
@@ -493,7 +499,7 @@ fn a_setting_without_an_effect_is_indifferent_by_restarts_and_by_runs() {
 }
 
 #[test]
-fn a_limit_bounds_the_interval_and_is_missed_if_it_was_not_measured() {
+fn a_limit_bounds_the_interval_and_is_undecided_if_it_was_not_measured() {
     let with = |change| Case { change, ..CASE }.simulate().0;
     assert_eq!(
         recommended(&with(|tuning| tuning.limits.memory_bytes = Some(56 * MIB))),
@@ -503,7 +509,7 @@ fn a_limit_bounds_the_interval_and_is_missed_if_it_was_not_measured() {
         with(|tuning| tuning.limits.disk_bytes = Some(u64::MAX))
             .answer
             .outcome,
-        Outcome::Impossible
+        Outcome::Unsure
     );
 }
 

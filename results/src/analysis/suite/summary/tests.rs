@@ -37,7 +37,7 @@ fn missed() -> ThresholdResult {
     ThresholdResult {
         metric: "rpo.lost".into(),
         expected: "0".into(),
-        found: None,
+        found: Some(1.0),
         at_least: false,
         passed: false,
     }
@@ -55,6 +55,20 @@ fn the_worst_run_determines_the_outcome() {
         ..run_with(RunOutcome::Valid)
     };
     assert_eq!(outcome(vec![run_with(RunOutcome::Valid)]), Outcome::Valid);
+    for (found, at_least) in [(None, false), (Some(0.0), true)] {
+        let gates = vec![ThresholdResult {
+            found,
+            at_least,
+            ..self::missed()
+        }];
+        assert_eq!(
+            outcome(vec![Run {
+                gates,
+                ..run_with(RunOutcome::Valid)
+            }]),
+            Outcome::Unknown
+        );
+    }
     assert_eq!(
         outcome(vec![
             run_with(RunOutcome::Valid),
