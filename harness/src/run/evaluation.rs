@@ -100,7 +100,10 @@ pub(crate) fn evaluate(
         ledgers,
         method: stored.method,
     };
+    let mut supplement = supplement(&directory)?;
     if recorded.marks.end == 0 {
+        // The last requests never reached the history, so it would seem to fall short of its rate.
+        supplement.rate = None;
         recorded.complete_marks();
         recorded.run.remarks.push(format!(
             "The run was cut short: the verdict and the metrics cover the first {:.1} s.",
@@ -122,7 +125,7 @@ pub(crate) fn evaluate(
         super::faults::repeat_with_replay(&mut recorded.run, &directory);
     }
     progress.phase("measure", "outages, recovery times, latency");
-    let results = results::measure::measure_with(&recorded, &supplement(&directory)?);
+    let results = results::measure::measure_with(&recorded, &supplement);
     directory.write_results(&results)?;
     let summary = write_reports(&directory, &recorded, &results)?;
     Ok(CheckedRun {

@@ -216,7 +216,7 @@ fn succeed(sandbox: &Sandbox, args: &[&str]) -> String {
 }
 
 /// The fields whose definitions were corrected after 0.2.0, or that follow from one. The changelog lists the errors.
-const CORRECTED: [&str; 12] = [
+const CORRECTED: [&str; 14] = [
     "outages",
     "outage_ms",
     "up_ratio",
@@ -226,6 +226,8 @@ const CORRECTED: [&str; 12] = [
     "steady_ms",
     "rejoin",
     "rejoin_ms",
+    "rejoin_reason",
+    "below_resolution",
     "timeline",
     "operations_loop",
     "disk_bytes_per_write",

@@ -50,7 +50,7 @@ fn slow_a_killed_tuning_resumes_and_finds_the_setting_that_matters() {
     let sandbox = Sandbox::new();
     let maintenance_log = sandbox.dir.path().join("upkeep.txt");
     let set = format!("told={}", maintenance_log.display());
-    let flags = "tune --env loopback --nodes 1 --rpo 0 --rto 20s --vary every --values 5000 --writes 5000 --prefill 64KiB --for 3m";
+    let flags = "tune --env loopback --nodes 1 --rto 20s --vary every --values 5000 --writes 5000 --prefill 64KiB --for 3m";
     let args = Vec::from_iter(flags.split(' ').chain(["--system", PLANTED, "--set", &set]));
     let directory = killed_at(
         &sandbox,
@@ -77,7 +77,6 @@ fn slow_a_killed_tuning_resumes_and_finds_the_setting_that_matters() {
     );
     let check = results["trials"].as_array().unwrap().last().unwrap();
     assert_eq!(check["purpose"]["is"], "check");
-    assert!(stderr.contains("skipping the power loss"), "{stderr}");
     assert!(!std::path::Path::new(&directory).join("states").exists());
     // Maintenance runs once for each of the two states and for the run, and again during their loads.
     assert!(

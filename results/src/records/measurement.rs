@@ -161,7 +161,7 @@ impl fmt::Display for MissingReason {
                 "the data are not on a block device whose writes the kernel counts"
             }
             Self::OtherWriters => "other programs wrote to disk at the same time",
-            Self::EarlierRelease => "an earlier release counted it wrongly",
+            Self::EarlierRelease => "an earlier release used a wrong method",
         })
     }
 }

@@ -150,15 +150,15 @@ impl Comparison {
 
     /// Returns whether the new side is free of regressions, as far as the comparison can tell.
     #[doc(hidden)]
-    pub fn gate(&self) -> crate::TargetStatus {
+    pub fn gate(&self) -> crate::records::measurement::TargetStatus {
         let tally = self.tally();
         let has_valid_run = |group: &Group| group.new.unknown < group.new.paths.len();
         if tally.regressed > 0 {
-            crate::TargetStatus::Missed
+            crate::records::measurement::TargetStatus::Missed
         } else if tally.improved + tally.within_noise > 0 && self.groups.iter().all(has_valid_run) {
-            crate::TargetStatus::Met
+            crate::records::measurement::TargetStatus::Met
         } else {
-            crate::TargetStatus::Undecided
+            crate::records::measurement::TargetStatus::Undecided
         }
     }
 

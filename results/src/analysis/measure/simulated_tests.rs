@@ -3,8 +3,9 @@
 use super::{Results, measure_with};
 use crate::analysis::metrics::Metric;
 use crate::records::reading::Reading;
+use crate::records::recorded::Recorded;
+use crate::records::supplement::{CatchUpProbe, Supplement};
 use crate::records::sweep::{Scenario, WaitTime};
-use crate::{CatchUpProbe, Recorded, Supplement};
 use checker::history::observed::{Connection, Probe};
 use checker::{Event, Key, Op, Phase, ProcessId, Ret};
 use serde_json::json;
@@ -185,7 +186,7 @@ fn the_return_of_the_old_leader_is_no_failover() {
         reading(&results, "rto.leader_kill_p50"),
         Reading::AtLeast(2_000.0)
     );
-    let run = crate::sweep::repeat(Scenario::KillLeader, &recorded, &results);
+    let run = crate::analysis::sweep::repeat(Scenario::KillLeader, &recorded, &results);
     assert_eq!(
         run.recoveries[0].service,
         Some(WaitTime::LongerThanMs(2_000.0))
@@ -233,7 +234,8 @@ fn a_catch_up_without_indexes_is_timed_by_a_marker_and_is_otherwise_not_measured
     .records();
     let restart = |supplement: &Supplement| {
         let results = measure_with(&recorded, supplement);
-        crate::sweep::repeat(Scenario::KillFollower, &recorded, &results).recoveries[0].restart
+        crate::analysis::sweep::repeat(Scenario::KillFollower, &recorded, &results).recoveries[0]
+            .restart
     };
     assert_eq!(restart(&supplement), None);
     supplement

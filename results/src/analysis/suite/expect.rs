@@ -7,10 +7,10 @@
 //! `no regression` may appear alone or after a comma. It is not evaluated for a single run but [over the history of
 //! suite runs](super::regression).
 
-use crate::TargetStatus;
 use crate::analysis::measure::Results;
 use crate::analysis::metrics::{self, Metric, Unit};
 use crate::analysis::statistics::censored::Reading;
+use crate::records::measurement::TargetStatus;
 pub use crate::records::suite::ThresholdResult;
 use itertools::Itertools;
 use serde::Serialize;

@@ -1,11 +1,11 @@
 //! Looks up and formats the metrics of a suite's runs and tests, which may be exact or censored.
 
 use super::summary::TestSummary;
-use crate::TargetStatus;
 use crate::amounts::{duration, percent};
 use crate::analysis::measure::Results;
 use crate::analysis::metrics::{self, Metric};
 use crate::analysis::statistics::censored::Reading;
+use crate::records::measurement::TargetStatus;
 use crate::records::suite::{Resolution, Run, ThresholdResult};
 use itertools::Itertools;
 use std::collections::BTreeMap;

@@ -3,12 +3,12 @@
 use super::readings::keep;
 use super::regression::{self, RegressionStatus};
 use super::trend::Shift;
-use crate::TargetStatus;
 use crate::amounts::pluralize;
 use crate::analysis::explore::FindingStatus;
 use crate::analysis::metrics;
 use crate::analysis::statistics::censored::{self, Reading};
 use crate::analysis::statistics::{median, proportion};
+use crate::records::measurement::TargetStatus;
 use crate::records::recorded::Program;
 use crate::records::run_dir::{Result, read_document, write_document};
 use crate::records::suite::store::FINDINGS;

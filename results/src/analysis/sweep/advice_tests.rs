@@ -3,8 +3,8 @@
 use super::synthetic::Synthetic;
 use super::{Assessment, Costs, Verdict, analyse, cost::costs, loss::losses, recommend::recommend};
 use crate::analysis::statistics::random::Random;
+use crate::records::measurement::{Measurement, TargetStatus};
 use crate::records::sweep::*;
-use crate::{Measurement, TargetStatus};
 use checker::Validity;
 use std::collections::BTreeMap;
 

@@ -2,9 +2,9 @@
 
 use super::{Outcome, Tradeoff};
 use crate::analysis::statistics::random::Random;
+use crate::records::measurement::{Measurement, TargetStatus};
 use crate::records::sweep::{Cell, Recovered, Repeat, Scenario, Target, WaitTime};
 use crate::records::tune::*;
-use crate::{Measurement, TargetStatus};
 use checker::history::promises::Unit;
 use serde_json::json;
 use std::collections::BTreeMap;

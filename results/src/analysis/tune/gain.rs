@@ -60,7 +60,7 @@ impl Gain {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Measurement;
+    use crate::records::measurement::Measurement;
     use crate::records::tune::CostReadings;
 
     fn load(writes_per_s: [f64; 2], disk_bytes_per_write: [f64; 2]) -> LoadCosts {

@@ -283,8 +283,8 @@ impl TradeoffPoint {
                 Vec::from_iter(load.writes_per_s.iter().map(|rate| rate.recip()));
             costs.max_writes_per_s = mean(&seconds_per_write).map(f64::recip).into();
         }
-        let has_whole_cycles =
-            costs.bytes_per_write != Measurement::Missing(crate::MissingReason::PartialCycle);
+        let has_whole_cycles = costs.bytes_per_write
+            != Measurement::Missing(crate::records::measurement::MissingReason::PartialCycle);
         let transfers = snapshots.iter().filter(|snapshot| **snapshot).count();
         let load_writes = match sizing.unpaced_writes.min(sizing.paced_writes) {
             0 => design.writes as f64,

@@ -407,7 +407,7 @@ fn interleaved(random: &mut Random, recovery: f64) -> Comparison {
 fn the_headline_names_the_faster_side_with_an_interval_and_without_jargon() {
     let comparison = interleaved(&mut Random::new(32), 0.1);
     assert!(
-        comparison.sentence == "other recovers from a fault in 34.4 ms, against 412 ms for one.",
+        comparison.sentence == "other recovers from a fault in 45.9 ms, against 381 ms for one.",
         "{}",
         comparison.sentence
     );
@@ -439,7 +439,7 @@ fn sides_can_be_named_and_withheld_verdicts_claim_nothing() {
     comparison.restate(&context);
     assert_eq!(
         comparison.sentence,
-        "tuned (etcd 3.4.23) recovers from a fault in 34.4 ms, against 412 ms for today."
+        "tuned (etcd 3.4.23) recovers from a fault in 45.9 ms, against 381 ms for today."
     );
     comparison.withhold_verdicts("too few");
     comparison.restate(&context);

@@ -7,15 +7,15 @@ fn service_outages_match_the_three_stoppages() {
     let results = clean();
     let service = &results.availability.service;
     assert_eq!(service.outages.count, 3);
-    // Responses that are at most 250 ms late count as served, so each outage ends that much earlier.
+
     let lengths: Vec<f64> = service
         .outages
         .intervals
         .iter()
         .map(|outage| outage.to_ms - outage.from_ms)
         .collect();
-    for (found, expected) in lengths.iter().zip([950.0, 1_350.0, 3_750.0]) {
-        assert!((found - expected).abs() <= 110.0, "{found} {expected}");
+    for (found, expected) in lengths.iter().zip([1_200.0, 1_500.0, 4_000.0]) {
+        assert!((found - expected).abs() <= 20.0, "{found} {expected}");
     }
     let n2 = &results.availability.by_node["n2"];
     assert!(n2.outages.longest_ms >= 5_000.0, "{n2:?}");
@@ -50,6 +50,8 @@ fn the_total_of_no_outages_is_positive_zero() {
     recorded
         .probes
         .retain(|probe| probe.ok && probe.done - probe.intended < 100 * MS);
+    recorded.history.events.clear();
+    recorded.faults.clear();
     let outages = measure(&recorded).availability.service.outages;
     assert_eq!(outages.count, 0);
     assert!(outages.total_ms.is_sign_positive());

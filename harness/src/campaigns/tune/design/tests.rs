@@ -441,7 +441,7 @@ fn a_setting_that_meets_the_target_is_changed_only_for_a_measured_gain() {
     let (_, report) = CASE.simulate();
     assert!(
         report.contains(
-            "Use every=30000: it meets RTO 2.00 s, with 34.4 ms of p99 latency instead of 1.03 s."
+            "Use every=30000: it meets RTO 2.00 s, with 33.3 ms of p99 latency instead of 1.00 s."
         ),
         "{report}"
     );
