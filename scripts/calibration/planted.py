@@ -197,7 +197,7 @@ def tune(setup: Setup) -> list[Row]:
     """Measures one interval on a single server."""
     dials = {**setup.checkpoints, **setup.memory, "indexes": "yes"}
     spec = setup.spec(dials, nodes=1, clients=3, rate=50, background={"rate": WRITE_RATE, "clients": 8})
-    every, targets = dials["every"], ["--rto", "20s", "--rpo", "20s", "--p99", "5s"]
+    every, targets = dials["every"], ["--rto", "20s", "--rpo", "20s", "--p99", "5s", "--memory", "1GiB"]
     report = setup.run(["tune", "spec.yaml", *targets, "--state", "1MiB", "--vary", "every", "--values", str(every), "--for", "2m"], spec, nodes=1)
     (point,), tested = report["tradeoff"]["points"], report["answer"]["controlled"]["tested"][0]
 

@@ -124,6 +124,9 @@ pub fn recommend(
     }
 }
 
+/// A cost of a candidate, if it is known.
+type Criterion<'a> = &'a dyn Fn(&CheckedCandidate) -> Option<f64>;
+
 /// Sorts the candidates from the cheapest. A cost counts only if it is known for all of them, and a longer interval wins a tie.
 fn sort_by_cost(candidates: &mut [CheckedCandidate], sweep: &Sweep, costs: &[Costs]) {
     let interval = |cell: u32| sweep.cell(cell)?.interval.map(rank);
@@ -147,7 +150,7 @@ fn sort_by_cost(candidates: &mut [CheckedCandidate], sweep: &Sweep, costs: &[Cos
     let backups = |candidate: &CheckedCandidate| {
         Some(-sweep.restore_interval_s(sweep.cell(candidate.cell)?)?)
     };
-    let criteria: [&dyn Fn(&CheckedCandidate) -> Option<f64>; 4] = [
+    let criteria: [Criterion; 4] = [
         &backups,
         &|candidate| candidate.lost_share,
         &bytes,

@@ -9,6 +9,7 @@ use crate::run::READY_TIMEOUT;
 use crate::run::prepare::ValidatedTest;
 use checker::{Key, Op, Outcome, Ret, Value};
 
+use std::cell::RefCell;
 use std::convert::Infallible;
 use std::time::Duration;
 use systems::Client;
@@ -82,7 +83,13 @@ impl Restarts {
             }
         }
         self.start_serving(checked).await?;
+        let acknowledged = RefCell::new(Vec::new());
         let wait = async {
+            // A client program may take seconds to start.
+            let deadline = Instant::now() + READY_TIMEOUT;
+            while acknowledged.borrow().is_empty() && Instant::now() < deadline {
+                sleep(POLL_INTERVAL).await;
+            }
             match moment {
                 Moment::After(time) => {
                     sleep(time).await;
@@ -96,10 +103,10 @@ impl Restarts {
                 }
             }
         };
-        let (mut acknowledged, counter_rate) = (Vec::new(), MAX_COUNTER_RATE.min(rate / 2.0));
+        let counter_rate = MAX_COUNTER_RATE.min(rate / 2.0);
         let (end, _) = tokio::select! {
         done = self.write_during(checked, rate - counter_rate, wait) => done?,
-        failed = self.count(checked, counter_rate, &mut acknowledged) => match failed? {}, };
+        failed = self.count(checked, counter_rate, &acknowledged) => match failed? {}, };
         let crashed = Instant::now();
         self.kill(system).await?;
         let mut has_used_disk = crash == Crash::Kill;
@@ -132,7 +139,7 @@ impl Restarts {
                     ));
                 }
             };
-        Loss::new(&acknowledged, survivor, crashed, end)
+        Loss::new(&acknowledged.take(), survivor, crashed, end)
             .ok_or_else(|| Failure::harness("no write succeeded before the power loss"))
     }
 
@@ -153,7 +160,7 @@ impl Restarts {
         &self,
         checked: &ValidatedTest,
         rate: f64,
-        acknowledged: &mut Vec<Instant>,
+        acknowledged: &RefCell<Vec<Instant>>,
     ) -> Result<Infallible> {
         let (mut client, mut ticks) = (
             None,
@@ -161,10 +168,10 @@ impl Restarts {
         );
         loop {
             ticks.tick().await;
-            let value = Value::Int(acknowledged.len() as i64);
+            let value = Value::Int(acknowledged.borrow().len() as i64);
             self.retry(checked, &mut client, &Op::Write { key: KEY, value })
                 .await?;
-            acknowledged.push(Instant::now());
+            acknowledged.borrow_mut().push(Instant::now());
         }
     }
 
