@@ -47,6 +47,16 @@ impl MemorySampler {
     }
 }
 
+/// Returns the time for which a status holds. A server that is starting or paused accepts a request long before it responds, so
+/// a late response says nothing about the time of its request.
+fn time_of_response(sent: u64, received: u64, interval: Duration) -> u64 {
+    if Duration::from_nanos(received - sent) > interval {
+        received
+    } else {
+        sent
+    }
+}
+
 /// Samples every node at the interval `every` until `stop`.
 pub async fn run(
     system: Arc<dyn System>,
@@ -92,13 +102,17 @@ pub(crate) async fn run_beside(
                 if load.is_in_bursts() && !count.is_multiple_of(TICKS_PER_SAMPLE_IN_CHAIN) {
                     continue;
                 }
-                let time = clock.now();
+                let sent = clock.now();
                 let status = match system.monitor() {
                     Some(monitor) if load.is_silent() => {
                         monitor.brief_status(node.id(), STATUS_TIMEOUT).await.ok()
                     }
                     Some(monitor) => monitor.status(node.id(), STATUS_TIMEOUT).await.ok(),
                     None => None,
+                };
+                let time = match status {
+                    Some(_) => time_of_response(sent, clock.now(), every),
+                    None => sent,
                 };
                 let servers = system.servers();
                 let process = servers.and_then(|servers| servers.processes().get(node.id()));
@@ -125,5 +139,17 @@ pub(crate) async fn run_beside(
     }
     while let Some(finished) = tasks.join_next().await {
         super::joined(finished);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_late_status_has_the_time_of_its_response() {
+        let (ms, interval) = (1_000_000, Duration::from_millis(50));
+        assert_eq!(time_of_response(60 * ms, 62 * ms, interval), 60 * ms);
+        assert_eq!(time_of_response(60 * ms, 360 * ms, interval), 360 * ms);
     }
 }

@@ -83,8 +83,14 @@ pub(super) fn cycle_timeout(checked: &ValidatedTest, interval: Duration) -> Dura
         + Duration::from_secs(checked.spec.prefill.0 / MIN_CHECKPOINT_BYTES_PER_S)
 }
 
+/// Returns the pause after two inspections that took these times. An inspection may run a command, which must not take much of
+/// the CPU. But a single slow one has waited for a stall, and the checkpoint that caused the stall is about to complete.
+fn pause_after(previous: Duration, latest: Duration) -> Duration {
+    POLL_INTERVAL.max(4 * previous.min(latest))
+}
+
 impl Restarts {
-    /// Waits until a checkpoint is almost complete.
+    /// Waits until a checkpoint is almost complete. Events that come much sooner than the `interval` are not its cycle.
     pub(super) async fn await_end_of_cycle(
         &self,
         checked: &ValidatedTest,
@@ -95,6 +101,7 @@ impl Restarts {
             cycle_timeout(checked, interval),
         )
         .await
+        .filter(|end| end.length >= interval / 2)
     }
 
     /// Returns whether [`Self::next_checkpoint`] can ever return.
@@ -153,6 +160,7 @@ impl Restarts {
     /// Waits until the leader has another checkpoint, or a shorter log.
     pub(super) async fn next_checkpoint(&self, system: &dyn System) {
         let (mut first, mut longest) = (None, None);
+        let mut previous = Duration::ZERO;
         loop {
             let start = Instant::now();
             if let Some((status, files)) = self.inspect_leader(system).await {
@@ -167,8 +175,9 @@ impl Restarts {
                 }
                 longest = length;
             }
-            // An inspection may run a command, which must not take much of the CPU.
-            sleep(POLL_INTERVAL.max(4 * start.elapsed())).await;
+            let latest = start.elapsed();
+            sleep(pause_after(previous, latest)).await;
+            previous = latest;
         }
     }
 }
@@ -226,6 +235,14 @@ mod tests {
             (end.length.as_millis(), start.elapsed().as_millis()),
             (1_000, 4_900)
         );
+    }
+
+    #[test]
+    fn a_stall_does_not_delay_the_next_inspection() {
+        let ms = Duration::from_millis;
+        assert_eq!(pause_after(ms(1), ms(500)), POLL_INTERVAL);
+        assert_eq!(pause_after(ms(500), ms(1)), POLL_INTERVAL);
+        assert_eq!(pause_after(ms(100), ms(120)), ms(400));
     }
 
     #[tokio::test(start_paused = true)]

@@ -56,6 +56,13 @@ pub struct Loss {
     pub is_total: bool,
 }
 
+/// An acknowledged write of the counter.
+#[derive(Clone, Copy, Debug)]
+struct Counted {
+    sent: Instant,
+    acknowledged: Instant,
+}
+
 impl Restarts {
     /// Runs a cluster with the state of `checked` at `rate` writes per second, and crashes it.
     pub async fn crash(
@@ -155,12 +162,12 @@ impl Restarts {
         }
     }
 
-    /// Writes 0, 1, 2 and so on, and records when each was acknowledged.
+    /// Writes 0, 1, 2 and so on, and records each that was acknowledged.
     async fn count(
         &self,
         checked: &ValidatedTest,
         rate: f64,
-        acknowledged: &RefCell<Vec<Instant>>,
+        acknowledged: &RefCell<Vec<Counted>>,
     ) -> Result<Infallible> {
         let (mut client, mut ticks) = (
             None,
@@ -169,9 +176,13 @@ impl Restarts {
         loop {
             ticks.tick().await;
             let value = Value::Int(acknowledged.borrow().len() as i64);
+            let sent = Instant::now();
             self.retry(checked, &mut client, &Op::Write { key: KEY, value })
                 .await?;
-            acknowledged.borrow_mut().push(Instant::now());
+            acknowledged.borrow_mut().push(Counted {
+                sent,
+                acknowledged: Instant::now(),
+            });
         }
     }
 
@@ -200,13 +211,18 @@ impl Restarts {
 impl Loss {
     /// Returns `None` if nothing was acknowledged. The `survivor` may be the write that was in flight.
     fn new(
-        acknowledged: &[Instant],
+        writes: &[Counted],
         survivor: Option<usize>,
         crashed: Instant,
         end: Option<EndOfCycle>,
     ) -> Option<Self> {
-        let last = *acknowledged.last()?;
-        let survived = *acknowledged.get(survivor.unwrap_or(0)).unwrap_or(&last);
+        let last = writes.last()?.acknowledged;
+        // A checkpoint that stalls the server may hold a write long before its acknowledgement is sent.
+        let survived = match survivor {
+            None => writes[0].acknowledged,
+            Some(number) if number + 1 < writes.len() => writes[number].sent,
+            Some(_) => last,
+        };
         let has_lost_cycle = |end: &EndOfCycle| {
             survivor.is_some()
                 && survived < last
@@ -226,16 +242,22 @@ impl Loss {
 mod tests {
     use super::*;
 
+    fn write(start: Instant, sent_ms: u64, acknowledged_ms: u64) -> Counted {
+        Counted {
+            sent: start + Duration::from_millis(sent_ms),
+            acknowledged: start + Duration::from_millis(acknowledged_ms),
+        }
+    }
+
     /// Returns the loss after 20 s of writes that are 10 ms apart.
     fn loss(survivor: Option<usize>, cycle_s: Option<(u64, u64)>) -> (f64, bool) {
         let start = Instant::now();
-        let acknowledged =
-            Vec::from_iter((0..=2_000).map(|n| start + Duration::from_millis(10 * n)));
+        let writes = Vec::from_iter((0..=2_000).map(|n| write(start, 10 * n, 10 * n)));
         let end = cycle_s.map(|(age, length)| EndOfCycle {
             age: Duration::from_secs(age),
             length: Duration::from_secs(length),
         });
-        let loss = Loss::new(&acknowledged, survivor, acknowledged[2_000], end).unwrap();
+        let loss = Loss::new(&writes, survivor, writes[2_000].acknowledged, end).unwrap();
         (loss.ms.round(), loss.is_worst)
     }
 
@@ -249,6 +271,18 @@ mod tests {
         assert_eq!(loss(Some(200), None), (18_000.0, false));
         assert_eq!(loss(Some(1_950), Some((10, 11))), (500.0, false));
         assert_eq!(loss(None, Some((10, 11))), (20_000.0, false));
+    }
+
+    #[test]
+    fn a_loss_includes_the_stall_in_which_the_survivor_waited() {
+        let start = Instant::now();
+        let writes = [write(start, 0, 500), write(start, 500, 2_000)];
+        let ms = |survivor| {
+            Loss::new(&writes, Some(survivor), writes[1].acknowledged, None)
+                .unwrap()
+                .ms
+        };
+        assert_eq!((ms(0), ms(1)), (2_000.0, 0.0));
     }
 
     #[test]
