@@ -161,7 +161,7 @@ impl Results {
         self.marks.load_end.saturating_sub(self.marks.load_start) as f64 / 1e9
     }
 
-    /// Returns whether it was measured by 0.2.0 or earlier, whose definitions of [some metrics](crate::metrics::Metric::was_corrected)
+    /// Returns whether it was measured by 0.2.0 or earlier, whose definitions of [some metrics](crate::analysis::metrics::Metric::was_corrected)
     /// were wrong.
     #[doc(hidden)]
     pub fn has_earlier_definitions(&self) -> bool {
