@@ -22,8 +22,10 @@ from calibration.clients import CLIENTS, Etcd, Postgresql
 
 STORE, INTERVAL = sys.argv[1:3]
 CYCLE_WRITES, STATE_MIB, RATE = map(int, sys.argv[3:6])
-KEYS, ADDRESS, WRITERS, RESTARTS = STATE_MIB << 10, "127.0.0.1", 12, 5
+KEYS, ADDRESS, WRITERS, RESTARTS = STATE_MIB << 10, "127.0.0.1", 12, 15
 CLOCK_KEY = KEYS + 1
+# Each count of bytes spans this many cycles. ZooKeeper varies their length at random.
+CYCLES = 4
 # In these namespaces, a server is not root, and neither its processes nor its shared memory outlive this script.
 CONFINED = ["setpriv", "--pdeathsig=KILL", "unshare", "--map-user=65534", "--pid", "--ipc", "--kill-child"]
 
@@ -158,8 +160,8 @@ def main() -> None:
         watcher.start()
         for _ in range(2):
             before = device_bytes()
-            overwrite(2 * CYCLE_WRITES, RATE)
-            found["kib_per_write"].append((device_bytes() - before) / (2 * CYCLE_WRITES) / 1024)
+            overwrite(CYCLES * CYCLE_WRITES, RATE)
+            found["kib_per_write"].append((device_bytes() - before) / (CYCLES * CYCLE_WRITES) / 1024)
             compact()
         stop.set()
         watcher.join()

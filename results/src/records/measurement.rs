@@ -27,8 +27,6 @@ pub enum Measurement {
 pub enum MissingReason {
     /// No trial measured it, or one of the trials has no value.
     NoSample,
-    /// The store's status lacks what is needed.
-    NotReported,
     /// The load covered only a part of a checkpoint cycle.
     PartialCycle,
     /// The data are not on a block device whose writes the kernel counts.
@@ -155,7 +153,6 @@ impl fmt::Display for MissingReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::NoSample => "a trial is missing, or has no value",
-            Self::NotReported => "the store does not report it",
             Self::PartialCycle => "the load was shorter than a checkpoint cycle",
             Self::NoDeviceCounter => {
                 "the data are not on a block device whose writes the kernel counts"

@@ -123,7 +123,10 @@ impl<'a> Writes<'a> {
 
     /// Returns the gap that a failover caused, if it was too short for every server to be tried.
     fn short_gap(&self, fault: &FaultLifecycle) -> Option<Range<u64>> {
-        let t0 = fault.effective.filter(|_| fault.removes_leader())?;
+        if !fault.removes_leader() {
+            return None;
+        }
+        let t0 = fault.effective?;
         let resumed = self.resumption(fault, t0)?;
         // A write that was committed just before the fault may be acknowledged just after it.
         let first = self.acknowledged.partition_point(|at| *at <= t0);
@@ -154,7 +157,11 @@ impl<'a> Writes<'a> {
     /// Returns the first acknowledgement of a write that was sent after the fault. A leader that was removed counts only once
     /// the fault is being healed, because an isolated one may acknowledge writes that the others never get.
     fn resumption(&self, fault: &FaultLifecycle, t0: u64) -> Option<u64> {
-        let removed = fault.leader.as_deref().filter(|_| fault.needs_failover());
+        let removed = if fault.needs_failover() {
+            fault.leader.as_deref()
+        } else {
+            None
+        };
         let is_from_removed = |write: &Write| {
             removed.is_some()
                 && write.node == removed

@@ -28,6 +28,9 @@ const LIMITED_CYCLE_SHARE: f64 = 0.08;
 /// Intervals and loads are round numbers, so a checkpoint would often begin with the last write of a load, and stall nothing.
 /// This share of an interval is written first.
 const PHASE_SHIFT: f64 = 0.375;
+/// Number of cycles that are counted if there is time. Some stores vary the length of a cycle at random.
+const COUNTED_CYCLES: f64 = 4.0;
+const LOG_SAMPLE_WRITES: u64 = 200;
 /// A rate counts as reached at this share.
 const MIN_RATE_SHARE: f64 = 0.9;
 
@@ -41,34 +44,42 @@ enum Coverage {
 }
 
 /// A load, and the bytes that the disks received from it.
-struct Measured {
+pub(super) struct Measured {
     load: Load,
     coverage: Coverage,
     bytes: std::result::Result<u64, MissingReason>,
 }
 
 impl Writer<'_> {
-    /// Returns the costs without the peaks of memory and disk, and whether those have been reached in a checkpoint.
-    pub(super) async fn measure_costs(&self) -> Result<(Cost, LoadCosts, bool)> {
-        let (sizing, rate) = (self.tail.sizing, self.tail.design.writes_per_s);
+    /// Sends the load at full speed, and waits until the servers are idle again.
+    pub(super) async fn measure_throughput(&self) -> Result<Measured> {
+        let sizing = self.tail.sizing;
         if self.checked.system.clients_are_programs() && !sizing.is_converted {
             let clients = overwrites(&self.checked.spec, 0, 0).clients as u64;
             self.write("start the clients", WRITES_TO_START * clients, None)
                 .await?;
         }
-        let Limits {
-            memory_bytes,
-            p99_ms,
-            disk_bytes,
-        } = self.tail.tuning.limits;
-        let share = memory_bytes
-            .or(disk_bytes)
-            .map_or(UNPACED_CYCLE_SHARE, |_| LIMITED_CYCLE_SHARE);
         let unpaced = self
-            .measure("full speed", sizing.unpaced_writes, None, share)
+            .measure(
+                "full speed",
+                sizing.unpaced_writes,
+                None,
+                UNPACED_CYCLE_SHARE,
+            )
             .await?;
         self.restarts.settle(self.checked).await;
-        let share = p99_ms.map_or(PACED_CYCLE_SHARE, |_| LIMITED_CYCLE_SHARE);
+        Ok(unpaced)
+    }
+
+    /// Sends the load at the write rate. Returns the costs without the peaks of memory and disk, and whether those have been
+    /// reached in a checkpoint.
+    pub(super) async fn measure_costs(&self, unpaced: Measured) -> Result<(Cost, LoadCosts, bool)> {
+        let (sizing, rate) = (self.tail.sizing, self.tail.design.writes_per_s);
+        let share = if self.tail.tuning.limits == Limits::default() {
+            PACED_CYCLE_SHARE
+        } else {
+            LIMITED_CYCLE_SHARE
+        };
         let paced = self
             .measure("write rate", sizing.paced_writes, Some(rate), share)
             .await?;
@@ -91,11 +102,7 @@ impl Writer<'_> {
             written_bytes: paced.bytes.ok(),
             ..Cost::default()
         };
-        Ok((
-            cost,
-            costs,
-            [unpaced.coverage, paced.coverage].contains(&Coverage::WholeCycles),
-        ))
+        Ok((cost, costs, paced.coverage == Coverage::WholeCycles))
     }
 
     /// Sends at least `min_writes`, and more to complete a cycle that takes at most `max_share` of the time budget.
@@ -108,7 +115,7 @@ impl Writer<'_> {
     ) -> Result<Measured> {
         let (tail, restarts, system) = (self.tail, self.restarts, self.checked.system.as_ref());
         let (unit, write_rate) = (tail.setting.unit, tail.design.writes_per_s);
-        let Some(interval) = self.interval(self.checked.spec.prefill.0) else {
+        let Some(interval) = self.writes_per_cycle().await? else {
             return self
                 .count_bytes(rate, true, self.write(phase, min_writes, rate), || {
                     Coverage::WholeCycles
@@ -130,7 +137,9 @@ impl Writer<'_> {
                     .await?;
                 restarts.settle(self.checked).await;
             }
-            let total = (min_writes as f64 / interval).ceil() * interval;
+            let affordable = (max_share * tail.tuning.budget_s / cycle_s).floor();
+            let cycles = (min_writes as f64 / interval).ceil();
+            let total = cycles.max(affordable.min(COUNTED_CYCLES)) * interval;
             return self
                 .count_bytes(rate, true, self.write(phase, total as u64, rate), || {
                     Coverage::WholeCycles
@@ -180,6 +189,23 @@ impl Writer<'_> {
         };
         let load = self.write_until(phase, min_writes, rate, watch);
         self.count_bytes(rate, false, load, || coverage.get()).await
+    }
+
+    /// Returns the interval in writes. If it is set in bytes, a few writes show how much each adds to the log, which may be a whole page.
+    async fn writes_per_cycle(&self) -> Result<Option<f64>> {
+        let interval = self.interval(self.checked.spec.prefill.0);
+        if self.tail.setting.unit != Unit::Bytes {
+            return Ok(interval);
+        }
+        let before = self.restarts.log(self.checked).await;
+        self.write("measure the log", LOG_SAMPLE_WRITES, None)
+            .await?;
+        let after = self.restarts.log(self.checked).await;
+        let growth = before.zip(after).map_or(0, |(before, after)| {
+            after.writes.saturating_sub(before.writes)
+        });
+        let ratio = (growth as f64 / LOG_SAMPLE_WRITES as f64).max(1.0);
+        Ok(interval.map(|writes| writes / ratio))
     }
 
     /// Runs a load, and counts its bytes if it is paced. With `must_settle`, a checkpoint may still be running when it ends.

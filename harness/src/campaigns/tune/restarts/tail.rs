@@ -103,7 +103,12 @@ impl Restarts {
                 .with_max_period(MAX_MAINTENANCE_PERIOD),
             written: Cell::new(0),
         };
-        let load = async { Ok((writer.measure_costs().await?, writer.fill_log().await?)) };
+        // The peaks of this load do not count. At full speed, a checkpoint by fork copies many more pages than at the write rate.
+        let (unpaced, _) = self.with_peaks(system, writer.measure_throughput()).await?;
+        let load = async {
+            let costs = writer.measure_costs(unpaced).await?;
+            Ok((costs, writer.fill_log().await?))
+        };
         let (((cost, mut costs, has_checkpoint), log), peaks) =
             self.with_peaks(system, load).await?;
         let cost = self.complete(system, cost, &peaks).await;
