@@ -22,6 +22,7 @@ macro_rules! convert_fields {
 mod comparison;
 mod environment;
 pub mod matrix;
+pub(crate) mod queue;
 mod runs;
 mod shrink;
 pub(crate) mod spec;
@@ -140,10 +141,10 @@ pub(crate) mod campaigns_sweep_executor {
 }
 
 pub(crate) mod campaigns_sweep_queue {
-    pub use super::sweep::{by_need, extra_runs, extra_runs as makeup, next, planned};
-    pub use crate::campaigns::sweep::queue::{
-        contribution as brought, relative_half_width as reach,
+    pub use super::queue::{
+        contribution, contribution as brought, relative_half_width, relative_half_width as reach,
     };
+    pub use super::sweep::{by_need, extra_runs, extra_runs as makeup, next, planned};
 }
 
 pub(crate) mod campaigns_sweep_shared {
@@ -156,7 +157,7 @@ pub(crate) mod campaigns_sweep_spec {
 }
 
 pub(crate) mod campaigns_tune {
-    pub use super::tuning::{TuneEngine, TuneEngine as Engine, plan};
+    pub use super::tuning::{TuneEngine, TuneEngine as Engine, plan, steps};
 }
 
 pub(crate) mod campaigns_vary {

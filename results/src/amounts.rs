@@ -1,5 +1,6 @@
 //! Formats quantities for display, with a unit and a sensible precision.
 
+use checker::history::promises::Interval;
 use itertools::Itertools;
 use std::collections::BTreeMap;
 
@@ -71,6 +72,26 @@ pub fn pluralize(n: usize, what: &str) -> String {
 /// Formats a ratio as a percentage. It rounds down, so that a ratio below 1 is never shown as 100 %.
 pub fn percent(ratio: f64) -> String {
     format!("{:.2} %", (ratio * 1e4 + 1e-6).floor() / 1e2)
+}
+
+/// Rounds down to two significant digits.
+#[doc(hidden)]
+pub fn two_digits(number: f64) -> u64 {
+    let whole = number.max(0.0) as u64;
+    let digits = whole.checked_ilog10().unwrap_or_default();
+    let unit = 10u64.pow(digits.saturating_sub(1));
+    whole / unit * unit
+}
+
+/// Formats an interval for the scale and for tables.
+#[doc(hidden)]
+pub fn format_interval(interval: Interval) -> String {
+    match interval {
+        Interval::Entries(entries) => count(entries),
+        Interval::Bytes(bytes) => size(bytes),
+        Interval::Seconds(seconds) => format!("{seconds} s"),
+        Interval::Never => "never".to_owned(),
+    }
 }
 
 /// Formats a rate per second.

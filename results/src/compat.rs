@@ -1,7 +1,16 @@
 //! Former names of public items, which keep code that was written for an earlier release compiling.
 //!
 //! Each module below holds the aliases of the module that it is named after, which re-exports them. `methods` has the
-//! former names of methods.
+//! former names of methods. The modules in `compat/` keep the released analyses, and convert between their records and an
+//! experiment.
+
+pub mod plots;
+pub(crate) mod recommendation;
+pub(crate) mod released_json;
+pub(crate) mod reports;
+pub(crate) mod sweep;
+pub mod tune;
+pub(crate) mod tunings;
 
 pub(crate) mod root {
     pub use crate::{LedgerMetrics as LedgerFigures, RunDir as Folder, RunInterval as Stretch};

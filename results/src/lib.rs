@@ -42,6 +42,20 @@ pub mod compare {
     pub use crate::report::compare::{document, document_with, page, text};
 }
 
+/// Experiments, which tunings and sweeps run. Nothing here is stable.
+#[doc(hidden)]
+pub mod experiment {
+    pub use crate::analysis::experiment::*;
+    pub use crate::records::experiment::*;
+    pub use crate::report::experiment::*;
+
+    /// The records and the JSON keys of earlier releases.
+    pub mod released {
+        pub use crate::compat::released_json::{sweep_json, tuning_json};
+        pub use crate::compat::tunings::{from_earlier_tuning, has_answer, record_in_tuning};
+    }
+}
+
 /// Explorations: which crash points a store has, and what happened at each.
 pub mod explore {
     pub use crate::analysis::explore::*;

@@ -63,6 +63,10 @@ class Etcd(Client):
     def write(self, key: int, value: str) -> None:
         self.post("kv/put", {"key": base64.b64encode(b"c%012d" % key).decode(), "value": base64.b64encode(value.encode()).decode()})
 
+    def write_batch(self, values: dict[int, str]) -> None:
+        puts = [{"key": base64.b64encode(b"c%012d" % key).decode(), "value": base64.b64encode(value.encode()).decode()} for key, value in values.items()]
+        self.post("kv/txn", {"success": [{"requestPut": put} for put in puts]})
+
     def read_local(self, key: int) -> str:
         found = self.post("kv/range", {"key": base64.b64encode(b"c%012d" % key).decode(), "serializable": True})
         return base64.b64decode(found["kvs"][0]["value"]).decode() if "kvs" in found else ""

@@ -23,6 +23,8 @@ PROGRAM = """client:
 """
 RATE = 200
 WRITE_RATE = 400
+# The restarts that replay this share of the interval are those that tune times.
+FULL_LOG = 0.75
 
 
 @dataclass
@@ -210,7 +212,7 @@ def tune(setup: Setup) -> list[Row]:
     checkpoint_ms = median(line["ms"] for line in setup.truth("checkpoint"))
     # After a stall, the backlog shrinks by what the store serves beyond the write rate.
     delayed = WRITE_RATE * stall_s / (1 - WRITE_RATE / dials["rate"])
-    restarts = [line["age_ms"] for line in setup.truth("ready") if abs(line["replayed"] - tested["log"]) <= 2]
+    restarts = [line["age_ms"] for line in setup.truth("ready") if line["replayed"] >= FULL_LOG * every]
     rpo_ms = dials["sync.ms"] if dials["keeps"] == "synced" else 1e3 * every / WRITE_RATE + checkpoint_ms
     rpo = Reading.typed(point["readings"]["rpo_ms"]) if "readings" in point else Reading.waited(point["power_loss"])
     return [

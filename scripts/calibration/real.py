@@ -59,7 +59,7 @@ def failover(store: str, program: Path, directory: Path) -> list[Row]:
 
 def tune(store: str, program: Path, directory: Path) -> list[Row]:
     system, setting, value, cycle_writes = SERVERS[store]
-    flags = ["--system", system, "--nodes", "1", "--set", f"{setting}={value}", "--vary", setting, "--values", value]
+    flags = ["--system", system, "--profile", "test", "--nodes", "1", "--set", f"{setting}={value}", "--vary", setting, "--values", value]
     sizes = ["--state", f"{STATE_MIB}MiB", "--write-rate", f"{WRITE_RATE}/s", "--rto", "1m", "--rpo", "1m", "--p99", "1m", "--for", "5m"]
     report = shakedown(program, directory, ["tune", *flags, *sizes])
     truth, _ = control("single_server", [store, value, str(cycle_writes), str(STATE_MIB), str(WRITE_RATE)], directory)

@@ -26,6 +26,8 @@ KEYS, ADDRESS, WRITERS, RESTARTS = STATE_MIB << 10, "127.0.0.1", 12, 15
 CLOCK_KEY = KEYS + 1
 # Each count of bytes spans this many cycles. ZooKeeper varies their length at random.
 CYCLES = 4
+# The description of etcd loads this many keys at once.
+ETCD_BATCH = 128
 # In these namespaces, a server is not root, and neither its processes nor its shared memory outlive this script.
 CONFINED = ["setpriv", "--pdeathsig=KILL", "unshare", "--map-user=65534", "--pid", "--ipc", "--kill-child"]
 
@@ -85,6 +87,16 @@ def write_all(keys: Sequence[int], rate: float = float("inf")) -> None:
         list(pool.map(write_share, range(WRITERS)))
 
 
+def load() -> None:
+    """Loads the state as the description does. A starting etcd reads each entry of its newest log file, so their number matters."""
+    if STORE != "etcd":
+        write_all(range(KEYS))
+        return
+    with closing(Etcd(ADDRESS, 60)) as client:
+        for first in range(0, KEYS, ETCD_BATCH):
+            client.write_batch({key: os.urandom(512).hex() for key in range(first, first + ETCD_BATCH)})
+
+
 def overwrite(count: int, rate: float = float("inf")) -> None:
     write_all(random.choices(range(KEYS), k=count), rate)
 
@@ -142,7 +154,8 @@ def compact() -> None:
 
 def copy_cold(source: Path, target: Path) -> None:
     shutil.rmtree(target, ignore_errors=True)
-    shutil.copytree(source, target)
+    # ZooKeeper's logs are mostly holes.
+    subprocess.run(["cp", "-a", "--sparse=auto", source, target], check=True)
     for path in filter(Path.is_file, target.rglob("*")):
         with path.open("rb") as file:
             os.fsync(file)
@@ -153,7 +166,7 @@ def main() -> None:
     found: dict[str, list[float]] = {"memory_mib": [], "rpo_ms": [], "kib_per_write": [], "restart_ms": []}
     data, copy, stop = Path("control-data").resolve(), Path("control-copy").resolve(), threading.Event()
     with running(data) as (pid, _):
-        write_all(range(KEYS))
+        load()
         compact()
         overwrite(CYCLE_WRITES)
         watcher = threading.Thread(target=watch, args=(pid, data, found, stop))

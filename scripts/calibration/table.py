@@ -7,8 +7,9 @@ from dataclasses import dataclass
 from typing import Any
 
 MEASURED, AT_LEAST, AT_MOST, MISSING = "measured", "at-least", "at-most", "not-measured"
-# The only reason for which a missing value is right.
-NO_COUNTER = "no-device-counter"
+# The reasons for which a missing value is not wrong, and their verdicts.
+UNSURE = "unsure"
+EXCUSES = {"no-device-counter": "no counter", UNSURE: "unsure"}
 
 
 @dataclass(frozen=True)
@@ -57,7 +58,7 @@ class Row:
     def verdict(self) -> str:
         value, slack = self.reading.value, max(self.tolerance * self.truth, self.resolution)
         if value is None:
-            return "no counter" if self.reading.reason == NO_COUNTER else "WRONG"
+            return EXCUSES.get(self.reading.reason, "WRONG")
         low, high = min(self.truth - slack, self.low or self.truth), max(self.truth + slack, self.high or self.truth)
         if self.reading.basis == AT_LEAST:
             return "bound" if value <= high else "WRONG"

@@ -8,7 +8,7 @@ package: python3
 defaults: {rate: 60, clients: 5, prefill: 64KiB, min_ops: 100}
 
 settings:
-  checkpoint_threshold: {default: 16777216, from: 8192, to: 10000000000, means: interval-bytes, help: bytes of WAL between two checkpoints}
+  checkpoint_threshold: {default: 16777216, line: "SET checkpoint_threshold='{value}B'", from: 8192, to: 10000000000, means: interval-bytes, help: bytes of WAL between two checkpoints}
 
 library:
   program: [python3, "{dir}/duckdb_store.py", "{data}/db", "{set.checkpoint_threshold}"]

@@ -16,8 +16,8 @@ settings:
     default: false
     one-of: [false, true]
     help: reads are served from each server's own state, which may be stale
-  heartbeat.ms: {default: 50, from: 1, to: 10000, help: time between two heartbeats of the leader}
-  election.ms: {default: 500, from: 10, to: 50000, try: [1000], help: time without a heartbeat before a follower starts an election; etcd's own default is 1000}
+  heartbeat.ms: {default: 50, stock: 100, from: 1, to: 10000, help: time between two heartbeats of the leader}
+  election.ms: {default: 500, stock: 1000, from: 10, to: 50000, try: [1000], help: time without a heartbeat before a follower starts an election}
   quota.bytes: {default: 2147483648, from: 1048576, help: size of the database at which etcd refuses writes}
   # An empty value leaves these to etcd.
   pre-vote: {default: "", draw: [true, false], help: "whether a server asks for votes before it raises its term; on by default from 3.5"}

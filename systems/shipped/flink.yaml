@@ -21,7 +21,7 @@ settings:
     help: "where checkpoints are kept; bucket needs Flink's opt/flink-s3-fs-presto-*.jar"
   backend: {default: hashmap, one-of: [hashmap, rocksdb], try: [rocksdb], help: where the state is kept}
   incremental: {default: false, one-of: [false, true], help: checkpoints of rocksdb hold only new files}
-  heartbeat.ms: {default: 1000, from: 100, to: 10000, help: "time between two heartbeats; Flink's own default is 10000"}
+  heartbeat.ms: {default: 1000, stock: 10000, from: 100, to: 10000, help: "time between two heartbeats"}
   heap.mib: {default: 256, from: 256, to: 1000000, help: heap size of each job manager and task manager}
   backup.seconds: {default: 30, from: 1, to: 86400, help: "seconds between two backups; if it is set, backups are taken even without `lose-everything`"}
 

@@ -16,8 +16,9 @@ settings:
   recovery.threads: {default: 2, from: 1, to: 256, help: "threads that check logs after a crash, one partition each (num.recovery.threads.per.data.dir)"}
   metadata.snapshot.bytes: {default: 20971520, from: 65536, to: 10000000000, means: interval-bytes, help: "metadata log between two KRaft snapshots (metadata.log.max.record.bytes.between.snapshots)"}
   load: {default: partition, one-of: [partition, partitions, metadata], help: "where the prefill, the background load and probes write: to one partition, to all eight, or client quotas to the KRaft log"}
-  session.ms: {default: 4000, from: 1000, to: 600000, try: [9000], help: "silence after which a broker is fenced or out of sync; Kafka's own defaults are 9000 and 30000"}
-  heap.mib: {default: 256, from: 128, to: 1000000, help: heap size of each server}
+  session.ms: {default: 4000, stock: 9000, from: 1000, to: 600000, try: [9000], help: "silence after which a broker is fenced or out of sync; Kafka's own defaults are 9000 and 30000"}
+  heartbeat.ms: {default: 500, stock: 2000, from: 50, to: 600000, help: time between two heartbeats of a broker}
+  heap.mib: {default: 256, stock: 1024, from: 128, to: 1000000, help: heap size of each server}
 
 server:
   jar: ["{set.home}/libs/kafka_*.jar"]
@@ -39,7 +40,7 @@ server:
       unclean.leader.election.enable={set.unclean.election}
       auto.create.topics.enable=false
       auto.leader.rebalance.enable=false
-      broker.heartbeat.interval.ms=500
+      broker.heartbeat.interval.ms={set.heartbeat.ms}
       broker.session.timeout.ms={set.session.ms}
       replica.lag.time.max.ms={set.session.ms}
       initial.broker.registration.timeout.ms=240000

@@ -16,7 +16,7 @@ settings:
     draw: [s3, s3, nats] # Only S3 has crash points.
     draw-needs: [nats-server]
     help: "nats: the object store of a `nats-server` (2.10 or newer, in PATH) that runs on the same node and disk"
-  upload.ms: {default: 100, from: 50, to: 3600000, help: "time between two uploads of the log; Litestream's own default is 1000"}
+  upload.ms: {default: 100, stock: 1000, from: 50, to: 3600000, help: "time between two uploads of the log"}
   snapshot.seconds: {default: 86400, from: 1, to: 86400, means: interval-seconds, help: time between two snapshots}
   compaction.seconds: {default: 30, from: 1, to: 299, draw: [1, 30], help: time between two compactions of level 0}
   retention.seconds: {default: 86400, from: 1, to: 86400, draw: [4], help: age at which a snapshot and the files before it are deleted}

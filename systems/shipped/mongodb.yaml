@@ -7,8 +7,8 @@ port: 27017
 defaults: {nodes: 3, rate: 100, clients: 9, prefill: 64KiB, min_ops: 100, probe_every: 200ms, status_every: 200ms, fault_time_scale: 3}
 
 settings:
-  checkpoint.seconds: {default: 5, from: 1, to: 3600, means: interval-seconds, help: "time between two checkpoints (syncdelay); MongoDB's own default is 60"}
-  oplog.mib: {default: 16, from: 1, to: 1024, help: size of the oplog}
+  checkpoint.seconds: {default: 5, stock: 60, from: 1, to: 3600, means: interval-seconds, help: "time between two checkpoints (syncdelay)"}
+  oplog.mib: {default: 16, stock: 990, from: 1, to: 1024, help: size of the oplog}
   reads: {default: linearizable, one-of: [linearizable, majority, local], help: the read concern; the other two allow stale reads}
   w: {default: majority, one-of: [majority, 1], help: "the write concern; with 1, a failover may roll writes back"}
 

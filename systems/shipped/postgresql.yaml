@@ -9,7 +9,10 @@ settings:
   isolation: {default: serializable, one-of: [serializable, repeatable read, read committed], help: isolation level of all transactions}
   reads: {default: primary, one-of: [primary, any], help: "any: standbys serve reads too, from what they have received so far; not with isolation=serializable"}
   synchronous: {default: true, one-of: [true, false], help: a commit waits until a standby has it}
-  checkpoint.seconds: {default: 30, from: 30, to: 86400, help: time between two checkpoints, means: interval-seconds}
+  ttl.seconds: {default: 20, stock: 30, from: 1, to: 3600, help: time after which Patroni replaces a silent primary}
+  loop-wait.seconds: {default: 2, stock: 10, from: 1, to: 3600, help: time between two checks by Patroni}
+  retry-timeout.seconds: {default: 4, stock: 10, from: 1, to: 3600, help: time for which Patroni retries a request}
+  checkpoint.seconds: {default: 30, stock: 300, from: 30, to: 86400, help: time between two checkpoints, means: interval-seconds}
 
 server:
   paths: ["/usr/lib/postgresql/*/bin"]
@@ -23,9 +26,9 @@ server:
       etcd3: {{hosts: "{stores}"}}
       bootstrap:
         dcs:
-          ttl: 20
-          loop_wait: 2
-          retry_timeout: 4
+          ttl: {set.ttl.seconds}
+          loop_wait: {set.loop-wait.seconds}
+          retry_timeout: {set.retry-timeout.seconds}
           # Otherwise Patroni 4 keeps the slot of an absent replica, and so its WAL, for 30 minutes.
           member_slots_ttl: 0
           synchronous_mode: {set.synchronous}

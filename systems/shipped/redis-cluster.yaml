@@ -7,7 +7,8 @@ port: 6379
 
 settings:
   appendfsync: {default: everysec, one-of: [always, everysec, "no"], help: when the append-only file is synced}
-  node-timeout.ms: {default: 1000, from: 100, to: 600000, help: time without a response before a server is considered down}
+  node-timeout.ms: {default: 1000, stock: 15000, from: 100, to: 600000, help: time without a response before a server is considered down}
+  repl-diskless-sync-delay: {default: 0, stock: 5, from: 0, to: 600, help: seconds that a master waits for more replicas before it sends a snapshot}
   wait: {default: 0, from: 0, to: 1, help: "replicas that must have a write before the client considers it successful, using WAIT"}
 
 server:
@@ -20,7 +21,7 @@ server:
       appendonly yes
       appendfsync {set.appendfsync}
       save ""
-      repl-diskless-sync-delay 0
+      repl-diskless-sync-delay {set.repl-diskless-sync-delay}
       crash-memcheck-enabled no
       cluster-enabled yes
       cluster-config-file nodes.conf

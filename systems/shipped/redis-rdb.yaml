@@ -8,7 +8,7 @@ port: 6379
 defaults: {nodes: 1}
 
 settings:
-  save: {default: "10 1", help: "when a snapshot is written: SECONDS CHANGES, as in redis.conf; empty: never", means: interval-seconds-changes}
+  save: {default: "10 1", stock: "60 10000 300 100 3600 1", line: "save {value}", help: "when a snapshot is written: SECONDS CHANGES, as in redis.conf; empty: never", means: interval-seconds-changes}
   rdbcompression: {default: "yes", one-of: ["yes", "no"], draw: ["no"], help: whether strings in a snapshot are compressed}
 
 server:

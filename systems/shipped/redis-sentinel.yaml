@@ -15,12 +15,14 @@ settings:
     to: 100000
     help: "growth of the append-only file, from which Redis starts, until it is rewritten; 0: never"
     means: interval-percent
-  auto-aof-rewrite-min-size: {default: 8mb, draw: [16kb], help: "a smaller append-only file is not rewritten; Redis' own default is 64mb"}
+  auto-aof-rewrite-min-size: {default: 8mb, stock: 64mb, draw: [16kb], help: "a smaller append-only file is not rewritten"}
   repl-backlog-size: {default: 1048576, from: 16384, to: 1073741824, draw: [16384], help: bytes of recent writes kept for replicas; one that misses more needs a full resynchronization}
   repl-diskless-load: {default: disabled, one-of: [disabled, on-empty-db, swapdb], draw: [on-empty-db, swapdb], help: "whether a replica loads a snapshot straight from the socket, which Redis calls experimental"}
   repl-diskless-sync: {default: "yes", one-of: ["yes", "no"], draw: ["yes", "no"], help: whether a master sends a snapshot without writing it to its disk}
+  repl-diskless-sync-delay: {default: 0, stock: 5, from: 0, to: 600, help: seconds that a master waits for more replicas before it sends a snapshot}
   aof-use-rdb-preamble: {default: "yes", one-of: ["yes", "no"], draw: ["yes", "no"], help: whether a rewritten append-only file begins with an RDB snapshot}
-  down-after.ms: {default: 1000, from: 100, to: 600000, help: time without a response before a Sentinel considers a server down}
+  down-after.ms: {default: 1000, stock: 30000, from: 100, to: 600000, help: time without a response before a Sentinel considers a server down}
+  failover-timeout.ms: {default: 5000, stock: 180000, from: 100, to: 3600000, help: time after which a Sentinel gives up a failover; it tries again after twice that}
   min-replicas-to-write:
     default: 0
     from: 0
@@ -45,7 +47,7 @@ server:
       aof-use-rdb-preamble {set.aof-use-rdb-preamble}
       repl-backlog-size {set.repl-backlog-size}
       repl-diskless-sync {set.repl-diskless-sync}
-      repl-diskless-sync-delay 0
+      repl-diskless-sync-delay {set.repl-diskless-sync-delay}
       crash-memcheck-enabled no
       replica-announce-ip {addr}
       min-replicas-to-write {set.min-replicas-to-write}
@@ -59,7 +61,7 @@ server:
       sentinel monitor main {first.addr} 6379 {majority}
       sentinel announce-ip {addr}
       sentinel down-after-milliseconds main {set.down-after.ms}
-      sentinel failover-timeout main 5000
+      sentinel failover-timeout main {set.failover-timeout.ms}
     backup.sh: |
       # Arguments: the number of replicas, and the directory of the backup.
       cli() {{ redis-cli -h {addr} "$@" 2>&1 | tr -d '\r'; }}

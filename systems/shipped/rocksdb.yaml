@@ -8,7 +8,7 @@ defaults: {rate: 200, clients: 5, prefill: 64KiB, min_ops: 100}
 
 settings:
   sync: {default: false, one-of: [false, true], help: "whether each write is synced (WriteOptions::sync)"}
-  write_buffer_size: {default: 1048576, from: 65536, to: 10000000000, means: interval-bytes, help: "size at which a memtable is flushed; RocksDB's own default is 64 MiB"}
+  write_buffer_size: {default: 1048576, stock: 67108864, line: "write_buffer_size={value}", from: 65536, to: 10000000000, means: interval-bytes, help: "size at which a memtable is flushed"}
   options: {default: "", help: "further options, as in `wal_recovery_mode=kAbsoluteConsistency;max_manifest_file_size=4096`"}
   backup.method: {default: engine, one-of: [engine, checkpoint], help: whether BackupEngine or Checkpoint takes the backups}
   library: {default: "", help: "the path of librocksdb.so or of its installation prefix, if that is not /usr"}

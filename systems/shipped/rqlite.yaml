@@ -9,11 +9,12 @@ defaults: {nodes: 3, rate: 200}
 settings:
   snapshot.count:
     default: 64
+    stock: 8192
     from: 4
     to: 1000000
-    help: log entries between two snapshots; rqlite keeps 1.25 times as many, and its own default is 8192
+    help: log entries between two snapshots; rqlite keeps 1.25 times as many
     means: interval-entries
-  snapshot.check.ms: {default: 100, from: 1, to: 3600000, help: time between two checks whether a snapshot is due; rqlite's own default is 10000}
+  snapshot.check.ms: {default: 100, stock: 10000, from: 1, to: 3600000, help: time between two checks whether a snapshot is due}
   snapshot.wal.bytes: {default: 4194304, from: 1, draw: [65536, 4194304], help: size of SQLite's write-ahead log at which a snapshot is due}
   reads:
     default: strong

@@ -8,13 +8,13 @@ package: python3
 defaults: {rate: 40, clients: 8, prefill: 16KiB, status_every: 250ms, min_ops: 50, deadline: 15s}
 
 settings:
-  flush.ms: {default: 5, from: 1, to: 10000, help: "time between two uploads of the log; SlateDB's own default is 100"}
-  memtable.bytes: {default: 65536, from: 1024, to: 10000000000, means: interval-bytes, help: "size at which the memtable is uploaded; SlateDB's own default is 64 MiB"}
+  flush.ms: {default: 5, stock: 100, from: 1, to: 10000, help: "time between two uploads of the log"}
+  memtable.bytes: {default: 65536, stock: 67108864, from: 1024, to: 10000000000, means: interval-bytes, help: "size at which the memtable is uploaded"}
   table.bytes: {default: 268435456, from: 1024, to: 10000000000, draw: [1024], help: maximum size of a compacted table}
   l0.tables: {default: 8, from: 5, to: 1000, draw: [5], help: number of tables in level 0 at which flushes wait for a compaction}
   filter.keys: {default: 1000, from: 0, to: 1000000, draw: [1], help: number of keys from which a table has a Bloom filter}
   lib: {default: "", variable: PYTHONPATH, help: "the directory that SlateDB is installed in; PYTHONPATH if that is set"}
-  min-age.seconds: {default: 0, from: 0, to: 86400, help: age from which the collector deletes obsolete logs and manifests}
+  min-age.seconds: {default: 0, stock: 300, from: 0, to: 86400, help: age from which the collector deletes obsolete logs and manifests}
 
 bucket:
   writers: fenced

@@ -9,7 +9,7 @@ defaults: {rate: 120, clients: 4, prefill: 16KiB, status_every: 250ms, min_ops: 
 settings:
   journal_mode: {default: wal, one-of: [wal, truncate, persist, delete, memory, "off"], help: "with memory and off, a crash may corrupt the database"}
   synchronous: {default: full, one-of: [extra, full, normal, "off"], help: "normal: the WAL is synced only before a checkpoint; off: a power loss may corrupt the database"}
-  wal_autocheckpoint: {default: 1000, from: 1, to: 10000000, means: interval-entries, help: pages of WAL between two checkpoints}
+  wal_autocheckpoint: {default: 1000, line: "PRAGMA wal_autocheckpoint={value}", from: 1, to: 10000000, means: interval-entries, help: pages of WAL between two checkpoints}
   sync-at-start:
     default: true
     one-of: [true, false]

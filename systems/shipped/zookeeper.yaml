@@ -6,7 +6,10 @@ port: 2181
 
 settings:
   reads: {default: sync, one-of: [sync, local], help: "local: each server reads its own state, which may be stale; sync: it first catches up with its leader, which asks no quorum and may just have been replaced"}
-  snap.count: {default: 1000, from: 2, to: 10000000, help: "snapCount: a snapshot is written after half to all of this many log entries, at random", means: interval-entries}
+  snap.count: {default: 1000, line: "snapCount={value}", from: 2, to: 10000000, help: "snapCount: a snapshot is written after half to all of this many log entries, at random", means: interval-entries}
+  tick.ms: {default: 500, stock: 2000, from: 50, to: 60000, help: "tickTime: the unit of all timeouts"}
+  init-limit: {default: 20, stock: 10, from: 1, to: 10000, help: "initLimit: ticks in which a follower must connect and catch up"}
+  sync-limit: {default: 4, stock: 5, from: 1, to: 10000, help: "syncLimit: ticks without a response after which a leader or a follower is given up"}
   commit.log: {default: 500, from: 1, to: 10000000, help: entries that a leader keeps in memory for followers; ZooKeeper raises anything below 500 to 500}
   prealloc.kib: {default: 65536, from: 1, to: 1048576, draw: [64], help: "preAllocSize: the amount by which a log file is extended"}
   log-limit.kib: {default: "-1", draw: [128, "-1"], help: "txnLogSizeLimitInKb: the size at which a new log file begins; -1: none"}
@@ -20,17 +23,17 @@ settings:
   quorum-sasl: {default: false, one-of: [false, true], draw: [true], help: "quorum.auth.enableSasl: servers must authenticate to each other, with DIGEST-MD5"}
   observers: {default: false, one-of: [false, true], draw: [true], help: "enables the task `demote`, which makes a voter an observer for a while"}
   null-pointers: {default: allowed, one-of: [allowed, forbidden], help: "whether a server may log a NullPointerException that it has caught, in a run without `strict_logs`"}
-  heap.mib: {default: 256, from: 64, to: 1000000, help: heap size of each server}
-  jit.tier: {default: 1, one-of: [1, 4], help: "highest tier of Java's compiler: 1 takes the least CPU time for each restart, and 4, Java's default, suits measurements"}
+  heap.mib: {default: 256, stock: 1000, from: 64, to: 1000000, help: heap size of each server}
+  jit.tier: {default: 1, stock: 4, one-of: [1, 4], help: "highest tier of Java's compiler: 1 takes the least CPU time for each restart, and 4, Java's default, suits measurements"}
   home: {default: /usr/share/java, help: "where Debian's package puts zookeeper.jar, or the directory of a release on this machine, with its lib/"}
 
 server:
   jar: ["{set.home}/lib/zookeeper-3*.jar", "{set.home}/zookeeper-3*.jar", "{set.home}/zookeeper.jar"]
   files:
     zoo.cfg: |
-      tickTime=500
-      initLimit=20
-      syncLimit=4
+      tickTime={set.tick.ms}
+      initLimit={set.init-limit}
+      syncLimit={set.sync-limit}
       dataDir={data}
       clientPort=2181
       clientPortAddress={addr}

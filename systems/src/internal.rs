@@ -233,6 +233,12 @@ pub trait Operator: Send + Sync {
     async fn digest(&self, node: &NodeId) -> Result<Digest>;
     /// Returns the value that the next server would be started with.
     fn setting(&self, name: &str) -> Option<String>;
+
+    /// Returns the value that the store uses for a setting when it is not configured, if that is known to differ from ours.
+    fn stock_value(&self, name: &str) -> Option<String>;
+
+    /// Returns a value of a setting as the store's own configuration has it, such as `--snapshot-count=10000`.
+    fn config_line(&self, name: &str, value: &str) -> Option<String>;
 }
 
 impl Task {
@@ -264,6 +270,37 @@ impl Task {
         };
         self.arguments.iter().map(draw).collect()
     }
+}
+
+/// A setting whose value is not the store's own default.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Deviation {
+    pub key: &'static str,
+    pub value: String,
+    pub stock: String,
+}
+
+impl std::fmt::Display for Deviation {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let [value, stock] = [&self.value, &self.stock].map(|text| text::shell::quoted(text));
+        write!(f, "{}={value} (stock: {stock})", self.key)
+    }
+}
+
+pub fn deviations(system: &dyn System) -> Vec<Deviation> {
+    let deviations = system.settings().into_iter().filter_map(|setting| {
+        let operator = system.operator()?;
+        let (value, stock) = (
+            operator.setting(setting.key)?,
+            operator.stock_value(setting.key)?,
+        );
+        (value != stock).then_some(Deviation {
+            key: setting.key,
+            value,
+            stock,
+        })
+    });
+    deviations.collect()
 }
 
 pub fn promises(system: &dyn System) -> Promises {

@@ -3,8 +3,7 @@
 //! | campaign | what it runs | what it records |
 //! |---|---|---|
 //! | [`suite`] | a list of tests | a line per run, the history of all suite runs, the failing seeds |
-//! | [`sweep`] | one test over a grid of settings and faults | a line per run |
-//! | [`tune`] | trials that could still change the recommendation | a line per run |
+//! | `experiment` | variants of a store under faults; [`sweep`] builds one from a grid, and [`tune`] from a pilot | a line per trial |
 //! | [`shrink`] | smaller versions of a failing run | a line per run |
 //! | [`bisect`] | one test against several versions of a store | a line per run |
 //! | `explore` | rounds of crashes at file operations | a line per round and per finding |
@@ -15,6 +14,7 @@
 
 pub mod bisect;
 pub mod compare;
+pub(crate) mod experiment;
 pub(crate) mod explore;
 pub mod merge;
 pub mod part;

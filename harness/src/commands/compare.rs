@@ -227,6 +227,22 @@ async fn run_alternately(
     Ok(code)
 }
 
+/// Writes the pages of an A/B comparison again, and returns its document and its page. Returns `None` for any other directory.
+pub(super) fn rewrite(directory: &Path) -> Result<Option<(results::report::Document, PathBuf)>> {
+    if !ComparisonStore::exists_at(directory) {
+        return Ok(None);
+    }
+    let store = ComparisonStore::at(directory);
+    let (comparison, context) = store
+        .header()
+        .map_err(Failure::usage)?
+        .comparison_with_context(&store, true)?;
+    let document = compare::document_with(&comparison, &context);
+    store.write("compare.md", &document.markdown())?;
+    store.write("compare.html", &document.html())?;
+    Ok(Some((document, directory.join("compare.html"))))
+}
+
 /// Prints the comparison and writes its reports. `directory` is the directory of an A/B comparison, where the reports go
 /// by default.
 fn finish(

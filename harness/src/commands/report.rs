@@ -1,16 +1,18 @@
-//! `shakedown report`: regenerates the reports of a checked run or an exploration.
+//! `shakedown report`: regenerates the reports in a directory of any kind.
 
-use crate::campaigns::explore;
+use crate::campaigns::{explore, suite};
 use crate::exit::{Failure, Result, VALID};
 use crate::flags::{Output, ReportFiles, RunsDir};
 use crate::run::evaluation;
 use clap::Args;
 use results::explore::Store;
-use std::path::PathBuf;
+use results::report::Document;
+use results::suite::SuiteRunDir;
+use std::path::{Path, PathBuf};
 
 #[derive(Debug, Args)]
 pub struct Report {
-    /// Directory of a run or of an exploration; default: the newest run
+    /// Directory of a run, a tuning, a sweep, a comparison, a suite run or an exploration; default: the newest run
     pub run: Option<PathBuf>,
     #[command(flatten)]
     pub store: RunsDir,
@@ -21,12 +23,10 @@ pub struct Report {
 }
 
 pub fn run(args: &Report) -> Result<u8> {
-    let (document, report) =
-        if let Some(path) = args.run.as_ref().filter(|path| Store::exists_at(path)) {
-            let store = Store::at(path);
-            let summary = store.summary().map_err(Failure::usage)?;
-            (explore::publish(&store, &summary)?, store.report())
-        } else {
+    let campaign = args.run.as_deref().map(campaign).transpose()?.flatten();
+    let (document, report) = match campaign {
+        Some(written) => written,
+        None => {
             let directory = super::open_run(&args.run, &args.store.runs)?;
             let results = directory.read_results()?;
             let recorded =
@@ -35,11 +35,33 @@ pub fn run(args: &Report) -> Result<u8> {
                 evaluation::write_reports(&directory, &recorded, &results)?,
                 directory.report(),
             )
-        };
+        }
+    };
     args.pages.write(&document)?;
     let page = serde_json::json!({ "report": report });
     args.output.print_line(&page, || {
         super::print_escaped(format_args!("{}", report.display()))
     })?;
     Ok(VALID)
+}
+
+/// Writes the reports of a campaign, and returns its document and its page. Returns `None` for any other directory.
+fn campaign(path: &Path) -> Result<Option<(Document, PathBuf)>> {
+    let document = if Store::exists_at(path) {
+        let store = Store::at(path);
+        explore::publish(&store, &store.summary().map_err(Failure::usage)?)?
+    } else if results::tune::Store::exists_at(path) {
+        super::tune::publish(path)?.document
+    } else if results::sweep::Store::exists_at(path) {
+        super::sweep::publish(
+            &results::sweep::Store::at(path),
+            super::sweep::last_target(path),
+        )?
+        .document
+    } else if SuiteRunDir::exists_at(path) {
+        suite::rewrite(&SuiteRunDir::at(path))?
+    } else {
+        return super::compare::rewrite(path);
+    };
+    Ok(Some((document, path.join("report.html"))))
 }

@@ -1,17 +1,19 @@
 //! `shakedown sweep`.
 
 use crate::campaigns;
+use crate::campaigns::experiment::{self, Published};
 use crate::campaigns::part::Part;
 use crate::campaigns::sweep::grid::{self, SweepGrid};
 use crate::campaigns::sweep::spec::SweepSpec;
-use crate::campaigns::sweep::{SweepEnd, SweepRunner, estimate_runs, queue};
+use crate::campaigns::sweep::{SweepEnd, SweepRunner, estimate_runs};
 use crate::exit::{self, Failure, Result};
 use crate::flags::{Output, ReportFiles, RunsDir};
 use crate::run::{machine, prepare, session};
 use crate::spec::Span;
 use clap::Args;
 use results::amounts::pluralize;
-use results::sweep::{self, Findings, Store, Sweep, Target};
+use results::experiment::{Experiment, Report, backup_sections, released};
+use results::sweep::{self, Store, Sweep, Target};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -254,8 +256,35 @@ pub(super) fn report(
     store: &Store,
     ended: SweepEnd,
 ) -> Result<u8> {
+    let Published {
+        document,
+        json,
+        code,
+    } = publish(store, target)?;
+    super::print_result(&document, &json, (output, pages), Some(&store.report()))?;
+    Ok(if ended == SweepEnd::Early && code != exit::INVALID {
+        exit::UNKNOWN
+    } else {
+        code
+    })
+}
+
+/// Returns the targets of a sweep's last report. They are flags, and no part of the sweep.
+pub(super) fn last_target(directory: &std::path::Path) -> Target {
+    let text = std::fs::read_to_string(directory.join("results.json")).unwrap_or_default();
+    let results: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
+    serde_json::from_value(results["findings"]["recommendation"]["target"].clone())
+        .unwrap_or_default()
+}
+
+/// Writes the report files of a sweep.
+pub(super) fn publish(store: &Store, target: Target) -> Result<Published> {
     let sweep = Store::read(store.path()).map_err(Failure::usage)?;
-    let findings = sweep::analyse(&sweep, target);
+    let experiment = Experiment::read_sweep(store.path(), &sweep).map_err(Failure::usage)?;
+    let experiment = Experiment {
+        targets: target.into(),
+        ..experiment
+    };
     let usage = |run: &sweep::Repeat| {
         Some((
             run.run.clone(),
@@ -263,51 +292,11 @@ pub(super) fn report(
         ))
     };
     let buckets = sweep.repeats.iter().filter_map(usage).collect();
-    let report_document = sweep::document_with_buckets(&sweep, &findings, &buckets);
-    let mut document = serde_json::json!({ "sweep": sweep, "findings": findings, "assessments": findings.assessments(&sweep) });
+    let report = Report::new(&experiment);
+    let document = report.document(backup_sections(&sweep, &buckets));
+    let mut json = released::sweep_json(&report, &sweep);
     if !buckets.is_empty() {
-        document["buckets"] = serde_json::json!(buckets);
+        json["buckets"] = serde_json::json!(buckets);
     }
-    store.write("results.json", &serde_json::to_string_pretty(&document)?)?;
-    store.write("report.html", &report_document.html())?;
-    store.write("report.md", &report_document.markdown())?;
-    super::print_result(
-        &report_document,
-        &document,
-        (output, pages),
-        Some(&store.report()),
-    )?;
-    Ok(code(&sweep, &findings, ended))
-}
-
-/// Returns the exit code. In order of precedence: a violation, an unfinished sweep, a target that no setting meets, and
-/// cells with too few recoveries.
-fn code(sweep: &Sweep, findings: &Findings, ended: SweepEnd) -> u8 {
-    let recommendation = &findings.recommendation;
-    if !findings.violations.is_empty() {
-        exit::INVALID
-    } else if ended == SweepEnd::Early {
-        exit::UNKNOWN
-    } else if recommendation.target.is_given() && recommendation.chosen.is_none() {
-        match findings.status(sweep) {
-            results::TargetStatus::Missed => exit::THRESHOLD,
-            _ => exit::UNKNOWN,
-        }
-    } else if has_incomplete_cell(sweep) {
-        exit::UNKNOWN
-    } else {
-        exit::VALID
-    }
-}
-
-/// Returns whether a cell has fewer recoveries, or a control fewer runs, than requested.
-fn has_incomplete_cell(sweep: &Sweep) -> bool {
-    sweep.cells.iter().any(|cell| {
-        let found: u32 = sweep
-            .repeats_of(cell.number)
-            .map(|repeat| queue::contribution(cell.scenario, repeat))
-            .sum();
-        let is_precise = |precision| queue::relative_half_width(cell, &sweep.repeats) <= precision;
-        found < cell.wanted && !sweep.precision.is_some_and(is_precise)
-    })
+    experiment::publish(store.path(), &report, document, json)
 }

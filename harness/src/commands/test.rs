@@ -21,6 +21,9 @@ pub struct Test {
     pub name: Option<String>,
     #[command(flatten)]
     pub deployment: Deployment,
+    /// The values of the settings that are not given; default: test
+    #[arg(long, help_heading = heading::SYSTEM)]
+    pub(crate) profile: Option<crate::flags::Profile>,
     /// Comma-separated workloads with options, for example bank:accounts=4 (see `shakedown list`)
     #[arg(long, value_delimiter = ',', help_heading = heading::LOAD)]
     pub workload: Option<Vec<String>>,
@@ -131,6 +134,9 @@ impl Test {
         }
         spec.validate()
             .map_err(|failure| self.with_location(failure, TestSpec::validate))?;
+        if let Some(profile) = self.profile {
+            profile.apply_to(&mut spec, self.binary.clone())?;
+        }
         Ok(spec)
     }
 

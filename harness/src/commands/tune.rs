@@ -5,17 +5,20 @@ mod sizing;
 
 use super::sweep::target;
 use crate::campaigns;
+use crate::campaigns::experiment::{self, Published};
 use crate::campaigns::tune::Tuner;
 use crate::campaigns::tune::design::is_time;
-use crate::campaigns::tune::setup::{self, MIN_TIME};
+use crate::campaigns::tune::setup::{self, MIN_TIME, Records};
 use crate::exit::{self, At as _, Failure, Result};
-use crate::flags::{Deployment, Output, ReportFiles, RunsDir};
+use crate::flags::{Deployment, Output, Profile, ReportFiles, RunsDir, heading};
 use crate::run::prepare::{self, ValidatedTest};
 use crate::run::{machine, prefill, session};
 use crate::spec::{Background, Setting, Size, Span, TestSpec};
 use clap::Args;
+use itertools::Itertools;
+use results::experiment::{Report, released};
 use results::sweep::{Durability, Scenario};
-use results::tune::{Design, Limits, Method, Outcome, Sizing, Store, Tradeoff, Tuning};
+use results::tune::{Design, Limits, Sizing, Store, Tuning};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use systems::IntervalSetting;
@@ -41,21 +44,30 @@ pub struct TuneArgs {
     /// Maximum disk usage of a server
     #[arg(long, value_name = "SIZE")]
     pub disk: Option<Size>,
-    /// The fault to recover from: kill-all, power-loss, kill-leader, kill-follower, partition, lag, or lose-everything
-    /// to tune backups
-    #[arg(long, value_name = "FAULT", default_value = "kill-all", value_parser = after)]
-    pub after: Scenario,
-    /// Time budget; default: 10m
+    /// Comma-separated faults that the RTO applies to: kill-all, power-loss, partition, lag, kill-leader, kill-follower; or
+    /// lose-everything to tune backups. By default the first four are measured, and the RTO applies to kill-all
+    #[arg(long, value_name = "FAULTS", value_delimiter = ',', value_parser = after)]
+    pub after: Vec<Scenario>,
+    /// Time budget; default: 10m, or 5m if neither a store nor a state is given
     #[arg(long = "for", value_name = "TIME")]
     pub time: Option<Span>,
+    /// Print the settings and faults that would be measured, and exit
+    #[arg(long)]
+    pub plan: bool,
     #[command(flatten)]
     pub(crate) resume: crate::flags::Resume,
-    /// The only setting to vary; default: the checkpoint interval, and other settings that may change a recovery
+    /// The setting to vary; default: the snapshot interval
     #[arg(long, value_name = "KEY")]
     pub vary: Option<String>,
     /// Comma-separated values of that setting to compare with the current one
     #[arg(long, requires = "vary", value_delimiter = ',')]
     pub values: Vec<String>,
+    /// A second setting whose values each give a curve, for example checkpoint.mode=full,incremental
+    #[arg(long, value_name = "KEY=VALUES", value_parser = curves)]
+    pub curves: Option<(String, Vec<String>)>,
+    /// The values of the settings that are not given; default: stock, or test with a spec file
+    #[arg(long, help_heading = heading::SYSTEM)]
+    pub(crate) profile: Option<Profile>,
     /// Give every variant this many writes, including those of a given --prefill; this bounds the intervals
     #[arg(long, hide = true, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(500..=1_000_000_000))]
     pub writes: Option<u64>,
@@ -78,70 +90,123 @@ pub struct TuneArgs {
 }
 
 const DEFAULT_TIME: Duration = Duration::from_secs(600);
+/// The time of a first look at strata.
+const DEMONSTRATION_TIME: Duration = Duration::from_secs(300);
+
+impl TuneArgs {
+    fn budget(&self) -> Duration {
+        let is_described = self.deployment.system.is_some()
+            || fixes_prefill(self)
+            || self.curves.is_some()
+            || self.after == [Scenario::LoseEverything];
+        self.time.map_or(
+            if is_described {
+                DEFAULT_TIME
+            } else {
+                DEMONSTRATION_TIME
+            },
+            |time| time.0,
+        )
+    }
+}
 
 pub fn run(args: &TuneArgs) -> Result<u8> {
     args.resume.check(args.from.as_deref())?;
-    let existing = match &args.from {
-        Some(path) if path.is_dir() => Some((path, resumed(args, path)?)),
-        _ => None,
-    };
-    let base = match &existing {
-        Some((path, _)) => TestSpec::read(&Store::spec(path))?,
-        None => base(args)?,
-    };
-    let checked = setup::validate(base.clone(), args.binary.clone())?;
-    if let Some(need) = setup::restart_requirement(args.after, &checked) {
-        // All else has been validated, so only the size of the state can be wrong.
-        base.validate().map_err(|_| {
-            Failure::usage(format!(
-                "a state of {} is too large for trials that are whole runs; to predict it from a smaller one, tune needs {need}",
-                base.prefill
-            ))
-        })?;
+    prepare::set_planning(args.plan);
+    if let Some(path) = args.from.as_ref().filter(|path| path.is_dir()) {
+        let tuning = resumed(args, path)?;
+        let base = TestSpec::read(&Store::spec(path))?;
+        let checked = setup::validate(base.clone(), args.binary.clone())?;
+        return execute(args, &base, &checked, || Ok((Store::at(path), tuning)));
     }
-    if args.after == Scenario::LoseEverything && existing.is_none() {
+    let base = base(args)?;
+    let checked = setup::validate(base.clone(), args.binary.clone())?;
+    if args.after.contains(&Scenario::LoseEverything) {
         return backups::run(args, base);
     }
-    let setting = setting(&checked, existing.as_ref().map(|(_, tuning)| tuning), args)?;
-    if existing.is_none() {
-        check_targets(args, &checked)?;
-        check_values(args, &base)?;
+    if let Some(need) = setup::crash_requirement(&checked) {
+        // All else has been validated, so only the size of the state can be wrong.
+        let why = format!(
+            "a state of {} is too large for trials that are whole runs; to predict it from a smaller one, tune needs {need}",
+            base.prefill
+        );
+        base.validate().map_err(|_| Failure::usage(why))?;
     }
-    let sizing = match existing {
-        Some(_) => None,
-        None => Some(sizing::new(args, &checked, setting)?),
-    };
-    session::with_session(&checked, args.output.quiet, async |session| {
-        let store = match (&existing, &sizing) {
-            (Some((path, _)), _) => Store::at(path),
-            (None, Some(sizing)) => {
-                sizing::check_environment(sizing, session.environment())?;
-                if let Some(need) = setup::restart_requirement(args.after, &checked) {
-                    session.progress().note(&format!(
-                        "each trial is a whole run of all servers: cold restarts need {need}"
-                    ));
-                }
-                begin(args, &base, &checked, setting, sizing)?
-            }
-            (None, None) => unreachable!("a new tuning has a sizing"),
-        };
+    let setting = setting(&checked, args)?;
+    check_targets(args, &checked)?;
+    check_values(args, &base)?;
+    let sizing = sizing::new(args, &checked, setting)?;
+    if args.plan {
+        return print_plan(
+            args,
+            &new_tuning(args, &checked, setting, &sizing)?.1,
+            &sizing,
+            &checked,
+        );
+    }
+    execute(args, &base, &checked, || {
+        let (path, tuning) = new_tuning(args, &checked, setting, &sizing)?;
+        // Write the sizing first, because a directory with a `tune.json` counts as complete.
+        std::fs::create_dir_all(&path).usage_at(&path)?;
+        sizing.write(&path).map_err(Failure::usage)?;
+        Ok((
+            Store::create(&path, &serde_yaml::to_string(&base)?, &tuning)
+                .map_err(Failure::usage)?,
+            tuning,
+        ))
+    })
+}
+
+/// Runs a tuning in its environment. `open` is called there, and returns the directory with the header that applies.
+fn execute(
+    args: &TuneArgs,
+    base: &TestSpec,
+    checked: &ValidatedTest,
+    open: impl FnOnce() -> Result<(Store, Tuning)>,
+) -> Result<u8> {
+    session::with_session(checked, args.output.quiet, async |session| {
+        let (store, tuning) = open()?;
         let _lock = campaigns::lock(store.path())?;
-        if let Some((_, tuning)) = &existing {
-            store.write_header(tuning).map_err(Failure::usage)?;
-        }
-        let resume = Store::read(store.path())?.resume;
+        store.write_header(&tuning).map_err(Failure::usage)?;
         session
             .progress()
-            .note(&format!("if this is interrupted: {resume}"));
-        let engine = Tuner {
-            base: &base,
+            .note(&format!("if this is interrupted: {}", tuning.resume));
+        Tuner {
+            base,
             store: &store,
             binary: args.binary.clone(),
-        };
-        engine.run(session).await?;
+        }
+        .run(session)
+        .await?;
         session.progress().finish();
-        report(args, &store)
+        let Published {
+            document,
+            json,
+            code,
+        } = publish(store.path())?;
+        super::print_result(
+            &document,
+            &json,
+            (args.output, &args.pages),
+            Some(&store.report()),
+        )?;
+        Ok(code)
     })
+}
+
+/// Prints the plan for a store of a typical speed. Nothing is started.
+fn print_plan(
+    args: &TuneArgs,
+    tuning: &Tuning,
+    sizing: &Sizing,
+    checked: &ValidatedTest,
+) -> Result<u8> {
+    let (experiment, lines) = setup::preview(tuning, sizing, checked)?;
+    args.output.print(&experiment, || {
+        lines.iter().for_each(|line| super::print_escaped(format_args!("{line}")));
+        println!("A pilot measures the speed of the store first, which may shift the intervals and change these estimates.");
+    })?;
+    Ok(exit::VALID)
 }
 
 /// Reads a tuning to resume, and applies the new targets and the additional time.
@@ -155,6 +220,9 @@ fn resumed(args: &TuneArgs, path: &Path) -> Result<Tuning> {
     if args.deployment.is_given()
         || args.sizing.is_given()
         || args.vary.is_some()
+        || args.curves.is_some()
+        || args.profile.is_some()
+        || args.plan
         || args.seed.or(args.writes).is_some()
     {
         return Err(Failure::usage(format!(
@@ -163,15 +231,12 @@ fn resumed(args: &TuneArgs, path: &Path) -> Result<Tuning> {
         )));
     }
     let mut tuning = Store::read(path).map_err(Failure::usage)?;
-    // The released field has a default, so only the command line shows whether that value was given.
-    let is_given = args.after != Scenario::KillAll
-        || std::env::args_os().any(|arg| arg == "--after" || arg == "--after=kill-all");
-    if is_given && args.after != tuning.after {
+    let judged = setup::read(path)?.experiment.judged;
+    if !args.after.is_empty() && args.after != judged {
+        let [given, judged] = [&args.after, &judged].map(|faults| faults.iter().join(","));
         return Err(Failure::usage(format!(
-            "--after {}: {} measures {}; start a new tuning for another fault",
-            args.after,
-            path.display(),
-            tuning.after
+            "--after {given}: {} measures {judged}; start a new tuning for other faults",
+            path.display()
         )));
     }
     if let Some(more) = args.time {
@@ -231,20 +296,22 @@ fn base(args: &TuneArgs) -> Result<TestSpec> {
     spec.schedule.clear();
     args.deployment.apply_to(&mut spec)?;
     args.sizing.apply(&mut spec)?;
+    // A file keeps the settings that it was written for, and a tuning of backups times nothing that they change.
+    let is_own = args.from.is_none() && !args.after.contains(&Scenario::LoseEverything);
+    let profile = args.profile.unwrap_or(if is_own {
+        Profile::Stock
+    } else {
+        Profile::Test
+    });
+    profile.apply_to(&mut spec, args.binary.clone())?;
     Ok(spec)
 }
 
 /// Returns the interval setting that the user named, or else the system's first. One in seconds comes last, because its cycles
 /// cannot be hurried, and most are too long for a tuning.
-fn setting(
-    checked: &ValidatedTest,
-    existing: Option<&Tuning>,
-    args: &TuneArgs,
-) -> Result<IntervalSetting> {
+fn setting(checked: &ValidatedTest, args: &TuneArgs) -> Result<IntervalSetting> {
     let settings = checked.system.intervals();
-    let requested_key = existing
-        .map(|tuning| &tuning.setting)
-        .or(args.vary.as_ref());
+    let requested_key = args.vary.as_ref();
     let others = checked.system.recovery_settings();
     let is_other =
         |key: &str| !args.values.is_empty() || others.iter().any(|(other, _)| *other == key);
@@ -271,12 +338,13 @@ fn setting(
     })
 }
 
-/// Rejects a missing target, and an RPO that the durability settings rule out.
+/// Rejects too short a time, and an RPO that the durability settings rule out.
 fn check_targets(args: &TuneArgs, checked: &ValidatedTest) -> Result<()> {
-    if args.rto.is_none() && limits(args, Limits::default()) == Limits::default() {
-        return Err(Failure::usage(
-            "--rto is missing: pass the maximum recovery time, for example --rto 2s",
-        ));
+    if args.budget() < MIN_TIME {
+        let [requested, min] = [args.budget(), MIN_TIME].map(humantime::format_duration);
+        return Err(Failure::usage(format!(
+            "--for {requested}: at least {min} are needed for a few runs"
+        )));
     }
     let max_loss_s = match checked.system.guarantees().durability {
         Some(Durability::WithinSeconds(seconds)) => seconds,
@@ -295,11 +363,20 @@ fn check_targets(args: &TuneArgs, checked: &ValidatedTest) -> Result<()> {
 
 /// Rejects values and write counts that cannot be tried.
 fn check_values(args: &TuneArgs, base: &TestSpec) -> Result<()> {
-    for (key, value) in args.vary.iter().cycle().zip(&args.values) {
+    let values = args
+        .vary
+        .iter()
+        .cycle()
+        .zip(&args.values)
+        .map(|pair| ("--values", pair));
+    let curves = args
+        .curves
+        .iter()
+        .flat_map(|(key, values)| values.iter().map(move |value| ("--curves", (key, value))));
+    for (flag, (key, value)) in values.chain(curves) {
         let mut spec = base.clone();
         spec.settings.insert(key.clone(), Setting(value.clone()));
-        setup::validate(spec, args.binary.clone())
-            .map_err(|failure| failure.context("--values"))?;
+        setup::validate(spec, args.binary.clone()).map_err(|failure| failure.context(flag))?;
     }
     let keys = base.prefill.0 / prefill::VALUE;
     match args.writes {
@@ -321,7 +398,7 @@ fn fixes_prefill(args: &TuneArgs) -> bool {
 
 /// Returns the part of the design that is known before the pilot.
 fn design(args: &TuneArgs, checked: &ValidatedTest, directory: &Path) -> Design {
-    let (design, spec) = (setup::design(args.after, checked), &checked.spec);
+    let (design, spec) = (setup::design(checked), &checked.spec);
     let flags = [
         ("--rto", args.rto.map(|time| time.to_string())),
         ("--memory", args.memory.map(|size| size.to_string())),
@@ -329,7 +406,7 @@ fn design(args: &TuneArgs, checked: &ValidatedTest, directory: &Path) -> Design 
         ("--disk", args.disk.map(|size| size.to_string())),
         (
             "--after",
-            (args.after != Scenario::KillAll).then(|| args.after.to_string()),
+            (!args.after.is_empty()).then(|| args.after.iter().join(",")),
         ),
         ("--for", args.time.map(|time| time.to_string())),
         (
@@ -347,8 +424,7 @@ fn design(args: &TuneArgs, checked: &ValidatedTest, directory: &Path) -> Design 
         values: args.values.clone(),
         fixed_writes: args.writes.or(spec
             .overwrites
-            .map(|more| more.max(500) + spec.prefill.0 / prefill::VALUE)
-            .filter(|_| design.method == Method::Restarts)),
+            .map(|more| more.max(500) + spec.prefill.0 / prefill::VALUE)),
         fixed_prefill: fixes_prefill(args),
 
         control: text::shell::command(
@@ -361,20 +437,14 @@ fn design(args: &TuneArgs, checked: &ValidatedTest, directory: &Path) -> Design 
     }
 }
 
-fn begin(
+/// Returns the directory and the header of a new tuning.
+fn new_tuning(
     args: &TuneArgs,
-    base: &TestSpec,
     checked: &ValidatedTest,
     setting: IntervalSetting,
     sizing: &Sizing,
-) -> Result<Store> {
-    let time = args.time.map_or(DEFAULT_TIME, |time| time.0);
-    if time < MIN_TIME {
-        let [requested, min] = [time, MIN_TIME].map(humantime::format_duration);
-        return Err(Failure::usage(format!(
-            "--for {requested}: at least {min} are needed for a few runs"
-        )));
-    }
+) -> Result<(PathBuf, Tuning)> {
+    let base = &checked.spec;
     let seed = args.seed.unwrap_or_else(prepare::fresh_seed);
     let system = checked.system.name();
     let (runs, binary) = (&args.store.runs, args.binary.as_deref());
@@ -382,9 +452,6 @@ fn begin(
     let background = base.background.clone().unwrap_or_default();
     let mut design = design(args, checked, &path);
     design.prefill_bytes = sizing.state_bytes;
-    // Write the sizing first, because a directory with a `tune.json` counts as complete.
-    std::fs::create_dir_all(&path).usage_at(&path)?;
-    sizing.write(&path).map_err(Failure::usage)?;
     let tuning = Tuning {
         name: system.to_owned(),
         seed,
@@ -399,9 +466,9 @@ fn begin(
         from: setting.from,
         to: setting.to,
         target: target(args.rto, args.rpo),
-        after: args.after,
+        after: sizing.judged[0],
         durability: checked.system.guarantees().durability,
-        budget_s: time.as_secs_f64(),
+        budget_s: args.budget().as_secs_f64(),
         // About half of the operations of a workload write.
         aimed_per_s: base
             .background
@@ -412,7 +479,7 @@ fn begin(
         write_bytes: background.value.0,
         trials: Vec::new(),
     };
-    Store::create(&path, &serde_yaml::to_string(base)?, &tuning).map_err(Failure::usage)
+    Ok((path, tuning))
 }
 
 fn after(name: &str) -> std::result::Result<Scenario, String> {
@@ -425,35 +492,32 @@ fn after(name: &str) -> std::result::Result<Scenario, String> {
     })
 }
 
-/// Writes the report of the trials so far, and prints it.
-fn report(args: &TuneArgs, store: &Store) -> Result<u8> {
-    let tuning = Store::read(store.path()).map_err(Failure::usage)?;
-    let sizing = Sizing::read(store.path()).map_err(Failure::usage)?;
-    let sizing = sizing.unwrap_or_else(|| Sizing::converted(&tuning));
-    let tradeoff = Tradeoff::new(&tuning, &sizing);
-    let (result, document) = (&tradeoff.answer, tradeoff.document(&tuning, &sizing));
-    let json = serde_json::json!({
-        "tuning": tuning,
-        "trials": tuning.trials,
-        "answer": result,
-        "outcome": result.outcome,
-        "sentence": tradeoff.sentence(&tuning, &sizing),
-        "effects": result.controlled.as_ref().map_or(&[][..], |found| &found.effects),
-        "sizing": (!sizing.is_converted).then_some(&sizing),
-        "tradeoff": tradeoff,
-    });
-    store.write("results.json", &serde_json::to_string_pretty(&json)?)?;
-    store.write("report.html", &document.html())?;
-    super::print_result(
-        &document,
-        &json,
-        (args.output, &args.pages),
-        Some(&store.report()),
-    )?;
-    Ok(match result.outcome {
-        _ if !result.violations.is_empty() => exit::INVALID,
-        Outcome::Found | Outcome::Indifferent => exit::VALID,
-        Outcome::Impossible => exit::THRESHOLD,
-        Outcome::Unsure => exit::UNKNOWN,
-    })
+fn curves(text: &str) -> std::result::Result<(String, Vec<String>), String> {
+    let (key, values) = text
+        .split_once('=')
+        .ok_or("expected a setting and its values, such as checkpoint.mode=full,incremental")?;
+    Ok((
+        key.trim().to_owned(),
+        values
+            .split(',')
+            .map(|value| value.trim().to_owned())
+            .unique()
+            .collect(),
+    ))
+}
+
+/// Writes the report files of the trials so far.
+pub(super) fn publish(directory: &Path) -> Result<Published> {
+    let Records {
+        tuning,
+        sizing,
+        experiment,
+    } = setup::read(directory)?;
+    let report = Report::new(&experiment);
+    experiment::publish(
+        directory,
+        &report,
+        report.document(Vec::new()),
+        released::tuning_json(&report, &tuning, &sizing),
+    )
 }

@@ -1,11 +1,12 @@
 //! The released structs of a sweep.
 
 use super::convert_all;
+use super::queue;
 use super::runs::ValidatedSpec;
 use super::spec::Spec;
 use crate::campaigns::sweep::executor::{RunExecutor, RunRequest};
 use crate::campaigns::sweep::grid::{self as current_grid, GridPoint, SweepGrid};
-use crate::campaigns::sweep::queue::{self, Task};
+use crate::campaigns::sweep::queue::Task;
 use crate::campaigns::sweep::schedule::Schedule;
 use crate::campaigns::sweep::shared::{CellSegment, SegmentBounds, SweepRun};
 use crate::campaigns::sweep::shared_setup::SharedSetup;
@@ -219,7 +220,11 @@ impl<'a> PlannedRun<'a> {
     pub fn repeats(&self, checked: &CheckedRun) -> Vec<Option<Repeat>> {
         // The released signature has no error, and the directory of a caller's run may hold nothing.
         let supplement = crate::run::evaluation::supplement(&checked.folder).unwrap_or_default();
-        self.current(&self.points()).repeats(checked, &supplement)
+        let records = self.current(&self.points()).records(checked, &supplement);
+        records
+            .into_iter()
+            .map(|record| Some(record?.repeat))
+            .collect()
     }
 }
 
@@ -253,8 +258,10 @@ impl RunExecutor {
         planned: &PlannedRun<'_>,
         seed: u64,
     ) -> Result<Option<Vec<Repeat>>> {
-        self.execute(session, &planned.current(&planned.points()), seed)
-            .await
+        let records = self
+            .execute(session, &planned.current(&planned.points()), seed)
+            .await?;
+        Ok(records.map(|records| records.into_iter().map(|record| record.repeat).collect()))
     }
 
     pub async fn make(
@@ -263,7 +270,30 @@ impl RunExecutor {
         spec: Spec,
         wanted: RunRequest<'_>,
     ) -> Result<Option<Repeat>> {
-        self.execute_cell(session, spec.into(), wanted).await
+        let spec = crate::spec::TestSpec::from(spec);
+        let (cell, faults, seed) = (wanted.cell, wanted.faults, wanted.seed);
+        let planned = Schedule {
+            faults: spec.schedule.iter().cloned().map(Into::into).collect(),
+            expected: wanted.expected,
+            time: spec.time,
+        };
+        let task = Task {
+            cell: cell.number,
+            number: wanted.number,
+            faults,
+            seed,
+        };
+        let point = GridPoint {
+            cell: cell.clone(),
+            spec,
+            recoveries: faults,
+            per_run: faults,
+            common: None,
+        };
+        let records = self
+            .execute(session, &SweepRun::own(&point, task, planned), seed)
+            .await?;
+        Ok(records.and_then(|mut records| Some(records.pop()?.repeat)))
     }
 }
 

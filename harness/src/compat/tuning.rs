@@ -43,6 +43,8 @@ pub fn lay_out(
         .find(|setting| setting.key == key);
     let mut sizing = Sizing::default();
     sizing.state_bytes = requested.prefill_bytes;
+    (sizing.faults, sizing.judged) = (vec![tuning.after], vec![tuning.after]);
+    sizing.has_crashes = requested.method == results::tune::Method::Restarts;
     let planner = Planner {
         tuning,
         design: requested,
@@ -60,6 +62,70 @@ pub fn lay_out(
         capacity: Capacity::from_speed(speed),
     };
     planner.plan().expect("the disk has no limit").design
+}
+
+/// Returns the writes of a state in a tuning of an earlier release. Elections and maintenance add a few entries, which must not
+/// trigger the next checkpoint.
+pub fn writes_made(design: &Design) -> u64 {
+    design.writes.saturating_sub((design.writes / 250).max(30))
+}
+
+/// Chooses the steps for a caller that restarts kept states itself.
+pub mod steps {
+    use results::trials::SUFFICIENT_PAIRS;
+    use results::tune::{BASELINE, ControlledExperiment, Design, Factor, Method, Purpose, Tuning};
+    use std::collections::BTreeSet;
+
+    /// Duration of the load in the consistency check, in seconds.
+    pub const CHECK_S: f64 = 8.0;
+
+    #[derive(Clone, Debug, PartialEq)]
+    pub enum TuningStep {
+        /// Write the state of a variant.
+        State(usize),
+        /// Rounds with these numbers, each with a recovery of these variants.
+        Rounds(std::ops::Range<u32>, Vec<usize>),
+        /// A run of a variant whose history is checked for consistency.
+        Check(usize),
+    }
+
+    /// Returns the variants that are always tried.
+    pub fn screened(design: &Design) -> BTreeSet<usize> {
+        let levels = design.factors.iter().flat_map(Factor::screened);
+        levels
+            .map(|level| level.variant)
+            .chain([BASELINE])
+            .collect()
+    }
+
+    /// Returns the next step, or `None` if the tuning is done. `has_state` reports whether a variant can be restarted.
+    pub fn next(
+        tuning: &Tuning,
+        design: &Design,
+        has_state: impl Fn(usize) -> bool,
+    ) -> Option<TuningStep> {
+        let purposes = || tuning.trials.iter().filter_map(|trial| trial.purpose);
+        let rounds = purposes().filter_map(|purpose| match purpose {
+            Purpose::Recovery { round, .. } => Some(round),
+            _ => None,
+        });
+        let (done, variants) = (rounds.max().unwrap_or(0), Vec::from_iter(screened(design)));
+        if (done as usize) < SUFFICIENT_PAIRS && tuning.left_s() > 2.0 * CHECK_S {
+            let missing = variants
+                .iter()
+                .find(|variant| design.method == Method::Restarts && !has_state(**variant));
+            return Some(missing.map_or_else(
+                || TuningStep::Rounds(done + 1..done + 2, variants.clone()),
+                |variant| TuningStep::State(*variant),
+            ));
+        }
+        let variant = ControlledExperiment::new(tuning, design)
+            .chosen
+            .unwrap_or(BASELINE);
+        let is_checked = purposes().any(|purpose| purpose == Purpose::Check { variant });
+        (design.method == Method::Restarts && done > 0 && !is_checked && tuning.left_s() >= CHECK_S)
+            .then_some(TuningStep::Check(variant))
+    }
 }
 
 /// Plans a tuning without a design, one run at a time.

@@ -23,8 +23,14 @@ pub use crate::compat::run_prefill::*;
 pub(crate) const VALUE: u64 = 1_024;
 /// Number of concurrent writers.
 const CLIENTS: usize = 16;
+/// Number of concurrent writers when only the speed matters. Stores commit concurrent writes in batches.
+const FULL_SPEED_CLIENTS: usize = 96;
 /// Pause before a failed write is retried on the next node. Some stores accept writes on only one node.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// Number of concurrent batches, the timeout of one, and for how long it is retried.
+const BATCH_WRITERS: usize = 4;
+const BATCH_TIMEOUT: Duration = Duration::from_secs(20);
+const BATCH_RETRY_TIME: Duration = Duration::from_secs(60);
 /// Base timeout of the prefill, to which a time per MiB is added.
 const BASE_TIMEOUT: Duration = Duration::from_secs(20);
 const TIMEOUT_PER_MIB: Duration = Duration::from_secs(2);
@@ -58,17 +64,30 @@ pub(crate) async fn fill(
         return Ok(Some(format!("skipped, because {why}")));
     }
     let mut writes = Writes::filling(bytes, spec.deadline.0);
+    let nodes = Vec::from_iter((1..=spec.nodes).map(NodeId::numbered));
+    if spec.batch_prefill && has_batches(system) {
+        writes.make_batches(system, &nodes).await?;
+        writes.begun.store(writes.count, Ordering::Relaxed);
+    } else if spec.batch_prefill {
+        writes = writes.at_full_speed(system);
+    }
     writes.count += spec.overwrites.unwrap_or_default();
     let time_limit = BASE_TIMEOUT + TIMEOUT_PER_MIB * ((writes.count * VALUE) >> 20) as u32;
     let written = writes
         .make_shown(
             system,
-            &Vec::from_iter((1..=spec.nodes).map(NodeId::numbered)),
+            &nodes,
             Instant::now() + time_limit.max(10 * expected_time(spec)),
             progress,
         )
         .await?;
     Ok(written.err())
+}
+
+pub(crate) fn has_batches(system: &dyn System) -> bool {
+    system
+        .tunable()
+        .is_some_and(|tunable| tunable.batch_size().is_some())
 }
 
 pub(crate) fn takes_texts(system: &dyn System) -> bool {
@@ -129,6 +148,14 @@ impl Writes {
         }
     }
 
+    /// Adds writers, unless each would be a process.
+    pub fn at_full_speed(mut self, system: &dyn System) -> Self {
+        if !system.clients_are_programs() {
+            self.clients = self.clients.max(FULL_SPEED_CLIENTS);
+        }
+        self
+    }
+
     pub fn op(&self, number: u64) -> Op {
         let key = if number < self.in_order {
             number
@@ -177,6 +204,52 @@ impl Writes {
                 latencies.sort_by_key(|(number, _)| *number);
                 latencies.into_iter().map(|(_, ms)| ms).collect()
             }))
+    }
+
+    /// Performs the writes in batches, if the store [has them](has_batches).
+    pub async fn make_batches(&self, system: &dyn System, nodes: &[NodeId]) -> Result<()> {
+        let Some((tunable, size)) = system
+            .tunable()
+            .and_then(|tunable| Some((tunable, tunable.batch_size()?)))
+        else {
+            return Ok(());
+        };
+        let writers =
+            (0..BATCH_WRITERS).map(|writer| self.send_batches(tunable, size as u64, nodes, writer));
+        try_join_all(writers).await.map(drop)
+    }
+
+    async fn send_batches(
+        &self,
+        tunable: &dyn systems::Tunable,
+        batch_size: u64,
+        nodes: &[NodeId],
+        mut target: usize,
+    ) -> Result<()> {
+        loop {
+            let first = self.begun.fetch_add(batch_size, Ordering::Relaxed);
+            let batch = Vec::from_iter(
+                (first..self.count.min(first + batch_size)).map(|number| self.op(number)),
+            );
+            if batch.is_empty() {
+                return Ok(());
+            }
+            let deadline = Instant::now() + BATCH_RETRY_TIME;
+            while let Err(error) = tunable
+                .write_batch(&nodes[target % nodes.len()], &batch, BATCH_TIMEOUT)
+                .await
+            {
+                if Instant::now() >= deadline {
+                    let loaded = results::amounts::size(first * VALUE);
+                    return Err(crate::exit::Failure::harness(format!(
+                        "the store accepts no more writes after {loaded}: {error}"
+                    )));
+                }
+                // Perhaps only one server accepts writes.
+                target += 1;
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+        }
     }
 
     /// Like [`Self::make`], and shows the progress and the estimated remaining time.

@@ -68,7 +68,10 @@ impl PreparedRun {
                 .chain(self.system.versions())
                 .chain(upgrade::described(self.system.as_ref()))
                 .collect(),
-            not_exercised: left_out(&self.plan, &self.missing),
+            not_exercised: left_out(&self.plan, &self.missing)
+                .into_iter()
+                .chain(stock_settings(self.system.as_ref()))
+                .collect(),
             expected_checks,
             answers_within_s: self
                 .system
@@ -117,6 +120,13 @@ pub(super) fn left_out(plan: &FaultPlan, missing: &[String]) -> Vec<String> {
     }
     sentences.extend(missing.iter().map(|fault| format!("Fault {fault}.")));
     sentences
+}
+
+/// Returns a sentence that names the settings which differ from the store's own defaults, if there are any.
+fn stock_settings(system: &dyn systems::System) -> Option<String> {
+    let deviations = systems::internal::deviations(system).iter().join(", ");
+    (!deviations.is_empty())
+        .then(|| format!("The store's own defaults: this run had {deviations}."))
 }
 
 /// Returns a path as an absolute, shell-quoted argument.

@@ -385,6 +385,19 @@ impl ValidatedTest {
         Ok(nemesis::available(kinds, &capabilities, self.system.as_ref()).0)
     }
 
+    /// Returns why a kind of fault is impossible in this environment, if it is.
+    pub(crate) fn why_unavailable(&self, kind: Kind, environment: &str) -> Result<Option<String>> {
+        let capabilities = Capabilities {
+            name: environment.to_owned(),
+            ..capabilities(&self.spec, requested_environment_kind(&self.spec)?)
+        };
+        Ok(
+            nemesis::available(&[kind], &capabilities, self.system.as_ref())
+                .1
+                .pop(),
+        )
+    }
+
     /// Returns all settings that are passed to the servers: those of the spec, and defaults for the rest.
     pub fn settings(&self) -> BTreeMap<String, String> {
         let passed = self

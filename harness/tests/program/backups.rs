@@ -100,15 +100,11 @@ fn slow_a_sweep_over_the_backup_interval_recommends_the_longest_that_meets_the_r
         sandbox.run(&["sweep", "sweep.yaml", "--rpo", "7s", "--html", "page.html"]);
     assert_eq!(code, 0, "{report}{progress}");
     assert!(
-        report.contains("meets RPO 7.00 s: backup.seconds=1."),
+        report.contains("Use backup.seconds=1: it meets RPO 7.00 s"),
         "{report}"
     );
     let page = std::fs::read_to_string(sandbox.dir.path().join("page.html")).unwrap();
-    for plot in [
-        "RPO against the backup interval",
-        "RTO against the backup interval",
-        "Backup bytes per hour",
-    ] {
+    for plot in ["RPO: the period", "RTO: every recovery", "Backups"] {
         assert!(page.contains(plot), "{plot}");
     }
 }

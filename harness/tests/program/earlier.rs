@@ -190,7 +190,7 @@ fn every_kind_of_directory_of_8ebd162_is_read_and_resumed() {
     let (code, stdout, stderr) = sandbox.run(&["sweep", sweep, "--report", "--rto", "5s"]);
     assert_eq!(code, 0, "{stdout}{stderr}");
     assert!(
-        stdout.contains("Cheapest setting that meets RTO 5.00 s"),
+        stdout.contains("Use checkpoint.every=500: it meets RTO 5.00 s"),
         "{stdout}"
     );
 
@@ -198,7 +198,7 @@ fn every_kind_of_directory_of_8ebd162_is_read_and_resumed() {
     let tuning = "runs/tune/strata/20261222T121928Z-8";
     let (code, stdout, stderr) = sandbox.run(&["tune", tuning, "--for", "1s"]);
     assert_eq!(code, 0, "{stdout}{stderr}");
-    let conclusion = "checkpoint.every=2300 meets RTO 2.00 s and RPO 0.";
+    let conclusion = "checkpoint.every=2300: it meets RTO 2.00 s and RPO 0";
     assert!(stdout.contains(conclusion), "{stdout}");
 }
 
@@ -239,7 +239,9 @@ pub fn assert_preserved(before: &Value, after: &Value, path: &str) {
         (Value::Object(fields), Value::Object(_)) => {
             for (name, value) in fields {
                 let is_latency = path.contains("latency.operations") && name.ends_with("_ms");
-                if is_latency || CORRECTED.contains(&name.as_str()) {
+                // A 95th percentile is no longer below that of the samples themselves.
+                let is_p95 = path.contains("controlled.tested") && name == "p95_ms";
+                if is_latency || is_p95 || CORRECTED.contains(&name.as_str()) {
                     assert!(after.get(name).is_some(), "{path}.{name} is gone");
                 } else if name == "rows" {
                     assert_metrics_preserved(value, &after[name], path);
@@ -384,7 +386,7 @@ fn a_sweep_and_a_tuning_of_7a924fa_keep_their_findings() {
         &["tune", &format!("runs/{}", third::TUNING), "--for", "1s"],
     );
     let after = results(&sandbox, third::TUNING);
-    for part in ["outcome", "sentence", "answer", "effects", "trials"] {
+    for part in ["outcome", "answer", "effects", "trials"] {
         assert_preserved(&tuning[part], &after[part], part);
     }
 }

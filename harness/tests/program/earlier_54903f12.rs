@@ -47,7 +47,7 @@ fn a_tuning_keeps_its_answer_but_its_latency_meets_no_limit() {
     // No trial fits into this time.
     let resume = format!("tune {} --resume --for 1s", seventh::TUNING);
     let (before, after) = project.regenerate(&file, &resume, VALID);
-    for part in ["outcome", "sentence", "answer", "effects", "trials"] {
+    for part in ["outcome", "answer", "effects", "trials"] {
         assert_preserved(&before[part], &after[part], part);
     }
     let report = project.run(&format!("{resume} --p99 10s"), UNKNOWN);

@@ -182,7 +182,7 @@ fn a_tuning_is_resumed_with_the_same_answer() {
     // No trial fits into this time.
     let resume = format!("tune {} --resume --for 1s", fifth::TUNING);
     let (before, after) = project().regenerate(&file, &resume, 0);
-    for part in ["outcome", "sentence", "answer", "effects", "trials"] {
+    for part in ["outcome", "answer", "effects", "trials"] {
         assert_preserved(&before[part], &after[part], part);
     }
 }

@@ -50,10 +50,7 @@ fn a_sweep_runs_its_grid_and_writes_its_reports() {
 
     let (code, text, stderr) = sandbox.run(&["sweep", "quick.yaml"]);
     assert_eq!(code, 0, "{text}{stderr}");
-    assert!(
-        text.contains("control") || text.contains("clients=2"),
-        "{text}"
-    );
+    assert!(text.contains("2 settings were measured"), "{text}");
     let sweep_dir = sweep_dir(&sandbox).unwrap();
     assert_eq!(repeats(&sweep_dir).len(), 4);
     for file in [
@@ -62,10 +59,15 @@ fn a_sweep_runs_its_grid_and_writes_its_reports() {
         "results.json",
         "report.html",
         "report.md",
+        "figure.svg",
+        "samples.csv",
     ] {
         assert!(sweep_dir.join(file).is_file(), "{file}");
     }
     let path = sweep_dir.display().to_string();
+    std::fs::remove_file(sweep_dir.join("figure.svg")).unwrap();
+    assert_eq!(sandbox.run(&["report", &path]).0, 0);
+    assert!(sweep_dir.join("figure.svg").is_file());
     // Resuming a complete sweep runs nothing, but `--cell` adds one run.
     assert_eq!(sandbox.run(&["sweep", &path]).0, 0);
     assert_eq!(repeats(&sweep_dir).len(), 4);

@@ -75,8 +75,8 @@ fn slow_a_killed_tuning_resumes_and_finds_the_setting_that_matters() {
         ["of", "from", "to", "on", "finding"].map(|name| &effect[name]),
         ["every", "100", "5000", "recovery_ms", "differs"]
     );
-    let check = results["trials"].as_array().unwrap().last().unwrap();
-    assert_eq!(check["purpose"]["is"], "check");
+    let trials = results["trials"].as_array().unwrap();
+    assert!(trials.iter().any(|trial| trial["purpose"]["is"] == "check"));
     assert!(!std::path::Path::new(&directory).join("states").exists());
     // Maintenance runs once for each of the two states and for the run, and again during their loads.
     assert!(
@@ -121,14 +121,14 @@ fn planted_effects_are_measured_within_a_fifth() {
 fn slow_a_tuning_fills_the_logs_restarts_cold_and_warm_and_caches_its_base_state() {
     let _permit = cluster_permit();
     let sandbox = Sandbox::new();
-    let flags = "tune --env loopback --rto 20s --state 1MiB --write-rate 500/s --vary checkpoint.every --values 3000 --for 2m";
+    let flags = "tune --env loopback --rto 20s --state 1MiB --write-rate 500/s --set checkpoint.every=1000 --vary checkpoint.every --values 3000 --after kill-all --for 2m";
     let args = Vec::from_iter(flags.split(' '));
     let directory = killed_at(
         &sandbox,
         &args,
         "runs/tune/strata",
         "trials.jsonl",
-        "\"round\":4",
+        "\"round\":3",
     );
 
     let (_, stdout, stderr) = sandbox.run(&["tune", &directory, "--for", "1s", "--json"]);
@@ -144,11 +144,11 @@ fn slow_a_tuning_fills_the_logs_restarts_cold_and_warm_and_caches_its_base_state
             "{point}"
         );
         assert!(point["breakdown"]["one_server_ms"].is_f64(), "{point}");
-        assert!(point["writes"].as_u64().unwrap() >= 1_400, "{point}");
+        assert!(point["writes"].as_u64().unwrap() >= interval / 2, "{point}");
     }
     let samples = std::fs::read_to_string(format!("{directory}/samples.jsonl")).unwrap();
     let counts = ["\"load\"", "\"empty-restarts\""].map(|kind| samples.matches(kind).count());
-    assert_eq!(counts, [4, 1], "{samples}");
+    assert!(counts[0] >= 4 && counts[1] == 1, "{samples}");
 
     let cache = sandbox.dir.path().join("runs/tune-cache");
     assert_eq!(std::fs::read_dir(&cache).unwrap().count(), 1);
@@ -178,9 +178,13 @@ fn slow_a_tuning_starts_from_a_backup_and_measures_what_a_power_loss_takes() {
         &args,
         "runs/tune/redis-rdb",
         "trials.jsonl",
-        "\"round\":4",
+        "\"round\":3",
     );
-    let state = std::fs::read(format!("{directory}/states/0/kept/n1/data/dump.rdb")).unwrap();
+    let states = std::fs::read_dir(format!("{directory}/states")).unwrap();
+    let base = states
+        .flatten()
+        .find(|entry| entry.file_name().to_string_lossy().starts_with("base-"));
+    let state = std::fs::read(base.unwrap().path().join("n1/dump.rdb")).unwrap();
     assert!(String::from_utf8_lossy(&state).contains("confidential"));
 
     let (_, stdout, stderr) = sandbox.run(&["tune", &directory, "--for", "1s", "--json"]);
@@ -195,6 +199,41 @@ fn slow_a_tuning_starts_from_a_backup_and_measures_what_a_power_loss_takes() {
     assert!(!(report + &stdout).contains("confidential"));
     assert_eq!(std::fs::read(original).unwrap(), backup);
     assert!(!sandbox.dir.path().join("runs/tune-cache").exists());
+}
+
+#[test]
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_bug_in_snapshot_transfers_marks_only_the_cells_of_lag() {
+    if !crate::faults::can_inject("lag") {
+        return;
+    }
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
+    let flags = "tune --set bug=image-without-data --state 1MiB --write-rate 300/s --after kill-all,lag --for 3m --json \
+                 --set checkpoint.every=300 --vary checkpoint.every --values 1000";
+    let (code, stdout, stderr) = sandbox.run(&Vec::from_iter(flags.split_whitespace()));
+    assert_eq!(code, 1, "{stdout}{stderr}");
+    let summary = &serde_json::from_str::<Value>(&stdout).unwrap()["summary"];
+    for result in summary["rows"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .flat_map(|row| row["faults"].as_array().unwrap())
+    {
+        let is_invalid = result["correctness"]["verdict"] == "invalid";
+        assert_eq!(is_invalid, result["fault"] == "lag", "{result}");
+    }
+    let mut tunings = std::fs::read_dir(sandbox.dir.path().join("runs/tune/strata")).unwrap();
+    let tuning = tunings.next().unwrap().unwrap().path();
+    let link = format!(
+        "{}/report.html",
+        summary["violations"][0]["run"].as_str().unwrap()
+    );
+    assert!(tuning.join(&link).is_file());
+    assert!(
+        std::fs::read_to_string(tuning.join("report.html"))
+            .unwrap()
+            .contains(&link)
+    );
 }
 
 #[test]
@@ -270,7 +309,15 @@ fn invalid_arguments_are_rejected_by_name() {
     std::fs::create_dir(sandbox.dir.path().join("data")).unwrap();
     sandbox.write("data/file", "text");
     for (args, expected_error) in [
-        (&["tune"][..], "--rto is missing"),
+        (&["tune", "--value-size", "2MiB"][..], "from 1B to 1MiB"),
+        (
+            &["tune", "--curves", "checkpoint.mode"],
+            "a setting and its values",
+        ),
+        (
+            &["tune", "--curves", "checkpoint.mode=full,fast"],
+            "--curves: strata",
+        ),
         (&["tune", "--rto", "2"], "write it with its unit"),
         (
             &["tune", "--rto", "1s", "--for", "5s"],
@@ -291,18 +338,6 @@ fn invalid_arguments_are_rejected_by_name() {
         (
             &["tune", "--rto", "1s", "--write-rate", "fast"],
             "such as 3000/s",
-        ),
-        (
-            &[
-                "tune",
-                "--rto",
-                "1s",
-                "--state",
-                "50GB",
-                "--after",
-                "partition",
-            ],
-            "too large for trials that are whole runs",
         ),
         (&["tune", "--rto", "1s", "--state", "1KiB"], "from 1MiB"),
         (
@@ -420,8 +455,28 @@ fn tunings_of_earlier_releases_are_converted_and_keep_their_trials() {
         let tuning = results::tune::Store::read(directory.as_ref()).unwrap();
         assert_eq!(tuning.trials[0].seconds, 98.0);
         assert!(tuning.design.unwrap().is_laid_out());
-        // An existing design keeps its way of writing states.
-        let has_fixed_writes = tuning.trials[1].repeat.cost.entries == 570;
-        assert_eq!(has_fixed_writes, design.is_object());
+        // An existing design keeps its settings.
+        assert_eq!(setting_count(&directory) == 2, design.is_object());
     }
+}
+
+fn setting_count(tuning: &str) -> usize {
+    let text = std::fs::read_to_string(format!("{tuning}/experiment.json")).unwrap();
+    let experiment: Value = serde_json::from_str(&text).unwrap();
+    experiment["variants"].as_array().unwrap().len()
+}
+
+#[test]
+fn a_plan_names_the_stock_interval_and_the_faults_that_are_left_out() {
+    let sandbox = Sandbox::new();
+    let (code, plan, stderr) = sandbox.run(&["tune", "--plan", "--env", "loopback"]);
+    assert_eq!(code, 0, "{stderr}");
+    assert!(
+        plan.contains("settings: checkpoint.every=10000, "),
+        "{plan}"
+    );
+    assert!(plan.contains("Left out power-loss: "), "{plan}");
+    let (_, plan, _) = sandbox.run(&["tune", "--plan", "--env", "loopback", "--profile", "test"]);
+    assert!(plan.contains("settings: checkpoint.every=1000, "), "{plan}");
+    assert!(!sandbox.dir.path().join("runs").exists());
 }

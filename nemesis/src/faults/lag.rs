@@ -150,7 +150,11 @@ impl Nemesis for Lag {
 
     fn limit(&self) -> Duration {
         // The last attempt waits for the compaction and for the follower.
-        BLIND_ATTEMPTS.1 + 2 * compaction::TIMEOUT + CATCH_UP_TIMEOUT + Duration::from_secs(30)
+        BLIND_ATTEMPTS.1
+            + compaction::LONG_INTERVAL_TIMEOUT
+            + 2 * compaction::TIMEOUT
+            + CATCH_UP_TIMEOUT
+            + Duration::from_secs(30)
     }
 
     fn waits(&self) -> u32 {
@@ -268,6 +272,7 @@ impl Lag {
             }
             cut
         };
+        hold = hold.saturating_sub(compaction::pass_long_interval(ctx, &follower).await);
         let mut proof = isolation.proof;
         proof.insert("cut_at".into(), json!(isolation.at));
         let (follower_status, filler) = if is_indexed(ctx) {

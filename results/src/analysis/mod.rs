@@ -1,13 +1,16 @@
 //! Analysis of records: the metrics of a single run, and statistical conclusions from many runs.
 
 pub mod compare;
+pub(crate) mod experiment;
 pub mod explore;
 pub mod measure;
 pub mod metrics;
-pub(crate) mod recommendation;
+
 pub mod statistics;
 pub(crate) mod story;
 pub mod suite;
 pub mod sweep;
 pub mod trials;
-pub mod tune;
+
+#[doc(hidden)]
+pub use crate::compat::tune;

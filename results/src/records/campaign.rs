@@ -75,6 +75,15 @@ impl<H: Header> Campaign<H> {
         write_document(&header(&self.path, H::NAME), contents)
     }
 
+    /// Replaces all lines, and then the header. No handle for this directory may have appended a line yet.
+    pub(crate) fn replace(&self, header: &H, lines: &[H::Line]) -> Result<()> {
+        let lines = lines
+            .iter()
+            .map(|line| format!("{}\n", serde_json::json!(line)));
+        self.write(H::LINES, &String::from_iter(lines))?;
+        self.write_header(header)
+    }
+
     pub fn header(&self) -> Result<H> {
         read_document(&header(&self.path, H::NAME))
     }

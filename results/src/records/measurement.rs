@@ -101,6 +101,27 @@ impl Measurement {
         matches!(self, Self::Measured(_))
     }
 
+    /// Returns the same kind of reading with its value multiplied by a positive factor.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn scaled(self, factor: f64) -> Self {
+        match self {
+            Self::Measured(value) => Self::Measured(value * factor),
+            Self::AtLeast(value) => Self::AtLeast(value * factor),
+            Self::AtMost(value) => Self::AtMost(value * factor),
+            Self::Predicted(value) => Self::Predicted(value * factor),
+            Self::Missing(_) => self,
+        }
+    }
+
+    /// Returns the value if it is a measurement or a prediction.
+    pub(crate) fn estimate(self) -> Option<f64> {
+        match self {
+            Self::Measured(value) | Self::Predicted(value) => Some(value),
+            _ => None,
+        }
+    }
+
     /// Returns what remains if the conditions of the measurement can only have made the value too low.
     #[must_use]
     pub fn as_lower_bound(self) -> Self {

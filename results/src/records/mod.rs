@@ -5,6 +5,7 @@ pub(crate) mod bucket;
 pub mod campaign;
 pub mod diagnosis;
 pub mod dir_lock;
+pub(crate) mod experiment;
 pub mod explore;
 pub(crate) mod known;
 pub mod lines;

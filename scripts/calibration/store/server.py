@@ -169,7 +169,10 @@ class Server:
     async def save(self, state: bytes, index: int, start: float) -> None:
         def write() -> None:
             with (DATA / "unfinished").open("wb") as file:
-                file.write(state.ljust(int(OPTIONS["checkpoint.kib"]) << 10))
+                # The padding is written in small parts, so that it takes no memory.
+                file.write(state)
+                while (missing := (int(OPTIONS["checkpoint.kib"]) << 10) - file.tell()) > 0:
+                    file.write(b" " * min(missing, 1 << 18))
                 file.flush()
                 os.fsync(file)
 
@@ -202,10 +205,11 @@ class Server:
                     record("elected", gap_ms=(now - last) * 1e3)
             await asyncio.sleep(TICK_S)
 
-    async def sync_on_a_timer(self) -> None:
+    def sync_on_a_timer(self) -> None:
+        """Runs in a thread, so that a stall does not delay it."""
         while OPTIONS["keeps"] == "synced":
             os.fdatasync(self.log)
-            await asyncio.sleep(seconds("sync.ms"))
+            time.sleep(seconds("sync.ms"))
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         links: dict[str, tuple[asyncio.StreamReader, asyncio.StreamWriter]] = {}
@@ -247,7 +251,7 @@ class Server:
 
 async def serve(server: Server) -> None:
     listener = await asyncio.start_server(server.serve, ADDRESS, PORT, backlog=1024)
-    await asyncio.gather(listener.serve_forever(), server.keep_leadership(), server.sync_on_a_timer())
+    await asyncio.gather(listener.serve_forever(), server.keep_leadership(), asyncio.to_thread(server.sync_on_a_timer))
 
 
 def main() -> None:

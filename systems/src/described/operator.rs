@@ -327,4 +327,13 @@ impl Operator for Described {
     fn setting(&self, name: &str) -> Option<String> {
         self.deployment.settings.lock().get(name).cloned()
     }
+
+    fn stock_value(&self, name: &str) -> Option<String> {
+        let by_version = crate::Tunable::store_default(self, name);
+        by_version.or_else(|| self.description.settings.get(name)?.stock_value())
+    }
+
+    fn config_line(&self, name: &str, value: &str) -> Option<String> {
+        self.description.config_line(name, value)
+    }
 }

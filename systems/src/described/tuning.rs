@@ -274,7 +274,13 @@ fn write_resolver(write: &Op) -> impl Resolver {
 impl Tunable for Described {
     fn store_default(&self, setting: &str) -> Option<String> {
         let section = self.extensions.tuning.as_ref()?;
-        section.store_default(setting, self.version().as_deref())
+        // Finding the version may run the server's program.
+        let has_versions = section
+            .store_defaults_since
+            .values()
+            .any(|defaults| defaults.contains_key(setting));
+        let version = if has_versions { self.version() } else { None };
+        section.store_default(setting, version.as_deref())
     }
 
     async fn inspect_log(&self, id: &NodeId) -> Result<LogFiles> {

@@ -333,8 +333,7 @@ impl System for Strata {
 
 impl crate::Tunable for Strata {
     fn store_default(&self, setting: &str) -> Option<String> {
-        // The default of `strata serve --checkpoint-entries`.
-        (setting == "checkpoint.every").then(|| "10000".to_owned())
+        self.stock_value(setting)
     }
 
     fn is_part_of_state(&self, setting: &str) -> bool {

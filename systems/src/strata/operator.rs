@@ -112,4 +112,12 @@ impl Operator for Strata {
     fn setting(&self, name: &str) -> Option<String> {
         self.settings.lock().get(name)
     }
+
+    fn stock_value(&self, name: &str) -> Option<String> {
+        super::settings::stock_value(name).map(str::to_owned)
+    }
+
+    fn config_line(&self, name: &str, value: &str) -> Option<String> {
+        super::settings::flag(name).map(|flag| format!("{flag}={value}"))
+    }
 }

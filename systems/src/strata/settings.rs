@@ -300,6 +300,21 @@ pub fn docs() -> Vec<SettingDoc> {
         .collect()
 }
 
+/// Returns the default of `strata serve` for a setting whose default here differs.
+pub(super) fn stock_value(key: &str) -> Option<&'static str> {
+    match key {
+        "checkpoint.every" => Some("10000"),
+        "log.retention" => Some("trailing=500"),
+        _ => None,
+    }
+}
+
+/// Returns the flag of `strata serve` that takes the value of a setting as it is.
+pub(super) fn flag(key: &str) -> Option<&'static str> {
+    let setting = SETTINGS.iter().find(|setting| setting.key == key)?;
+    (!matches!(setting.form, Form::Shards | Form::Archive)).then_some(setting.flag)
+}
+
 /// Returns whether a server with existing data can be restarted with a different value of this setting. The disk mode,
 /// the planted bug, the shard count and the archive location are fixed.
 pub(super) fn can_change_on_restart(key: &str) -> bool {

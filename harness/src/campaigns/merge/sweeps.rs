@@ -4,6 +4,7 @@ use super::{BUILD_ONCE, copy_run, describe_machine};
 use crate::campaigns::sweep::spec::SweepSpec;
 use crate::campaigns::{new_dir, same_program};
 use crate::exit::{At as _, Failure, Result};
+use results::experiment::Experiment;
 use results::sweep::{Repeat, Store, Sweep};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -52,6 +53,7 @@ pub fn sweep(dirs: &[PathBuf], runs: &Path) -> Result<Store> {
     let path;
     (path, merged.resume) = new_dir(runs, "sweep", &first.name, first.seed, None);
     let store = Store::create(&path, &serde_yaml::to_string(&without_part(spec))?, &merged)?;
+    let mut experiment = Experiment::from_sweep(&merged);
     for ((part, _), dir) in parts.iter().zip(dirs) {
         let from = Store::at(dir);
         // One run may have measured several cells.
@@ -74,6 +76,40 @@ pub fn sweep(dirs: &[PathBuf], runs: &Path) -> Result<Store> {
                 ..repeat.clone()
             })?;
         }
+        let mut own = Experiment::read_sweep(dir, part)?;
+        for check in own
+            .trials
+            .iter_mut()
+            .filter_map(|trial| trial.check.as_mut())
+        {
+            check.run = copy_once(&check.run)?;
+        }
+        absorb(&mut experiment, own);
+    }
+    // A sweep that lacks parts can be resumed with all cells of its spec, so only a complete one has a fixed experiment.
+    if spec.part.is_none_or(|part| part.count() == dirs.len()) {
+        experiment.write(&path)?;
     }
     Ok(store)
+}
+
+/// Adds the trials of a part, and what its machine knew about the store.
+fn absorb(experiment: &mut Experiment, part: Experiment) {
+    for own in &part.cells {
+        let Some(cell) = experiment
+            .cells
+            .iter_mut()
+            .find(|cell| cell.number == own.number)
+        else {
+            continue;
+        };
+        cell.per_trial = own.per_trial;
+        let (variant, known) = (
+            &mut experiment.variants[cell.variant],
+            &part.variants[own.variant],
+        );
+        (variant.is_current, variant.config_lines) = (known.is_current, known.config_lines.clone());
+    }
+    (experiment.conditions, experiment.deviations) = (part.conditions, part.deviations);
+    experiment.trials.extend(part.trials);
 }

@@ -26,7 +26,7 @@ pub mod spec;
 pub use publish::{
     Copies, conclude, latest_suite_runs, refresh_after_removal, write_index, write_reports,
 };
-pub(crate) use publish::{deliver, latest_findings};
+pub(crate) use publish::{deliver, latest_findings, rewrite};
 pub(crate) use spec::{TestCase, TestSuite};
 
 use crate::exit::{At as _, Result};

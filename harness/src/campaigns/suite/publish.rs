@@ -94,6 +94,18 @@ pub fn write_reports(
     Ok(rendered)
 }
 
+/// Writes the pages of a suite run again, from its stored summary.
+pub(crate) fn rewrite(suite_run: &SuiteRunDir) -> Result<Document> {
+    let summary = suite_run.summary().map_err(crate::exit::Failure::usage)?;
+    let suite_dir = suite_run.path().parent().unwrap_or(Path::new("."));
+    // A suite run that was copied elsewhere has no history, and so no trends.
+    let mut history = store::peek(suite_dir)
+        .map(|(_, runs)| runs)
+        .unwrap_or_default();
+    history.retain(|run| run.night <= summary.night);
+    write_pages(suite_run, &summary, &trend::trends(&summary, &history))
+}
+
 /// Adds the results of shrinking and the comparison with earlier suite runs.
 pub(super) fn complete(suite_run: &SuiteRunDir, summary: &mut Summary, history: &[Run]) {
     for violation in &mut summary.violations {

@@ -1,18 +1,15 @@
 //! Executes the runs of sweeps and tunings, and extracts the record of each.
 
-use super::grid::GridPoint;
-use super::queue::Task;
-use super::schedule::Schedule;
 use super::shared::SweepRun;
 use crate::campaigns::{ConsecutiveErrors, same_program};
 use crate::exit::{Failure, Result};
 use crate::run::evaluation::CheckedRun;
 use crate::run::session::Session;
 use crate::run_store::remove_data;
-use crate::spec::TestSpec;
+
 use checker::Validity;
-use results::Program;
-use results::sweep::{Cell, Repeat};
+use results::sweep::{Cell, Repeat, Scenario};
+use results::{Program, Recorded, Results};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -34,6 +31,46 @@ pub struct RunExecutor {
     overhead: Duration,
     prefill: Duration,
     errors: ConsecutiveErrors,
+}
+
+/// What a run has measured and exercised for one cell. A count is `None` if the store does not report it.
+#[derive(Clone, Default)]
+pub(crate) struct CellRecord {
+    pub repeat: Repeat,
+    pub operations: Option<u64>,
+    pub checkpoints: Option<u64>,
+    pub transfers: Option<u64>,
+}
+
+impl CellRecord {
+    /// `recorded` and `results` cover only the cell's part of the run.
+    pub fn new(scenario: Scenario, recorded: &Recorded, results: &Results) -> Self {
+        let invoked = recorded
+            .history
+            .events
+            .iter()
+            .filter(|event| event.phase == checker::Phase::Invoke);
+        // The final reads belong to all cells of a run.
+        let operations = invoked
+            .filter(|event| event.time < recorded.marks.load_end)
+            .count();
+        let catch_ups = Vec::from_iter(results.faults.iter().flat_map(|fault| &fault.returns));
+        Self {
+            repeat: results::sweep::repeat(scenario, recorded, results),
+            operations: Some(operations as u64),
+            checkpoints: recorded
+                .samples
+                .iter()
+                .any(|sample| sample.checkpoints_written.is_some())
+                .then_some(results.checkpoints.all.written),
+            transfers: (!catch_ups.is_empty()
+                || recorded
+                    .samples
+                    .iter()
+                    .any(|sample| sample.snapshots_installed.is_some()))
+            .then(|| catch_ups.iter().map(|catch_up| catch_up.images).sum()),
+        }
+    }
 }
 
 /// The parameters of a run that serves a single cell.
@@ -91,7 +128,7 @@ impl RunExecutor {
         session: &Session,
         planned: &SweepRun<'_>,
         seed: u64,
-    ) -> Result<Option<Vec<Repeat>>> {
+    ) -> Result<Option<Vec<CellRecord>>> {
         let (spec, started_at) = (planned.spec.clone(), Instant::now());
         let checked = session
             .execute(spec, seed, self.binary.clone(), &self.runs)
@@ -115,22 +152,21 @@ impl RunExecutor {
             }
             Err(failure) => return Err(failure),
         };
-        let empty_record = || Repeat {
-            seed,
-            valid: Validity::Unknown,
-            reason: failure_reason.clone(),
-            ..Repeat::default()
-        };
-        let repeats = planned
-            .pieces
-            .iter()
-            .zip(records)
-            .map(|(segment, records)| Repeat {
-                cell: segment.point.cell.number,
-                number: segment.task.number,
-                ..records.unwrap_or_else(empty_record)
+        let records = planned.pieces.iter().zip(records).map(|(segment, record)| {
+            let mut record = record.unwrap_or_else(|| CellRecord {
+                repeat: Repeat {
+                    seed,
+                    valid: Validity::Unknown,
+                    reason: failure_reason.clone(),
+                    ..Repeat::default()
+                },
+                ..CellRecord::default()
             });
-        Ok(Some(repeats.collect()))
+            (record.repeat.cell, record.repeat.number) =
+                (segment.point.cell.number, segment.task.number);
+            record
+        });
+        Ok(Some(records.collect()))
     }
 
     /// Extracts the record of each cell. `overhead` is the time that the run took beyond its load.
@@ -140,7 +176,7 @@ impl RunExecutor {
         planned: &SweepRun<'_>,
         checked: &CheckedRun,
         overhead: Duration,
-    ) -> Result<Vec<Option<Repeat>>> {
+    ) -> Result<Vec<Option<CellRecord>>> {
         self.errors = ConsecutiveErrors::default();
         // If the program was rebuilt during the campaign, the results would mix two builds.
         let (directory, now) = (checked.folder.path(), &checked.recorded.run.program);
@@ -149,14 +185,14 @@ impl RunExecutor {
         self.finished += 1;
         self.overhead += overhead;
         let relative = directory.strip_prefix(&self.directory).unwrap_or(directory);
-        let mut repeats = planned.repeats(
+        let mut records = planned.records(
             checked,
             &crate::run::evaluation::supplement(&checked.folder)?,
         );
         let (mut recoveries, mut faults, mut is_allowed) = (0, 0, false);
-        for (segment, repeat) in planned.pieces.iter().zip(&mut repeats) {
+        for (segment, record) in planned.pieces.iter().zip(&mut records) {
             faults += segment.task.faults;
-            if let Some(repeat) = repeat {
+            if let Some(CellRecord { repeat, .. }) = record {
                 repeat.again = checked.recorded.run.repeat.clone();
                 repeat.run = relative.display().to_string();
                 if segment.point.cell.backup_interval_s().is_some() {
@@ -173,38 +209,6 @@ impl RunExecutor {
         if valid != Validity::Invalid || is_allowed {
             remove_data(directory)?;
         }
-        Ok(repeats)
-    }
-
-    /// Like [`Self::execute`], for a run of a single cell with the faults of `spec`.
-    pub(crate) async fn execute_cell(
-        &mut self,
-        session: &Session,
-        spec: TestSpec,
-        wanted: RunRequest<'_>,
-    ) -> Result<Option<Repeat>> {
-        let (cell, faults, seed) = (wanted.cell, wanted.faults, wanted.seed);
-        let planned = Schedule {
-            faults: spec.schedule.iter().cloned().map(Into::into).collect(),
-            expected: wanted.expected,
-            time: spec.time,
-        };
-        let task = Task {
-            cell: cell.number,
-            number: wanted.number,
-            faults,
-            seed,
-        };
-        let point = GridPoint {
-            cell: cell.clone(),
-            spec,
-            recoveries: faults,
-            per_run: faults,
-            common: None,
-        };
-        let records = self
-            .execute(session, &SweepRun::own(&point, task, planned), seed)
-            .await?;
-        Ok(records.and_then(|mut records| records.pop()))
+        Ok(records)
     }
 }

@@ -156,11 +156,12 @@ fn retain_part(part: Part, points: &mut Vec<GridPoint>) -> Result<()> {
     }
 }
 
-struct Builder<'a> {
-    sweep: &'a SweepSpec,
-    base: &'a TestSpec,
-    system: &'a dyn System,
-    binary: &'a Option<PathBuf>,
+/// Derives the specs of cells from a base.
+pub(crate) struct Builder<'a> {
+    pub sweep: &'a SweepSpec,
+    pub base: &'a TestSpec,
+    pub system: &'a dyn System,
+    pub binary: &'a Option<PathBuf>,
 }
 
 impl Builder<'_> {
@@ -212,7 +213,7 @@ impl Builder<'_> {
     }
 
     /// Returns a point with the sweep's default numbers of recoveries and faults.
-    fn point(
+    pub fn point(
         &self,
         number: u32,
         scenario: Scenario,

@@ -1,7 +1,7 @@
 //! Sweeps: the same runs over a grid of settings and faults.
 //!
-//! Calibration runs come first, then the runs of all cells in random order. Cells share a deployment where they can
-//! ([`shared`]). A run counts once its line is in the sweep's directory, so an interrupted sweep resumes from there.
+//! A sweep builds an experiment from its [`grid`], and the loop in `campaigns::experiment` runs it. Cells share a deployment where
+//! they can ([`shared`]).
 
 pub mod executor;
 pub mod grid;
@@ -11,17 +11,17 @@ pub mod shared;
 pub mod shared_setup;
 pub mod spec;
 
+use super::experiment::runs::{Planner, Runs, others_suffix, pair_with_points};
+use super::experiment::{self, Measure, Measured};
 use crate::exit::Result;
 use crate::run::session::Session;
-use crate::spec::Span;
 use executor::RunExecutor;
 use grid::{GridPoint, SweepGrid};
 use queue::Task;
 use results::Program;
-use results::amounts::pluralize;
-use results::sweep::{Calibration, CalibrationRun, Repeat, Store};
-use schedule::Schedule;
-use shared::{MAX_LOAD_TIME, SweepRun};
+use results::experiment::{Experiment, Trial};
+use results::sweep::{CalibrationRun, Repeat, Scenario, Store, Sweep};
+use shared::MAX_LOAD_TIME;
 use spec::SweepSpec;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -51,141 +51,157 @@ pub enum SweepEnd {
     Early,
 }
 
+/// Measures the cells of a sweep, and appends each run to `repeats.jsonl`.
+struct SweepRuns<'a> {
+    runs: Runs<'a>,
+    store: &'a Store,
+}
+
+impl Measure for SweepRuns<'_> {
+    async fn measure(
+        &mut self,
+        experiment: &Experiment,
+        tasks: &[Task],
+        until: Option<Instant>,
+    ) -> Result<Option<Vec<Measured>>> {
+        self.runs.measure(experiment, tasks, until).await
+    }
+
+    fn record(&mut self, _: &Experiment, _: &Trial, run: Option<Repeat>) -> Result<()> {
+        Ok(run.map_or(Ok(()), |run| self.store.append(&run))?)
+    }
+}
+
 impl SweepRunner<'_> {
     /// Executes the remaining runs.
     pub async fn run(&self, session: &Session) -> Result<SweepEnd> {
-        let mut executor = self.executor();
-        loop {
-            let tasks = self.calibrations()?;
-            let Some((case, first)) = tasks.first() else {
-                break;
-            };
-            let next = self.planner(None).next(&tasks);
-            session.progress().note(&format!(
-                "calibration {} of {}, run {}: {}{}",
-                case.cell.number,
-                self.grid.cases.len(),
-                first.number,
-                case.cell.scenario,
-                others_suffix(&next)
-            ));
-            let Some(records) = self.execute(session, &mut executor, &next).await? else {
-                return Ok(SweepEnd::Early);
-            };
-            for (segment, repeat) in next.pieces.iter().zip(records) {
-                self.store.append_calibration(&CalibrationRun {
-                    scenario: segment.point.cell.scenario,
-                    case: repeat.cell,
-                    repeat,
-                })?;
-            }
+        let (mut experiment, mut executor) = (self.experiment()?, self.executor());
+        if self.calibrate(session, &mut executor).await? == SweepEnd::Early {
+            return Ok(SweepEnd::Early);
         }
-        let planner = self.planner(self.write_rate()?);
-        loop {
-            let done = Store::read(self.store.path())?.repeats;
-            let tasks = self.tasks(&done);
-            let Some((point, first)) = tasks.first() else {
-                return Ok(SweepEnd::Complete);
-            };
-            let next = planner.next(&tasks);
-            let left = planner.runs(tasks.clone());
-            let time: Duration = left.iter().map(|load| executor.total(*load)).sum();
-            let (runs, time) = (left.len(), Span::whole_seconds(time));
-            session
-                .progress()
-                .note(&format!("sweep: {} left, {time}", pluralize(runs, "run")));
-            session.progress().note(&format!(
-                "cell {} of {}, run {}: {}{}",
-                point.cell.number,
-                self.grid.points.len(),
-                first.number,
-                grid::title(point.cell.scenario, &point.cell.settings),
-                others_suffix(&next)
-            ));
-            let Some(records) = self.execute(session, &mut executor, &next).await? else {
-                return Ok(SweepEnd::Early);
-            };
-            for repeat in &records {
-                self.store.append(repeat)?;
-            }
-        }
+        let mut measure = self.measure(session, &mut executor)?;
+        experiment::run(
+            session,
+            self.store.path(),
+            &mut experiment,
+            &mut measure,
+            self.until,
+        )
+        .await
     }
 
     /// Executes one more run of a cell.
     pub async fn again(&self, session: &Session, point: &GridPoint) -> Result<SweepEnd> {
-        let done = Store::read(self.store.path())?.repeats;
-        let task = queue::next_task(point, &done, self.seed);
-        let planner = self.planner(self.write_rate()?);
-        let next = SweepRun::own(point, task, planner.schedule(point, &task));
-        let records = self.execute(session, &mut self.executor(), &next).await?;
-        for repeat in records.iter().flatten() {
-            self.store.append(repeat)?;
-        }
+        let (mut experiment, mut executor, start) =
+            (self.experiment()?, self.executor(), Instant::now());
+        let mut measure = self.measure(session, &mut executor)?;
+        let tasks = Vec::from_iter(
+            experiment
+                .cell(point.cell.number)
+                .map(|cell| experiment::queue::task(&experiment, cell, 1)),
+        );
+        let Some(measured) = measure.measure(&experiment, &tasks, self.until).await? else {
+            return Ok(SweepEnd::Early);
+        };
+        experiment::record(
+            &results::experiment::Store::at(self.store.path()),
+            &mut experiment,
+            &mut measure,
+            measured,
+            start,
+        )?;
         Ok(SweepEnd::Complete)
     }
 
-    /// Returns the remaining tasks of the cells, in order.
-    fn tasks(&self, done: &[Repeat]) -> Vec<(&GridPoint, Task)> {
-        let points = &self.grid.points;
-        let mut tasks = queue::planned_tasks(points, done, self.seed);
-        if tasks.is_empty() {
-            tasks = queue::extra_tasks(points, done, self.seed);
+    /// Reads the experiment, and stores it if the directory has none yet.
+    fn experiment(&self) -> Result<Experiment> {
+        let (directory, sweep) = (self.store.path(), Store::read(self.store.path())?);
+        if results::experiment::Store::exists_at(directory) {
+            return Ok(Experiment::read_sweep(directory, &sweep)?);
         }
-        if let Some(precision) = self.spec.precision {
-            tasks = queue::sort_by_need(tasks, points, done, precision);
+        let mut experiment = planned(&sweep, &self.grid.points);
+        let settings = self.grid.base.settings();
+        for variant in &mut experiment.variants {
+            variant.is_current = variant
+                .settings
+                .iter()
+                .all(|(key, value)| settings.get(key) == Some(value));
         }
-        pair_with_points(tasks, points)
+        experiment::describe(&mut experiment, &self.grid.base);
+        experiment.write(directory)?;
+        Ok(experiment)
     }
 
-    /// Returns the remaining calibration runs.
-    fn calibrations(&self) -> Result<Vec<(&GridPoint, Task)>> {
-        let done = self.store.calibrated()?;
-        let is_done = |case: &GridPoint, number| {
-            done.iter()
-                .any(|run| run.case == case.cell.number && run.repeat.number == number)
-        };
-        let cases = self.grid.cases.iter();
-        Ok(cases
-            .flat_map(|case| (1..=self.spec.calibrations).map(move |number| (case, number)))
-            .filter(|(case, number)| !is_done(case, *number))
-            .map(|(case, number)| (case, calibration(case, number, self.seed)))
-            .collect())
-    }
-
-    /// Returns `None` if the run was interrupted or would not finish in time.
-    async fn execute(
-        &self,
-        session: &Session,
-        executor: &mut RunExecutor,
-        next: &SweepRun<'_>,
-    ) -> Result<Option<Vec<Repeat>>> {
-        let end = Instant::now() + executor.total(next.expected);
-        if session.interrupt().happened() || self.until.is_some_and(|until| end > until) {
-            Ok(None)
-        } else {
-            executor
-                .execute(session, next, next.pieces[0].task.seed)
-                .await
-        }
-    }
-
-    /// Returns the write rate. It is fixed before the first cell runs, so a resumed sweep gets the same value.
-    fn write_rate(&self) -> Result<Option<f64>> {
-        let calibration = Calibration::from_runs(&self.store.calibrated()?);
-        let measured = calibration.write_per_s.map(|measured| measured.mean);
+    fn measure<'a>(
+        &'a self,
+        session: &'a Session,
+        executor: &'a mut RunExecutor,
+    ) -> Result<SweepRuns<'a>> {
+        // The rate is fixed before the first cell runs, so a resumed sweep gets the same value.
+        let measured = Store::read(self.store.path())?
+            .calibration
+            .write_per_s
+            .map(|measured| measured.mean);
         // Sweeps that an earlier version started keep their original pauses.
-        let is_shared = self.spec.is_shared();
-        Ok(measured.or_else(|| target_rate(self.grid).filter(|_| is_shared)))
+        let write_per_s = if self.spec.is_shared() {
+            measured.or(target_rate(self.grid))
+        } else {
+            measured
+        };
+        let runs = Runs {
+            session,
+            spec: self.spec,
+            points: &self.grid.points,
+            executor,
+            write_per_s,
+        };
+        Ok(SweepRuns {
+            runs,
+            store: self.store,
+        })
     }
 
-    fn planner(&self, write_per_s: Option<f64>) -> Planner<'_> {
-        let left = self
-            .until
-            .map(|until| until.saturating_duration_since(Instant::now()));
-        Planner {
-            spec: self.spec,
-            write_per_s,
-            max_load: left.map_or(MAX_LOAD_TIME, |left| MAX_LOAD_TIME.min(left / 2)),
+    /// Executes the remaining runs of the field `calibrate`. They are no cells, and serve only the predictions in `findings`.
+    async fn calibrate(&self, session: &Session, executor: &mut RunExecutor) -> Result<SweepEnd> {
+        loop {
+            let done = self.store.calibrated()?;
+            let is_done = |task: &Task| {
+                done.iter()
+                    .any(|run| run.case == task.cell && run.repeat.number == task.number)
+            };
+            let mut tasks = calibrations(self.spec, self.grid, self.seed);
+            tasks.retain(|(_, task)| !is_done(task));
+            let Some((case, first)) = tasks.first() else {
+                return Ok(SweepEnd::Complete);
+            };
+            let next = Planner {
+                spec: self.spec,
+                write_per_s: None,
+                max_load: MAX_LOAD_TIME,
+            }
+            .next(&tasks);
+            let end = Instant::now() + executor.total(next.expected);
+            if session.interrupt().happened() || self.until.is_some_and(|until| end > until) {
+                return Ok(SweepEnd::Early);
+            }
+            let (cases, scenario) = (self.grid.cases.len(), case.cell.scenario);
+            session.progress().note(&format!(
+                "calibration {} of {cases}, run {}: {scenario}{}",
+                first.cell,
+                first.number,
+                others_suffix(&next)
+            ));
+            let Some(records) = executor.execute(session, &next, first.seed).await? else {
+                return Ok(SweepEnd::Early);
+            };
+            for (segment, record) in next.pieces.iter().zip(records) {
+                let (scenario, repeat) = (segment.point.cell.scenario, record.repeat);
+                self.store.append_calibration(&CalibrationRun {
+                    scenario,
+                    case: repeat.cell,
+                    repeat,
+                })?;
+            }
         }
     }
 
@@ -196,63 +212,33 @@ impl SweepRunner<'_> {
     }
 }
 
-/// Groups tasks into runs.
-struct Planner<'a> {
-    spec: &'a SweepSpec,
-    write_per_s: Option<f64>,
-    /// Maximum duration of the load of a shared run.
-    max_load: Duration,
+/// Returns the experiment of a sweep, with the numbers of samples that its grid asks for.
+pub(crate) fn planned(sweep: &Sweep, points: &[GridPoint]) -> Experiment {
+    let cells = points.iter().map(|point| point.cell.clone()).collect();
+    let mut experiment = Experiment::from_sweep(&Sweep {
+        cells,
+        ..sweep.clone()
+    });
+    for (cell, point) in experiment.cells.iter_mut().zip(points) {
+        cell.wanted = point.recoveries;
+        cell.per_trial = if cell.fault == Scenario::Control {
+            1
+        } else {
+            point.per_run.max(1)
+        };
+    }
+    experiment
 }
 
-impl Planner<'_> {
-    /// Returns the run for the first of these tasks.
-    ///
-    /// # Panics
-    /// If `tasks` is empty.
-    fn next<'a>(&self, tasks: &[(&'a GridPoint, Task)]) -> SweepRun<'a> {
-        let (point, task) = tasks[0];
-        let shared = SweepRun::shared(self.spec, tasks, self.write_per_s, self.max_load, task.seed);
-        shared.unwrap_or_else(|| SweepRun::own(point, task, self.schedule(point, &task)))
-    }
-
-    /// Returns the load duration of each run that these tasks need.
-    fn runs(&self, mut tasks: Vec<(&GridPoint, Task)>) -> Vec<Duration> {
-        let mut runs = Vec::new();
-        while !tasks.is_empty() {
-            let next = self.next(&tasks);
-            runs.push(next.expected);
-            tasks.retain(|(_, task)| !next.pieces.iter().any(|segment| segment.task == *task));
-        }
-        runs
-    }
-
-    /// Returns the schedule of a task that has a run of its own.
-    fn schedule(&self, point: &GridPoint, task: &Task) -> Schedule {
-        let spread = schedule::spread_for(self.spec, &point.cell, self.write_per_s);
-        schedule::schedule(
-            self.spec,
-            point.cell.scenario,
-            task.faults,
-            spread,
-            task.seed,
-        )
-    }
-}
-
-/// Returns a suffix such as `, and 5 others` for a shared run.
-fn others_suffix(next: &SweepRun<'_>) -> String {
-    match next.pieces.len() {
-        1 => String::new(),
-        segments => format!(", and {}", pluralize(segments - 1, "other")),
-    }
-}
-
-fn pair_with_points(tasks: Vec<Task>, points: &[GridPoint]) -> Vec<(&GridPoint, Task)> {
-    let with_point = |task: Task| {
-        let mut points = points.iter();
-        Some((points.find(|point| point.cell.number == task.cell)?, task))
-    };
-    tasks.into_iter().filter_map(with_point).collect()
+fn calibrations<'a>(
+    spec: &SweepSpec,
+    grid: &'a SweepGrid,
+    seed: u64,
+) -> Vec<(&'a GridPoint, Task)> {
+    let runs = grid.cases.iter().flat_map(|case| {
+        (1..=spec.calibrations).map(move |number| (case, calibration(case, number, seed)))
+    });
+    runs.collect()
 }
 
 fn calibration(case: &GridPoint, number: u32, seed: u64) -> Task {
@@ -280,14 +266,15 @@ pub(crate) fn estimate_runs(spec: &SweepSpec, grid: &SweepGrid, seed: u64) -> (u
         write_per_s: target_rate(grid),
         max_load: MAX_LOAD_TIME,
     };
-    let numbers = 1..=spec.calibrations;
-    let cases = numbers.flat_map(|number| {
-        let cases = grid.cases.iter();
-        cases.map(move |case| (case, calibration(case, number, seed)))
-    });
-    let calibration_runs = planner.runs(cases.collect());
-    let tasks = queue::planned_tasks(&grid.points, &[], seed);
-    let runs = planner.runs(pair_with_points(tasks, &grid.points));
+    let calibration_runs = planner.runs(calibrations(spec, grid, seed));
+    let tasks = experiment::queue::due(&planned(
+        &Sweep {
+            seed,
+            ..Sweep::default()
+        },
+        &grid.points,
+    ));
+    let runs = planner.runs(pair_with_points(&tasks, &grid.points));
     let all = calibration_runs.iter().chain(&runs);
     let time: Duration = all.map(|load| executor.total(*load)).sum();
     (runs.len(), Duration::from_secs(time.as_secs()))

@@ -12,7 +12,7 @@ use std::time::Duration;
 pub type Fault = (Kind, Target, Option<Variant>);
 
 /// Expected duration of the fault `lag`, which ends by itself.
-pub const LAG: Duration = Duration::from_secs(5);
+pub const LAG: Duration = Duration::from_millis(3_500);
 /// Expected duration of a recovery, used to size a run.
 pub const RECOVERY: Duration = Duration::from_secs(1);
 /// Expected time from a recovery until the store is steady.
@@ -102,7 +102,7 @@ pub fn spread(sweep: &SweepSpec, interval: Option<Interval>, write_per_s: Option
 }
 
 /// Like [`spread`], but the loss of all disks must hit backups and snapshots of every age, however long their interval is.
-pub(super) fn spread_for(sweep: &SweepSpec, cell: &Cell, write_per_s: Option<f64>) -> Duration {
+pub(crate) fn spread_for(sweep: &SweepSpec, cell: &Cell, write_per_s: Option<f64>) -> Duration {
     let mut whole_interval_s = cell.backup_interval_s();
     if let (Scenario::LoseEverything, Some(Interval::Seconds(seconds))) =
         (cell.scenario, cell.interval)

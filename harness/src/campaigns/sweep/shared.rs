@@ -5,6 +5,7 @@
 //! control. The faults of its scenarios follow, each as soon as the store is steady again. A cell's part of the run is
 //! a [`RunInterval`], which is measured like a separate run.
 
+use super::executor::CellRecord;
 use super::grid::GridPoint;
 use super::queue::Task;
 use super::schedule::{self, MARGIN, RECOVERY, STEADY, Schedule};
@@ -14,7 +15,7 @@ use crate::run::evaluation::{CheckedRun, ledgers_of, measure_interval_with};
 use crate::spec::{Span, TestSpec};
 use nemesis::ScheduledFault;
 use rand::RngExt;
-use results::sweep::{Interval, Repeat, Scenario, repeat};
+use results::sweep::{Interval, Scenario};
 use results::{Results, RunInterval, Supplement};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,6 +27,9 @@ pub use crate::compat::campaigns_sweep_shared::*;
 pub const MAX_LOAD_TIME: Duration = Duration::from_secs(240);
 /// Minimum range of the pauses between faults, in seconds, unless the checkpoint interval is even shorter.
 const MIN_SPREAD_S: f64 = 0.5;
+/// A cluster is assumed to accept this multiple of its background load, and at least this many writes per second.
+const FULL_SPEED_FACTOR: f64 = 4.0;
+const MIN_FULL_SPEED: f64 = 1_000.0;
 
 /// A planned run, with a segment for each cell that it serves.
 pub(crate) struct SweepRun<'a> {
@@ -104,6 +108,7 @@ impl<'a> SweepRun<'a> {
             faults: Vec::new(),
             earliest: Duration::ZERO,
             pause: Duration::ZERO,
+            overrun: Duration::ZERO,
             rng: workloads::seed::stream(seed, "shared"),
         };
         let mut segments = Vec::new();
@@ -133,13 +138,21 @@ impl<'a> SweepRun<'a> {
     }
 
     /// Returns the record of each cell, or `None` for a cell whose settings were not applied.
-    pub fn repeats(&self, checked: &CheckedRun, supplement: &Supplement) -> Vec<Option<Repeat>> {
+    pub fn records(
+        &self,
+        checked: &CheckedRun,
+        supplement: &Supplement,
+    ) -> Vec<Option<CellRecord>> {
         let segment_record = |segment: &CellSegment| {
             if self.is_own {
                 let scenario = segment.point.cell.scenario;
-                Some(repeat(scenario, &checked.recorded, &checked.results))
+                Some(CellRecord::new(
+                    scenario,
+                    &checked.recorded,
+                    &checked.results,
+                ))
             } else {
-                segment.repeat(checked, supplement)
+                segment.record(checked, supplement)
             }
         };
         self.pieces.iter().map(segment_record).collect()
@@ -148,7 +161,7 @@ impl<'a> SweepRun<'a> {
 
 impl CellSegment<'_> {
     /// Measures the segment as if it were a separate run.
-    fn repeat(&self, checked: &CheckedRun, supplement: &Supplement) -> Option<Repeat> {
+    fn record(&self, checked: &CheckedRun, supplement: &Supplement) -> Option<CellRecord> {
         let CheckedRun {
             recorded, results, ..
         } = checked;
@@ -157,10 +170,9 @@ impl CellSegment<'_> {
         if let Some(at_stake) = self.at_stake(&interval, results) {
             part.ledgers = ledgers_of(&at_stake, recorded);
         }
-        Some(Repeat {
-            stretch: Some(interval),
-            ..repeat(self.point.cell.scenario, &part, &measured)
-        })
+        let mut record = CellRecord::new(self.point.cell.scenario, &part, &measured);
+        record.repeat.stretch = Some(interval);
+        Some(record)
     }
 
     /// Returns its interval of the run, or `None` if its settings were not applied.
@@ -233,7 +245,9 @@ fn groups<'a>(
         let matching = (0..tasks.len()).filter(|at| tasks[*at].0.common.as_ref() == Some(own));
         let mut members = Vec::new();
         let mut new_length = length + sweep.warmup.0 + RECOVERY + STEADY;
-        for at in matching.filter(|at| is_power_loss(at) || is_first_of_cell(at)) {
+        for at in
+            matching.filter(|at| own.joins_rounds || is_power_loss(at) || is_first_of_cell(at))
+        {
             let (point, task) = tasks[at];
             let task_time = duration(sweep, point, &task, write_per_s);
             if groups.is_empty() && members.is_empty() || new_length + task_time <= max {
@@ -271,7 +285,20 @@ fn duration(
     }
     let pause = spread(sweep, point, task, write_per_s) / 2;
     let down = schedule::duration(sweep, point.cell.scenario);
-    (down + RECOVERY + STEADY + pause) * task.faults
+    (down + RECOVERY + STEADY + pause + compaction_time(point, write_per_s)) * task.faults
+}
+
+/// Returns the time in which `lag` writes a whole interval at full speed.
+fn compaction_time(point: &GridPoint, write_per_s: Option<f64>) -> Duration {
+    let speed = MIN_FULL_SPEED.max(FULL_SPEED_FACTOR * write_per_s.unwrap_or(0.0));
+    match (point.cell.scenario, point.cell.interval) {
+        (Scenario::Lag, Some(Interval::Entries(entries))) => {
+            Duration::from_secs_f64(entries as f64 / speed)
+                .saturating_sub(schedule::LAG)
+                .min(MAX_LOAD_TIME)
+        }
+        _ => Duration::ZERO,
+    }
 }
 
 /// Returns the range of the random pauses. The faults of a task, or of all tasks if each has only one, should together
@@ -300,6 +327,8 @@ struct Layout<'a, R> {
     earliest: Duration,
     /// The pause to insert before the next fault.
     pause: Duration,
+    /// The time by which faults will outlast their planned durations.
+    overrun: Duration,
     rng: R,
 }
 
@@ -323,6 +352,7 @@ impl<R: RngExt> Layout<'_, R> {
             for _ in 0..task.faults {
                 self.pause += spread.mul_f64(self.rng.random());
                 self.push(point.cell.scenario, BTreeMap::new());
+                self.overrun += compaction_time(point, self.write_per_s);
             }
             segments.push(CellSegment {
                 point,
@@ -370,7 +400,7 @@ impl<R: RngExt> Layout<'_, R> {
     fn end(mut self) -> (Vec<ScheduledFault>, Duration) {
         self.take_pause();
         let recovering = (RECOVERY + STEADY) * self.faults.len() as u32;
-        (self.faults, self.earliest + recovering)
+        (self.faults, self.earliest + recovering + self.overrun)
     }
 }
 

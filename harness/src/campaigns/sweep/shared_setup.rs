@@ -14,6 +14,8 @@ pub struct SharedSetup {
     fixed: TestSpec,
     /// The settings that a restart can change, with defaults filled in.
     pub changing: BTreeMap<String, String>,
+    /// Whether one run may serve several rounds of a cell.
+    pub(crate) joins_rounds: bool,
 }
 
 impl SharedSetup {
@@ -47,7 +49,16 @@ impl SharedSetup {
                     .map(|value| (setting.key.to_owned(), value)),
             );
         }
-        Some(Self { fixed, changing })
+        Some(Self {
+            fixed,
+            changing,
+            joins_rounds: false,
+        })
+    }
+
+    /// Makes it share runs only with others that were separated.
+    pub(crate) fn separate(&mut self) {
+        self.fixed.name = "separate".into();
     }
 
     /// Returns whether a restart can turn one configuration into the other.

@@ -1,26 +1,30 @@
-//! Decides what a tuning varies and how much it measures. `planner` lays out the variants, `estimate` says what they cost, and this
-//! module converts between intervals and writes.
+//! Decides what a tuning varies and how much it measures. `variants` chooses the values, `planner` lays out the cells, `estimate`
+//! says what they cost, and this module converts between intervals and writes.
 
 mod estimate;
 mod planner;
 #[cfg(test)]
 mod tests;
+mod variants;
 
 pub(crate) use estimate::Capacity;
-pub(crate) use planner::Planner;
+pub(crate) use planner::{Plan, Planner};
 
 #[doc(hidden)]
-pub use crate::compat::tuning::lay_out;
+pub use crate::compat::tuning::{lay_out, writes_made};
 
-use results::tune::{Design, Sizing, Tuning};
+use results::tune::{Design, Tuning};
 use systems::{IntervalSetting, System, Unit};
 
 /// Share of its interval to which a log is filled before the crash.
 pub(super) const LOG_FILL: f64 = 0.97;
-/// Maximum state of the final consistency check, which is an ordinary run and loads its own.
+/// Maximum state of a run that only checks consistency. It loads its own.
 pub(super) const MAX_CHECK_STATE_BYTES: u64 = 4 << 20;
-/// Share of the time budget for a checkpoint cycle that is awaited, because it cannot be hurried by writing faster.
-pub(super) const MAX_CYCLE_SHARE: f64 = 0.02;
+/// Multiples of a crash trial's time: for the shortest load at the write rate, and for the longest cycle that is written at that rate.
+pub(super) const PACED_SHARE: f64 = 0.12;
+pub(super) const MAX_CYCLE_SHARE: f64 = 0.55;
+/// The same for the cycles that are watched until the worst moment comes. A longer cycle is hurried, unless it follows a timer.
+pub(super) const WATCHED_SHARE: f64 = 0.25;
 /// Average number of cycles until the end of one is found by watching.
 pub(super) const CYCLES_TO_ALIGN: f64 = 2.5;
 /// The load stays below this share of the store's throughput, so that all variants can sustain it.
@@ -98,23 +102,6 @@ pub(super) fn target_log(
         max *= state_bytes as f64 / design.prefill_bytes as f64;
     }
     interval.map_or(max, |writes| max.min(LOG_FILL * writes))
-}
-
-/// Returns the variant with the longest interval among those that come first. Its state is written before all others, and shows
-/// how many writes they need.
-pub(super) fn longest_variant(design: &Design, sizing: &Sizing) -> Option<usize> {
-    let tuned = design
-        .factors
-        .first()
-        .filter(|factor| factor.unit.is_some())?;
-    let mut variants = tuned.levels.iter().map(|level| level.variant);
-    variants.rfind(|variant| sizing.is_first(*variant))
-}
-
-/// Returns the writes of a state in a tuning of an earlier release. Elections and maintenance add a few entries, which must not trigger the
-/// next checkpoint.
-pub fn writes_made(design: &Design) -> u64 {
-    design.writes.saturating_sub((design.writes / 250).max(30))
 }
 
 /// Parses the value of an interval. Returns `None` if it disables checkpoints.

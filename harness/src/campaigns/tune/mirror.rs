@@ -2,7 +2,7 @@
 
 use std::fs::{self, File, Metadata};
 use std::io::Result;
-use std::os::unix::fs::{FileExt, PermissionsExt, symlink};
+use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt, symlink};
 use std::path::Path;
 
 const CHUNK: u64 = 256 << 10;
@@ -60,28 +60,33 @@ pub fn link(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Replaces each file of `copy` that is unchanged since it was synced from `original` with a hard link.
-pub fn share(original: &Path, copy: &Path) -> Result<()> {
-    for entry in fs::read_dir(original)? {
-        let entry = entry?;
-        let (metadata, copy) = (entry.metadata()?, copy.join(entry.file_name()));
-        let Ok(copied) = fs::symlink_metadata(&copy) else {
-            continue;
-        };
-        if metadata.is_dir() && copied.is_dir() {
-            share(&entry.path(), &copy)?;
-        } else if metadata.is_file() && is_unchanged(&metadata, &copied)? {
-            let link = copy.with_file_name(".shakedown-link");
-            if fs::hard_link(entry.path(), &link).is_ok() {
-                fs::rename(link, copy)?;
-            }
-        }
-    }
-    Ok(())
-}
-
 fn is_unchanged(original: &Metadata, copy: &Metadata) -> Result<bool> {
     Ok((copy.len(), copy.modified()?) == (original.len(), original.modified()?))
+}
+
+/// Returns whether the chunk at this offset is known to hold no data.
+fn is_hole(file: &File, offset: u64) -> bool {
+    match rustix::fs::seek(file, rustix::fs::SeekFrom::Data(offset)) {
+        Ok(data) => data >= offset + CHUNK,
+        Err(error) => error == rustix::io::Errno::NXIO,
+    }
+}
+
+/// Returns the disk space that the files below a path take. Holes take none.
+pub fn allocated_bytes(path: &Path) -> u64 {
+    // A running server may remove a file meanwhile.
+    let Ok(metadata) = fs::symlink_metadata(path) else {
+        return 0;
+    };
+    if !metadata.is_dir() {
+        return metadata.len().min(512 * metadata.blocks());
+    }
+    fs::read_dir(path)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| allocated_bytes(&entry.path()))
+        .sum()
 }
 
 fn sync_file(from: &Path, metadata: &Metadata, to: &Path) -> Result<()> {
@@ -101,6 +106,10 @@ fn sync_file(from: &Path, metadata: &Metadata, to: &Path) -> Result<()> {
     target.set_len(metadata.len())?;
     let (mut source_chunk, mut target_chunk) = (vec![0; CHUNK as usize], vec![0; CHUNK as usize]);
     for offset in (0..metadata.len()).step_by(CHUNK as usize) {
+        // ZooKeeper preallocates gigabytes of holes.
+        if is_hole(&source, offset) && is_hole(&target, offset) {
+            continue;
+        }
         let length = CHUNK.min(metadata.len() - offset) as usize;
         let (source_chunk, target_chunk) =
             (&mut source_chunk[..length], &mut target_chunk[..length]);
@@ -163,21 +172,5 @@ mod tests {
             fs::read_link(copy.join("current")).unwrap(),
             Path::new("data/cut")
         );
-    }
-
-    #[test]
-    fn only_unchanged_files_are_shared() {
-        use std::os::unix::fs::MetadataExt;
-        let dir = tempfile::tempdir().unwrap();
-        let (base, copy) = (dir.path().join("base"), dir.path().join("copy"));
-        fs::create_dir(&base).unwrap();
-        for name in ["same", "changed"] {
-            fs::write(base.join(name), "old").unwrap();
-        }
-        sync(&base, &copy).unwrap();
-        fs::write(copy.join("changed"), "newer").unwrap();
-        share(&base, &copy).unwrap();
-        let links = ["same", "changed"].map(|name| fs::metadata(copy.join(name)).unwrap().nlink());
-        assert_eq!(links, [2, 1]);
     }
 }

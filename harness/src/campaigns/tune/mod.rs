@@ -1,8 +1,7 @@
-//! Tuning: controlled trials until the answer is settled or the time runs out.
+//! Tuning: plans an experiment that fits into the time, and measures its cells.
 //!
-//! [`design`] decides what is varied, [`steps`] chooses the next step, and `trials` carries it out. `restarts` builds the state of
-//! each variant and recovers from it, with the help of `mirror`, `cache` and `page_cache`. `setup` creates the records of a
-//! tuning, and converts those of earlier releases.
+//! [`design`] chooses the variants and the cells, and `trials` measures them: in checked runs, or through `restarts`, which crashes
+//! clones of a state with the help of `mirror`, `cache` and `page_cache`. `setup` creates and reads the records of a tuning.
 
 mod cache;
 pub mod design;
@@ -11,7 +10,6 @@ mod mirror;
 mod page_cache;
 mod restarts;
 pub(crate) mod setup;
-pub mod steps;
 mod trials;
 
 use crate::exit::Result;

@@ -1,20 +1,17 @@
-//! Measures many recoveries from one crash: a cluster takes its writes and is killed, its files are kept, and servers are
-//! restarted from a copy of them as often as needed.
+//! The cluster of the crash trials: it starts on a clone of a base state, crashes, and restarts from its files or from a copy.
 //!
-//! [`base`] loads the state that variants share, or takes it from [`source`]. [`tail`] writes the rest of each variant's state,
-//! and [`catch_up`] times a returning follower. [`costs`] measures what a setting costs, [`power_loss`] what it loses, and
-//! [`empty`] what needs no state. [`observe`] watches the servers.
+//! [`base`] loads the state that variants share, or takes it from [`source`]. [`tail`] writes on top of it, [`power_loss`] crashes
+//! the servers and finds what they lose, [`costs`] measures what a setting costs, and [`catch_up`] times a returning follower.
+//! [`empty`] has what needs no state, and [`observe`] watches the servers.
 //!
-//! Each cluster of each variant is kept in a numbered *slot*. Servers write paths and addresses into their files, so all
-//! slots take turns on the same nodes:
+//! Servers write paths and addresses into their files, so all variants take turns on the same nodes:
 //!
 //! | below `states/` | content |
 //! |---|---|
 //! | `nodes/` | the directories of the running cluster |
 //! | `empty/` | the same, as the environment created them |
+//! | `crashed/` | the same, as the last crash left them |
 //! | `base-BYTES/` | the data directories of a base state |
-//! | `N/kept/` | the directories of slot N after the crash |
-//! | `N/nodes.txt` | paths and addresses of the nodes; written last |
 //!
 //! On other machines, [`remote`] keeps these files.
 
@@ -31,8 +28,8 @@ mod source;
 mod tail;
 
 pub use catch_up::Absence;
-pub use power_loss::{Crash, Loss, Moment};
-pub use tail::Tail;
+pub use power_loss::{Crash, Crashed, Loss, Moment};
+pub use tail::{Tail, Writer};
 
 use super::page_cache::PageCache;
 use super::{first_write, mirror};
@@ -43,10 +40,9 @@ use crate::run::prepare::ValidatedTest;
 use crate::run::{background, servers};
 use crate::spec::TestSpec;
 use futures::future::try_join_all;
-use results::sweep::{Recovered, WaitTime};
+use results::sweep::WaitTime;
 use results::tune::{Design, Sizing};
-use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -79,18 +75,18 @@ pub struct Restarts {
     directory: PathBuf,
     /// Whether the nodes are other machines.
     is_remote: bool,
-    /// The system of each slot whose nodes have been prepared.
-    systems: BTreeMap<usize, Arc<dyn System>>,
     /// Bandwidth and latency of the disks in cold restarts, and the disks that are mounted for it.
     throttle: Option<(Option<u64>, Duration)>,
-    disks: Vec<Arc<dyn Disk>>,
+    disks: RefCell<Vec<Arc<dyn Disk>>>,
     /// For stores that only count their checkpoints: the applied index just before the count last rose.
     observed_checkpoint: Cell<Option<u64>>,
 }
 
 /// The measurements of one restart.
 pub struct Restart {
-    pub recovered: Recovered,
+    /// The time until the first write.
+    pub time: WaitTime,
+    pub replayed_entries: Option<u64>,
     /// The CPU time of the first server until the first write, and the bytes that it had read from disk.
     pub usage: Option<(Duration, Option<u64>)>,
 }
@@ -124,9 +120,9 @@ impl Restarts {
             environment: Some(environment),
             directory: directory.to_owned(),
             is_remote,
-            systems: BTreeMap::new(),
+
             throttle,
-            disks: Vec::new(),
+            disks: RefCell::default(),
             observed_checkpoint: Cell::new(None),
         })
     }
@@ -135,8 +131,7 @@ impl Restarts {
     pub async fn reset(&mut self, nodes: usize) -> Result<()> {
         let name = self.environment().name();
         self.environment().teardown().await?;
-        self.systems.clear();
-        self.disks.clear();
+        self.disks.take();
         // The new environment needs the sockets of the old one.
         self.environment = None;
         self.environment = Some(open_nodes(name, nodes, &self.directory).await?);
@@ -144,6 +139,7 @@ impl Restarts {
     }
 
     pub async fn close(self) -> Result<()> {
+        // The simulated disks are unmounted afterwards, when `self` is dropped.
         match &self.environment {
             Some(environment) => Ok(environment.teardown().await?),
             None => Ok(()),
@@ -154,12 +150,6 @@ impl Restarts {
         self.environment
             .as_ref()
             .expect("only `close` follows a failed reset")
-    }
-
-    /// Returns whether a slot can be restarted. A state from before a resume is valid if the nodes are unchanged.
-    pub fn has_state(&self, slot: usize) -> bool {
-        std::fs::read_to_string(self.path(slot, "nodes.txt"))
-            .is_ok_and(|nodes| nodes == self.node_list())
     }
 
     /// Sends writes that should take about `expected`. Returns their latencies if they are paced.
@@ -210,71 +200,78 @@ impl Restarts {
         Ok(())
     }
 
-    /// Kills the cluster and moves its files to the slot's directory.
-    async fn keep(&mut self, slot: usize, checked: &ValidatedTest) -> Result<()> {
+    /// Kills the servers, and gives them their real disks back.
+    pub async fn stop(&self, checked: &ValidatedTest) -> Result<()> {
         self.kill(checked.system.as_ref()).await?;
-        self.disks.clear();
-        files::create_dir(&self.path(slot, ""))?;
-        self.systems.insert(slot, checked.system.clone());
+        self.disks.take();
+        Ok(())
+    }
+
+    /// Copies the files of the stopped servers, so that they can restart from them more than once.
+    pub async fn save(&self) -> Result<()> {
         if let Some(machines) = self.machines() {
-            return machines.keep(slot).await;
+            return machines.save().await;
         }
-        rename(&self.directory.join("nodes"), &self.path(slot, "kept"))
+        let crashed = self.directory.join("crashed");
+        mirror::sync(&self.directory.join("nodes"), &crashed).harness_at(&crashed)?;
+        // The copy must not take the memory that the restart needs.
+        PageCache::Cold.prepare(&crashed).harness_at(&crashed)
     }
 
-    /// Marks the kept files of a slot as complete.
-    fn seal(&self, slot: usize) -> Result<()> {
-        // Otherwise their writeback would slow down the next measurement.
-        let saved = self.path(slot, "");
-        PageCache::Cold.prepare(&saved).harness_at(&saved)?;
-        Ok(files::write(
-            &self.path(slot, "nodes.txt"),
-            self.node_list().as_bytes(),
-        )?)
+    /// Stops the servers, and gives them the files that were saved.
+    pub async fn restore(&self, checked: &ValidatedTest) -> Result<()> {
+        self.stop(checked).await?;
+        if let Some(machines) = self.machines() {
+            return machines.restore().await;
+        }
+        let nodes = self.directory.join("nodes");
+        mirror::sync(&self.directory.join("crashed"), &nodes).harness_at(&nodes)
     }
 
-    /// Restarts all servers of a slot from its state, and measures the time until a write succeeds.
-    pub async fn recover(
-        &mut self,
-        slot: usize,
+    /// Starts the stopped servers, and measures the time until a write succeeds. They keep running.
+    pub async fn restart(
+        &self,
         checked: &ValidatedTest,
         cache: PageCache,
         limit: Duration,
     ) -> Result<Restart> {
-        let system = self.prepared(slot, checked).await?;
-        let system = system.as_ref();
-        self.restore(slot, cache).await?;
-        let service = self.time_to_serve(system, limit).await?;
+        let system = checked.system.as_ref();
+        self.prepare_disks(cache).await?;
+        let time = self.time_to_serve(system, limit).await?;
         let usage = self.first_server_usage(system).await;
-        let (_, leader) = self.leader(system).await.unzip();
-        let leader = leader
-            .filter(|status| status.role == "leader")
-            .unwrap_or_default();
-        self.kill(system).await?;
-        self.disks.clear();
-        let recovered = Recovered {
-            service: Some(service),
-            replayed_entries: leader.recovery_counts.get("replayed_entries").copied(),
-            loaded_bytes: leader.recovery_counts.get("loaded_bytes").copied(),
-            phases_ms: leader.recovery_ms,
-            ..Recovered::default()
-        };
-        Ok(Restart { recovered, usage })
+        let leader = self
+            .leader(system)
+            .await
+            .filter(|(_, status)| status.role == "leader");
+        let replayed_entries =
+            leader.and_then(|(_, status)| status.recovery_counts.get("replayed_entries").copied());
+        Ok(Restart {
+            time,
+            replayed_entries,
+            usage,
+        })
     }
 
-    /// Gives the nodes a copy of the files of a slot.
-    async fn restore(&mut self, slot: usize, cache: PageCache) -> Result<()> {
-        if let Some(machines) = self.machines() {
-            machines.restore(slot).await?;
-            return machines.prepare(cache).await;
+    /// Lets servers that have restarted cold go on as in normal operation: with their real disks, and their files in the page cache.
+    pub async fn continue_warm(&self, checked: &ValidatedTest) -> Result<()> {
+        if !self.disks.borrow().is_empty() {
+            self.stop(checked).await?;
+            self.start_serving(checked).await?;
         }
-        let nodes = self.directory.join("nodes");
-        mirror::sync(&self.path(slot, "kept"), &nodes).harness_at(&nodes)?;
-        let environment = self.environment().clone();
-        environment
-            .nodes()
-            .iter()
-            .try_for_each(|node| self.prepare_disk(node.as_ref(), cache))
+        // A running server may remove a file meanwhile.
+        self.prepare_disks(PageCache::Warm).await.ok();
+        Ok(())
+    }
+
+    async fn prepare_disks(&self, cache: PageCache) -> Result<()> {
+        match self.machines() {
+            Some(machines) => machines.prepare(cache).await,
+            None => self
+                .environment()
+                .nodes()
+                .iter()
+                .try_for_each(|node| self.prepare_disk(node.as_ref(), cache)),
+        }
     }
 
     fn machines(&self) -> Option<remote::Machines<'_>> {
@@ -282,23 +279,13 @@ impl Restarts {
             .then(|| remote::Machines(self.environment().nodes()))
     }
 
-    /// Returns the system of a slot, starting it once on empty nodes if needed. The first start writes files, so it
-    /// must not run on the saved state.
-    async fn prepared(&mut self, slot: usize, checked: &ValidatedTest) -> Result<Arc<dyn System>> {
-        if !self.systems.contains_key(&slot) {
-            self.deploy(checked.system.as_ref()).await?;
-            self.kill(checked.system.as_ref()).await?;
-            self.systems.insert(slot, checked.system.clone());
-        }
-        Ok(self.systems[&slot].clone())
-    }
-
     /// Prepares the page cache of a stopped server, and throttles its disk if the restart is cold.
-    fn prepare_disk(&mut self, node: &dyn Node, cache: PageCache) -> Result<()> {
+    fn prepare_disk(&self, node: &dyn Node, cache: PageCache) -> Result<()> {
         let data = systems::data_dir(node);
         cache.prepare(&data).harness_at(&data)?;
         if let Some((bytes_per_s, latency)) = self.throttle.filter(|_| cache == PageCache::Cold) {
             self.disks
+                .borrow_mut()
                 .push(disk::mount_throttled(&data, bytes_per_s, latency)?);
         }
         Ok(())
@@ -344,11 +331,6 @@ impl Restarts {
     /// Kills all servers. Fails if one has already exited, because the trial then did not measure the whole cluster.
     async fn kill(&self, system: &dyn System) -> Result<()> {
         self.check_running(system).await?;
-        self.abandon(system).await
-    }
-
-    /// Kills the servers that are still running, after the work on them was cancelled.
-    pub async fn abandon(&self, system: &dyn System) -> Result<()> {
         let nodes = self.environment().nodes().iter();
         let kills = nodes.map(|node| servers::kill(system, node.as_ref(), KILL_TIMEOUT));
         try_join_all(kills).await.map(drop)
@@ -360,17 +342,6 @@ impl Restarts {
             .iter()
             .map(|node| node.id().clone())
             .collect()
-    }
-
-    fn node_list(&self) -> String {
-        let nodes = self.environment().nodes().iter();
-        nodes
-            .map(|node| format!("{} {}\n", node.addr(), node.dir().display()))
-            .collect()
-    }
-
-    fn path(&self, slot: usize, name: &str) -> PathBuf {
-        self.directory.join(slot.to_string()).join(name)
     }
 }
 

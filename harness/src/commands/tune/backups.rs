@@ -1,7 +1,7 @@
 //! `shakedown tune --after lose-everything`: a sweep that fits into the time, over the interval between backups or between
 //! uploads to a bucket.
 
-use super::{DEFAULT_TIME, MIN_TIME, TuneArgs};
+use super::{MIN_TIME, TuneArgs};
 use crate::campaigns::sweep::spec::{RESERVED_FIELDS, SweepSpec};
 use crate::commands::sweep::{self, SweepArgs};
 use crate::exit::{Failure, Result};
@@ -57,6 +57,8 @@ pub(super) fn run(args: &TuneArgs, mut base: TestSpec) -> Result<u8> {
         ("--p99", args.p99.is_some()),
         ("--disk", args.disk.is_some()),
         ("--writes", args.writes.is_some()),
+        ("--curves", args.curves.is_some()),
+        ("--after", args.after.len() > 1),
         (
             args.sizing.restart_flag().unwrap_or_default(),
             args.sizing.restart_flag().is_some(),
@@ -76,7 +78,7 @@ pub(super) fn run(args: &TuneArgs, mut base: TestSpec) -> Result<u8> {
             "--rpo is missing: pass the maximum period of writes that may be lost, for example --rpo 30s",
         ));
     }
-    let time = args.time.map_or(DEFAULT_TIME, |time| time.0);
+    let time = args.budget();
     if time < MIN_TIME {
         return Err(Failure::usage(format!(
             "--for {}: at least {} are needed for a few runs",
@@ -144,7 +146,7 @@ pub(super) fn run(args: &TuneArgs, mut base: TestSpec) -> Result<u8> {
     let sweep_args = SweepArgs {
         resume: Default::default(),
         sweep: Default::default(),
-        plan: false,
+        plan: args.plan,
         report: false,
         cell: None,
         recoveries: None,
@@ -189,6 +191,7 @@ fn recoveries(intervals: &[f64], time: Duration) -> u32 {
 
 #[cfg(test)]
 mod tests {
+    use super::super::DEFAULT_TIME;
     use super::*;
 
     #[test]

@@ -1,25 +1,30 @@
 //! The flags of `shakedown tune` that describe the user's system.
 
-use super::{TuneArgs, fixes_prefill};
+use super::{DEFAULT_TIME, TuneArgs, fixes_prefill};
 use crate::campaigns::tune::{setup, why_no_disks};
 use crate::exit::{At as _, Failure, Result};
 use crate::run::prepare::ValidatedTest;
+use crate::run::session;
 use crate::spec::{Background, Size, Span, TestSpec};
 use clap::Args;
+use itertools::Itertools;
 use results::sweep::Scenario;
 use results::tune::Sizing;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use systems::IntervalSetting;
 
-/// Default state size. It is reduced if the store is too slow for it.
-const DEFAULT_STATE_BYTES: u64 = 64 << 20;
+/// Default state size, and the same for less than the default time. It is reduced if the store is too slow for it.
+const DEFAULT_STATE_BYTES: (u64, u64) = (64 << 20, 16 << 20);
+const MAX_VALUE_BYTES: u64 = 1 << 20;
 const MIN_STATE_BYTES: u64 = 1 << 20;
 const MAX_STATE_BYTES: u64 = 1 << 50;
 const DEFAULT_ABSENCE: Duration = Duration::from_secs(10);
 const DEFAULT_CACHE_BYTES: u64 = 10 << 30;
 /// The keys that the load adds to the user's data have at most this fraction of their size, as a divisor.
 const MAX_GROWTH_DIVISOR: u64 = 100;
+/// The same for values that are larger than those of a generated state.
+const LARGE_VALUES_DIVISOR: u64 = 4;
 /// The cache of base states, below the directory of all runs.
 const CACHE: &str = "tune-cache";
 
@@ -37,7 +42,10 @@ pub struct SizingArgs {
     /// Your write rate, for example 3000/s; default: 2000/s
     #[arg(long, value_name = "RATE", value_parser = write_rate)]
     pub write_rate: Option<u64>,
-    /// How long the follower is down with --after lag; default: 10s
+    /// Size of the values that the load writes, for example 4KiB; default: 1KiB
+    #[arg(long, value_name = "SIZE", value_parser = value_size)]
+    value_size: Option<Size>,
+    /// How long the follower is down with --after lag; default: until the others have compacted their logs
     #[arg(long = "downtime", alias = "away", value_name = "TIME")]
     away: Option<Span>,
     /// Limit the disk of each server during cold recoveries, for example 125MiB/s
@@ -60,6 +68,15 @@ impl SizingArgs {
         spec.prefill = self.state.unwrap_or(spec.prefill);
         if let Some(rate) = self.write_rate {
             spec.background.get_or_insert_with(Background::default).rate = rate;
+        }
+        if let Some(size) = self.value_size {
+            let load = spec.background.get_or_insert_with(Background::default);
+            load.value = size;
+            if load.keys == 0 && size.0 > crate::run::prefill::VALUE && self.source.is_none() {
+                // Larger values in all keys would multiply the state.
+                load.keys =
+                    (self.state.unwrap_or(spec.prefill).0 / size.0 / LARGE_VALUES_DIVISOR).max(1);
+            }
         }
         if let Some(source) = &self.source {
             let resolved = source.canonicalize().usage_at(source)?;
@@ -108,41 +125,64 @@ impl SizingArgs {
 /// Returns the sizing of a new tuning.
 pub fn new(args: &TuneArgs, checked: &ValidatedTest, setting: IntervalSetting) -> Result<Sizing> {
     let (flags, spec) = (&args.sizing, &checked.spec);
-    let is_lag = args.after == Scenario::Lag;
+    let faults = Vec::from_iter(args.after.iter().copied().unique());
+    let is_lag = faults.contains(&Scenario::Lag);
     if flags.away.is_some() && !is_lag {
         return Err(Failure::usage("--downtime needs --after lag"));
     }
-    if is_lag && spec.nodes < 3 {
-        return Err(Failure::usage(
-            "--after lag needs at least 3 nodes, so that a majority remains",
-        ));
+    let axis = args.vary.as_deref().unwrap_or(setting.key);
+    if args.curves.as_ref().is_some_and(|(key, _)| key == axis) {
+        return Err(Failure::usage(format!(
+            "--curves: {axis} is already varied; pass its values with --values"
+        )));
     }
-    let mut sizing = setup::sizing(args.after, checked, setting.key)?;
-    let required_by = is_lag.then_some("--after lag").or(flags.restart_flag());
-    let unmet = setup::restart_requirement(args.after, checked);
-    if let Some((flag, need)) =
-        required_by.zip(unmet.or(sizing.is_remote.then_some("servers on this machine")))
-    {
-        return Err(Failure::usage(format!("{flag} needs {need}")));
+    let mut sizing = setup::sizing(
+        &faults,
+        args.rpo.is_some(),
+        checked,
+        args.binary.clone(),
+        setting.key,
+    )?;
+    if let Some(flag) = flags.restart_flag() {
+        let has_restart = sizing
+            .faults
+            .iter()
+            .any(|fault| fault.hits_all() || *fault == Scenario::Lag);
+        let unmet = [
+            (!has_restart).then_some("--after kill-all, power-loss or lag"),
+            setup::crash_requirement(checked),
+            sizing.is_remote.then_some("servers on this machine"),
+        ];
+        if let Some(need) = unmet.into_iter().flatten().next() {
+            return Err(Failure::usage(format!("{flag} needs {need}")));
+        }
+        if is_lag {
+            // A run can neither start from the user's data, nor limit a disk.
+            sizing.away_s = flags
+                .away
+                .map_or(DEFAULT_ABSENCE, |time| time.0)
+                .as_secs_f64();
+            sizing.is_isolated = false;
+        }
     }
     let cache = args.store.runs.join(CACHE);
-    if unmet.is_none() && !fixes_prefill(args) {
-        sizing.state_bytes = DEFAULT_STATE_BYTES;
+    if sizing.has_crashes && !fixes_prefill(args) {
+        sizing.state_bytes = if args.budget() < DEFAULT_TIME {
+            DEFAULT_STATE_BYTES.1
+        } else {
+            DEFAULT_STATE_BYTES.0
+        };
     }
+    sizing.curves.clone_from(&args.curves);
     sizing.is_isolated &= !flags.shared_machine || spec.nodes == 1;
     if let Some(source) = &flags.source {
         sizing.source = Some(check_source(source, &sizing, args, checked)?);
-    }
-    if is_lag {
-        sizing.away_s = flags
-            .away
-            .map_or(DEFAULT_ABSENCE, |time| time.0)
-            .as_secs_f64();
     }
     sizing.disk_bytes_per_s = flags.disk_bandwidth.map(|size| size.0);
     sizing.disk_latency_ms = flags.disk_latency.map(|time| time.0.as_secs_f64() * 1e3);
     sizing.cache = std::path::absolute(&cache).usage_at(&cache)?;
     sizing.max_cache_bytes = flags.cache_size.map_or(DEFAULT_CACHE_BYTES, |size| size.0);
+    check_environment(&sizing, &session::choose_environment(checked)?.name)?;
     Ok(sizing)
 }
 
@@ -169,10 +209,11 @@ fn check_source(
     };
     if args
         .vary
-        .as_ref()
-        .is_some_and(|key| tunable.is_part_of_state(key))
+        .iter()
+        .chain(args.curves.iter().map(|(key, _)| key))
+        .any(|key| tunable.is_part_of_state(key))
     {
-        return refuse("the setting of --vary cannot change on existing data");
+        return refuse("a varied setting cannot change on existing data");
     }
     if !resolved.is_dir() {
         match system.backups().zip(tunable.backup_file()) {
@@ -192,7 +233,7 @@ fn check_source(
 }
 
 /// Rejects what the environment cannot do safely: limit the disks, or start a server on the user's data directory.
-pub fn check_environment(sizing: &Sizing, environment: &str) -> Result<()> {
+fn check_environment(sizing: &Sizing, environment: &str) -> Result<()> {
     let source = sizing.source.as_deref();
     if source.is_some_and(Path::is_dir) && environment != "netns" {
         return Err(Failure::usage(
@@ -215,6 +256,13 @@ fn state(text: &str) -> std::result::Result<Size, String> {
         .filter(|bytes| (MIN_STATE_BYTES..=MAX_STATE_BYTES).contains(bytes));
     size.map(Size)
         .ok_or_else(|| "expected a size from 1MiB to 1024TiB, such as 2GiB".to_owned())
+}
+
+fn value_size(text: &str) -> std::result::Result<Size, String> {
+    let size =
+        Some(text::units::parse_size(text)?).filter(|bytes| (1..=MAX_VALUE_BYTES).contains(bytes));
+    size.map(Size)
+        .ok_or_else(|| "expected a size from 1B to 1MiB, such as 4KiB".to_owned())
 }
 
 fn write_rate(text: &str) -> std::result::Result<u64, String> {

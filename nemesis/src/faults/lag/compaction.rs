@@ -11,11 +11,49 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 /// Maximum time to wait, for a store with a typical startup time.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
+/// The same for the writes of a long interval.
+pub(super) const LONG_INTERVAL_TIMEOUT: Duration = Duration::from_secs(180);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Time after which filler is written although the store reports its indexes, because the load alone is too slow.
 const FILLER_DELAY: Duration = Duration::from_secs(8);
 /// Minimum interval between two snapshot commands.
 const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The load of a test does not get through more entries than this in time, so filler makes up for them.
+const MAX_SHORT_INTERVAL: u64 = 2_000;
+
+/// If the store compacts its log only after many entries, writes them at full speed. Returns the time that this took.
+pub(super) async fn pass_long_interval(ctx: &Context, follower: &NodeId) -> Duration {
+    let (began, system) = (Instant::now(), ctx.system.as_ref());
+    let can_request = system
+        .snapshots()
+        .is_some_and(|snapshots| snapshots.rules().can_take);
+    if let Some(systems::Interval::Entries(entries)) = system.guarantees().interval
+        && entries > MAX_SHORT_INTERVAL
+        && !can_request
+        && let Some(amount) = Amount::beyond_interval(system, entries)
+    {
+        let compacted = View::until(ctx, LONG_INTERVAL_TIMEOUT, SLOW_POLL_INTERVAL, |view| {
+            let peers = view
+                .responses()
+                .filter(|(node, _)| *node != follower)
+                .map(|(_, status)| status);
+            let last = view.status(follower).and_then(|status| status.last_index);
+            let is_compacted = last.and_then(|last| have_discarded(peers, last + 1)) == Some(true);
+            if is_compacted {
+                Ok(())
+            } else {
+                Err(Error::NoEffect(view.summary()))
+            }
+        });
+        tokio::select! {
+            _ = compacted => {}
+            () = Filler::write(ctx, follower, amount) => {}
+        }
+    }
+    began.elapsed()
+}
 
 /// Waits for at least `hold`, until all other servers have compacted their logs past the isolated follower. Returns the
 /// follower's status and the leader's first log index.

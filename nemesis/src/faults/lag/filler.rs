@@ -19,6 +19,8 @@ use testbed::NodeId;
 const KEYS: usize = 8;
 /// Number of writers of small values, for logs that are limited by entry count. Stores commit concurrent writes in batches.
 const SMALL_VALUE_WRITERS: usize = 32;
+/// The same for more than this many writes, unless each writer is a process.
+const LONG_LOG_WRITERS: (usize, u64) = (128, 20_000);
 const SMALL_VALUE_BYTES: u64 = 16;
 /// A retained log of up to this many entries needs no filler, because the load soon exceeds it.
 const FEW_ENTRIES: u64 = 500;
@@ -61,6 +63,21 @@ impl Amount {
         };
         let writes = (writes + writes / 20).min(Self::MAX_WRITES);
         Some(Self { writes, bytes })
+    }
+
+    /// Returns small writes for one interval of this many entries and for the log that is kept before a snapshot, if there can be
+    /// that many.
+    pub fn beyond_interval(system: &dyn System, entries: u64) -> Option<Self> {
+        let kept = system
+            .monitor()
+            .and_then(|monitor| monitor.entries_kept())
+            .unwrap_or(0)
+            .max(entries);
+        let writes = kept + FEW_ENTRIES;
+        (is_supported(system) && writes <= Self::MAX_WRITES).then_some(Self {
+            writes,
+            bytes: SMALL_VALUE_BYTES,
+        })
     }
 
     const MAX_WRITES: u64 = 1_000_000;
@@ -125,10 +142,16 @@ impl Filler {
 
     /// Writes this amount to the servers other than `absent`.
     pub async fn write(ctx: &Context, absent: &NodeId, amount: Amount) {
-        let is_small = amount.bytes < VALUE_BYTES.0;
+        let writers = if amount.bytes >= VALUE_BYTES.0 {
+            KEYS
+        } else if amount.writes > LONG_LOG_WRITERS.1 && !ctx.system.clients_are_programs() {
+            LONG_LOG_WRITERS.0
+        } else {
+            SMALL_VALUE_WRITERS
+        };
         let filler = Self {
             value_bytes: amount.bytes,
-            writers: if is_small { SMALL_VALUE_WRITERS } else { KEYS },
+            writers,
             ..Self::new(0)
         };
         let entropy = amount.writes * amount.bytes * 6 / 8;

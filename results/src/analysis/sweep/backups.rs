@@ -2,14 +2,11 @@
 //!
 //! Such a sweep stores its backup metrics in the record fields that other sweeps use for checkpoints.
 
-use super::waiting::Summary;
 use crate::analysis::measure::Results;
 use crate::analysis::statistics::mean;
 use crate::records::backups::BackupMetrics;
 use crate::records::bucket::BucketUsage;
-use crate::records::sweep::{
-    Cell, Durability, Interval, Measure, Repeat, Scenario, Sweep, WaitTime,
-};
+use crate::records::sweep::{Cell, Durability, Interval, Repeat, Scenario, Sweep};
 use std::collections::BTreeMap;
 
 /// The setting that a backup sweep varies.
@@ -23,7 +20,7 @@ pub(crate) struct BackupCell<'a> {
     pub interval_s: f64,
     /// For each loss: the acknowledged writes that were lost, and the time that they span.
     pub lost: Vec<(u64, f64)>,
-    pub rto: Vec<WaitTime>,
+
     /// Mean duration of each of [`RESTORE_PHASES`].
     pub phases_ms: [Option<f64>; 4],
     /// Means over all backups with these settings.
@@ -137,7 +134,7 @@ impl<'a> BackupCell<'a> {
             interval_s: sweep.restore_interval_s(cell)?,
             bucket,
             lost: runs.map(|run| (run.lost, run.lost_seconds)).collect(),
-            rto: sweep.waited(cell.number, Measure::Service),
+
             phases_ms: RESTORE_PHASES.map(|name| mean(&Vec::from_iter(phase(name)))),
             backup_bytes: per_backup(costs.iter().map(|cost| cost.checkpoint_bytes as f64).sum()),
             backup_ms: per_backup(
@@ -147,10 +144,6 @@ impl<'a> BackupCell<'a> {
                     .sum(),
             ),
         })
-    }
-
-    pub fn interval(&self) -> Interval {
-        Interval::Seconds(self.interval_s)
     }
 
     /// Returns the time from the start of one backup to the start of the next, which cannot overlap.
@@ -181,9 +174,5 @@ impl<'a> BackupCell<'a> {
             return Some(usage.per_hour(usage.uploaded_bytes));
         }
         Some(self.backup_bytes? * 3_600.0 / self.period_s()?)
-    }
-
-    pub fn rto_summary(&self) -> Summary {
-        Summary::new(&self.rto)
     }
 }

@@ -5,7 +5,7 @@
 use crate::records::campaign::{Campaign, Header};
 use crate::records::measurement::Measurement;
 use crate::records::run_dir::Result;
-use crate::records::sweep::WaitTime;
+use crate::records::sweep::{Scenario, WaitTime};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 
@@ -40,6 +40,23 @@ pub struct Sizing {
     pub max_cache_bytes: u64,
     /// Whether the file system lives in memory, so that a restart cannot be cold.
     pub is_in_memory: bool,
+    /// The faults to measure, and those among them that the RTO applies to. Both are empty in the tunings of 0.2.0 and earlier.
+    #[doc(hidden)]
+    pub faults: Vec<Scenario>,
+    #[doc(hidden)]
+    pub judged: Vec<Scenario>,
+    /// Why each default fault that is not among them was left out.
+    #[doc(hidden)]
+    pub left_out: Vec<String>,
+    /// A second setting, and the values that each give a curve.
+    #[doc(hidden)]
+    pub curves: Option<(String, Vec<String>)>,
+    /// Whether the store can be timed in crash trials. Otherwise each trial is a run.
+    #[doc(hidden)]
+    pub has_crashes: bool,
+    /// The rate of the background writes in runs.
+    #[doc(hidden)]
+    pub run_writes_per_s: f64,
     /// The store's default checkpoint interval.
     pub store_default: Option<String>,
     // The remaining fields are set once the speed of the store is known.
@@ -48,7 +65,7 @@ pub struct Sizing {
     pub paced_writes: u64,
     /// The writes per second that the store accepted at full speed in the pilot.
     pub max_writes_per_s: Option<f64>,
-    /// Estimated duration of one recovery trial, in seconds.
+    /// The time that one trial should take, in seconds. It bounds the loads of a crash trial.
     pub trial_s: f64,
     /// Estimated peak disk usage until there is a first answer.
     pub disk_bytes: u64,

@@ -12,7 +12,8 @@ mod progression;
 mod recovery;
 mod series;
 mod strips;
-pub mod sweep;
+#[doc(hidden)]
+pub use crate::compat::plots as sweep;
 mod timeline;
 
 use crate::amounts::rate;

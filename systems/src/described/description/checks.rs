@@ -297,6 +297,18 @@ impl Description {
             at_path(&path(".default"), setting.accept(&default))?;
             at_path(&path(".variable"), setting.accept(&setting.default_text))?;
             at_path(&path(".try"), setting.to_try.iter().try_for_each(accept))?;
+            at_path(&path(".stock"), setting.stock.iter().try_for_each(accept))?;
+            let is_value = |name: &Placeholder| match name.name.as_str() {
+                "value" => Ok(()),
+                other => Err(format!("it can use `{{value}}`, not `{{{other}}}`")),
+            };
+            at_path(
+                &path(".line"),
+                setting
+                    .line
+                    .iter()
+                    .try_for_each(|line| line.check(&is_value)),
+            )?;
             at_path(&path(".draw"), setting.draw.iter().try_for_each(accept))?;
         }
         Ok(())

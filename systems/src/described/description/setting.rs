@@ -16,6 +16,10 @@ use text::units::Unit;
 pub struct Setting {
     /// The value that applies unless the setting is given.
     pub default: Template,
+    /// The value that the store uses when it is not configured, if that is not `default`.
+    pub(in crate::described) stock: Option<Template>,
+    /// The setting as the store's own configuration has it, with `{value}`. By default, it is the argument or the line that uses it.
+    pub(in crate::described) line: Option<Template>,
     /// An environment variable that overrides the default when it is set.
     pub variable: Option<String>,
     /// The minimum. If `from` or `to` is set, the value must be an integer.
@@ -74,6 +78,8 @@ impl Setting {
         let text = |text: &str| text.parse().unwrap_or_default();
         Self {
             default: text(default),
+            stock: None,
+            line: None,
             variable: None,
             from: allowed.ok().map(|(from, _)| from),
             to: allowed.ok().map(|(_, to)| to),
@@ -110,6 +116,9 @@ impl Setting {
         let result = result.find(|value| !value.is_empty());
         let default = result.or(self.default_in(here).ok()).unwrap_or_default();
         self.default_text = self.without_unit(&default);
+        if let Some(stock) = self.stock_value().filter(|stock| !stock.is_empty()) {
+            self.help += &format!("; the store's own default is {stock}");
+        }
         self.allowed_text = self.allowed();
     }
 
@@ -125,6 +134,10 @@ impl Setting {
     pub(super) fn default_in(&self, here: &str) -> Result<String, String> {
         let names = |name: &Placeholder| (name.name == "here").then(|| here.to_owned());
         self.default.fill(&names)
+    }
+
+    pub(crate) fn stock_value(&self) -> Option<String> {
+        self.plain_values(self.stock.as_slice()).pop()
     }
 
     pub(crate) fn values_to_try(&self) -> Vec<String> {
@@ -223,6 +236,55 @@ impl Description {
         let expanded_once = expanded_once.chain(server.start.first());
         (server.start.iter().chain(server.environment.values())).any(uses_setting)
             && !expanded_once.chain(self.client_command()).any(uses_setting)
+    }
+
+    /// Returns a value of a setting as the store's own configuration has it, or `None` if the setting does not reach the server.
+    pub(crate) fn config_line(&self, key: &str, value: &str) -> Option<String> {
+        let setting = self.settings.get(key)?;
+        let value = setting.without_unit(value);
+        if let (Some(line), false) = (&setting.line, value.is_empty()) {
+            return line.fill(&|_: &Placeholder| Some(value.clone())).ok();
+        }
+        let is_own = |name: &Placeholder| name.name.strip_prefix("set.") == Some(key);
+        // Any other placeholder stays as it is written.
+        let fill = |text: &Template, value: &str| {
+            text.fill(&|name: &Placeholder| {
+                Some(if is_own(name) {
+                    value.to_owned()
+                } else {
+                    format!("{{{}}}", name.name)
+                })
+            })
+            .ok()
+        };
+        let server = &self.server;
+        if let Some(at) = server
+            .start
+            .iter()
+            .position(|argument| argument.names().any(is_own))
+        {
+            let argument = fill(&server.start[at], &value)?;
+            let flag = server.start[..at]
+                .last()
+                .and_then(Template::literal)
+                .filter(|flag| flag.starts_with('-') && argument == value);
+            return Some(flag.map_or(argument.clone(), |flag| format!("{flag} {argument}")));
+        }
+        if let Some((name, text)) = server
+            .environment
+            .iter()
+            .find(|(_, text)| text.names().any(is_own))
+        {
+            return Some(format!("{name}={}", fill(text, &value)?));
+        }
+        server.files.values().find_map(|file| {
+            let (filled, other) = (fill(file, &value)?, fill(file, &format!("{value}?"))?);
+            filled
+                .lines()
+                .zip(other.lines())
+                .find(|(line, other)| line != other)
+                .map(|(line, _)| line.trim().to_owned())
+        })
     }
 
     /// Returns the documentation of the settings, for `shakedown list`.

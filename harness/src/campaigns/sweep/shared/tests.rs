@@ -1,6 +1,6 @@
 use super::*;
 use crate::campaigns::sweep::grid::{self, SweepGrid};
-use crate::campaigns::sweep::queue;
+use crate::compat::queue;
 use checker::history::faults::{FaultRecord, Step};
 use nemesis::FaultPlan;
 use results::Recorded;

@@ -1,31 +1,31 @@
-//! Estimates what a plan costs, from the speeds that the pilot has measured, and describes it to the user.
+//! Estimates what the cells of a plan cost, from the speeds that the pilot has measured, and describes the plan to the user.
 
-use super::planner::{MIN_ROUNDS, Plan, Planner};
+use super::planner::{Plan, Planner};
 use super::{
-    CYCLES_TO_ALIGN, ENTRY_BYTES, LOG_FILL, MAX_CHECK_STATE_BYTES, Speed, is_time, target_log,
+    CYCLES_TO_ALIGN, ENTRY_BYTES, MAX_CYCLE_SHARE, PACED_SHARE, Speed, WATCHED_SHARE, is_time,
+    target_log,
 };
-use crate::campaigns::tune::steps::CHECKING_S;
 use crate::run::prefill::VALUE;
 use crate::spec::Span;
 use itertools::Itertools;
 use results::amounts::{count, size};
-use results::trials::MIN_PAIRS;
-use results::tune::{BASELINE, Level, Method, Tuning};
+use results::experiment::{Cell, Experiment, Method};
+use results::sweep::Scenario;
 use std::time::Duration;
 
-/// Assumed time of a power loss with its load, besides the cluster that it needs.
-const POWER_LOSS_S: f64 = 2.0;
-/// Assumed time that the cluster of the final check needs to form, if the pilot had a single server.
-const FORMING_S: f64 = 10.0;
 /// Assumed time that any restart takes.
-const RESTART_S: f64 = 1.0;
-/// Cloning a state, starting on it and waiting for its maintenance takes about as long as this many restarts.
-const RESTARTS_PER_CLONE: f64 = 2.0;
-/// Assumed time that a variant spends waiting for checkpoints to finish, and how often such a wait grows with the state.
-const SETTLING_S: f64 = 3.0;
-const LONG_WAITS: f64 = 2.0;
-/// Refinements may take this share of the disk space that the first answer leaves free.
-const REFINEMENT_DISK_SHARE: f64 = 0.5;
+const RESTART_S: f64 = 0.5;
+/// Assumed time that a crash trial spends waiting for the servers to become idle.
+const SETTLING_S: f64 = 2.0;
+/// Assumed time of one fault in a run, with its share of the change of settings: a constant, and a multiple of a deployment, which
+/// includes an election.
+const FAULT_S: (f64, f64) = (1.5, 2.0);
+/// `lag` isolates its follower for at least this long.
+const MIN_LAG_S: f64 = 3.0;
+/// A run leaves all but this share of the cluster's speed to its clients and its faults.
+const BACKGROUND_SHARE: f64 = 0.25;
+/// Number of copies of the state on disk: the base, the running server's, and those of its crash.
+const COPIES: f64 = 3.0;
 
 /// The measured speed of the store and the free resources of the machine.
 #[derive(Clone, Copy)]
@@ -44,6 +44,8 @@ pub struct Capacity {
     pub amplification: f64,
     /// Number of servers that share a machine.
     pub nodes: u64,
+    /// The same in a run.
+    pub run_nodes: u64,
     pub is_clonable: bool,
     pub free_disk_bytes: u64,
     pub free_memory_bytes: u64,
@@ -61,6 +63,7 @@ impl Capacity {
             empty_bytes: 0,
             amplification: 1.0,
             nodes: 1,
+            run_nodes: 1,
             is_clonable: false,
             free_disk_bytes: u64::MAX,
             free_memory_bytes: u64::MAX,
@@ -69,213 +72,208 @@ impl Capacity {
 }
 
 impl Planner<'_> {
-    /// Estimates the time and the disk space that the first answer needs.
+    /// Returns by how much the whole cluster is slower than the servers of the pilot, because it shares their machine.
+    pub(super) fn cluster_slowdown(&self) -> f64 {
+        // The clients' work does not grow with the servers.
+        (1.0 + self.capacity.run_nodes as f64 / self.capacity.nodes as f64) / 2.0
+    }
+
+    /// Fills in the time of each cell, the write rate of runs, and the disk space.
     pub(super) fn estimate(&self, plan: &mut Plan) {
-        let (capacity, all_logs) = (self.capacity, self.logs(plan));
-        let logs = Vec::from_iter(plan.sizing.first.iter().map(|variant| all_logs[*variant]));
-        let Speed {
-            deploy_s,
-            most_per_s: max_per_s,
-        } = capacity.speed;
+        let estimates = Vec::from_iter(plan.cells.iter().map(|cell| self.cell_s(plan, cell)));
+        for (cell, seconds) in plan.cells.iter_mut().zip(estimates) {
+            cell.estimate_s = seconds;
+        }
+        let (capacity, design) = (self.capacity, &plan.design);
+
+        plan.sizing.run_writes_per_s = design
+            .writes_per_s
+            .min(BACKGROUND_SHARE * capacity.speed.most_per_s / self.cluster_slowdown());
+        let logs = (0..design.variants.len()).map(|variant| {
+            target_log(
+                design,
+                self.setting.unit,
+                self.interval(design, variant, design.prefill_bytes),
+                design.prefill_bytes,
+            )
+        });
+        let written = design.prefill_bytes as f64
+            + logs.fold(0.0, f64::max) * (self.tuning.write_bytes + ENTRY_BYTES) as f64;
+        plan.sizing.disk_bytes = (COPIES
+            * capacity.nodes as f64
+            * (capacity.empty_bytes as f64 + capacity.amplification * written))
+            as u64;
+    }
+
+    /// Returns the time until the required cells are complete.
+    pub(super) fn required_s(&self, plan: &Plan) -> f64 {
+        let bytes = plan.design.prefill_bytes as f64;
+        let base_s = bytes / self.capacity.load_bytes_per_s
+            + 2.0 * bytes * self.capacity.settling_s_per_byte;
+        base_s + cells_s(plan.cells.iter().filter(|cell| cell.priority == 0))
+    }
+
+    /// Returns the time until all cells are complete.
+    pub(super) fn total_s(&self, plan: &Plan) -> f64 {
+        self.required_s(plan) + cells_s(plan.cells.iter().filter(|cell| cell.priority > 0))
+    }
+
+    fn cell_s(&self, plan: &Plan, cell: &Cell) -> f64 {
+        let (design, max_per_s) = (&plan.design, self.capacity.speed.most_per_s);
+        let interval = self.interval(design, cell.variant, cell.state_bytes);
+        if cell.method == Method::Crash {
+            let parts = plan
+                .cells
+                .iter()
+                .filter(|other| (other.variant, other.method) == (cell.variant, Method::Crash));
+            let faults = Vec::from_iter(parts.map(|other| other.fault));
+            return self.crash_s(plan, &faults, interval, cell.state_bytes) / faults.len() as f64;
+        }
+        let sharing = plan
+            .cells
+            .iter()
+            .filter(|other| other.method == cell.method)
+            .count();
+        let load_s = self.cluster_slowdown() * cell.state_bytes as f64
+            / self.capacity.load_bytes_per_s
+            + self.capacity.speed.deploy_s;
+        let compaction_s = match (cell.fault, self.setting.unit, interval) {
+            (Scenario::Lag, systems::Unit::Entries, Some(writes)) => {
+                MIN_LAG_S.max(writes * self.cluster_slowdown() / max_per_s)
+            }
+            (Scenario::Lag, ..) => MIN_LAG_S,
+            _ => 0.0,
+        };
+        let fault_s = FAULT_S.0 + FAULT_S.1 * self.capacity.speed.deploy_s;
+        load_s / sharing as f64 + f64::from(cell.per_trial) * (fault_s + compaction_s)
+    }
+
+    fn crash_s(
+        &self,
+        plan: &Plan,
+        faults: &[Scenario],
+        interval: Option<f64>,
+        state_bytes: u64,
+    ) -> f64 {
+        let (capacity, design, trial_s) = (self.capacity, &plan.design, plan.sizing.trial_s);
+        let log = target_log(design, self.setting.unit, interval, state_bytes);
+        let cycle_s = interval.map_or(f64::INFINITY, |writes| writes / design.writes_per_s);
+        let is_watched = CYCLES_TO_ALIGN * cycle_s <= WATCHED_SHARE * trial_s
+            || is_time(self.setting.unit) && interval <= Some(design.writes as f64);
+        let filling_s = if is_watched && cycle_s.is_finite() {
+            CYCLES_TO_ALIGN * cycle_s
+        } else {
+            log / capacity.speed.most_per_s
+        };
+        let restart_s = |bytes: f64| {
+            let throttled_s = plan
+                .sizing
+                .disk_bytes_per_s
+                .map_or(0.0, |rate| bytes / rate as f64);
+            RESTART_S
+                + throttled_s
+                + bytes
+                    * (capacity.restart_s_per_byte
+                        + capacity.nodes as f64 * capacity.amplification
+                            / capacity.copy_bytes_per_s)
+        };
+        let paced_s = (PACED_SHARE * trial_s).max(1.0);
+        let costs_s = if cycle_s <= MAX_CYCLE_SHARE * trial_s {
+            paced_s + cycle_s.max(paced_s)
+        } else {
+            3.0 * paced_s
+        };
+        let loading_s = if capacity.is_clonable {
+            0.0
+        } else {
+            state_bytes as f64 / capacity.load_bytes_per_s
+        };
+        let start_s =
+            capacity.speed.deploy_s + loading_s + restart_s(state_bytes as f64) + SETTLING_S;
+        let parts = faults.iter().map(|fault| match fault {
+            Scenario::Control => costs_s,
+            Scenario::Lag => {
+                plan.sizing.away_s * design.writes_per_s / capacity.speed.most_per_s
+                    + restart_s(state_bytes as f64)
+                    + SETTLING_S
+            }
+            _ => restart_s(state_bytes as f64 + log * self.tuning.write_bytes as f64),
+        });
+        start_s + filling_s + parts.sum::<f64>()
+    }
+
+    /// Describes what will be measured and what will be predicted.
+    pub fn lines(&self, plan: &Plan, experiment: &Experiment) -> Vec<String> {
         let Plan {
             design,
             sizing,
-            planned_s,
-            min_s,
-            variant_bytes,
+            cells,
         } = plan;
-        let cluster_bytes = |state_bytes: u64, log: f64| {
-            let written = state_bytes as f64 + log * (self.tuning.write_bytes + ENTRY_BYTES) as f64;
-            capacity.nodes as f64 * (capacity.empty_bytes as f64 + capacity.amplification * written)
-        };
-        // A new data directory is mostly preallocated space, which is fast to copy.
-        let data_bytes = |bytes: u64, log: f64| {
-            cluster_bytes(bytes, log) - (capacity.nodes * capacity.empty_bytes) as f64
-        };
-        let load_s = |bytes: u64| bytes as f64 / capacity.load_bytes_per_s;
-        if design.method == Method::Runs {
-            design.setup_s = deploy_s + load_s(design.prefill_bytes);
-            design.load_s = design.writes as f64 / design.writes_per_s;
-            sizing.disk_bytes = cluster_bytes(design.prefill_bytes, design.writes as f64) as u64;
-            *min_s =
-                (MIN_PAIRS * logs.len()) as f64 * (design.setup_s + design.load_s + CHECKING_S);
-            *planned_s = *min_s;
-            return;
-        }
-        let common_writes = (sizing.unpaced_writes + sizing.paced_writes) as f64;
-        let common_s = sizing.unpaced_writes as f64 / max_per_s
-            + sizing.paced_writes as f64 / design.writes_per_s;
-        let absence_s = sizing.away_s * design.writes_per_s / max_per_s;
-        let restart_s = |bytes: u64, log: f64| {
-            let written = bytes as f64 + log * self.tuning.write_bytes as f64;
-            RESTART_S
-                + data_bytes(bytes, log) / capacity.copy_bytes_per_s
-                + written * capacity.restart_s_per_byte
-        };
-        let clone_s = |bytes: u64| RESTART_S + RESTARTS_PER_CLONE * restart_s(bytes, 0.0);
-        let settling_s =
-            |bytes: u64| SETTLING_S + LONG_WAITS * bytes as f64 * capacity.settling_s_per_byte;
-        let clusters = f64::from(sizing.cluster_count());
-        let (mut states_s, mut round_s, mut disk_bytes, mut largest_bytes) = (0.0, 0.0, 0.0, 0.0);
-        for (bytes, log) in &logs {
-            // The user's data get only the writes that fill their log.
-            let writes = match sizing.source {
-                Some(_) => log.max(common_writes),
-                None => target_log(design, self.setting.unit, None, *bytes),
-            };
-            let files = cluster_bytes(*bytes, writes);
-            let data = data_bytes(*bytes, *log);
-            let throttled_s = sizing
-                .disk_bytes_per_s
-                .map_or(0.0, |rate| data / (capacity.nodes * rate) as f64);
-            let base_s = if capacity.is_clonable {
-                clone_s(*bytes)
-            } else {
-                deploy_s + load_s(*bytes)
-            };
-            let mut filling_s = (writes - common_writes).max(0.0) / max_per_s;
-            if is_time(self.setting.unit) {
-                filling_s += CYCLES_TO_ALIGN * log / design.writes_per_s;
-            }
-            states_s += clusters * (base_s + common_s + settling_s(*bytes) + filling_s);
-            round_s += restart_s(*bytes, *log) + throttled_s + absence_s;
-            disk_bytes += clusters * files;
-            largest_bytes = files.max(largest_bytes);
-        }
-        let mut bases_s = 0.0;
-        if capacity.is_clonable {
-            let sizes = Vec::from_iter(logs.iter().map(|(bytes, _)| *bytes).unique());
-            let base_s = |bytes: &u64| clone_s(*bytes) + SETTLING_S + settling_s(*bytes);
-            bases_s =
-                deploy_s + load_s(design.prefill_bytes) + sizes.iter().map(base_s).sum::<f64>();
-            disk_bytes += sizes
+        let mut lines = vec![format!(
+            "plan: a state of {} at {} writes per second",
+            size(design.prefill_bytes),
+            count(design.writes_per_s as u64)
+        )];
+        let planned = cells
+            .iter()
+            .filter(|cell| cell.wanted > 0 && !sizing.is_smaller(cell.variant));
+        let planned = Vec::from_iter(planned.map(|cell| cell.variant).unique());
+        let names = |variants: &[usize]| {
+            variants
                 .iter()
-                .map(|bytes| cluster_bytes(*bytes, 0.0))
-                .sum::<f64>();
+                .map(|variant| &experiment.variants[*variant].name)
+                .join(", ")
+        };
+        lines.push(format!(
+            "  settings: {}; the first is the current one",
+            names(&planned)
+        ));
+        lines.push(format!(
+            "  faults: {}; the RTO applies to {}",
+            sizing.faults.iter().join(", "),
+            sizing.judged.iter().join(", ")
+        ));
+        let unfilled = Vec::from_iter(
+            planned
+                .into_iter()
+                .filter(|variant| !self.can_fill(plan, *variant)),
+        );
+        if !unfilled.is_empty() && sizing.has_crashes {
+            lines.push(format!(
+                "  predicted, if {} writes do not fill the log: {}",
+                count(design.writes),
+                names(&unfilled)
+            ));
         }
-        design.setup_s =
-            deploy_s + (design.prefill_bytes.min(MAX_CHECK_STATE_BYTES) / VALUE) as f64 / max_per_s;
-        if sizing.is_isolated {
-            design.setup_s += FORMING_S;
+        if design.prefill_bytes < sizing.state_bytes {
+            lines.push(format!("  predicted: your state of {}, which does not fit into the time (--for) or the memory", size(sizing.state_bytes)));
         }
-        design.load_s = (states_s / logs.len() as f64 - design.setup_s).max(0.0);
-        sizing.trial_s = round_s / logs.len() as f64;
-        // The cluster that is running has a copy of its own.
-        sizing.disk_bytes = (disk_bytes + largest_bytes) as u64;
-        *variant_bytes = (clusters * largest_bytes) as u64;
-        let spare_bytes = capacity.free_disk_bytes.saturating_sub(sizing.disk_bytes);
-        let refinements =
-            (REFINEMENT_DISK_SHARE * spare_bytes as f64 / *variant_bytes as f64) as usize;
-        sizing.max_states = Some(logs.len() + refinements.min(all_logs.len() - logs.len()));
+        lines.extend(
+            experiment
+                .remarks
+                .iter()
+                .map(|remark| format!("  {remark}")),
+        );
+        if !experiment.deviations.is_empty() {
+            lines.push(format!(
+                "  not the store's own defaults: {}",
+                experiment.deviations.join(", ")
+            ));
+        }
+        let minutes = |seconds: f64| Span(Duration::from_secs((seconds / 60.0).ceil() as u64 * 60));
 
-        let levels = (sizing.first.iter()).filter(|variant| !sizing.is_smaller(**variant));
-        let losses_s =
-            levels.count() as f64 * (POWER_LOSS_S + deploy_s + clone_s(design.prefill_bytes));
-        let other_s = losses_s + bases_s + MIN_ROUNDS * round_s;
-        (*planned_s, *min_s) = (other_s + states_s, other_s + states_s / clusters);
+        lines.push(format!(
+            "  needs about {} of disk space, {} for an answer, and {} for everything",
+            size(sizing.disk_bytes),
+            minutes(self.required_s(plan)),
+            minutes(self.total_s(plan))
+        ));
+        lines
     }
 }
 
-impl Plan {
-    /// Describes what will be measured and what will be extrapolated.
-    pub fn lines(&self, tuning: &Tuning) -> Vec<String> {
-        let Self { design, sizing, .. } = self;
-        let measured = size(design.prefill_bytes);
-        let mut lines = vec![format!(
-            "plan: a state of {measured} at {} writes per second",
-            count(design.writes_per_s as u64)
-        )];
-        if sizing.is_isolated {
-            lines.push(
-                "  one server is timed alone; if yours share a machine, pass --shared-machine"
-                    .into(),
-            );
-        }
-        if design.writes_per_s < tuning.aimed_per_s {
-            let requested = count(tuning.aimed_per_s as u64);
-            lines.push(format!(
-                "  the store cannot sustain {requested} writes per second on this machine"
-            ));
-        }
-        let (first, later) = (self.variants(true), self.variants(false));
-        lines.extend(first.iter().map(|what| format!("  measured: {what}")));
-        lines.extend(
-            later
-                .iter()
-                .map(|what| format!("  if time is left: {what}")),
-        );
-        for factor in &design.factors {
-            let is_extrapolated = |level: &&Level| {
-                let full = level
-                    .interval
-                    .map_or(f64::INFINITY, |writes| LOG_FILL * writes);
-                level.log.is_some_and(|log| log < full)
-            };
-            let extrapolated = factor
-                .levels
-                .iter()
-                .filter(is_extrapolated)
-                .map(|level| &level.value)
-                .join(", ");
-            if !extrapolated.is_empty() {
-                let (name, writes) = (&factor.name, count(design.writes));
-                let unless = if factor.unit == Some(systems::Unit::Bytes) {
-                    ", unless those fill it"
-                } else {
-                    ""
-                };
-                lines.push(format!(
-                    "  extrapolated: {name} = {extrapolated}, from a log of {writes} writes{unless}"
-                ));
-            }
-        }
-        if design.prefill_bytes < sizing.state_bytes {
-            lines.push(format!(
-                "  extrapolated: your state of {}, which does not fit into the time (--for) or the memory",
-                size(sizing.state_bytes)
-            ));
-        }
-        let first_s = if self.planned_s <= tuning.left_s() {
-            self.planned_s
-        } else {
-            self.min_s
-        };
-        lines.push(format!(
-            "  needs about {} of disk space and {} for a first answer",
-            size(sizing.disk_bytes),
-            Span(Duration::from_secs((first_s / 60.0).ceil() as u64 * 60))
-        ));
-        if !later.is_empty() {
-            lines.push(format!(
-                "  each further value needs about {} of disk space, and is left out if that is scarce",
-                size(self.variant_bytes)
-            ));
-        }
-        lines
-    }
-
-    /// Describes the variants that come first, or those that do not.
-    fn variants(&self, is_first: bool) -> Vec<String> {
-        let Self { design, sizing, .. } = self;
-        let mut parts = Vec::new();
-        for (at, factor) in design.factors.iter().enumerate() {
-            // Only the tuned factor lists its current value.
-            let values = (factor.levels.iter())
-                .filter(|level| at == 0 || level.variant != BASELINE)
-                .filter(|level| sizing.is_first(level.variant) == is_first)
-                .map(|level| &level.value);
-            let values = Vec::from_iter(values);
-            if !values.is_empty() {
-                parts.push(format!("{} = {}", factor.name, values.iter().join(", ")));
-            }
-        }
-        let sizes = (sizing.smaller.iter())
-            .filter(|state| sizing.is_first(state.variant) == is_first)
-            .map(|state| size(state.bytes));
-        let sizes = sizes.dedup().join(" and ");
-        if !sizes.is_empty() {
-            parts.push(format!("states of {sizes}, to predict larger ones"));
-        }
-        parts
-    }
+fn cells_s<'a>(cells: impl Iterator<Item = &'a Cell>) -> f64 {
+    cells
+        .map(|cell| cell.estimate_s * f64::from(cell.wanted / cell.per_trial))
+        .sum()
 }

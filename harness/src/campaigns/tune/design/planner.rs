@@ -1,64 +1,82 @@
-//! Lays out the variants of a tuning.
+//! Lays out the cells of a tuning.
 //!
-//! The question that was asked comes first: the user's state, with the current interval and the longest one. Only these variants
-//! must fit into the time, and only they decide how long a log can be. The state is halved, and the user's size predicted, if
-//! even they do not fit. All other variants are refinements, which `steps` adds while time is left.
-//!
-//! The intervals depend only on the arguments, so that tunings with different seeds compare the same values.
+//! The question that was asked comes first: the user's state, with the current interval and the shortest one. Only these cells are
+//! required. The state is halved, and the user's size predicted, if even they do not fit into the time. All other cells have a
+//! priority, by which the queue leaves them out if time is short.
 
+use super::estimate::Capacity;
+use super::variants::add_smaller_states;
 use super::{
-    Candidates, Capacity, HEADROOM, LOG_FILL, MAX_CYCLE_SHARE, is_time, number_of, target_log,
+    CYCLES_TO_ALIGN, Candidates, HEADROOM, LOG_FILL, MAX_CHECK_STATE_BYTES, is_time, number_of,
     writes_per_unit,
 };
 use crate::run::prefill::VALUE;
-use crate::spec::Size;
 use itertools::Itertools;
-use results::amounts::size;
+use results::amounts::{size, two_digits};
+use results::experiment::{Cell, MIN_SAMPLES, Method};
 use results::sweep::Scenario;
-use results::tune::{
-    BASELINE, Design, Factor, Level, Method, STATE_SIZE, Sizing, SmallerState, Tuning, two_digits,
-};
+use results::tune::{self, BASELINE, Design, Sizing, Tuning};
 use systems::IntervalSetting;
 
 /// A state is not reduced below this size.
 const MIN_STATE_BYTES: u64 = 4 << 20;
-/// Number of intervals besides the current one and the store's default. Five steps of 1, 3, 10 span two orders of magnitude.
-const INTERVALS: usize = 5;
-/// Shares of the time budget: one cycle of the longest interval at the write rate, and filling the first logs at full speed.
-const LONGEST_CYCLE_SHARE: f64 = 0.1;
-const FILLING_SHARE: f64 = 0.45;
-/// Like [`MAX_CYCLE_SHARE`], for the second shortest interval.
-const MAX_SECOND_CYCLE_SHARE: f64 = 0.06;
-/// Shares of the time budget for each variant's load at full speed and at the write rate.
-const UNPACED_SHARE: f64 = 0.005;
-const PACED_SHARE: f64 = 0.01;
-/// Number of rounds of recoveries that a first answer is assumed to need. One of them accounts for the warm restarts.
-pub(super) const MIN_ROUNDS: f64 = 5.0;
-/// Share of the time in which a size that the user did not ask for must have its first answer. The rest is a reserve, because
-/// the estimates come from a small sample of the state.
-pub(super) const PLANNED_SHARE: f64 = 0.8;
-/// A log is extrapolated from intervals of at most this share of its length, as the test of the fit requires.
-const MAX_TRAINING_SHARE: f64 = 2.0 / 3.0;
-/// The smaller states of a prediction, as divisors of the measured one.
-const STATE_DIVISORS: [u64; 2] = [4, 2];
-/// The load of a trial that is a whole run takes this share of the time budget, within these bounds.
-const RUN_SHARE: f64 = 1.0 / 30.0;
-const MIN_RUN_S: f64 = 8.0;
-const MAX_RUN_S: f64 = 120.0;
-/// A smaller state than this predicts nothing about larger ones.
-const MIN_PREDICTING_BYTES: u64 = 1 << 20;
+/// Share of the time in which a reduced state must have its answer. The estimates come from a small sample of the state.
+const PLANNED_SHARE: f64 = 0.8;
+/// Shares of the time budget for all crash trials, with and without timed runs beside them.
+const CRASH_SHARES: (f64, f64) = (0.45, 0.8);
+/// Number of values that a crash trial's time is planned for, unless the user gives them.
+const USUAL_VALUES: usize = 5;
+/// A crash trial needs no more time than this to be accurate, unless its cycle is long.
+const MAX_TRIAL_S: f64 = 60.0;
+/// The longest log takes this multiple of a crash trial's time to fill at full speed. A cycle on a timer cannot be hurried, so all
+/// cycles that are watched together take that long.
+const FILLING_SHARE: f64 = 1.5;
+/// Share of the time budget in which each timed run loads its state, and the same if the RTO applies to a catch-up.
+const RUN_STATE_SHARES: (f64, f64) = (0.04, 0.08);
+/// The faults of a run hit logs of any length, so a judged one gets more samples: this many in each round.
+const FAULTS_PER_RUN: u32 = 3;
 /// Assumed memory of a server for each byte of its state.
 const MEMORY_PER_BYTE: u64 = 2;
+
+/// Share of the time in which a plan must have all its samples to count as complete. The pilot and the elections need the rest.
+const COMPLETE_SHARE: f64 = 0.92;
+
+/// How far a plan reduces the time of its crash trials, and its longest interval besides the current one.
+#[derive(Clone, Copy)]
+struct Economy {
+    trial: f64,
+    interval: f64,
+}
+
+/// Shorter trials only add noise to the costs, so they come before shorter intervals.
+const ECONOMIES: [Economy; 5] = [
+    Economy {
+        trial: 1.0,
+        interval: 1.0,
+    },
+    Economy {
+        trial: 0.7,
+        interval: 1.0,
+    },
+    Economy {
+        trial: 0.5,
+        interval: 1.0,
+    },
+    Economy {
+        trial: 0.5,
+        interval: 0.3,
+    },
+    Economy {
+        trial: 0.5,
+        interval: 0.1,
+    },
+];
+const SHORT_TRIALS: usize = 2;
 
 pub struct Plan {
     pub design: Design,
     pub sizing: Sizing,
-    /// Estimated time until there is a first answer, with all clusters of each variant.
-    pub planned_s: f64,
-    /// The same with one cluster for each variant, to which a tuning falls back if it is short of time.
-    pub min_s: f64,
-    /// Estimated disk space for each further variant.
-    pub variant_bytes: u64,
+    pub cells: Vec<Cell>,
 }
 
 pub struct Planner<'a> {
@@ -72,45 +90,33 @@ pub struct Planner<'a> {
 }
 
 impl Planner<'_> {
-    /// Returns the plan with the largest state that has a first answer in time, or why there is not enough disk space for it.
+    /// Returns the plan with the largest state whose required cells fit into the time, or why there is not enough disk space.
     pub fn plan(&self) -> Result<Plan, String> {
-        let requested_bytes = self.sizing.state_bytes;
-        if self.design.method == Method::Runs {
-            return Ok(self.with(requested_bytes));
-        }
-        let (capacity, left_s) = (self.capacity, self.tuning.left_s());
+        let (capacity, requested_bytes) = (self.capacity, self.sizing.state_bytes);
+        let can_reduce = self.sizing.source.is_none() && self.sizing.has_crashes;
         let halved = |bytes: &u64| {
-            Some(bytes / 2 / VALUE * VALUE)
-                .filter(|half| *half >= MIN_STATE_BYTES && self.sizing.source.is_none())
+            Some(bytes / 2 / VALUE * VALUE).filter(|half| *half >= MIN_STATE_BYTES && can_reduce)
         };
-        let sizes = Vec::from_iter(std::iter::successors(Some(requested_bytes), halved));
+        let mut plans = Vec::from_iter(
+            std::iter::successors(Some(requested_bytes), halved).map(|bytes| self.with(bytes)),
+        );
         let has_memory = |plan: &Plan| {
             MEMORY_PER_BYTE * capacity.nodes * plan.design.prefill_bytes
                 <= capacity.free_memory_bytes
         };
         let fits = |plan: &Plan| {
-            let has_disk = plan.sizing.disk_bytes <= capacity.free_disk_bytes;
-            if !self.design.fixed_prefill {
-                has_disk && plan.planned_s <= PLANNED_SHARE * left_s
-            } else if plan.design.prefill_bytes < requested_bytes {
-                has_disk && plan.min_s <= PLANNED_SHARE * left_s
-            } else {
-                // A measurement is worth more than a prediction, even without a reserve.
-                plan.min_s <= left_s
-            }
+            // A measurement is worth more than a prediction, even without a reserve.
+            let is_requested =
+                self.design.fixed_prefill && plan.design.prefill_bytes == requested_bytes;
+            let has_disk = is_requested || plan.sizing.disk_bytes <= capacity.free_disk_bytes;
+            let share = if is_requested { 1.0 } else { PLANNED_SHARE };
+            has_memory(plan) && has_disk && self.required_s(plan) <= share * self.tuning.left_s()
         };
         // A reduced state needs further variants for its prediction, so it may take longer than the full one.
-        let quickest = || {
-            let [full, smallest] = [0, sizes.len() - 1].map(|at| self.with(sizes[at]));
-            if has_memory(&full) && full.min_s <= smallest.min_s {
-                full
-            } else {
-                smallest
-            }
-        };
-        let plan = (sizes.iter().map(|bytes| self.with(*bytes)))
-            .find(|plan| has_memory(plan) && fits(plan))
-            .unwrap_or_else(quickest);
+        let is_full_quicker = has_memory(&plans[0])
+            && self.required_s(&plans[0]) <= self.required_s(&plans[plans.len() - 1]);
+        let quickest = if is_full_quicker { 0 } else { plans.len() - 1 };
+        let plan = plans.swap_remove(plans.iter().position(fits).unwrap_or(quickest));
         if plan.sizing.disk_bytes > capacity.free_disk_bytes {
             return Err(format!(
                 "tuning a state of {} needs about {} of disk space, but only {} is free. Free some space, pass --runs with a \
@@ -123,7 +129,21 @@ impl Planner<'_> {
         Ok(plan)
     }
 
+    /// Returns the most thorough plan for a state in which all cells fit into the time, or else the required ones.
     fn with(&self, state_bytes: u64) -> Plan {
+        let mut plans =
+            Vec::from_iter(ECONOMIES.map(|economy| self.with_economy(state_bytes, economy)));
+        let left_s = self.tuning.left_s();
+        let complete = plans
+            .iter()
+            .position(|plan| self.total_s(plan) <= COMPLETE_SHARE * left_s);
+        let sufficient = plans
+            .iter()
+            .position(|plan| self.required_s(plan) <= PLANNED_SHARE * left_s);
+        plans.swap_remove(complete.or(sufficient).unwrap_or(SHORT_TRIALS))
+    }
+
+    fn with_economy(&self, state_bytes: u64, economy: Economy) -> Plan {
         let (tuning, max_per_s) = (self.tuning, self.capacity.speed.most_per_s);
         let rate = tuning
             .aimed_per_s
@@ -132,342 +152,264 @@ impl Planner<'_> {
         if !self.design.fixed_prefill {
             sizing.state_bytes = state_bytes;
         }
-        if self.design.method == Method::Restarts {
-            let budget_s = tuning.budget_s / f64::from(sizing.cluster_count());
-            let max = self.fixed_writes().map_or(u64::MAX, |writes| writes / 4);
-            let writes =
-                |share: f64, rate: f64| two_digits(share * budget_s * rate).min(max).max(100);
-            sizing.max_writes_per_s = Some(max_per_s);
-            sizing.unpaced_writes = writes(UNPACED_SHARE, max_per_s);
-            sizing.paced_writes = writes(PACED_SHARE, rate);
-        }
+        sizing.max_writes_per_s = Some(max_per_s);
+        sizing.trial_s = economy.trial * self.trial_s();
+        let filling_s = FILLING_SHARE * self.trial_s();
+        let writes = match self.design.fixed_writes {
+            Some(writes) if self.design.fixed_prefill => {
+                writes.saturating_sub(state_bytes / VALUE).max(1)
+            }
+            Some(writes) => writes,
+            None if is_time(self.setting.unit) => (filling_s / CYCLES_TO_ALIGN * rate) as u64,
+            None if sizing.has_crashes => two_digits(filling_s * max_per_s),
+            None => (filling_s * rate) as u64,
+        };
         let mut design = Design {
             prefill_bytes: state_bytes,
             writes_per_s: rate,
+            writes,
             variants: vec![Default::default()],
             ..self.design.clone()
         };
-        self.add_tuned_factor(&mut design);
+        let reserve = self.add_variants(&mut design, economy.interval);
         let mut plan = Plan {
             design,
             sizing,
-            planned_s: 0.0,
-            min_s: 0.0,
-            variant_bytes: 0,
+            cells: Vec::new(),
         };
-        self.choose_first(&mut plan);
-        // Runs are too slow for more variants, and keep no copies of a state.
-        if self.design.method == Method::Restarts {
-            self.add_other_variants(&mut plan);
+        let order = self.by_importance(&plan, reserve);
+        plan.sizing.first = order[..self.required_count(&plan, &order)].to_vec();
+        self.reach_current(&mut plan);
+        if state_bytes < plan.sizing.state_bytes && self.method(tuning.after) == Method::Crash {
+            let anchors = Vec::from_iter(plan.sizing.first.iter().copied().take(2));
+            plan.sizing.smaller = add_smaller_states(&mut plan.design, &anchors);
+            plan.sizing
+                .first
+                .extend(plan.sizing.smaller.iter().map(|state| state.variant));
         }
-        let logs = self.logs(&plan);
-        for factor in &mut plan.design.factors {
-            for level in factor.levels.iter_mut().filter(|_| factor.unit.is_some()) {
-                level.log = Some(logs[level.variant].1);
-            }
-        }
+        self.add_cells(&mut plan, &order, reserve);
         self.estimate(&mut plan);
         plan
     }
 
-    /// Chooses the levels of the tuned factor that give the first answer, and the longest log that they leave time for.
-    fn choose_first(&self, plan: &mut Plan) {
-        let tuned = plan.design.factors.first();
-        let levels = tuned.map_or(Vec::new(), |factor| factor.levels.clone());
-        let others = Vec::from_iter(levels.iter().filter(|level| level.variant != BASELINE));
-        let is_ladder = tuned.is_some_and(|factor| factor.unit.is_some())
-            && self.design.values.is_empty()
-            && self.design.method == Method::Restarts;
-        let (Some(&shortest), Some(longest), true) = (others.first(), levels.last(), is_ladder)
-        else {
-            plan.sizing.first = Vec::from_iter(0..plan.design.variants.len());
-            plan.design.writes = self.longest_log(plan, plan.sizing.first.len());
-            return;
-        };
-        let opposite = if longest.variant == BASELINE {
-            shortest
-        } else {
-            longest
-        };
-        plan.sizing.first = vec![BASELINE, opposite.variant];
-        plan.design.writes = self.longest_log(plan, 2);
-
-        let fits = |level: &Level, writes: f64| {
-            (level.interval).is_some_and(|interval| LOG_FILL * interval <= writes)
-        };
-        let current = levels.iter().find(|level| level.variant == BASELINE);
-        if current.is_some_and(|level| !fits(level, plan.design.writes as f64)) {
-            // The log of the current interval cannot be filled, so it is extrapolated from two shorter ones.
-            plan.design.writes = self.longest_log(plan, 3);
-            let max_writes = MAX_TRAINING_SHARE * plan.design.writes as f64;
-            let second = others[1..].iter().rfind(|level| fits(level, max_writes));
-            let second = second.or(others.get(1)).map(|level| level.variant);
-            plan.sizing.first =
-                Vec::from_iter([BASELINE, shortest.variant].into_iter().chain(second));
-        }
-    }
-
-    /// Adds the smaller states and the other settings. They come first only if the user's size has to be predicted.
-    fn add_other_variants(&self, plan: &mut Plan) {
-        let Plan { design, sizing, .. } = plan;
-        let is_reduced = design.prefill_bytes < sizing.state_bytes;
-        let is_predicted = self.design.values.is_empty()
-            && self.tuning.after != Scenario::Lag
-            && sizing.source.is_none()
-            && design.prefill_bytes >= MIN_PREDICTING_BYTES;
-        if is_reduced || is_predicted {
-            sizing.smaller = add_smaller_states(design, sizing);
-        }
-        if is_reduced {
-            let smaller = sizing.smaller.iter().map(|state| state.variant);
-            sizing.first.extend(smaller);
-        }
-        if self.design.only.is_none() {
-            for (key, values) in &self.candidates.others {
-                let mut intervals = self.candidates.intervals.iter();
-                if intervals.all(|interval| interval.key != *key) {
-                    add_choice(design, key, values);
-                }
-            }
-        }
-    }
-
-    /// Returns the writes that every variant gets on top of its state, if `--writes` or the length of a run fixes them.
-    fn fixed_writes(&self) -> Option<u64> {
-        let (design, tuning) = (self.design, self.tuning);
-        if let Some(writes) = design.fixed_writes {
-            let keys = if design.fixed_prefill {
-                design.prefill_bytes / VALUE
-            } else {
-                0
-            };
-            return Some(writes.saturating_sub(keys).max(1));
-        }
-        let run_s = (RUN_SHARE * tuning.budget_s).clamp(MIN_RUN_S, MAX_RUN_S);
-        (design.method == Method::Runs).then_some((run_s * tuning.aimed_per_s) as u64)
-    }
-
-    fn add_tuned_factor(&self, design: &mut Design) {
-        let (setting, user_values) = (&self.setting, &self.design.values);
-        if let Some(key) = self
-            .design
-            .only
-            .as_deref()
-            .filter(|key| *key != setting.key)
-        {
-            let suggested = self
-                .candidates
-                .others
-                .iter()
-                .find(|(other, _)| *other == key);
-            let values = suggested
-                .filter(|_| user_values.is_empty())
-                .map_or(user_values, |(_, values)| values);
-            return add_choice(design, key, values);
-        }
-        let per_unit = writes_per_unit(setting.unit, self.tuning, design, design.prefill_bytes);
-        let mut values = user_values.clone();
-        if values.is_empty() {
-            let step = if design.method == Method::Runs { 2 } else { 1 };
-            let ladder = self.ladder(per_unit).into_iter().rev().step_by(step);
-            values.extend(ladder.map(|number| setting.unit.text(number)));
-            if self.fixed_writes().is_none() {
-                values.extend(self.sizing.store_default.clone());
-            }
-        }
-        // The current value comes first, so that it survives if another value has the same number.
-        values.splice(0..0, design.settings.get(setting.key).cloned());
-        values.sort_by_key(|value| number_of(setting, value).unwrap_or(u64::MAX));
-        values.dedup_by_key(|value| number_of(setting, value));
-        let levels = Vec::from_iter(values.into_iter().map(|value| {
-            let number = number_of(setting, &value);
-            Level {
-                variant: add_variant(design, BASELINE, setting.key, &value),
-                screened: true,
-                interval: number.map(|number| number as f64 * per_unit),
-                log: None,
-                number,
-                value,
-            }
-        }));
-        design.factors.push(Factor {
-            name: setting.key.to_owned(),
-            unit: Some(setting.unit),
-            levels,
-        });
-    }
-
-    /// Returns consecutive numbers of the series 1, 3, 10, 30, ... that the setting accepts. Seconds have smaller steps, since
-    /// few of them fit into a tuning. The series starts at the setting's minimum.
-    fn ladder(&self, writes_per_unit: f64) -> Vec<u64> {
-        let (tuning, setting) = (self.tuning, &self.setting);
-        let default = self
+    /// Returns the time that one crash trial should take.
+    fn trial_s(&self) -> f64 {
+        let has_timed_runs = self
             .sizing
-            .store_default
-            .as_ref()
-            .and_then(|value| number_of(setting, value));
-        let nominal = LONGEST_CYCLE_SHARE * tuning.budget_s * tuning.aimed_per_s / writes_per_unit;
-        // A slow store gets shorter intervals. Otherwise most of them would be extrapolated.
-        let reachable =
-            FILLING_SHARE * tuning.budget_s * self.capacity.speed.most_per_s / writes_per_unit;
-        let reachable = reachable / f64::from(self.sizing.cluster_count());
-        let (longest, digits): (_, &[u64]) = if is_time(setting.unit) {
-            (MAX_CYCLE_SHARE * tuning.budget_s, &[1, 2, 3, 5])
+            .faults
+            .iter()
+            .any(|fault| self.method(*fault) == Method::Run);
+        let share = if has_timed_runs {
+            CRASH_SHARES.0
         } else {
-            (
-                nominal.max(default.unwrap_or(0) as f64).min(reachable),
-                &[1, 3],
-            )
+            CRASH_SHARES.1
         };
-        // With fixed writes, a checkpoint must still precede the longest log.
-        let longest = self
-            .fixed_writes()
-            .map_or(longest, |writes| writes as f64 / 2.0 / writes_per_unit);
-        let series =
-            (0..18).flat_map(|power| digits.iter().map(move |digit| digit * 10u64.pow(power)));
-        let series = series.filter(|number| (setting.from..=setting.to).contains(number));
-        let series = Vec::from_iter([setting.from.max(1)].into_iter().chain(series).dedup());
-        let end = series.partition_point(|number| *number as f64 <= longest);
-        series
+        let values = if self.design.values.is_empty() {
+            USUAL_VALUES
+        } else {
+            self.design.values.len() + 1
+        };
+        let curves = self
+            .sizing
+            .curves
+            .as_ref()
+            .map_or(1, |(_, values)| values.len());
+        (share * self.tuning.budget_s / f64::from(MIN_SAMPLES) / (values * curves) as f64)
+            .min(MAX_TRIAL_S.max(self.tuning.budget_s / 30.0))
+    }
+
+    /// Returns how a fault is timed.
+    pub(super) fn method(&self, fault: Scenario) -> Method {
+        let sizing = self.sizing;
+        let is_crash = match fault {
+            Scenario::Control | Scenario::KillAll => true,
+            Scenario::PowerLoss => sizing.why_no_power_loss.is_none(),
+            Scenario::Lag => sizing.away_s > 0.0,
+            _ => false,
+        };
+        if is_crash && sizing.has_crashes {
+            Method::Crash
+        } else {
+            Method::Run
+        }
+    }
+
+    /// Returns a variant's interval in writes, or `None` if it has no checkpoints.
+    pub(super) fn interval(
+        &self,
+        design: &Design,
+        variant: usize,
+        state_bytes: u64,
+    ) -> Option<f64> {
+        let key = self.setting.key;
+        let value = design.variants[variant]
+            .get(key)
+            .or(design.settings.get(key))?;
+        Some(
+            number_of(&self.setting, value)? as f64
+                * writes_per_unit(self.setting.unit, self.tuning, design, state_bytes),
+        )
+    }
+
+    /// Orders the variants: the current one, the shortest interval, and then the others from the quickest to measure.
+    fn by_importance(&self, plan: &Plan, reserve: Option<usize>) -> Vec<usize> {
+        let design = &plan.design;
+        let interval = |variant: &usize| {
+            self.interval(design, *variant, design.prefill_bytes)
+                .unwrap_or(f64::INFINITY)
+        };
+        // Of the curves, only those that were asked for are measured.
+        let is_listed = |variant: &usize| {
+            self.sizing.curves.as_ref().is_none_or(|(key, values)| {
+                design.variants[*variant]
+                    .get(key)
+                    .or(design.settings.get(key))
+                    .is_some_and(|value| values.contains(value))
+            })
+        };
+        let others = (1..design.variants.len())
+            .filter(|variant| Some(*variant) != reserve)
+            .filter(is_listed);
+        [BASELINE]
             .into_iter()
-            .skip(end.saturating_sub(INTERVALS))
-            .take(INTERVALS)
+            .chain(others.sorted_by(|a, b| interval(a).total_cmp(&interval(b))))
             .collect()
     }
 
-    /// Returns the state size and the interval, in writes, of each variant.
-    fn variants(&self, plan: &Plan) -> Vec<(u64, Option<f64>)> {
-        let (design, setting) = (&plan.design, &self.setting);
-        let variants = design
-            .variants
-            .iter()
-            .enumerate()
-            .map(|(variant, changes)| {
-                let smaller = plan
-                    .sizing
-                    .smaller
-                    .iter()
-                    .find(|state| state.variant == variant);
-                let bytes = smaller.map_or(design.prefill_bytes, |state| state.bytes);
-                let value = changes
-                    .get(setting.key)
-                    .or(design.settings.get(setting.key));
-                let per_unit = writes_per_unit(setting.unit, self.tuning, design, bytes);
-                let number = value.and_then(|value| number_of(setting, value));
-                (bytes, number.map(|number| number as f64 * per_unit))
-            });
-        variants.collect()
-    }
-
-    /// Returns the state size and the planned log length of each variant.
-    pub(super) fn logs(&self, plan: &Plan) -> Vec<(u64, f64)> {
-        let log = |(bytes, interval)| {
-            (
-                bytes,
-                target_log(&plan.design, self.setting.unit, interval, bytes),
-            )
-        };
-        self.variants(plan).into_iter().map(log).collect()
-    }
-
-    /// Returns the longest log, in writes, with which this many levels can be built in their share of the time.
-    fn longest_log(&self, plan: &Plan, levels: usize) -> u64 {
-        if let Some(writes) = self.fixed_writes() {
-            return writes;
-        }
-        let Plan { design, sizing, .. } = plan;
-        let min = sizing.unpaced_writes + sizing.paced_writes;
-        let intervals = self
-            .variants(plan)
-            .into_iter()
-            .filter_map(|(_, interval)| interval);
-        let mut writes = (intervals.fold(0.0, f64::max).ceil() as u64).max(min);
-        if is_time(self.setting.unit) {
-            let budget_writes = self.tuning.budget_s * design.writes_per_s;
-            // Two intervals are needed to extrapolate to the others.
-            let second = (design.factors.first())
-                .and_then(|tuned| tuned.levels.get(1)?.interval)
-                .filter(|writes| *writes <= MAX_SECOND_CYCLE_SHARE * budget_writes);
-            let max = (MAX_CYCLE_SHARE * budget_writes).max(second.unwrap_or(0.0));
-            writes = writes.min(max as u64);
-        }
-        let smaller = if design.prefill_bytes < sizing.state_bytes {
-            STATE_DIVISORS.len() * levels.min(2)
+    fn required_count(&self, plan: &Plan, order: &[usize]) -> usize {
+        if !self.design.values.is_empty() {
+            order.len()
         } else {
-            0
+            order
+                .len()
+                .min(2 + usize::from(!self.can_fill(plan, BASELINE)))
+        }
+    }
+
+    /// Allows longer logs if that fills the current one, and it takes at most twice the usual time.
+    fn reach_current(&self, plan: &mut Plan) {
+        let design = &mut plan.design;
+        let current = self
+            .interval(design, BASELINE, design.prefill_bytes)
+            .unwrap_or(0.0);
+        if design.fixed_writes.is_none() && current <= 2.0 * design.writes as f64 {
+            design.writes = design.writes.max(current.ceil() as u64);
+        }
+    }
+
+    pub(super) fn can_fill(&self, plan: &Plan, variant: usize) -> bool {
+        let interval = self.interval(&plan.design, variant, plan.design.prefill_bytes);
+        interval.is_some_and(|writes| LOG_FILL * writes <= plan.design.writes as f64)
+    }
+
+    fn add_cells(&self, plan: &mut Plan, order: &[usize], reserve: Option<usize>) {
+        let Plan {
+            design,
+            sizing,
+            cells,
+        } = plan;
+        let (state_bytes, run_bytes) = (design.prefill_bytes, self.run_state_bytes(design));
+        let mut add =
+            |variant: usize, fault: Scenario, method: Method, priority: usize, state_bytes: u64| {
+                let is_judged_run = method == Method::Run
+                    && fault.restarts()
+                    && !fault.may_lose()
+                    && sizing.judged.contains(&fault);
+                let per_trial = if is_judged_run { FAULTS_PER_RUN } else { 1 };
+                let wanted = match method {
+                    _ if Some(variant) == reserve => 0,
+                    Method::Check => 1,
+                    _ => MIN_SAMPLES * per_trial,
+                };
+                cells.push(Cell {
+                    wanted,
+                    per_trial,
+                    priority: priority as u32,
+                    state_bytes,
+                    ..Cell::new(cells.len() as u32 + 1, variant, fault, method)
+                });
+            };
+        // The priorities after the required cells: the current setting's checks, and then one for each variant in each of these groups.
+        let (answers, checks, others) = (2, 2 + order.len(), 2 + 2 * order.len());
+        for (position, variant) in order.iter().copied().chain(reserve).enumerate() {
+            let answer = if sizing.first.contains(&variant) || Some(variant) == reserve {
+                0
+            } else {
+                answers + position
+            };
+            for fault in [Scenario::Control]
+                .into_iter()
+                .chain(sizing.faults.iter().copied())
+            {
+                let is_needed = fault == Scenario::Control
+                    || sizing.judged.contains(&fault)
+                    || fault.may_lose() && self.tuning.target.rpo_s.is_some();
+                match self.method(fault) {
+                    Method::Crash => add(variant, fault, Method::Crash, answer, state_bytes),
+                    _ if is_needed => add(variant, fault, Method::Run, answer, run_bytes),
+                    _ if Some(variant) != reserve => {
+                        add(variant, fault, Method::Run, others + position, run_bytes)
+                    }
+                    _ => {}
+                }
+                if self.method(fault) == Method::Crash
+                    && fault != Scenario::Control
+                    && Some(variant) != reserve
+                {
+                    let priority = if variant == BASELINE {
+                        1
+                    } else {
+                        checks + position
+                    };
+                    add(
+                        variant,
+                        fault,
+                        Method::Check,
+                        priority,
+                        state_bytes.min(MAX_CHECK_STATE_BYTES),
+                    );
+                }
+            }
+        }
+        for state in &sizing.smaller {
+            for fault in sizing
+                .faults
+                .iter()
+                .filter(|fault| fault.hits_all() && self.method(**fault) == Method::Crash)
+            {
+                add(state.variant, *fault, Method::Crash, 0, state.bytes);
+            }
+        }
+        design.method = if self.method(self.tuning.after) == Method::Crash {
+            tune::Method::Restarts
+        } else {
+            tune::Method::Runs
         };
-        // Every cluster gets as many writes as the longest log has.
-        let clusters = (levels + smaller) as f64 * f64::from(sizing.cluster_count());
-        let affordable = FILLING_SHARE * self.tuning.budget_s * self.capacity.speed.most_per_s;
-        while writes / 2 >= min && clusters * writes as f64 > affordable {
-            writes /= 2;
+    }
+
+    /// Returns the state of a timed run, which loads its own.
+    fn run_state_bytes(&self, design: &Design) -> u64 {
+        if !self.sizing.has_crashes {
+            return design.prefill_bytes;
         }
-        writes
-    }
-}
-
-/// Adds variants with a half and a quarter of the state, for the two extremes among the levels that come first.
-fn add_smaller_states(design: &mut Design, sizing: &Sizing) -> Vec<SmallerState> {
-    let levels = design
-        .factors
-        .iter()
-        .take(1)
-        .flat_map(|tuned| &tuned.levels);
-    let first = levels
-        .map(|level| level.variant)
-        .filter(|variant| sizing.is_first(*variant));
-    let first = Vec::from_iter(first);
-    let ends = first.first().into_iter().chain(first.last()).dedup();
-    let states = STATE_DIVISORS
-        .into_iter()
-        .cartesian_product(Vec::from_iter(ends.copied()))
-        .map(|(divisor, full)| {
-            let bytes = design.prefill_bytes / divisor / VALUE * VALUE;
-            let variant = add_variant(design, full, STATE_SIZE, &Size(bytes).to_string());
-            SmallerState::new(variant, full, bytes)
-        });
-    states.collect()
-}
-
-/// Returns the variant that differs from `base` in one setting, and adds it if it is new.
-fn add_variant(design: &mut Design, base: usize, key: &str, value: &str) -> usize {
-    let mut changes = design.variants[base].clone();
-    if design
-        .settings
-        .get(key)
-        .is_none_or(|current| current != value)
-    {
-        changes.insert(key.to_owned(), value.to_owned());
-    }
-    let known = design.variants.iter().position(|known| *known == changes);
-    known.unwrap_or_else(|| {
-        design.variants.push(changes);
-        design.variants.len() - 1
-    })
-}
-
-/// Adds a factor that compares each value with the current one.
-fn add_choice(design: &mut Design, key: &str, values: &[String]) {
-    let level = |value: &str, variant| Level {
-        value: value.to_owned(),
-        variant,
-        screened: true,
-        ..Level::default()
-    };
-    let mut levels = vec![level(
-        design.settings.get(key).map_or("default", String::as_str),
-        BASELINE,
-    )];
-    for value in values {
-        if *value != levels[0].value {
-            levels.push(level(value, add_variant(design, BASELINE, key, value)));
+        if self.sizing.source.is_some() {
+            return design.prefill_bytes.min(MAX_CHECK_STATE_BYTES);
         }
-    }
-    if levels.len() > 1 {
-        design.factors.push(Factor {
-            name: key.to_owned(),
-            unit: None,
-            levels,
-        });
+        let needs_state = self
+            .sizing
+            .judged
+            .iter()
+            .any(|fault| self.method(*fault) == Method::Run && *fault != Scenario::Partition);
+        let share = if needs_state {
+            RUN_STATE_SHARES.1
+        } else {
+            RUN_STATE_SHARES.0
+        };
+        let affordable =
+            share * self.tuning.budget_s * self.capacity.load_bytes_per_s / self.cluster_slowdown();
+        let memory = self.capacity.free_memory_bytes / MEMORY_PER_BYTE / self.capacity.run_nodes;
+        design
+            .prefill_bytes
+            .min((affordable as u64).min(memory).max(MAX_CHECK_STATE_BYTES) >> 20 << 20)
     }
 }

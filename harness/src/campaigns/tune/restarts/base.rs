@@ -1,32 +1,27 @@
 //! Loads the base state that all variants of one size start from, and clones it.
 
-use super::{RETRY_TIME, Restarts, SAMPLE_INTERVAL, overwrites, rename, state_timeout};
+use super::{Restarts, SAMPLE_INTERVAL, overwrites, rename, state_timeout};
 use crate::campaigns::tune::cache::{Cache, Key};
 use crate::campaigns::tune::mirror;
 use crate::campaigns::tune::page_cache::PageCache;
-use crate::exit::{At as _, Failure, Result};
+use crate::exit::{At as _, Result};
 use crate::progress::Progress;
 use crate::run::READY_TIMEOUT;
 use crate::run::maintenance::Maintenance;
-use crate::run::prefill::{VALUE, Writes};
+use crate::run::prefill::{self, VALUE, Writes};
 use crate::run::prepare::ValidatedTest;
 use crate::spec::Size;
-use futures::future::try_join_all;
+
 use results::amounts::size;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use systems::{System, Tunable};
+use systems::System;
 use testbed::{content, files};
 use tokio::time::{Instant, sleep};
 
 /// Increment this when the way of loading changes, to invalidate cached states.
 const FORMAT: u32 = 1;
-/// Number of concurrent requests while loading, with and without batches.
-const BATCH_WRITERS: usize = 4;
-const SINGLE_WRITERS: usize = 64;
-const BATCH_TIMEOUT: Duration = Duration::from_secs(20);
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 impl Restarts {
     /// Provides the base state of `checked`: it is there already, or comes from the cache, or is loaded on top of the base state
@@ -131,7 +126,7 @@ impl Restarts {
         progress: &Progress,
     ) -> Result<()> {
         let (system, spec) = (checked.system.as_ref(), &checked.spec);
-        let writes = Writes::filling(spec.prefill.0, spec.deadline.0);
+        let writes = Writes::filling(spec.prefill.0, spec.deadline.0).at_full_speed(system);
         writes.begun.store(present_bytes / VALUE, Ordering::Relaxed);
         progress.phase("load", &spec.prefill.to_string());
         let reporting = async {
@@ -163,58 +158,14 @@ impl Restarts {
     /// Sends the writes of a state as fast as the store accepts them.
     pub(super) async fn load(&self, checked: &ValidatedTest, writes: &Writes) -> Result<()> {
         let system = checked.system.as_ref();
-        if let Some(tunable) = system.tunable()
-            && let Some(batch_size) = tunable.batch_size()
-        {
-            let writers = (0..BATCH_WRITERS)
-                .map(|writer| self.send_batches(tunable, batch_size as u64, writes, writer));
-            let written = self.unless_exited(system, try_join_all(writers));
-            return written.await.map(drop);
+        if prefill::has_batches(system) {
+            return self
+                .unless_exited(system, writes.make_batches(system, &self.nodes()))
+                .await;
         }
-        // Each call of `send` has its own clients, and all of them draw from the same writes.
-        let calls = if system.clients_are_programs() {
-            1
-        } else {
-            SINGLE_WRITERS / writes.clients
-        };
-        let expected = Duration::from_secs(writes.count / 100);
-        try_join_all((0..calls).map(|_| self.send(system, writes, expected)))
+        self.send(system, writes, Duration::from_secs(writes.count / 100))
             .await
             .map(drop)
-    }
-
-    async fn send_batches(
-        &self,
-        tunable: &dyn Tunable,
-        batch_size: u64,
-        writes: &Writes,
-        mut target: usize,
-    ) -> Result<()> {
-        let nodes = self.nodes();
-        loop {
-            let first = writes.begun.fetch_add(batch_size, Ordering::Relaxed);
-            let batch = Vec::from_iter(
-                (first..writes.count.min(first + batch_size)).map(|number| writes.op(number)),
-            );
-            if batch.is_empty() {
-                return Ok(());
-            }
-            let deadline = Instant::now() + RETRY_TIME;
-            while let Err(error) = tunable
-                .write_batch(&nodes[target % nodes.len()], &batch, BATCH_TIMEOUT)
-                .await
-            {
-                if Instant::now() >= deadline {
-                    let loaded = size(first * VALUE);
-                    return Err(Failure::harness(format!(
-                        "the store accepts no more writes after {loaded}: {error}"
-                    )));
-                }
-                // Perhaps only one server accepts writes.
-                target += 1;
-                sleep(RETRY_PAUSE).await;
-            }
-        }
     }
 
     /// Starts a cluster with the settings of `checked` on a copy of a base state.
@@ -236,22 +187,6 @@ impl Restarts {
             let data = systems::data_dir(node.as_ref());
             mirror::sync(&self.base_path(bytes).join(node.id().to_string()), &data)
                 .harness_at(&data)?;
-        }
-        Ok(())
-    }
-
-    /// Saves disk space by linking the files that a variant has not changed to those of its base state.
-    pub(super) fn share_with_base(&self, slot: usize, bytes: u64) -> Result<()> {
-        let (running, saved) = (self.directory.join("nodes"), self.path(slot, "kept"));
-        for node in self.environment().nodes() {
-            let data = systems::data_dir(node.as_ref());
-            let relative = std::path::absolute(&running)
-                .ok()
-                .and_then(|running| data.strip_prefix(running).ok());
-            if let Some(data) = relative.map(|relative| saved.join(relative)) {
-                mirror::share(&self.base_path(bytes).join(node.id().to_string()), &data)
-                    .harness_at(&data)?;
-            }
         }
         Ok(())
     }

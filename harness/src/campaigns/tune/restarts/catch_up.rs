@@ -1,13 +1,10 @@
 //! Measures how long a follower takes to catch up after it was down (`--after lag`).
 //!
-//! Unlike a restart, this trial continues on the files that the previous one left. Successive absences therefore fall on
-//! different parts of the checkpoint cycle, as they do in production. The first one always includes a checkpoint.
+//! This is for a fixed `--downtime`, the user's data, or a slower disk. Otherwise a run lags the follower until the log is compacted.
 
-use super::{
-    KILL_TIMEOUT, POLL_INTERVAL, Restarts, applied, nominal_time, overwrites, rename, status,
-};
+use super::{KILL_TIMEOUT, POLL_INTERVAL, Restarts, applied, nominal_time, overwrites, status};
 use crate::campaigns::tune::page_cache::PageCache;
-use crate::exit::{At as _, Failure, Result};
+use crate::exit::{Failure, Result};
 use crate::progress::Progress;
 use crate::run::maintenance::Maintenance;
 use crate::run::prepare::ValidatedTest;
@@ -39,20 +36,13 @@ pub struct Absence<'a> {
 impl Restarts {
     /// Returns the time from the follower's start until it has caught up, and whether it needed a snapshot, if that is known.
     pub async fn catch_up(
-        &mut self,
-        slot: usize,
-        checked: &mut ValidatedTest,
+        &self,
+        checked: &ValidatedTest,
         absence: &Absence<'_>,
         progress: &Progress,
     ) -> Result<(WaitTime, Option<bool>)> {
-        checked.system = self.prepared(slot, checked).await?;
         let (system, environment) = (checked.system.as_ref(), self.environment().clone());
-        let (nodes, seal) = (self.directory.join("nodes"), self.path(slot, "nodes.txt"));
-        std::fs::remove_file(&seal).harness_at(&seal)?;
-        files::remove_dir(&nodes)?;
-        rename(&self.path(slot, "kept"), &nodes)?;
-        self.resume(checked).await?;
-
+        self.settle(checked).await;
         let leader = self
             .leader(system)
             .await
@@ -118,8 +108,7 @@ impl Restarts {
                     patterns.iter().any(|pattern| text.contains(pattern))
                 })
             });
-        self.keep(slot, checked).await?;
-        self.seal(slot)?;
+
         Ok((waited, installed.map(|count| count > 0).or(logged)))
     }
 

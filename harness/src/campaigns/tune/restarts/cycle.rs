@@ -105,7 +105,7 @@ impl Restarts {
     }
 
     /// Returns whether [`Self::next_checkpoint`] can ever return.
-    pub(super) async fn shows_checkpoints(&self, system: &dyn System) -> bool {
+    pub async fn shows_checkpoints(&self, system: &dyn System) -> bool {
         self.inspect_leader(system)
             .await
             .is_some_and(|(status, files)| {

@@ -10,7 +10,7 @@ use systems::System;
 use tokio::time::{Instant, timeout};
 
 /// Bounds for the number of restarts. Election timeouts are random, so one says little.
-const MIN_RESTARTS: usize = 2;
+const MIN_RESTARTS: usize = 3;
 const MAX_RESTARTS: usize = 8;
 
 impl Restarts {

@@ -6,7 +6,7 @@ use crate::exit::Result;
 use crate::run::prepare::ValidatedTest;
 use crate::run::servers;
 use futures::future::join_all;
-use results::sweep::Cost;
+
 use std::time::Duration;
 use systems::{LogFiles, ServerStatus, System};
 use testbed::process::device_writes::WriteCounters;
@@ -69,26 +69,6 @@ impl Restarts {
             never = sampling => never,
         };
         Ok((result, peaks))
-    }
-
-    /// Adds what the servers and the kernel report to the cost of a load.
-    pub(super) async fn complete(&self, system: &dyn System, cost: Cost, peaks: &Peaks) -> Cost {
-        let statuses = self.statuses(system).await;
-        let statuses = || statuses.iter().map(|(_, status)| status);
-        Cost {
-            resident_bytes: largest(&peaks.memory),
-            disk_bytes: largest(&peaks.disk),
-            checkpoints: statuses()
-                .filter_map(|status| status.checkpoints_written)
-                .sum(),
-            checkpoint_bytes: statuses()
-                .map(|status| status.checkpoint_bytes_written)
-                .sum(),
-            checkpoint_ms: statuses()
-                .map(|status| status.checkpoint_last_ms)
-                .find(|ms| *ms > 0.0),
-            ..cost
-        }
     }
 
     /// Returns the leader's log, from its status, its files or its count of checkpoints.
@@ -213,7 +193,17 @@ impl Restarts {
 
     /// Returns the size of each data directory.
     pub(super) async fn data_bytes(&self) -> Vec<u64> {
-        let size = async |node: &dyn Node| node.bytes(&systems::data_dir(node)).await.unwrap_or(0);
+        let size = async |node: &dyn Node| {
+            let data = systems::data_dir(node);
+            if self.is_remote {
+                return node.bytes(&data).await.unwrap_or(0);
+            }
+            tokio::task::spawn_blocking(move || {
+                crate::campaigns::tune::mirror::allocated_bytes(&data)
+            })
+            .await
+            .unwrap_or(0)
+        };
         join_all(
             self.environment()
                 .nodes()
@@ -242,7 +232,7 @@ impl Restarts {
 }
 
 /// Returns the largest of the servers' peaks, unless one of them is unknown.
-fn largest(peaks: &[u64]) -> Option<u64> {
+pub(super) fn largest(peaks: &[u64]) -> Option<u64> {
     if peaks.contains(&0) {
         None
     } else {

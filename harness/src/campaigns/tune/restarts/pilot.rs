@@ -14,7 +14,7 @@ use testbed::files;
 use tokio::time::{Instant, sleep, timeout};
 
 /// Duration of the pilot load, and its number of keys.
-const PILOT_TIME: Duration = Duration::from_secs(3);
+const PILOT_TIME: Duration = Duration::from_secs(2);
 const PILOT_KEYS: u64 = 1_000;
 /// The load first runs for this long, in which its clients connect.
 const WARM_UP: Duration = Duration::from_secs(1);
@@ -37,7 +37,7 @@ impl Restarts {
         }
         let writes = Writes {
             count: u64::MAX,
-            ..Writes::filling(PILOT_KEYS * VALUE, checked.spec.deadline.0)
+            ..Writes::filling(PILOT_KEYS * VALUE, checked.spec.deadline.0).at_full_speed(system)
         };
         let counting = async {
             sleep(WARM_UP).await;
@@ -83,7 +83,8 @@ impl Restarts {
         }
         let largest = async || self.data_bytes().await.into_iter().max().unwrap_or(0);
         let (empty_bytes, start) = (largest().await, Instant::now());
-        let writes = Writes::filling(spec.prefill.0.max(VALUE), spec.deadline.0);
+        let writes =
+            Writes::filling(spec.prefill.0.max(VALUE), spec.deadline.0).at_full_speed(system);
         if let Ok(done) = timeout(load_time.max(PILOT_TIME), self.load(checked, &writes)).await {
             done?;
         }
@@ -114,6 +115,7 @@ impl Restarts {
             empty_bytes,
             amplification: (growth / loaded).clamp(AMPLIFICATION.0, AMPLIFICATION.1),
             nodes: self.nodes_per_machine() as u64,
+            run_nodes: self.nodes_per_machine() as u64,
             is_clonable: system.tunable().is_some(),
             free_disk_bytes,
             free_memory_bytes,

@@ -1,19 +1,20 @@
-//! Measures the RPO: beside the load, a client writes rising numbers to one key until all servers crash. The number that
+//! Crashes the servers, and finds what they lose. A client writes rising numbers to one key until the crash. The number that
 //! the key holds afterwards tells how far the store went back.
 
 use super::cycle::{EndOfCycle, await_longest_gap};
+use super::tail::{FilledLog, Tail, Writer};
 use super::{POLL_INTERVAL, Restarts};
 use crate::exit::{Failure, Result};
-use crate::progress::Progress;
+
 use crate::run::READY_TIMEOUT;
 use crate::run::prepare::ValidatedTest;
 use checker::{Key, Op, Outcome, Ret, Value};
 
 use std::cell::RefCell;
-use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 use systems::Client;
-use testbed::disk;
+use testbed::disk::{self, Disk};
 use tokio::time::{Instant, sleep, timeout};
 
 const KEY: Key = Key::Int(workloads::keys::PROBES + 1);
@@ -25,6 +26,8 @@ const MAX_COUNTER_RATE: f64 = 100.0;
 /// A store that syncs on a timer is assumed to do so at least this often.
 const MAX_SYNC_INTERVAL: Duration = Duration::from_secs(3);
 const SYNC_POLL_INTERVAL: Duration = Duration::from_millis(2);
+/// The counter has the last writes of a log that is filled: this many, and at most this share of it.
+const FINAL_WRITES: (f64, f64) = (200.0, 0.1);
 
 /// How the servers crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,17 +46,37 @@ pub enum Moment {
     BeforeCheckpoint(Duration),
     /// Just before a sync. It needs simulated disks.
     BeforeSync,
+    /// When writes at full speed have filled the log.
+    FullLog,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Loss {
-    /// Milliseconds from the last write that survived to the last that was acknowledged. For the worst loss, they last until the
-    /// end of the cycle.
+    /// Milliseconds in which the lost writes were acknowledged. For the worst loss, they last until the end of the cycle.
     pub ms: f64,
     /// Whether the crash was at the end of a cycle and took all of it, so that no other moment loses more.
     pub is_worst: bool,
     /// Whether no write survived.
     pub is_total: bool,
+    /// Whether the store did not sync every write, so that another moment may lose what this one did not.
+    pub may_be_luck: bool,
+    /// Number of writes of the counter that were acknowledged.
+    pub acknowledged: usize,
+}
+
+/// What was known when the servers were killed.
+pub struct Crashed {
+    counted: Vec<Counted>,
+    at: Instant,
+    pub moment: Moment,
+    /// Whether the simulated disks saw fewer syncs than the counter had writes.
+    has_few_syncs: bool,
+    end: Option<EndOfCycle>,
+    /// Whether the servers have written nothing through their simulated disks.
+    is_bypassed: bool,
+    pub log: Option<FilledLog>,
+    /// Number of writes since the base state.
+    pub writes: u64,
 }
 
 /// An acknowledged write of the counter.
@@ -64,117 +87,203 @@ struct Counted {
 }
 
 impl Restarts {
-    /// Runs a cluster with the state of `checked` at `rate` writes per second, and crashes it.
-    pub async fn crash(
-        &mut self,
-        checked: &ValidatedTest,
-        is_clonable: bool,
-        rate: f64,
-        (crash, moment): (Crash, Moment),
-        progress: &Progress,
-    ) -> Result<Loss> {
+    /// Starts a cluster with the state and the settings of `checked`, on the disks that the crash needs.
+    pub async fn start_variant<'a>(
+        &'a self,
+        checked: &'a ValidatedTest,
+        tail: &'a Tail<'a>,
+        crash: Crash,
+    ) -> Result<Writer<'a>> {
         let system = checked.system.as_ref();
-        if is_clonable {
+        if tail.is_clonable {
             self.copy_base(checked, checked.spec.prefill.0).await?;
         } else {
             self.deploy(system).await?;
             system.ready(READY_TIMEOUT).await?;
-            self.fill(checked, 0, 0, progress).await?;
+            self.fill(checked, 0, 0, tail.progress).await?;
             self.kill(system).await?;
         }
         if crash == Crash::PowerLoss {
-            for node in self.environment().clone().nodes() {
-                let data = systems::data_dir(node.as_ref());
-                self.disks
-                    .push(disk::mount_throttled(&data, None, Duration::ZERO)?);
+            for node in self.environment().nodes() {
+                let disk =
+                    disk::mount_throttled(&systems::data_dir(node.as_ref()), None, Duration::ZERO)?;
+                self.disks.borrow_mut().push(disk);
             }
         }
         self.start_serving(checked).await?;
-        let acknowledged = RefCell::new(Vec::new());
-        let wait = async {
-            // A client program may take seconds to start.
-            let deadline = Instant::now() + READY_TIMEOUT;
-            while acknowledged.borrow().is_empty() && Instant::now() < deadline {
-                sleep(POLL_INTERVAL).await;
+        if self.environment().nodes().len() > 1 {
+            self.settle(checked).await;
+        }
+        Ok(Writer::new(self, tail, checked))
+    }
+
+    /// Writes until the moment has come, and kills the servers. With `or_fill`, the log is filled if the moment cannot be found.
+    pub async fn crash(
+        &self,
+        writer: &Writer<'_>,
+        crash: Crash,
+        mut moment: Moment,
+        or_fill: bool,
+    ) -> Result<Crashed> {
+        let (checked, rate) = (writer.checked, writer.tail.design.writes_per_s);
+        let counted = RefCell::new(Vec::new());
+        let (mut log, mut end) = (None, None);
+        let (mut syncs_before, mut counted_before) = (self.syncs(), 0);
+        if moment != Moment::FullLog {
+            let counter_rate = MAX_COUNTER_RATE.min(rate / 2.0);
+            let writes;
+            (end, writes) = tokio::select! {
+                done = self.write_during(checked, rate - counter_rate, self.await_moment(checked, moment, &counted)) => done?,
+                Err(failure) = self.count(checked, Some(counter_rate), usize::MAX, &counted) => return Err(failure),
+            };
+            writer.add_written(writes + counted.borrow().len() as u64);
+            if end.is_none() && or_fill {
+                moment = Moment::FullLog;
             }
-            match moment {
-                Moment::After(time) => {
-                    sleep(time).await;
-                    None
-                }
-                Moment::BeforeCheckpoint(interval) => {
-                    self.await_end_of_cycle(checked, interval).await
-                }
-                Moment::BeforeSync => {
-                    await_longest_gap(|| self.next_sync(), MAX_SYNC_INTERVAL).await
-                }
-            }
+        }
+        if moment == Moment::FullLog {
+            let interval = writer
+                .interval(checked.spec.prefill.0)
+                .unwrap_or(f64::INFINITY);
+            let last_writes = FINAL_WRITES.0.min(FINAL_WRITES.1 * interval).ceil() as u64;
+            log = Some(
+                self.with_peaks(checked.system.as_ref(), writer.fill_log(last_writes))
+                    .await?
+                    .0,
+            );
+            syncs_before = self.syncs();
+            counted_before = counted.borrow().len();
+            let counting = timeout(
+                READY_TIMEOUT,
+                self.count(checked, None, last_writes as usize, &counted),
+            );
+            counting
+                .await
+                .map_err(|_| Failure::harness("the servers stopped accepting writes"))??;
+            writer.add_written(last_writes);
+        }
+        let at = Instant::now();
+        self.kill(checked.system.as_ref()).await?;
+        if let Moment::BeforeCheckpoint(cycle) = moment {
+            // If no end of a cycle was found, it is unknown how full the log is.
+            let writes = rate * end.map_or(cycle / 2, |end| end.age).as_secs_f64();
+            log = Some(FilledLog {
+                writes,
+                bytes: None,
+                fill: end.is_none().then_some(0.5),
+                is_observed: false,
+            });
+        }
+        let has_written = |disk: &Arc<dyn Disk>| {
+            disk.activity()
+                .ok()
+                .flatten()
+                .is_some_and(|written| written.setup_bytes + written.data_bytes > 0)
         };
-        let counter_rate = MAX_COUNTER_RATE.min(rate / 2.0);
-        let (end, _) = tokio::select! {
-        done = self.write_during(checked, rate - counter_rate, wait) => done?,
-        failed = self.count(checked, counter_rate, &acknowledged) => match failed? {}, };
-        let crashed = Instant::now();
-        self.kill(system).await?;
-        let mut has_used_disk = crash == Crash::Kill;
-        for disk in self.disks.drain(..) {
-            has_used_disk |= disk
-                .activity()?
-                .is_some_and(|written| written.setup_bytes + written.data_bytes > 0);
+        let is_bypassed = crash == Crash::PowerLoss && !self.disks.borrow().iter().any(has_written);
+        let counted = counted.take();
+
+        let has_few_syncs = crash == Crash::PowerLoss
+            && self.syncs() - syncs_before < (counted.len() - counted_before) as u64;
+        Ok(Crashed {
+            counted,
+            at,
+            moment,
+            has_few_syncs,
+            end,
+            log,
+            is_bypassed,
+            writes: writer.written(),
+        })
+    }
+
+    async fn await_moment(
+        &self,
+        checked: &ValidatedTest,
+        moment: Moment,
+        counted: &RefCell<Vec<Counted>>,
+    ) -> Option<EndOfCycle> {
+        // A client program may take seconds to start.
+        let deadline = Instant::now() + READY_TIMEOUT;
+        while counted.borrow().is_empty() && Instant::now() < deadline {
+            sleep(POLL_INTERVAL).await;
+        }
+        match moment {
+            Moment::After(time) => sleep(time).await,
+            Moment::BeforeCheckpoint(interval) => {
+                return self.await_end_of_cycle(checked, interval).await;
+            }
+            Moment::BeforeSync => {
+                return await_longest_gap(|| self.next_sync(), MAX_SYNC_INTERVAL).await;
+            }
+            Moment::FullLog => {}
+        }
+        None
+    }
+
+    /// Makes the simulated disks of the stopped servers forget what was not synced, and unmounts them.
+    pub fn lose_power(&self) -> Result<()> {
+        for disk in self.disks.take() {
             disk.lose_power()?;
         }
+        Ok(())
+    }
 
-        self.start_serving(checked).await?;
+    /// Reads the counter from the restarted servers.
+    pub async fn read_loss(&self, checked: &ValidatedTest, crashed: &Crashed) -> Result<Loss> {
         let read = timeout(
             READY_TIMEOUT,
             self.retry(checked, &mut None, &Op::Read { key: KEY }),
         )
         .await;
-        self.kill(system).await?;
         let survivor =
-            match read.map_err(|_| Failure::harness("no read succeeded after the power loss"))?? {
+            match read.map_err(|_| Failure::harness("no read succeeded after the crash"))?? {
                 Ret::Value(Value::Nil) => None,
-                Ret::Value(Value::Int(number)) if has_used_disk => Some(number as usize),
-                _ if has_used_disk => {
-                    return Err(Failure::harness(
-                        "a key held a value that was never written",
-                    ));
-                }
-                _ => {
+                _ if crashed.is_bypassed => {
                     return Err(Failure::harness(
                         "the store wrote nothing to its data directory",
                     ));
                 }
+                Ret::Value(Value::Int(number)) => Some(number as usize),
+                _ => {
+                    return Err(Failure::harness(
+                        "a key held a value that was never written",
+                    ));
+                }
             };
-        Loss::new(&acknowledged.take(), survivor, crashed, end)
-            .ok_or_else(|| Failure::harness("no write succeeded before the power loss"))
+        Loss::new(crashed, survivor)
+            .ok_or_else(|| Failure::harness("no write succeeded before the crash"))
     }
 
-    /// Waits until a server asks its simulated disk for a sync.
+    /// Returns how often the servers have asked their simulated disks for a sync.
+    fn syncs(&self) -> u64 {
+        let disks = self.disks.borrow();
+        let activities = disks.iter().filter_map(|disk| disk.activity().ok()?);
+        activities.map(|activity| activity.syncs).sum()
+    }
+
     async fn next_sync(&self) {
-        let syncs = || -> u64 {
-            let activities = self.disks.iter().filter_map(|disk| disk.activity().ok()?);
-            activities.map(|activity| activity.syncs).sum()
-        };
-        let before = syncs();
-        while syncs() == before {
+        let before = self.syncs();
+        while self.syncs() == before {
             sleep(SYNC_POLL_INTERVAL).await;
         }
     }
 
-    /// Writes 0, 1, 2 and so on, and records each that was acknowledged.
+    /// Writes this many of 0, 1, 2 and so on, and records each that was acknowledged.
     async fn count(
         &self,
         checked: &ValidatedTest,
-        rate: f64,
+        rate: Option<f64>,
+        writes: usize,
         acknowledged: &RefCell<Vec<Counted>>,
-    ) -> Result<Infallible> {
-        let (mut client, mut ticks) = (
-            None,
-            tokio::time::interval(Duration::from_secs_f64(rate.recip())),
-        );
-        loop {
-            ticks.tick().await;
+    ) -> Result<()> {
+        let mut client = None;
+        let mut ticks =
+            rate.map(|rate| tokio::time::interval(Duration::from_secs_f64(rate.recip())));
+        for _ in 0..writes {
+            if let Some(ticks) = &mut ticks {
+                ticks.tick().await;
+            }
             let value = Value::Int(acknowledged.borrow().len() as i64);
             let sent = Instant::now();
             self.retry(checked, &mut client, &Op::Write { key: KEY, value })
@@ -184,6 +293,7 @@ impl Restarts {
                 acknowledged: Instant::now(),
             });
         }
+        Ok(())
     }
 
     /// Tries an operation on one server after the other until it succeeds. The caller must set a timeout.
@@ -210,31 +320,38 @@ impl Restarts {
 
 impl Loss {
     /// Returns `None` if nothing was acknowledged. The `survivor` may be the write that was in flight.
-    fn new(
-        writes: &[Counted],
-        survivor: Option<usize>,
-        crashed: Instant,
-        end: Option<EndOfCycle>,
-    ) -> Option<Self> {
+    fn new(crashed: &Crashed, survivor: Option<usize>) -> Option<Self> {
+        let writes = &crashed.counted;
         let last = writes.last()?.acknowledged;
-        // A checkpoint that stalls the server may hold a write long before its acknowledgement is sent.
-        let survived = match survivor {
-            None => writes[0].acknowledged,
-            Some(number) if number + 1 < writes.len() => writes[number].sent,
-            Some(_) => last,
-        };
-        let has_lost_cycle = |end: &EndOfCycle| {
-            survivor.is_some()
-                && survived < last
-                && crashed - survived > end.age.mul_f64(MIN_SHARE_OF_CYCLE)
-        };
-        let end = end.filter(has_lost_cycle);
-        let until = end.map_or(last, |end| crashed + end.length.saturating_sub(end.age));
-        Some(Self {
-            ms: (until - survived).as_secs_f64() * 1e3,
-            is_worst: end.is_some(),
+        let mut loss = Self {
+            ms: 0.0,
+            is_worst: false,
             is_total: survivor.is_none(),
-        })
+            may_be_luck: crashed.has_few_syncs,
+            acknowledged: writes.len(),
+        };
+        let Some(first_lost) = writes.get(survivor.map_or(0, |number| number + 1)) else {
+            return Some(loss);
+        };
+        let mut period = last - first_lost.acknowledged;
+        if let Some((end, survivor)) = crashed.end.zip(survivor) {
+            let since = match crashed.moment {
+                // A checkpoint that stalls the server holds a write long before its acknowledgement is sent.
+                Moment::BeforeCheckpoint(_) => writes[survivor].sent,
+                _ => first_lost.acknowledged,
+            };
+            loss.is_worst = crashed.at - since > end.age.mul_f64(MIN_SHARE_OF_CYCLE);
+            if loss.is_worst {
+                period = crashed.at + end.length.saturating_sub(end.age) - since;
+            }
+        }
+        // A single lost write is a loss too.
+        loss.ms = (period.as_secs_f64() * 1e3).max(f64::MIN_POSITIVE);
+        Some(loss)
+    }
+
+    pub fn is_any(self) -> bool {
+        self.ms > 0.0 || self.is_total
     }
 }
 
@@ -249,45 +366,84 @@ mod tests {
         }
     }
 
-    /// Returns the loss after 20 s of writes that are 10 ms apart.
-    fn loss(survivor: Option<usize>, cycle_s: Option<(u64, u64)>) -> (f64, bool) {
+    const BEFORE_CHECKPOINT: Moment = Moment::BeforeCheckpoint(Duration::from_secs(10));
+
+    /// Returns a crash right after the last write, at this age of a cycle of this length.
+    fn crash(counted: Vec<Counted>, moment: Moment, cycle_ms: Option<(u64, u64)>) -> Crashed {
+        Crashed {
+            at: counted
+                .last()
+                .map_or(Instant::now(), |write| write.acknowledged),
+            counted,
+            moment,
+            has_few_syncs: false,
+            end: cycle_ms.map(|(age, length)| EndOfCycle {
+                age: Duration::from_millis(age),
+                length: Duration::from_millis(length),
+            }),
+            is_bypassed: false,
+            log: None,
+            writes: 0,
+        }
+    }
+
+    /// Returns 20 s of writes that are 10 ms apart.
+    fn steady() -> Vec<Counted> {
         let start = Instant::now();
-        let writes = Vec::from_iter((0..=2_000).map(|n| write(start, 10 * n, 10 * n)));
-        let end = cycle_s.map(|(age, length)| EndOfCycle {
-            age: Duration::from_secs(age),
-            length: Duration::from_secs(length),
-        });
-        let loss = Loss::new(&writes, survivor, writes[2_000].acknowledged, end).unwrap();
+        Vec::from_iter((0..=2_000).map(|n| write(start, 10 * n, 10 * n)))
+    }
+
+    fn loss(survivor: Option<usize>, cycle_ms: Option<(u64, u64)>) -> (f64, bool) {
+        let loss = Loss::new(&crash(steady(), BEFORE_CHECKPOINT, cycle_ms), survivor).unwrap();
         (loss.ms.round(), loss.is_worst)
     }
 
     #[test]
     fn the_worst_loss_is_a_whole_cycle_and_the_time_of_a_checkpoint() {
-        assert_eq!(loss(Some(200), Some((10, 11))), (19_000.0, true));
+        assert_eq!(loss(Some(200), Some((10_000, 11_000))), (19_000.0, true));
     }
 
     #[test]
     fn a_loss_at_another_moment_is_not_the_worst() {
-        assert_eq!(loss(Some(200), None), (18_000.0, false));
-        assert_eq!(loss(Some(1_950), Some((10, 11))), (500.0, false));
-        assert_eq!(loss(None, Some((10, 11))), (20_000.0, false));
+        assert_eq!(loss(Some(200), None), (17_990.0, false));
+        assert_eq!(loss(Some(1_950), Some((10_000, 11_000))), (490.0, false));
+        assert_eq!(loss(None, Some((10_000, 11_000))), (20_000.0, false));
     }
 
     #[test]
-    fn a_loss_includes_the_stall_in_which_the_survivor_waited() {
+    fn only_the_loss_of_a_checkpoint_includes_the_stall_in_which_the_survivor_waited() {
         let start = Instant::now();
-        let writes = [write(start, 0, 500), write(start, 500, 2_000)];
-        let ms = |survivor| {
-            Loss::new(&writes, Some(survivor), writes[1].acknowledged, None)
+        let writes = vec![
+            write(start, 0, 500),
+            write(start, 500, 510),
+            write(start, 510, 2_000),
+        ];
+        let ms = |moment, cycle_ms| {
+            Loss::new(&crash(writes.clone(), moment, cycle_ms), Some(0))
                 .unwrap()
                 .ms
+                .round()
         };
-        assert_eq!((ms(0), ms(1)), (2_000.0, 0.0));
+        assert_eq!(ms(BEFORE_CHECKPOINT, Some((1_500, 1_500))), 2_000.0);
+        assert_eq!(ms(Moment::BeforeSync, Some((1_500, 1_500))), 1_490.0);
+        assert_eq!(ms(BEFORE_CHECKPOINT, None), 1_490.0);
+    }
+
+    #[test]
+    fn a_single_lost_write_is_a_loss() {
+        assert!(
+            Loss::new(&crash(steady(), Moment::FullLog, None), Some(1_999))
+                .unwrap()
+                .is_any()
+        );
     }
 
     #[test]
     fn a_write_that_was_in_flight_may_survive() {
         assert_eq!(loss(Some(2_001), None), (0.0, false));
-        assert_eq!(Loss::new(&[], None, Instant::now(), None), None);
+        assert_eq!(
+            Loss::new(&crash(Vec::new(), Moment::FullLog, None), None),
+            None
+        );
     }
 }

@@ -23,15 +23,13 @@ impl Machines<'_> {
         self.run("rm -rf ./*").await
     }
 
-    pub async fn keep(&self, slot: usize) -> Result<()> {
-        self.run(&format!(
-            "to=.tuning/{slot}; rm -rf $to; mkdir $to; mv ./* $to; sync -f ."
-        ))
-        .await
+    pub async fn save(&self) -> Result<()> {
+        self.run("to=.tuning/crashed; rm -rf $to; mkdir $to; cp -a ./* $to; sync -f .")
+            .await
     }
 
-    pub async fn restore(&self, slot: usize) -> Result<()> {
-        self.run(&format!("rm -rf ./*; cp -a .tuning/{slot}/* .; sync -f ."))
+    pub async fn restore(&self) -> Result<()> {
+        self.run("rm -rf ./*; cp -a .tuning/crashed/* .; sync -f .")
             .await
     }
 

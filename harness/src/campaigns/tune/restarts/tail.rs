@@ -1,47 +1,40 @@
-//! Writes what a variant adds to the base state: two loads that measure its [costs](super::costs), and then the writes that fill its log.
+//! Writes what a variant adds to the base state.
 //!
-//! A short interval gets about as many writes as fill the longest log, because
-//! writes also fragment a database and add log files, whatever the setting is. The last part is a feedback loop on the measured
-//! log length, so the crash comes just before a checkpoint no matter when the earlier ones happened.
+//! A log is filled by a feedback loop on its measured length, so the crash comes just before a checkpoint no matter when the earlier
+//! ones happened.
 
-use super::observe::Log;
 use super::{Restarts, nominal_time, overwrites};
-use crate::campaigns::tune::design::{
-    CYCLES_TO_ALIGN, LOG_FILL, is_time, longest_variant, number_of, target_log, writes_per_unit,
-};
+use crate::campaigns::tune::design::{LOG_FILL, is_time, number_of, target_log, writes_per_unit};
 use crate::exit::Result;
 use crate::progress::Progress;
-use crate::run::READY_TIMEOUT;
 use crate::run::maintenance::Maintenance;
 use crate::run::prefill::Writes;
 use crate::run::prepare::ValidatedTest;
-use results::Measurement;
 use results::amounts::count;
-use results::sweep::{Cost, Scenario};
-use results::tune::{Design, LoadCosts, Sizing, Tuning};
+use results::tune::{Design, Sizing, Tuning};
 use std::cell::Cell;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use systems::{IntervalSetting, Unit};
-use testbed::files;
 use tokio::time::{Instant, sleep};
 use workloads::seed::derive;
 
-/// Interval at which the progress of a load is noted.
-const MARK_INTERVAL: Duration = Duration::from_millis(10);
-const MARKS_PER_UPDATE: usize = 50;
+/// Interval at which the progress of a load is shown.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 /// A log is long enough at this share of its target.
 const MIN_FILL: f64 = 0.9;
+/// If the planned writes have filled this share of an interval, it is worth the time to fill all of it.
+const REACHABLE_FILL: f64 = 0.5;
 /// A log beyond this multiple of its interval grew while a checkpoint raced with the load at full speed.
 const MAX_FILL: f64 = 1.25;
 /// Such a log gets this share of the interval at a time, so that the next checkpoint completes without load.
 const DRAIN_STEP: f64 = 0.3;
 /// A checkpoint that comes early empties the log, which is then filled again, up to this many times.
 const MAX_FILL_ATTEMPTS: u32 = 8;
+/// A shorter load keeps the clients of the spec.
+const MIN_FULL_SPEED_WRITES: u64 = 2_000;
 /// Further attempts aim below the longest log so far, because the store evidently does not keep to its interval.
 const FULL_LENGTH_ATTEMPTS: u32 = 2;
-/// No variant is padded to more than this multiple of the planned writes.
-const MAX_WRITES_RATIO: f64 = 2.0;
 /// Interval between measurements of a log that is being filled.
 const LOG_SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 /// Less frequent maintenance tasks are skipped in a tail, because they would only affect the variants with long
@@ -56,6 +49,8 @@ pub struct Tail<'a> {
     pub setting: IntervalSetting,
     /// Whether clusters start from a base state. Otherwise each loads its own.
     pub is_clonable: bool,
+    /// All variants get the same writes in a round.
+    pub seed: u64,
     pub progress: &'a Progress,
 }
 
@@ -63,12 +58,23 @@ pub struct Tail<'a> {
 pub(super) struct Load {
     /// The latency of each write, if the load was paced.
     pub latencies: Vec<f64>,
-    /// Its progress, from its start to its end: the time, and the number of completed writes.
-    pub marks: Vec<(Instant, u64)>,
+    pub writes: u64,
+    pub time: Duration,
+}
+
+/// The log at a crash.
+#[derive(Clone, Copy)]
+pub struct FilledLog {
+    pub writes: f64,
+    pub bytes: Option<u64>,
+    /// Its length as a share of the interval. It is `None` if the crash was seen to come at the end of a cycle.
+    pub fill: Option<f64>,
+    /// Whether the store has revealed the length. Otherwise it follows from the writes.
+    pub is_observed: bool,
 }
 
 /// Writes the tail of one variant.
-pub(super) struct Writer<'a> {
+pub struct Writer<'a> {
     pub restarts: &'a Restarts,
     pub tail: &'a Tail<'a>,
     pub checked: &'a ValidatedTest,
@@ -77,71 +83,33 @@ pub(super) struct Writer<'a> {
     written: Cell<u64>,
 }
 
-impl Restarts {
-    /// Builds the state of a variant on its base state, and keeps it. Returns the costs, and the log length if it is known.
-    pub async fn write_tail(
-        &mut self,
-        slot: usize,
-        checked: &ValidatedTest,
-        tail: &Tail<'_>,
-    ) -> Result<(Cost, LoadCosts, Option<u64>)> {
-        let (system, bytes) = (checked.system.as_ref(), checked.spec.prefill.0);
-        files::remove_dir(&self.path(slot, ""))?;
-        let is_clonable = tail.is_clonable;
-        if is_clonable {
-            self.clone_base(checked, bytes).await?;
-        } else {
-            self.deploy(system).await?;
-            system.ready(READY_TIMEOUT).await?;
-            self.fill(checked, 0, 0, tail.progress).await?;
-        }
-        let writer = Writer {
-            restarts: self,
+impl<'a> Writer<'a> {
+    pub(super) fn new(
+        restarts: &'a Restarts,
+        tail: &'a Tail<'a>,
+        checked: &'a ValidatedTest,
+    ) -> Self {
+        let maintenance = Maintenance::new(checked.system.as_ref(), &checked.spec, tail.progress)
+            .with_max_period(MAX_MAINTENANCE_PERIOD);
+        Self {
+            restarts,
             tail,
             checked,
-            maintenance: Maintenance::new(system, &checked.spec, tail.progress)
-                .with_max_period(MAX_MAINTENANCE_PERIOD),
+            maintenance,
             written: Cell::new(0),
-        };
-        // The peaks of this load do not count. At full speed, a checkpoint by fork copies many more pages than at the write rate.
-        let (unpaced, _) = self.with_peaks(system, writer.measure_throughput()).await?;
-        let load = async {
-            let costs = writer.measure_costs(unpaced).await?;
-            Ok((costs, writer.fill_log().await?))
-        };
-        let (((cost, mut costs, has_checkpoint), log), peaks) =
-            self.with_peaks(system, load).await?;
-        let cost = self.complete(system, cost, &peaks).await;
-        let floats = |peaks: &[u64]| peaks.iter().map(|bytes| *bytes as f64).collect();
-        (costs.memory_bytes, costs.disk_bytes) = (floats(&peaks.memory), floats(&peaks.disk));
-        if let Some(totals) = &mut costs.totals {
-            // A checkpoint may need more of both.
-            let peak = |bytes: Option<u64>| {
-                let peak = Measurement::from(bytes.map(|bytes| bytes as f64));
-                if has_checkpoint {
-                    peak
-                } else {
-                    peak.as_lower_bound()
-                }
-            };
-            (totals.memory_bytes, totals.disk_bytes) =
-                (peak(cost.resident_bytes), peak(cost.disk_bytes));
         }
-        costs.log_bytes = log.and_then(|log| log.bytes);
-        costs.writes = Some(writer.written.get());
-        self.keep(slot, checked).await?;
-        // Catch-up trials run on the kept files themselves, which therefore must not be shared.
-        if is_clonable && !self.is_remote && tail.tuning.after != Scenario::Lag {
-            self.share_with_base(slot, bytes)?;
-        }
-        self.seal(slot)?;
-        Ok((cost, costs, log.map(|log| log.writes)))
     }
-}
 
-impl Writer<'_> {
+    pub(super) fn written(&self) -> u64 {
+        self.written.get()
+    }
+
+    pub(super) fn add_written(&self, writes: u64) {
+        self.written.update(|written| written + writes);
+    }
+
     /// Returns the variant's interval in writes, or `None` if it has no checkpoints. A percentage refers to `checkpoint_bytes`.
-    pub(super) fn interval(&self, checkpoint_bytes: u64) -> Option<f64> {
+    pub fn interval(&self, checkpoint_bytes: u64) -> Option<f64> {
         let Tail {
             tuning,
             design,
@@ -152,41 +120,22 @@ impl Writer<'_> {
         Some(number as f64 * writes_per_unit(setting.unit, tuning, design, checkpoint_bytes))
     }
 
-    /// Writes until a checkpoint is almost due. Returns the log if the store reveals it.
-    async fn fill_log(&self) -> Result<Option<Log>> {
+    /// Writes at full speed until a checkpoint is almost due, less `reserved` writes that the caller adds.
+    pub async fn fill_log(&self, reserved: u64) -> Result<FilledLog> {
         let Tail {
-            design,
-            sizing,
-            setting,
-            ..
+            design, setting, ..
         } = self.tail;
-        if sizing.is_converted {
-            // Its intervals were chosen so that the load ends just before a checkpoint.
-            self.restarts.settle(self.checked).await;
-            return Ok(self.restarts.log(self.checked).await);
-        }
         let state_bytes = self.checked.spec.prefill.0;
-        let longest = target_log(design, setting.unit, None, state_bytes);
-        let own = self
-            .interval(state_bytes)
-            .map_or(longest, |writes| writes.min(longest));
-        if is_time(setting.unit) {
-            return self.fill_by_time(self.interval(state_bytes), longest).await;
-        }
-        if self.is_padded() && own < LOG_FILL * longest {
-            // The size of a write in the log is only assumed, so what the longest log really took is the better guide.
-            let took = longest_variant(design, sizing).and_then(|variant| sizing.writes(variant));
-            let scale = took.map_or(LOG_FILL, |writes| {
-                (writes as f64 / design.writes as f64).min(MAX_WRITES_RATIO)
-            });
-            // The loop below adds half an interval on average.
-            let padding = (scale * (longest - own / 2.0)) as u64;
-            self.write(
-                "same writes",
-                padding.saturating_sub(self.written.get()),
-                None,
-            )
-            .await?;
+        let mut longest = target_log(design, setting.unit, None, state_bytes);
+        if is_time(setting.unit) || design.fixed_writes.is_some() {
+            // A timer cannot be hurried, but the log can get its writes sooner.
+            let later = if is_time(setting.unit) {
+                0.0
+            } else {
+                self.interval(state_bytes).unwrap_or(longest) / 2.0
+            };
+            self.write("fill the log", (longest - later).max(0.0) as u64, None)
+                .await?;
         }
         let prefill = if self.tail.is_clonable {
             0
@@ -196,16 +145,15 @@ impl Writer<'_> {
         let (mut attempt, mut drain_steps, peak) = (0, 0, Cell::new(0.0));
         loop {
             self.maintenance.once().await;
-            self.restarts.settle(self.checked).await;
+            if self.written.get() > 0 {
+                self.restarts.settle(self.checked).await;
+            }
             let log = self.restarts.log(self.checked).await;
-            let checkpoint_bytes = log
-                .and_then(|log| log.checkpoint_bytes)
-                .unwrap_or(state_bytes);
-            let (interval, written) = (
-                self.interval(checkpoint_bytes),
-                prefill + self.written.get(),
+            let interval = self.interval(
+                log.and_then(|log| log.checkpoint_bytes)
+                    .unwrap_or(state_bytes),
             );
-            let mut target = target_log(design, setting.unit, interval, state_bytes);
+            let mut target = interval.map_or(longest, |interval| longest.min(LOG_FILL * interval));
             if attempt >= FULL_LENGTH_ATTEMPTS
                 && log.is_some_and(|log| (log.writes as f64) < peak.get())
             {
@@ -213,12 +161,10 @@ impl Writer<'_> {
                 target = reached * LOG_FILL.powi((1 + attempt - FULL_LENGTH_ATTEMPTS) as i32);
             }
             // Without a measurement, assume that every checkpoint came exactly on time.
-            let length = log.map_or(written as f64 % interval.unwrap_or(f64::INFINITY), |log| {
-                log.writes as f64
-            });
-            if let Some(interval) = interval
-                && log.is_some_and(|log| log.bytes.is_some())
-            {
+            let assumed = (prefill + self.written.get()) as f64 % interval.unwrap_or(f64::INFINITY);
+            let length = reserved as f64 + log.map_or(assumed, |log| log.writes as f64);
+            let is_in_bytes = log.is_some_and(|log| log.bytes.is_some());
+            if let (Some(interval), false) = (interval, is_time(setting.unit)) {
                 if length > MAX_FILL * interval && drain_steps < MAX_FILL_ATTEMPTS {
                     drain_steps += 1;
                     self.write(
@@ -234,7 +180,8 @@ impl Writer<'_> {
                     MIN_FILL * interval,
                     (longest as u64).saturating_sub(self.written.get()),
                 );
-                if setting.unit == Unit::Bytes
+                if is_in_bytes
+                    && setting.unit == Unit::Bytes
                     && attempt == 0
                     && target.max(length) < full
                     && left > 0
@@ -242,11 +189,27 @@ impl Writer<'_> {
                     attempt += 1;
                     self.write_until("fill the log", left, None, self.await_log(full, &peak))
                         .await?;
+                    if peak.get() >= REACHABLE_FILL * interval {
+                        longest = longest.max(interval);
+                    }
                     continue;
                 }
             }
-            if length >= MIN_FILL * target || attempt == MAX_FILL_ATTEMPTS {
-                return Ok(log);
+            if length >= MIN_FILL * target || attempt == MAX_FILL_ATTEMPTS || is_time(setting.unit)
+            {
+                // A store that checkpoints early never has a longer log than the one that was reached.
+                let is_early = attempt >= FULL_LENGTH_ATTEMPTS && length >= MIN_FILL * target;
+                let fill = if is_early && interval <= Some(longest / LOG_FILL) {
+                    None
+                } else {
+                    Some(length / interval.unwrap_or(f64::INFINITY))
+                };
+                return Ok(FilledLog {
+                    writes: length,
+                    bytes: log.and_then(|log| log.bytes),
+                    fill,
+                    is_observed: log.is_some(),
+                });
             }
             attempt += 1;
             let phase = format!("fill the log, attempt {attempt}");
@@ -258,12 +221,6 @@ impl Writer<'_> {
             )
             .await?;
         }
-    }
-
-    /// Returns whether a short interval gets as many writes as the longest. The user's data get no more than they need: no
-    /// maintenance runs on them, so every write may add to their history.
-    fn is_padded(&self) -> bool {
-        self.tail.sizing.clusters.is_some() && self.tail.sizing.source.is_none()
     }
 
     /// Returns when the log has almost reached `target`, or a checkpoint has shortened it. Raises `peak` to its length.
@@ -283,28 +240,6 @@ impl Writer<'_> {
         }
     }
 
-    /// Like [`Self::fill_log`], for checkpoints on a timer. Both arguments are in writes at the write rate.
-    async fn fill_by_time(&self, interval: Option<f64>, longest: f64) -> Result<Option<Log>> {
-        let (restarts, rate) = (self.restarts, self.tail.design.writes_per_s);
-        if self.tail.sizing.keeps_only_checkpoints() && restarts.log(self.checked).await.is_none() {
-            // There is no log to fill.
-            return Ok(None);
-        }
-        let Some(interval) = interval.filter(|writes| *writes <= longest) else {
-            self.write("fill the log", longest as u64, None).await?;
-            return Ok(restarts.log(self.checked).await);
-        };
-        if self.is_padded() {
-            let padding = (CYCLES_TO_ALIGN * (longest - interval)) as u64;
-            self.write("same writes", padding, None).await?;
-        }
-        let end =
-            restarts.await_end_of_cycle(self.checked, Duration::from_secs_f64(interval / rate));
-        let (_, writes) = restarts.write_during(self.checked, rate, end).await?;
-        self.written.update(|written| written + writes);
-        Ok(restarts.log(self.checked).await)
-    }
-
     /// Sends one load.
     pub(super) async fn write(&self, phase: &str, total: u64, rate: Option<f64>) -> Result<Load> {
         self.write_until(phase, total, rate, std::future::pending())
@@ -320,15 +255,19 @@ impl Writer<'_> {
         end: impl Future<Output = ()>,
     ) -> Result<Load> {
         let Tail {
-            tuning,
+            seed,
             design,
             progress,
             ..
         } = self.tail;
-        let writes = Writes {
+        let mut writes = Writes {
             rate,
-            ..overwrites(&self.checked.spec, total, derive(tuning.seed, phase))
+            ..overwrites(&self.checked.spec, total, derive(*seed, phase))
         };
+        // Each writer needs a connection, which a few writes do not repay.
+        if rate.is_none() && total >= MIN_FULL_SPEED_WRITES {
+            writes = writes.at_full_speed(self.checked.system.as_ref());
+        }
         // Each client has taken the number of its next write.
         let done = || {
             writes
@@ -337,18 +276,15 @@ impl Writer<'_> {
                 .saturating_sub(writes.clients as u64)
                 .min(total)
         };
-        let mut marks = vec![(Instant::now(), 0)];
-        let marking = async {
+        let start = Instant::now();
+        let reporting = async {
             loop {
-                sleep(MARK_INTERVAL).await;
-                marks.push((Instant::now(), done()));
-                if marks.len() % MARKS_PER_UPDATE == 0 {
-                    progress.show(format!(
-                        "{phase}: {} of {} writes",
-                        count(done()),
-                        count(total)
-                    ));
-                }
+                sleep(PROGRESS_INTERVAL).await;
+                progress.show(format!(
+                    "{phase}: {} of {} writes",
+                    count(done()),
+                    count(total)
+                ));
             }
         };
         let ending = async {
@@ -360,13 +296,23 @@ impl Writer<'_> {
         let load = self
             .restarts
             .send(self.checked.system.as_ref(), &writes, expected);
-        let latencies = tokio::select! {
-            done = self.maintenance.run_during(|| nominal_time(&writes, design), load) => done?,
-            never = marking => never,
+        // Only the longer measurements would include maintenance, and its cost would look like that of their interval.
+        let clock = || {
+            if rate.is_some() {
+                Duration::ZERO
+            } else {
+                nominal_time(&writes, design)
+            }
+        };
+        let latencies = tokio::select! { done = self.maintenance.run_during(clock, load) => done?,
+            never = reporting => never,
             never = ending => never,
         };
-        marks.push((Instant::now(), done()));
-        self.written.update(|written| written + done());
-        Ok(Load { latencies, marks })
+        self.add_written(done());
+        Ok(Load {
+            latencies,
+            writes: done(),
+            time: start.elapsed(),
+        })
     }
 }

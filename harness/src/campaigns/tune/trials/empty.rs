@@ -1,23 +1,21 @@
 //! The trials that need no state: whether one server runs alone, and the cost of an election.
 
 use super::Trials;
-use crate::campaigns::tune::restarts::Restarts;
 use crate::exit::Result;
-use results::sweep::Repeat;
-use results::tune::{BASELINE, Purpose, Sample};
+use results::tune::{BASELINE, STATE_SIZE, Sample};
 use std::time::Duration;
 
 /// Share of the time budget for the empty restarts of one cluster.
-const RESTARTS_SHARE: f64 = 0.01;
+const RESTARTS_SHARE: f64 = 0.005;
 
 impl Trials<'_> {
     /// Falls back to whole clusters if a server does not work without the others.
-    pub(super) async fn try_one_server(&mut self, restarts: &mut Restarts) -> Result<()> {
+    pub(super) async fn try_one_server(&mut self) -> Result<()> {
         if self.timed_nodes() == self.engine.base.nodes {
             return Ok(());
         }
         let attempt = async {
-            restarts
+            self.restarts()
                 .bootstrap(self.timed(BASELINE)?.system.as_ref())
                 .await
         };
@@ -26,44 +24,49 @@ impl Trials<'_> {
                 "timing all servers together, because one does not work alone: {failure}"
             ));
             self.sizing.is_isolated = false;
-            restarts.reset(self.timed_nodes()).await?;
+            self.reset(self.timed_nodes()).await?;
         }
         Ok(())
     }
 
-    /// Measures the election with the current settings, and with this variant if it changes more than the interval.
-    pub(super) async fn measure_elections(
-        &mut self,
-        restarts: &mut Restarts,
-        variant: usize,
-    ) -> Result<()> {
-        let nodes = self.engine.base.nodes;
-        if self.timed_nodes() == nodes {
+    /// Returns the variant whose elections a variant has: the first one that differs from it only in its interval or its state.
+    pub(super) fn electing_variant(&self, variant: usize) -> usize {
+        let others = |variant: usize| {
+            self.design.variants[variant]
+                .iter()
+                .filter(|(key, _)| **key != self.tuning.setting && *key != STATE_SIZE)
+        };
+        (0..variant)
+            .find(|earlier| others(*earlier).eq(others(variant)))
+            .unwrap_or(variant)
+    }
+
+    /// Measures the elections of a variant, unless they are known or all servers are timed.
+    pub(super) async fn measure_elections(&mut self, variant: usize) -> Result<()> {
+        let (nodes, variant) = (self.engine.base.nodes, self.electing_variant(variant));
+        let is_known = |sample: &Sample| matches!(sample, Sample::EmptyRestarts { variant: of, .. } if *of == variant);
+        if self.timed_nodes() == nodes || self.sizing.samples.iter().any(is_known) {
             return Ok(());
         }
-        let is_other = (self.design.factors.iter())
-            .any(|factor| factor.unit.is_none() && factor.level_of(variant).is_some());
+        self.note("measuring the election");
         let budget = Duration::from_secs_f64(RESTARTS_SHARE * self.tuning.budget_s);
-        for variant in [BASELINE].into_iter().chain(is_other.then_some(variant)) {
-            let mut samples = self.sizing.samples.iter();
-            if samples.any(|sample| matches!(sample, Sample::EmptyRestarts { variant: of, .. } if *of == variant)) {
-                continue;
-            }
-            self.note(&format!(
-                "measuring the election with {}",
-                self.name(variant)
-            ));
-            restarts.reset(nodes).await?;
-            let cluster_ms = restarts.time_empty(&self.checked(variant)?, budget).await?;
-            restarts.reset(1).await?;
-            let server_ms = restarts.time_empty(&self.timed(variant)?, budget).await?;
-            self.add_sample(Sample::EmptyRestarts {
+        self.reset(nodes).await?;
+        let cluster_ms = self
+            .restarts()
+            .time_empty(&self.checked(variant)?, budget)
+            .await?;
+        self.reset(1).await?;
+        let server_ms = self
+            .restarts()
+            .time_empty(&self.timed(variant)?, budget)
+            .await?;
+        Ok(self.sizing.append(
+            self.engine.store.path(),
+            Sample::EmptyRestarts {
                 variant,
                 cluster_ms,
                 server_ms,
-            })?;
-            self.record(Purpose::Pilot, variant, Repeat::default())?;
-        }
-        Ok(())
+            },
+        )?)
     }
 }

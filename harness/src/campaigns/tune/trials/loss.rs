@@ -1,15 +1,16 @@
-//! The trials that measure the RPO: crashes of a cluster with the stated data, until one has hit the worst moment.
+//! Finds the RPO. If a trial's own crash has lost something or could have, but not at the worst moment, further clones crash until one has hit it.
 
-use super::Trials;
-use crate::campaigns::tune::design::{MAX_CYCLE_SHARE, is_time};
-use crate::campaigns::tune::restarts::{Crash, Loss, Moment, Restarts};
+use super::crashes::{CrashTrial, Parts};
+use crate::campaigns::tune::design::{MAX_CYCLE_SHARE, is_time, number_of, writes_per_unit};
+use crate::campaigns::tune::restarts::{Crash, Loss, Moment};
 use crate::exit::Result;
-use results::sweep::{Repeat, WaitTime};
-use results::tune::{Level, Purpose, Sample};
+use results::Measurement;
+use results::experiment::Metric;
+use results::sweep::Scenario;
 use std::time::Duration;
 
-/// The load before a first and a second crash. They fall on different parts of a cycle of one second.
-const LOAD_TIMES: [Duration; 2] = [Duration::from_millis(1_900), Duration::from_millis(2_400)];
+/// The load before a crash at no particular moment.
+const LOAD_TIME: Duration = Duration::from_millis(2_400);
 /// With an RPO to decide, a cycle may take this share of the time budget.
 const MAX_CYCLE_SHARE_FOR_TARGET: f64 = 0.06;
 /// A longer cycle gets a load of this multiple of the RPO, so that a store which misses it can be seen to.
@@ -17,87 +18,73 @@ const RPO_MARGIN: f64 = 1.25;
 /// A simulated disk would prolong the checkpoints of a larger state, and with them the loss.
 const MAX_SIMULATED_STATE_BYTES: u64 = 16 << 20;
 
-impl Trials<'_> {
-    /// Measures the RPO of a variant, if it is a value of the tuned setting. After a failure, the report says why the others have
-    /// none.
-    pub(super) async fn measure_loss(
-        &mut self,
-        restarts: &mut Restarts,
-        variant: usize,
+impl CrashTrial<'_> {
+    /// Adds the RPO to the trial of the power loss, or else to that of the kill. With `has_bound`, no further crash can improve it.
+    pub(super) async fn find_worst_loss(
+        &self,
+        search: &mut Search,
+        parts: &mut Parts,
+        has_bound: bool,
     ) -> Result<()> {
-        // Without simulated disks there is only a lower bound, which is worth its time if it may miss a target.
-        let has_disks = self.sizing.why_no_power_loss.is_none();
-        // A tuning without `clusters` was planned before power losses were, and has no time for them.
-        let is_due = self.sizing.clusters.is_some()
-            && (has_disks || self.tuning.target.rpo_s.is_some())
-            && self.sizing.power_loss(variant).is_none();
-        let tuned = self.design.factors.first().filter(|_| is_due);
-        let Some(level) = tuned.and_then(|factor| factor.level_of(variant)).cloned() else {
-            return Ok(());
+        let (restarts, checked) = (self.trials.restarts(), self.checked);
+        let lacks_restart = |parts: &Parts| {
+            parts
+                .get(&Scenario::PowerLoss)
+                .is_some_and(|part| part.value(Metric::Rto).is_none())
         };
-        self.provide_base(restarts, variant).await?;
-        self.note(&format!("measuring the RPO with {}", self.name(variant)));
-        match self.worst_loss(restarts, &level, has_disks).await {
-            Ok(sample) => self.add_sample(sample)?,
-            Err(failure) => {
-                let why = format!("with {}, {failure}", self.name(variant));
-                self.note(&format!("cannot measure the RPO: {why}"));
-                self.sizing.why_no_power_loss = Some(why);
-                self.sizing.write(self.engine.store.path())?;
-                if self.sizing.is_remote {
-                    restarts
-                        .abandon(self.timed(variant)?.system.as_ref())
-                        .await?;
-                } else {
-                    restarts.reset(self.timed_nodes()).await?;
-                }
+        loop {
+            let next = match search.next() {
+                _ if lacks_restart(parts) => (Crash::PowerLoss, search.moment_of_power_loss()),
+                Some(next) if !has_bound => next,
+                _ => break,
+            };
+            let writer = restarts.start_variant(checked, self.tail, next.0).await?;
+            let crashed = restarts.crash(&writer, next.0, next.1, false).await?;
+            if next.0 == Crash::PowerLoss {
+                restarts.lose_power()?;
+            }
+            let part = if lacks_restart(parts) {
+                parts.get_mut(&Scenario::PowerLoss)
+            } else {
+                None
+            };
+            self.time_restart(part).await?;
+            search.add(next, restarts.read_loss(checked, &crashed).await?);
+            restarts.stop(checked).await?;
+        }
+        let fault = if search.has_disks {
+            Scenario::PowerLoss
+        } else {
+            Scenario::KillAll
+        };
+        if let (Some(part), Some(loss)) = (parts.get_mut(&fault), search.result()) {
+            part.samples.retain(|sample| sample.metric != Metric::Rpo);
+            part.add(Metric::Rpo, loss);
+            if search.has_disks {
+                part.add_value(
+                    Metric::WritesAtStake,
+                    Some(
+                        search
+                            .done
+                            .iter()
+                            .map(|(_, loss)| loss.acknowledged as f64)
+                            .sum(),
+                    ),
+                );
             }
         }
-        self.record(Purpose::Pilot, variant, Repeat::default())
-    }
-
-    async fn worst_loss(
-        &self,
-        restarts: &mut Restarts,
-        level: &Level,
-        has_disks: bool,
-    ) -> Result<Sample> {
-        let (checked, rate) = (self.timed(level.variant)?, self.design.writes_per_s);
-        let rpo_s = self.tuning.target.rpo_s;
-        let max_s =
-            self.tuning.budget_s * rpo_s.map_or(MAX_CYCLE_SHARE, |_| MAX_CYCLE_SHARE_FOR_TARGET);
-        let cycle_s = level
-            .interval
-            .map(|writes| writes / rate)
-            .filter(|seconds| *seconds <= max_s);
-        let long_s = rpo_s.map_or(0.0, |seconds| (RPO_MARGIN * seconds).min(2.0 * max_s));
-        let mut search = Search {
-            has_disks,
-            is_large: checked.spec.prefill.0 > MAX_SIMULATED_STATE_BYTES,
-            has_timer: is_time(self.tuning.unit),
-            cycle: cycle_s.map(Duration::from_secs_f64),
-            long: LOAD_TIMES[1].max(Duration::from_secs_f64(long_s)),
-            done: Vec::new(),
-        };
-        while let Some(next) = search.next() {
-            let crash = restarts.crash(
-                &checked,
-                self.is_clonable(&checked),
-                rate,
-                next,
-                self.session.progress(),
-            );
-            search.done.push((next, crash.await?));
-        }
-        Ok(search.sample(level.variant))
+        Ok(())
     }
 }
 
-/// Chooses the crashes of one variant. A store goes back to its last checkpoint, or to its last sync, or loses nothing.
-struct Search {
+/// Chooses the crashes of one trial. A store goes back to its last checkpoint, or to its last sync, or loses nothing.
+pub(super) struct Search {
     has_disks: bool,
+    /// Whether a simulated disk would distort the loss of a store that keeps only its checkpoints.
     is_large: bool,
     has_timer: bool,
+    /// Whether an earlier trial has found the worst moment before a sync.
+    prefers_sync: bool,
     /// The time between two checkpoints, if there is time to wait for a few.
     cycle: Option<Duration>,
     /// The load if there is not.
@@ -106,64 +93,114 @@ struct Search {
 }
 
 impl Search {
-    fn next(&self) -> Option<(Crash, Moment)> {
-        let long = Moment::After(self.long);
-        let at_checkpoint = self.cycle.map(Moment::BeforeCheckpoint);
-        let crashes = if !self.has_disks {
-            vec![(Crash::Kill, at_checkpoint.unwrap_or(long))]
-        } else if self
-            .done
-            .iter()
-            .all(|(_, loss)| loss.ms == 0.0 && !loss.is_total)
-        {
-            // A checkpoint on a timer may have completed just before the first.
-            let times = &LOAD_TIMES[..if self.has_timer { 2 } else { 1 }];
-            Vec::from_iter(
-                times
-                    .iter()
-                    .map(|time| (Crash::PowerLoss, Moment::After(*time))),
-            )
-        } else if self.done.iter().any(|(_, loss)| loss.is_worst) {
-            Vec::new()
+    pub fn new(trial: &CrashTrial<'_>, has_disks: bool) -> Self {
+        let (tail, state_bytes) = (trial.tail, trial.checked.spec.prefill.0);
+        let (tuning, setting, rpo_s) = (tail.tuning, tail.setting, tail.tuning.target.rpo_s);
+        let usual_s = MAX_CYCLE_SHARE * tail.sizing.trial_s;
+        let max_s = rpo_s.map_or(usual_s, |_| {
+            usual_s.max(MAX_CYCLE_SHARE_FOR_TARGET * tuning.budget_s)
+        });
+        let number = trial
+            .checked
+            .settings()
+            .get(setting.key)
+            .and_then(|value| number_of(&setting, value));
+        let cycle_s = number.map(|number| {
+            number as f64 * writes_per_unit(setting.unit, tuning, tail.design, state_bytes)
+                / tail.design.writes_per_s
+        });
+        let long_s = rpo_s.map_or(0.0, |seconds| (RPO_MARGIN * seconds).min(2.0 * max_s));
+        Self {
+            has_disks,
+            is_large: state_bytes > MAX_SIMULATED_STATE_BYTES,
+            has_timer: is_time(setting.unit),
+            prefers_sync: trial.trials.is_worst_before_sync,
+            cycle: cycle_s
+                .filter(|seconds| *seconds <= max_s)
+                .map(Duration::from_secs_f64),
+            long: LOAD_TIME.max(Duration::from_secs_f64(long_s)),
+            done: Vec::new(),
+        }
+    }
+
+    /// Returns the kind of the trial's own crash.
+    pub fn first_crash(&self) -> Crash {
+        if self.has_disks && !(self.is_large && self.has_timer) {
+            Crash::PowerLoss
         } else {
-            let kill = at_checkpoint
-                .filter(|_| self.is_large)
-                .map(|moment| (Crash::Kill, moment));
-            let power_loss = [
-                at_checkpoint,
-                Some(Moment::BeforeSync),
-                self.cycle.is_none().then_some(long),
-            ];
-            let power_loss = power_loss
-                .into_iter()
-                .flatten()
-                .map(|moment| (Crash::PowerLoss, moment));
-            kill.into_iter().chain(power_loss).collect()
-        };
+            Crash::Kill
+        }
+    }
+
+    /// Returns when the power fails if the first crash was only a kill. If that has lost writes, there is no log to fill.
+    fn moment_of_power_loss(&self) -> Moment {
+        match self.done.first() {
+            Some(((_, moment), loss)) if !loss.is_any() => *moment,
+            _ => Moment::After(LOAD_TIME),
+        }
+    }
+
+    pub fn add(&mut self, crash: (Crash, Moment), loss: Loss) {
+        self.done.push((crash, loss));
+    }
+
+    fn worst(&self) -> Option<Moment> {
+        self.done
+            .iter()
+            .find(|(_, loss)| loss.is_worst)
+            .map(|((_, moment), _)| *moment)
+    }
+
+    pub fn is_worst_before_sync(&self) -> bool {
+        self.worst() == Some(Moment::BeforeSync)
+    }
+
+    fn next(&self) -> Option<(Crash, Moment)> {
+        if self.worst().is_some()
+            || self
+                .done
+                .iter()
+                .all(|(_, loss)| !loss.is_any() && !loss.may_be_luck)
+        {
+            return None;
+        }
+        let (long, at_checkpoint) = (
+            Moment::After(self.long),
+            self.cycle.map(Moment::BeforeCheckpoint),
+        );
+        let mut crashes = vec![(Crash::Kill, at_checkpoint.unwrap_or(long))];
+        if self.has_disks {
+            if !self.is_large || at_checkpoint.is_none() {
+                crashes.clear();
+            }
+            crashes.extend(at_checkpoint.map(|moment| (Crash::PowerLoss, moment)));
+            let position = if self.prefers_sync { 0 } else { crashes.len() };
+            crashes.insert(position, (Crash::PowerLoss, Moment::BeforeSync));
+            crashes.extend(self.cycle.is_none().then_some((Crash::PowerLoss, long)));
+        }
         crashes
             .into_iter()
             .find(|crash| self.done.iter().all(|(done, _)| done != crash))
     }
 
-    fn sample(&self, variant: usize) -> Sample {
-        let ms = self
+    /// Returns the RPO in seconds, or `None` if the crashes were kills that lost nothing.
+    fn result(&self) -> Option<Measurement> {
+        if self.done.iter().all(|(_, loss)| !loss.is_any()) {
+            return self.has_disks.then_some(Measurement::Measured(0.0));
+        }
+        // The writes that fill a log are hurried, so their loss says nothing about the time.
+        let paced = self
             .done
             .iter()
-            .map(|(_, loss)| loss.ms)
-            .fold(0.0, f64::max);
-        let worst = self.done.iter().find(|(_, loss)| loss.is_worst);
-        let is_total = self.done.iter().all(|(_, loss)| loss.is_total);
-        let is_exact = self.has_disks && (worst.is_some() || ms == 0.0 && !is_total);
-        Sample::Loss {
-            variant,
-            lost: if is_exact {
-                WaitTime::Ms(ms)
-            } else {
-                WaitTime::LongerThanMs(ms)
-            },
-            is_back_at_checkpoint: is_total
-                || worst.is_some_and(|((_, moment), _)| *moment != Moment::BeforeSync),
-        }
+            .filter(|((_, moment), _)| *moment != Moment::FullLog);
+        let seconds = paced
+            .map(|(_, loss)| loss.ms / 1e3)
+            .fold(f64::MIN_POSITIVE, f64::max);
+        Some(if self.has_disks && self.worst().is_some() {
+            Measurement::Measured(seconds)
+        } else {
+            Measurement::AtLeast(seconds)
+        })
     }
 }
 
@@ -171,35 +208,39 @@ impl Search {
 mod tests {
     use super::*;
 
-    /// Returns the RPO that is found for a simulated store, and the crashes that it took.
+    /// Returns the RPO of a store that loses these milliseconds in each crash, and the number of crashes.
     fn found(
         has_disks: bool,
         cycle_s: Option<u64>,
         store: fn(Crash, Moment) -> (f64, bool),
-    ) -> (WaitTime, usize) {
+    ) -> (Option<Measurement>, usize) {
+        let cycle = cycle_s.map(Duration::from_secs);
         let mut search = Search {
             has_disks,
             is_large: true,
-            has_timer: true,
-            cycle: cycle_s.map(Duration::from_secs),
+            has_timer: false,
+            prefers_sync: false,
+            cycle,
             long: Duration::from_secs(6),
             done: Vec::new(),
         };
-        while let Some((crash, moment)) = search.next() {
+        let mut next = Some((search.first_crash(), Moment::FullLog));
+        while let Some((crash, moment)) = next {
             let (ms, is_worst) = store(crash, moment);
-            search.done.push((
+            search.add(
                 (crash, moment),
                 Loss {
                     ms,
                     is_worst,
                     is_total: false,
+                    // A store that loses something at any moment does not sync every write.
+                    may_be_luck: store(Crash::PowerLoss, Moment::BeforeSync).0 > 0.0,
+                    acknowledged: 100,
                 },
-            ));
+            );
+            next = search.next();
         }
-        let Sample::Loss { lost, .. } = search.sample(0) else {
-            unreachable!()
-        };
-        (lost, search.done.len())
+        (search.result(), search.done.len())
     }
 
     /// Keeps only its snapshots, which take 8 s each.
@@ -208,28 +249,29 @@ mod tests {
             Moment::BeforeCheckpoint(_) => (19_000.0, true),
             Moment::After(time) => (time.as_secs_f64() * 1e3, false),
             Moment::BeforeSync => (3_000.0, false),
+            Moment::FullLog => (60_000.0, false),
         }
     }
 
     #[test]
     fn a_store_that_keeps_only_snapshots_is_crashed_just_before_one_completes() {
-        assert_eq!(found(true, Some(3), snapshots), (WaitTime::Ms(19_000.0), 2));
+        assert_eq!(
+            found(true, Some(3), snapshots),
+            (Some(Measurement::Measured(19.0)), 2)
+        );
     }
 
     #[test]
     fn a_cycle_that_is_too_long_or_a_mere_kill_gives_a_lower_bound() {
         assert_eq!(
             found(true, None, snapshots).0,
-            WaitTime::LongerThanMs(6_000.0)
+            Some(Measurement::AtLeast(6.0))
         );
         assert_eq!(
             found(false, Some(3), snapshots).0,
-            WaitTime::LongerThanMs(19_000.0)
+            Some(Measurement::AtLeast(19.0))
         );
-        assert_eq!(
-            found(false, Some(3), |_, _| (0.0, false)).0,
-            WaitTime::LongerThanMs(0.0)
-        );
+        assert_eq!(found(false, Some(3), |_, _| (0.0, false)).0, None);
     }
 
     #[test]
@@ -239,14 +281,32 @@ mod tests {
             (_, Moment::BeforeSync) => (1_000.0, true),
             _ => (400.0, false),
         };
-        assert_eq!(found(true, Some(3), store).0, WaitTime::Ms(1_000.0));
+        assert_eq!(
+            found(true, Some(3), store).0,
+            Some(Measurement::Measured(1.0))
+        );
     }
 
     #[test]
-    fn a_store_that_syncs_every_write_loses_nothing() {
+    fn a_power_loss_right_after_a_sync_does_not_make_the_rpo_zero() {
+        let store = |_, moment| {
+            if moment == Moment::BeforeSync {
+                (1_000.0, true)
+            } else {
+                (0.0, false)
+            }
+        };
+        assert_eq!(
+            found(true, Some(3), store).0,
+            Some(Measurement::Measured(1.0))
+        );
+    }
+
+    #[test]
+    fn a_store_that_syncs_every_write_needs_no_second_crash() {
         assert_eq!(
             found(true, Some(3), |_, _| (0.0, false)),
-            (WaitTime::Ms(0.0), 2)
+            (Some(Measurement::Measured(0.0)), 1)
         );
     }
 }

@@ -1,121 +1,151 @@
-//! The trials that are whole runs: the final consistency check, and recoveries from faults that a restart cannot reproduce.
+//! The cells of a tuning that are measured or checked in runs of the whole cluster.
 
 use super::Trials;
-use crate::campaigns::sweep::executor::RunRequest;
-
-use crate::campaigns::sweep::schedule::{self, QUIET};
+use crate::campaigns::experiment::Measured;
+use crate::campaigns::experiment::runs::Runs;
+use crate::campaigns::sweep::grid::{Builder, GridPoint};
+use crate::campaigns::sweep::queue::Task;
+use crate::campaigns::sweep::schedule::QUIET;
 use crate::campaigns::sweep::spec::SweepSpec;
-use crate::campaigns::tune::design::MAX_CHECK_STATE_BYTES;
+use crate::exit::Result;
+use crate::spec::{Size, Span};
+use results::experiment::{Cell, Check, Experiment, Method, Metric, Trial};
+use results::sweep::Scenario;
+use results::tune::BASELINE;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
-use crate::campaigns::tune::steps::CHECK_S;
-use crate::exit::{Failure, Result};
-
-use crate::spec::Span;
-use results::sweep::{Cell, Durability, Scenario};
-use results::trials;
-use results::tune::{Method, Purpose, Sizing};
-use std::time::Duration;
-
-/// Minimum seconds between two faults of a run.
-const FAULT_S: f64 = 4.0;
-const MAX_FAULTS: u32 = 10;
+const WARM_UP: Duration = Duration::from_millis(700);
+/// The range of the pauses between faults: if the age of the log does not matter to the RTO, and if it does.
+const SPREADS: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
+const UNDECLARED_LOSS: &str = "the store loses acknowledged writes in such a crash, and its description does not say which it may lose";
 
 impl Trials<'_> {
-    /// Runs the consistency check. With an RPO, its fault is a power loss if the environment can inject one.
-    pub(super) async fn check(&mut self, variant: usize) -> Result<()> {
-        self.note(&format!(
-            "checking the store for consistency with {}",
-            self.name(variant)
-        ));
-        let (purpose, seed) = (
-            Purpose::Check { variant },
-            trials::seed(self.tuning.seed, 0),
-        );
-        // A loss that the store has not declared would fail the check, although the report already gives it as the RPO.
-        let system = self.checked(variant)?.system;
-        let is_declared = self.tuning.durability.is_some()
-            || system
-                .storage()
-                .is_some_and(|storage| !storage.permitted_losses().is_empty());
-        let undeclared = (!is_declared).then_some(&self.sizing);
-        let lost = undeclared.and_then(|sizing| sizing.power_loss(variant));
-        if undeclared.is_some_and(Sizing::keeps_only_checkpoints) {
-            self.note("the check has no fault, because this store keeps only its checkpoints");
-            return self
-                .run(purpose, variant, Scenario::Control, CHECK_S, seed)
-                .await;
-        }
-        if self.tuning.target.rpo_s.is_some()
-            && lost.is_none_or(|lost| lost.reading().known() == 0.0)
-            && self.tuning.durability != Some(Durability::Checkpointed)
+    pub(super) async fn checked_run(
+        &mut self,
+        experiment: &Experiment,
+        tasks: &[Task],
+        until: Option<Instant>,
+    ) -> Result<Option<Vec<Measured>>> {
+        let (mut points, mut excused) = (Vec::new(), Vec::new());
+        let spec = self.pace(experiment);
+        for cell in experiment
+            .cells
+            .iter()
+            .filter(|cell| cell.method != Method::Crash)
         {
-            match self
-                .run(purpose, variant, Scenario::PowerLoss, CHECK_S, seed)
-                .await
-            {
-                Err(Failure::Usage(why)) => self.note(&format!("skipping the power loss: {why}")),
-                run_result => return run_result,
+            let Some(task) = tasks.iter().find(|task| task.cell == cell.number) else {
+                continue;
+            };
+            if self.has_undeclared_loss(experiment, cell)? {
+                let check = Some(Check {
+                    reason: UNDECLARED_LOSS.into(),
+                    ..Check::default()
+                });
+                excused.push((
+                    Trial {
+                        check,
+                        ..Trial::new(cell.number, task.number)
+                    },
+                    None,
+                ));
+            } else {
+                points.push(self.point(&spec, experiment, cell)?);
             }
         }
-        let scenario = match self.tuning.after {
-            Scenario::Lag => Scenario::KillFollower,
-            other => other,
+        if !excused.is_empty() {
+            return Ok(Some(excused));
+        }
+        // The first round shows every variant. The others share a run, so that the state is loaded only once more.
+        let tasks = Vec::from_iter(
+            tasks
+                .iter()
+                .copied()
+                .filter(|task| tasks[0].number > 1 || task.number == 1),
+        );
+        let write_per_s = Some(self.sizing.run_writes_per_s);
+        let mut runs = Runs {
+            session: self.session,
+            spec: &spec,
+            points: &points,
+            executor: &mut self.executor,
+            write_per_s,
         };
-        self.run(purpose, variant, scenario, CHECK_S, seed).await
+        runs.measure(experiment, &tasks, until).await
     }
 
-    /// Executes a run whose length and faults depend only on the seed.
-    pub(super) async fn run(
-        &mut self,
-        purpose: Purpose,
-        variant: usize,
-        scenario: Scenario,
-        load_s: f64,
-        seed: u64,
-    ) -> Result<()> {
-        let faults = if scenario.may_lose() || matches!(purpose, Purpose::Check { .. }) {
-            1
-        } else {
-            ((load_s / FAULT_S) as u32).clamp(1, MAX_FAULTS)
-        };
-        let spacing = Duration::from_secs_f64((load_s / f64::from(faults)).max(FAULT_S));
-        let mut checked = self.checked(variant)?;
-        if self.design.method == Method::Restarts {
-            checked.spec.prefill.0 = checked.spec.prefill.0.min(MAX_CHECK_STATE_BYTES);
+    /// Returns whether a check would only repeat a loss that the report gives as the RPO.
+    fn has_undeclared_loss(&self, experiment: &Experiment, cell: &Cell) -> Result<bool> {
+        let crashes = experiment.cells.iter().filter(|other| {
+            (other.variant, other.fault, other.method) == (cell.variant, cell.fault, Method::Crash)
+        });
+        let mut losses = crashes
+            .flat_map(|crash| experiment.trials_of(crash.number))
+            .filter_map(|trial| trial.value(Metric::Rpo));
+        if !losses.any(|seconds| seconds > 0.0) {
+            return Ok(false);
         }
-        if let Some(background) = &mut checked.spec.background {
-            background.rate = self.design.writes_per_s as u64;
-        }
-        let (mut spec, guarantees) = (checked.spec, checked.system.guarantees());
-        let cell = Cell {
-            scenario,
-            wanted: faults,
-            interval: guarantees.interval,
-            durability: guarantees.durability,
-            ..self.cell(variant)
+        let system = self.checked(cell.variant)?.system;
+        let has_permitted_losses = system
+            .storage()
+            .is_some_and(|storage| !storage.permitted_losses().is_empty());
+        Ok(system.guarantees().durability.is_none() && !has_permitted_losses)
+    }
+
+    fn pace(&self, experiment: &Experiment) -> SweepSpec {
+        let times_restarts = |cell: &Cell| {
+            cell.method == Method::Run
+                && cell.fault.restarts()
+                && experiment.judged.contains(&cell.fault)
         };
-        let (gap, spread) = (spacing / 2, spacing / 3);
-        let pace = SweepSpec {
-            warmup: Span(Duration::from_secs(1)),
-            gap: Span(gap),
-            control_time: Span(gap + spread),
+        SweepSpec {
+            name: "tune".into(),
+            warmup: Span(WARM_UP),
+            spread: Span(if experiment.cells.iter().any(times_restarts) {
+                SPREADS.1
+            } else {
+                SPREADS.0
+            }),
+            control_time: Span(Duration::from_secs_f64(self.sizing.trial_s / 2.0).max(WARM_UP)),
+            shared: Some(true),
             ..SweepSpec::default()
+        }
+    }
+
+    fn point(&self, pace: &SweepSpec, experiment: &Experiment, cell: &Cell) -> Result<GridPoint> {
+        let current = self.checked(BASELINE)?;
+        let mut base = self.engine.base.clone();
+        (base.prefill, base.batch_prefill) = (Size(cell.state_bytes), true);
+        base.quiet_period.0 = base.quiet_period.0.min(QUIET);
+        if let Some(background) = &mut base.background {
+            background.rate = (self.sizing.run_writes_per_s as u64).max(1);
+        }
+        // A crash trial times the return of a follower that was killed.
+        let fault = if (cell.fault, cell.method) == (Scenario::Lag, Method::Check) {
+            Scenario::KillFollower
+        } else {
+            cell.fault
         };
-        let planned = schedule::schedule(&pace, cell.scenario, cell.wanted, spread, seed);
-        spec.quiet_period.0 = spec.quiet_period.0.min(QUIET);
-        spec.schedule = planned.faults.into_iter().map(Into::into).collect();
-        spec.time = planned.time;
-        let wanted = RunRequest {
-            cell: &cell,
-            number: 1,
-            faults: cell.wanted,
-            seed,
-            expected: planned.expected,
+        let builder = Builder {
+            sweep: pace,
+            base: &base,
+            system: current.system.as_ref(),
+            binary: &self.engine.binary,
         };
-        let repeat = self
-            .executor
-            .execute_cell(self.session, spec, wanted)
-            .await?;
-        repeat.map_or(Ok(()), |repeat| self.append(purpose, variant, cell, repeat))
+        let mut point = builder.point(
+            cell.number,
+            fault,
+            &experiment.variants[cell.variant].settings,
+            &BTreeMap::new(),
+        )?;
+        point.recoveries = cell.wanted;
+        if let Some(common) = &mut point.common {
+            common.joins_rounds = true;
+            // Simulated disks would slow down the catch-ups of a run that has a power loss too.
+            if cell.method == Method::Check || fault.may_lose() {
+                common.separate();
+            }
+        }
+        Ok(point)
     }
 }

@@ -1,0 +1,304 @@
+//! Chooses the next trials. The choice depends only on the recorded trials and on the time that is left, so an interruption does
+//! not change it.
+//!
+//! Trials come in [rounds](results::trials), so every cell is measured once before any is repeated. If time is short, the cells with
+//! the lowest priority are left out entirely, so that the others get all their samples.
+
+use crate::campaigns::sweep::queue::Task;
+use checker::Validity;
+use itertools::Itertools;
+use results::experiment::{Cell, Experiment, MIN_SAMPLES, Method, Metric, Summary, Trial};
+use results::statistics::{bootstrap, mean};
+use results::sweep::Scenario;
+use results::trials;
+
+/// A trial may yield fewer samples than planned. A cell gets up to this share of extra trials, and at least one.
+const EXTRA_TRIALS_SHARE: f64 = 0.5;
+/// A recovery time that is still too close to its target with this many samples stays undecided.
+const MAX_SAMPLES: u32 = 20;
+/// Minimum number of samples for a confidence interval, and the seed that makes it reproducible.
+const MIN_PRECISION_SAMPLES: usize = 5;
+const SEED: u64 = 11;
+
+/// Returns the tasks that are due and fit into the time, in order.
+pub(crate) fn next(experiment: &Experiment, left_s: f64) -> Vec<Task> {
+    let mut tasks = due(experiment);
+    if experiment.budget_s.is_some() {
+        tasks = within_time(experiment, tasks, left_s);
+    }
+    if let Some(precision) = experiment.precision {
+        tasks = by_need(experiment, tasks, precision);
+    }
+    tasks
+}
+
+/// Returns all tasks that remain, in order.
+pub(crate) fn due(experiment: &Experiment) -> Vec<Task> {
+    let mut tasks = Vec::from_iter(
+        experiment
+            .cells
+            .iter()
+            .flat_map(|cell| remaining(experiment, cell, cell.wanted)),
+    );
+    tasks.extend(deciding(experiment, &tasks));
+    tasks.sort_by_cached_key(|task| turn(experiment, task));
+    tasks
+}
+
+/// The position of a task in the queue.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Turn {
+    /// A doubt about a verdict is settled before anything else.
+    is_routine: bool,
+    round: u32,
+    /// Crashes come first, because they show what a store loses by design.
+    is_run: bool,
+    /// In the first round, the most important trials show how long the others will take.
+    priority: u32,
+    random: Option<usize>,
+}
+
+fn turn(experiment: &Experiment, task: &Task) -> Turn {
+    let cell = experiment.cell(task.cell);
+    let order = trials::order(
+        experiment.seed,
+        task.number,
+        experiment.cells.iter().map(|cell| cell.number),
+    );
+    let is_next = task.number == last_round(experiment, task.cell) + 1;
+    Turn {
+        is_routine: !(is_next && awaits_own_run(experiment, task.cell)),
+        round: task.number,
+        is_run: cell.is_some_and(|cell| cell.method != Method::Crash),
+        priority: cell.map_or(0, |cell| if task.number == 1 { cell.priority } else { 0 }),
+        random: order.iter().position(|number| *number == task.cell),
+    }
+}
+
+fn last_round(experiment: &Experiment, cell: u32) -> u32 {
+    experiment
+        .trials_of(cell)
+        .map(|trial| trial.round)
+        .max()
+        .unwrap_or(0)
+}
+
+/// Returns the next task of a cell, for up to this many samples.
+pub(crate) fn task(experiment: &Experiment, cell: &Cell, samples: u32) -> Task {
+    numbered(
+        experiment,
+        cell,
+        last_round(experiment, cell.number) + 1,
+        samples,
+    )
+}
+
+fn numbered(experiment: &Experiment, cell: &Cell, number: u32, samples: u32) -> Task {
+    let faults = if cell.fault == Scenario::Control {
+        0
+    } else {
+        samples.clamp(1, cell.per_trial)
+    };
+    Task {
+        cell: cell.number,
+        number,
+        faults,
+        seed: trials::seed(experiment.seed, number),
+    }
+}
+
+/// Returns the tasks that give a cell this many samples, if each of them succeeds.
+fn remaining(experiment: &Experiment, cell: &Cell, wanted: u32) -> Vec<Task> {
+    let planned = wanted.div_ceil(cell.per_trial);
+    let max_trials = planned + (f64::from(planned) * EXTRA_TRIALS_SHARE).ceil() as u32;
+    let trials_left = max_trials.saturating_sub(experiment.trials_of(cell.number).count() as u32);
+    let missing = wanted.saturating_sub(experiment.sample_count(cell));
+    let count = missing
+        .div_ceil(cell.per_trial)
+        .min(trials_left)
+        .max(awaits_own_run(experiment, cell.number).into());
+    let first = last_round(experiment, cell.number) + 1;
+    (0..count)
+        .map(|index| {
+            numbered(
+                experiment,
+                cell,
+                first + index,
+                missing - index * cell.per_trial,
+            )
+        })
+        .collect()
+}
+
+/// Returns the tasks beyond the plan that could decide an open answer, once the required cells are complete.
+fn deciding(experiment: &Experiment, planned: &[Task]) -> Vec<Task> {
+    let planned = Vec::from_iter(planned.iter().filter_map(|task| experiment.cell(task.cell)));
+    if experiment.budget_s.is_none() || planned.iter().any(|cell| cell.priority == 0) {
+        return Vec::new();
+    }
+    let is_timed =
+        |cell: &Cell| cell.method != Method::Check && experiment.judged.contains(&cell.fault);
+    let open = Summary::new(experiment).advice.open;
+    // One slow recovery must not rule out the last candidate.
+    let is_begun_reserve =
+        |cell: &Cell| cell.wanted == 0 && (1..MIN_SAMPLES).contains(&experiment.sample_count(cell));
+    let cells = experiment.cells.iter().filter(|cell| {
+        (open.contains(&cell.variant) || is_begun_reserve(cell)) && !planned.contains(cell)
+    });
+    let tasks = cells.flat_map(|cell| {
+        let count = experiment.sample_count(cell);
+        let wanted = match cell.wanted {
+            // A reserve is needed only if no planned variant can decide.
+            0 if count < MIN_SAMPLES && !planned.iter().any(|other| is_timed(other)) => MIN_SAMPLES,
+            _ if is_timed(cell) && count > 0 => MAX_SAMPLES.min(count + 1),
+            _ => 0,
+        };
+        remaining(experiment, cell, wanted)
+    });
+    tasks.collect()
+}
+
+fn has_failed(trial: &Trial) -> bool {
+    trial
+        .check
+        .as_ref()
+        .is_none_or(|check| check.verdict != Validity::Valid)
+}
+
+/// Returns whether a cell was part of a shared run that was not valid, and has not run alone.
+fn awaits_own_run(experiment: &Experiment, cell: u32) -> bool {
+    let mut trials = experiment.trials_of(cell);
+    trials
+        .clone()
+        .any(|trial| trial.is_shared && has_failed(trial))
+        && trials.all(|trial| trial.is_shared)
+}
+
+/// Returns whether a cell must not share a run, because it may be why one has failed.
+pub(crate) fn runs_alone(experiment: &Experiment, cell: u32) -> bool {
+    awaits_own_run(experiment, cell)
+        || experiment
+            .trials_of(cell)
+            .any(|trial| !trial.is_shared && has_failed(trial))
+}
+
+/// Keeps the priorities whose tasks all fit into the time. If there are none, it keeps the tasks that fit by themselves.
+fn within_time(experiment: &Experiment, mut tasks: Vec<Task>, left_s: f64) -> Vec<Task> {
+    let cost = |task: &Task| {
+        experiment.cell(task.cell).map_or((0, 0.0), |cell| {
+            (cell.priority, expected_s(experiment, cell))
+        })
+    };
+    let levels = tasks.iter().map(cost).into_grouping_map().sum();
+    let (mut admitted, mut spare_s) = (Vec::new(), left_s);
+    for (priority, seconds) in levels.into_iter().sorted_by_key(|(priority, _)| *priority) {
+        if priority == 0 || seconds <= spare_s {
+            admitted.push(priority);
+            spare_s -= seconds;
+        }
+    }
+    // The estimate of a first trial is rough, and without that trial there is nothing at all.
+    let has_begun = experiment
+        .trials
+        .iter()
+        .any(|trial| experiment.cell(trial.cell).is_some());
+    let fits = |task: &Task| {
+        if has_begun {
+            trial_s(experiment, task) <= left_s
+        } else {
+            left_s > 0.0
+        }
+    };
+    tasks.retain(fits);
+    if tasks.iter().any(|task| admitted.contains(&cost(task).0)) {
+        tasks.retain(|task| admitted.contains(&cost(task).0));
+    }
+    tasks
+}
+
+/// Returns the expected time of the trial that a task is a part of. The cells of a crash share it.
+fn trial_s(experiment: &Experiment, task: &Task) -> f64 {
+    let Some(own) = experiment.cell(task.cell) else {
+        return 0.0;
+    };
+    let is_part = |cell: &&Cell| {
+        *cell == own
+            || own.method == Method::Crash
+                && (cell.variant, cell.method) == (own.variant, Method::Crash)
+    };
+    experiment
+        .cells
+        .iter()
+        .filter(is_part)
+        .map(|cell| expected_s(experiment, cell))
+        .sum()
+}
+
+/// Returns the mean time of a cell's trials. Before the first, its estimate is corrected by how those of similar cells have held.
+fn expected_s(experiment: &Experiment, cell: &Cell) -> f64 {
+    let own = |cell: &Cell| {
+        mean(&Vec::from_iter(
+            experiment.trials_of(cell.number).map(|trial| trial.seconds),
+        ))
+    };
+    own(cell).unwrap_or_else(|| {
+        let similar = experiment
+            .cells
+            .iter()
+            .filter(|other| other.method == cell.method && other.estimate_s > 0.0);
+        let (measured, estimated): (Vec<f64>, Vec<f64>) = similar
+            .filter_map(|other| Some((own(other)?, other.estimate_s)))
+            .unzip();
+        cell.estimate_s
+            * mean(&measured)
+                .zip(mean(&estimated))
+                .map_or(1.0, |(measured, estimated)| measured / estimated)
+    })
+}
+
+/// Keeps the tasks whose cells have not reached the precision, the least precise first. Controls are always kept.
+pub(crate) fn by_need(experiment: &Experiment, tasks: Vec<Task>, precision: f64) -> Vec<Task> {
+    let width = |task: &Task| match experiment.cell(task.cell) {
+        Some(cell) if !awaits_own_run(experiment, cell.number) => {
+            relative_half_width(experiment, cell)
+        }
+        _ => f64::INFINITY,
+    };
+    let needed = tasks
+        .into_iter()
+        .map(|task| (width(&task), task))
+        .filter(|(width, _)| *width > precision);
+    // The sort is stable, so ties keep their random order.
+    needed
+        .sorted_by(|a, b| b.0.total_cmp(&a.0))
+        .map(|(_, task)| task)
+        .collect()
+}
+
+/// Returns the half-width of the 95 % interval of a cell's mean recovery time, relative to the mean.
+pub(crate) fn relative_half_width(experiment: &Experiment, cell: &Cell) -> f64 {
+    let samples = Vec::from_iter(
+        experiment
+            .trials_of(cell.number)
+            .flat_map(|trial| trial.readings(Metric::recovery_from(cell.fault))),
+    );
+    let times = Vec::from_iter(samples.iter().filter_map(|sample| sample.value()));
+    // A mean without the recoveries that did not end would be too low.
+    let is_known =
+        times.len() >= MIN_PRECISION_SAMPLES && samples.iter().all(|sample| sample.is_measured());
+    match mean(&times).zip(bootstrap::interval(&times, 0.95, SEED, mean)) {
+        Some((mean, interval)) if is_known && mean > 0.0 => {
+            (interval.high - mean).max(mean - interval.low) / mean
+        }
+        _ => f64::INFINITY,
+    }
+}
+
+/// Returns whether a cell has the samples that it wants, or is precise enough.
+pub(crate) fn is_complete(experiment: &Experiment, cell: &Cell) -> bool {
+    let is_precise = |precision| relative_half_width(experiment, cell) <= precision;
+    experiment.sample_count(cell) >= cell.wanted || experiment.precision.is_some_and(is_precise)
+}
+
+#[cfg(test)]
+mod tests;

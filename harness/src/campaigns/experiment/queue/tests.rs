@@ -1,0 +1,138 @@
+use super::*;
+use results::Measurement::Measured;
+use results::experiment::{Check, Targets, Variant};
+use results::sweep::Interval;
+
+/// Returns a tuning of three intervals, whose trials take 10 s each. The first is the current one, and only that is required.
+fn tuning(method: Method, rto_s: f64) -> Experiment {
+    let variant = |index: u64| Variant {
+        is_current: index == 0,
+        interval: Some(Interval::Entries(1_000 / (1 + index))),
+        ..Variant::default()
+    };
+    let cell = |index: u32| Cell {
+        wanted: 3,
+        priority: index,
+        estimate_s: 10.0,
+        ..Cell::new(index + 1, index as usize, Scenario::KillAll, method)
+    };
+    Experiment {
+        variants: (0..3).map(variant).collect(),
+        cells: (0..3).map(cell).collect(),
+        judged: vec![Scenario::KillAll],
+        targets: Targets {
+            rto_s: Some(rto_s),
+            ..Targets::default()
+        },
+        budget_s: Some(0.0),
+        ..Experiment::default()
+    }
+}
+
+/// Runs trials of `trial_s` each, with recoveries of about a second. Returns their cells.
+fn run(experiment: &mut Experiment, budget_s: f64, trial_s: f64) -> Vec<u32> {
+    let mut cells = Vec::new();
+    while let Some(task) = next(experiment, budget_s - experiment.spent_s())
+        .first()
+        .copied()
+    {
+        let mut trial = Trial {
+            seconds: trial_s,
+            ..Trial::new(task.cell, task.number)
+        };
+        trial.add(
+            Metric::Rto,
+            Measured([0.9, 1.0, 1.1][task.number as usize % 3]),
+        );
+        experiment.trials.push(trial);
+        cells.push(task.cell);
+    }
+    cells
+}
+
+fn counts(cells: &[u32]) -> [usize; 3] {
+    [1, 2, 3].map(|cell| cells.iter().filter(|other| **other == cell).count())
+}
+
+#[test]
+fn every_cell_is_measured_once_before_any_is_repeated() {
+    let cells = run(&mut tuning(Method::Crash, 5.0), 600.0, 10.0);
+    assert_eq!((cells.len(), &cells[..3]), (9, &[1, 2, 3][..]));
+    assert!(
+        cells.chunks(3).all(|round| counts(round) == [1, 1, 1]),
+        "{cells:?}"
+    );
+}
+
+#[test]
+fn if_time_is_short_the_important_cells_get_all_their_samples() {
+    assert_eq!(
+        counts(&run(&mut tuning(Method::Crash, 5.0), 65.0, 10.0)),
+        [3, 3, 0]
+    );
+    // The first trial shows that the estimates are too low by half.
+    assert_eq!(
+        counts(&run(&mut tuning(Method::Crash, 5.0), 125.0, 20.0)),
+        [3, 3, 0]
+    );
+    assert_eq!(
+        counts(&run(&mut tuning(Method::Crash, 5.0), 25.0, 10.0)),
+        [2, 0, 0]
+    );
+}
+
+#[test]
+fn a_time_near_its_target_gets_samples_until_it_is_decided_or_has_twenty() {
+    let decided = counts(&run(&mut tuning(Method::Crash, 1.25), 6_000.0, 10.0));
+    assert!((4..10).contains(&decided[0]), "{decided:?}");
+    assert_eq!(
+        counts(&run(&mut tuning(Method::Crash, 1.12), 6_000.0, 10.0)),
+        [20, 20, 20]
+    );
+}
+
+#[test]
+fn a_reserve_is_measured_only_if_no_other_variant_meets_the_target() {
+    for (rto_s, expected) in [(5.0, [3, 3, 0]), (0.5, [3, 3, 3])] {
+        let mut experiment = tuning(Method::Crash, rto_s);
+        (experiment.cells[2].wanted, experiment.cells[2].priority) = (0, 0);
+        assert_eq!(counts(&run(&mut experiment, 600.0, 10.0)), expected);
+    }
+}
+
+#[test]
+fn the_cells_of_a_failed_shared_run_each_run_alone_before_anything_else() {
+    let mut experiment = tuning(Method::Run, 5.0);
+    let checked = |cell, round, verdict, is_shared| Trial {
+        check: Some(Check {
+            verdict,
+            ..Check::default()
+        }),
+        is_shared,
+        ..Trial::new(cell, round)
+    };
+    experiment.trials = vec![
+        checked(2, 1, Validity::Invalid, true),
+        checked(3, 1, Validity::Invalid, true),
+    ];
+    let first = Vec::from_iter(
+        next(&experiment, 600.0)
+            .iter()
+            .take(2)
+            .map(|task| task.cell)
+            .sorted(),
+    );
+    assert_eq!(first, [2, 3]);
+    assert_eq!(
+        [1, 2, 3].map(|cell| runs_alone(&experiment, cell)),
+        [false, true, true]
+    );
+    experiment.trials.extend([
+        checked(2, 2, Validity::Valid, false),
+        checked(3, 2, Validity::Invalid, false),
+    ]);
+    assert_eq!(
+        [1, 2, 3].map(|cell| runs_alone(&experiment, cell)),
+        [false, false, true]
+    );
+}

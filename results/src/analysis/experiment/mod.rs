@@ -1,0 +1,23 @@
+//! Analyzes an experiment, whichever command has run it.
+//!
+//! [`estimate`] reduces the samples of one metric, [`prediction`] extends them to a longer log or a larger state, and
+//! [`correctness`] combines verdicts. A [`Summary`] has all that for each variant, and [`advice`] chooses among the variants.
+//! [`sources`] builds an experiment from the records of a sweep or a tuning.
+
+mod advice;
+mod correctness;
+mod estimate;
+mod prediction;
+mod sources;
+mod summary;
+#[cfg(test)]
+pub(crate) mod synthetic;
+#[cfg(test)]
+mod tests;
+
+pub use advice::{Advice, Outcome};
+pub use correctness::Correctness;
+pub use estimate::{Estimate, MIN_SAMPLES};
+pub use prediction::Fit;
+pub(crate) use sources::rank;
+pub use summary::{COSTS, FaultResult, Row, Summary, TargetResult};

@@ -1,0 +1,146 @@
+//! Experiments with planted samples, for tests.
+
+use crate::records::experiment::{
+    Cell, Check, Experiment, Method, Metric, Targets, Trial, Variant,
+};
+use crate::records::measurement::Measurement::{self, Measured};
+use crate::records::sweep::{Interval, Scenario};
+use checker::Validity;
+
+pub const INTERVALS: [u64; 5] = [1_000, 3_000, 10_000, 30_000, 100_000];
+/// The factors by which the samples of three rounds differ from the truth.
+const NOISE: [f64; 3] = [0.99, 1.0, 1.01];
+
+/// Returns the seconds that a restart takes: 0.5, and 20 µs for each entry.
+pub fn restart_s(log: f64) -> f64 {
+    0.5 + 2e-5 * log
+}
+
+/// Returns a tuning of a store whose writes cost 1,000 bytes, and whose checkpoints cost 30 MB. The current interval is 10,000.
+pub fn tuning(rto_s: Option<f64>) -> Experiment {
+    let mut experiment = Experiment {
+        system: "planted".into(),
+        axis: "every".into(),
+        judged: vec![Scenario::KillAll],
+        targets: Targets {
+            rto_s,
+            ..Targets::default()
+        },
+        budget_s: Some(600.0),
+        ..Experiment::default()
+    };
+    for interval in INTERVALS {
+        let variant = experiment.add_variant(interval);
+        let log = interval as f64;
+        experiment.plant(
+            variant,
+            Scenario::Control,
+            &[
+                (Metric::BytesPerWrite, 1e3 + 3e7 / log),
+                (Metric::P99, 0.01),
+                (Metric::Memory, 1e8),
+                (Metric::Disk, 1e8 + 1e3 * log),
+            ],
+        );
+        experiment.plant(
+            variant,
+            Scenario::KillAll,
+            &[
+                (Metric::Rto, restart_s(log)),
+                (Metric::Log, log),
+                (Metric::LogFill, 0.97),
+            ],
+        );
+        experiment.plant(
+            variant,
+            Scenario::PowerLoss,
+            &[
+                (Metric::Rto, restart_s(log)),
+                (Metric::Rpo, 0.0),
+                (Metric::WritesAtStake, 200.0),
+            ],
+        );
+    }
+    experiment
+}
+
+pub fn check(verdict: Validity, run: &str) -> Option<Check> {
+    Some(Check {
+        verdict,
+        reason: "a reason".into(),
+        run: run.into(),
+        operations: Some(100),
+        checkpoints: Some(2),
+        transfers: Some(1),
+        ..Check::default()
+    })
+}
+
+impl Experiment {
+    pub(crate) fn add_variant(&mut self, interval: u64) -> usize {
+        let settings = [("every".to_owned(), interval.to_string())].into();
+        let variant = Variant::new(settings, "every", Some(Interval::Entries(interval)));
+        self.variants.push(Variant {
+            is_current: interval == 10_000,
+            config_lines: vec![format!("--every={interval}")],
+            ..variant
+        });
+        self.variants.len() - 1
+    }
+
+    /// Adds a cell with three trials, and returns its number.
+    pub(crate) fn plant(
+        &mut self,
+        variant: usize,
+        fault: Scenario,
+        values: &[(Metric, f64)],
+    ) -> u32 {
+        let number = self.cells.len() as u32 + 1;
+        self.cells.push(Cell {
+            wanted: 3,
+            state_bytes: self.state_bytes,
+            ..Cell::new(number, variant, fault, Method::Crash)
+        });
+        for (round, noise) in (1..).zip(NOISE) {
+            let mut trial = Trial::new(number, round);
+            for (metric, value) in values {
+                trial.add(*metric, Measured(value * noise));
+            }
+            self.trials.push(trial);
+        }
+        number
+    }
+
+    /// Changes the readings of a metric of one variant.
+    pub(crate) fn change(
+        &mut self,
+        variant: usize,
+        metric: Metric,
+        change: impl Fn(Measurement) -> Measurement,
+    ) {
+        let cells = Vec::from_iter(
+            self.cells
+                .iter()
+                .filter(|cell| cell.variant == variant)
+                .map(|cell| cell.number),
+        );
+        let samples = self
+            .trials
+            .iter_mut()
+            .filter(|trial| cells.contains(&trial.cell))
+            .flat_map(|trial| &mut trial.samples);
+        for sample in samples.filter(|sample| sample.metric == metric) {
+            sample.reading = change(sample.reading);
+        }
+    }
+
+    pub(crate) fn forget(&mut self, variant: usize) {
+        let cells = Vec::from_iter(
+            self.cells
+                .iter()
+                .filter(|cell| cell.variant == variant)
+                .map(|cell| cell.number),
+        );
+        self.trials.retain(|trial| !cells.contains(&trial.cell));
+    }
+}

@@ -1,0 +1,348 @@
+use super::synthetic::{INTERVALS, check, restart_s, tuning};
+use super::*;
+use crate::analysis::statistics::random::Random;
+use crate::records::experiment::{Experiment, Metric, Trial};
+use crate::records::measurement::Measurement::{self, AtLeast, Measured, Predicted};
+use crate::records::measurement::TargetStatus::{Met, Missed, Undecided};
+use crate::records::sweep::{self, Interval, Recovered, Repeat, Scenario, Sweep, WaitTime};
+use checker::Validity;
+
+/// Returns the outcome, and the name of the chosen variant.
+fn advice(experiment: &Experiment) -> (Outcome, &str) {
+    let advice = Summary::new(experiment).advice;
+    (
+        advice.outcome,
+        advice
+            .chosen
+            .map_or("", |variant| &experiment.variants[variant].name),
+    )
+}
+
+#[test]
+fn a_recovery_time_is_decided_only_beyond_its_noise() {
+    let missing = Measurement::default();
+    for (samples, status) in [
+        (vec![Measured(0.5), Measured(0.6), Measured(0.7)], Met),
+        (vec![Measured(0.7), Measured(0.8), Measured(0.9)], Undecided),
+        (vec![Measured(0.7), Measured(0.8), Measured(1.1)], Undecided),
+        (vec![Measured(0.7), Measured(1.1), Measured(1.2)], Missed),
+        (vec![Measured(0.5)], Met),
+        (vec![Measured(0.6)], Undecided),
+        (vec![Measured(1.1)], Missed),
+        (vec![Measured(0.1), Measured(0.1), missing], Undecided),
+        (vec![Measured(0.1), Measured(0.1), AtLeast(0.1)], Undecided),
+        (vec![AtLeast(3.0), AtLeast(3.0), missing], Missed),
+        (vec![missing], Undecided),
+        (Vec::new(), Undecided),
+    ] {
+        assert_eq!(
+            Estimate::recovery(samples.clone()).against(1.0),
+            status,
+            "{samples:?}"
+        );
+    }
+}
+
+#[test]
+fn a_loss_is_exact_only_if_the_worst_moment_lost_most() {
+    for (samples, reading) in [
+        (
+            vec![Measured(2.0), Measured(2.1), AtLeast(0.3)],
+            Measured(2.1),
+        ),
+        (
+            vec![Measured(0.0), Measured(0.0), AtLeast(0.3)],
+            AtLeast(0.3),
+        ),
+        (vec![Measured(0.0), Measurement::default()], AtLeast(0.0)),
+        (vec![Predicted(1.0), AtLeast(0.3)], Predicted(1.0)),
+    ] {
+        assert_eq!(Estimate::worst(samples).reading, reading);
+    }
+}
+
+#[test]
+fn the_advice_is_the_smallest_change_that_meets_the_target_or_a_clear_gain() {
+    for (rto_s, outcome, name) in [
+        (None, Outcome::Keep, "every=10000"),
+        (Some(0.4), Outcome::NoSetting, ""),
+        (Some(0.65), Outcome::Change, "every=3000"),
+        (Some(0.9), Outcome::Keep, "every=10000"),
+        (Some(1.5), Outcome::Change, "every=30000"),
+        (Some(5.0), Outcome::Change, "every=100000"),
+    ] {
+        assert_eq!(advice(&tuning(rto_s)), (outcome, name), "{rto_s:?}");
+    }
+    let advice = Summary::new(&tuning(Some(1.5))).advice;
+    assert_eq!(
+        (advice.acceptable, advice.gains),
+        (vec![0, 1, 2, 3], vec![Metric::BytesPerWrite])
+    );
+}
+
+#[test]
+fn a_gain_in_one_cost_is_no_reason_if_another_rises_or_is_unknown() {
+    let changes: [fn(Measurement) -> Measurement; 3] = [
+        |memory| memory.scaled(1.5),
+        Measurement::as_lower_bound,
+        |_| Measurement::default(),
+    ];
+    for change in changes {
+        let mut experiment = tuning(Some(1.5));
+        experiment.change(3, Metric::Memory, change);
+        assert_eq!(advice(&experiment), (Outcome::Keep, "every=10000"));
+    }
+}
+
+#[test]
+fn a_longer_interval_that_loses_more_needs_an_rpo_that_allows_it() {
+    let mut experiment = tuning(Some(5.0));
+    for (variant, interval) in INTERVALS.into_iter().enumerate() {
+        experiment.change(variant, Metric::Rpo, |_| {
+            Measured(interval as f64 / 2_000.0)
+        });
+    }
+    assert_eq!(advice(&experiment), (Outcome::Keep, "every=10000"));
+    experiment.targets.rpo_s = Some(20.0);
+    assert_eq!(advice(&experiment), (Outcome::Change, "every=30000"));
+}
+
+#[test]
+fn no_value_wins_because_the_current_one_was_not_measured() {
+    let mut experiment = tuning(Some(5.0));
+    experiment.forget(2);
+    assert_eq!(advice(&experiment), (Outcome::Unsure, ""));
+    assert_eq!(Summary::new(&experiment).advice.open, [2]);
+}
+
+#[test]
+fn a_current_value_at_the_limit_gets_more_samples() {
+    let advice = Summary::new(&tuning(Some(restart_s(1e4) * 1.02))).advice;
+    assert_eq!(
+        (advice.outcome, advice.chosen, advice.open),
+        (Outcome::Change, Some(1), vec![2])
+    );
+}
+
+#[test]
+fn no_setting_is_ruled_out_before_the_shortest_has_been_measured() {
+    let mut experiment = tuning(Some(0.4));
+    experiment.forget(4);
+    assert_eq!(advice(&experiment).0, Outcome::NoSetting);
+    experiment.forget(0);
+    assert_eq!(advice(&experiment).0, Outcome::Unsure);
+}
+
+#[test]
+fn an_interval_without_an_effect_is_called_flat() {
+    let mut experiment = tuning(Some(5.0));
+    assert!(!Summary::new(&experiment).advice.is_flat);
+    for variant in 0..5 {
+        experiment.change(variant, Metric::Rto, |_| Measured(1.0));
+    }
+    assert!(Summary::new(&experiment).advice.is_flat);
+}
+
+#[test]
+fn a_line_through_two_close_points_predicts_nothing() {
+    assert_eq!(
+        Fit::new(vec![(25e3, 0.83), (28e3, 0.96), (47e3, 1.96)]),
+        None
+    );
+    assert!(Fit::new(vec![(10e3, 0.4), (28e3, 1.1), (47e3, 1.96)]).is_some_and(|fit| fit.passes()));
+}
+
+#[test]
+fn a_short_log_is_extended_only_by_a_line_that_passes_its_test() {
+    for (measured_s, is_predicted) in [(restart_s(5e4), true), (2.5, false)] {
+        let mut experiment = tuning(Some(3.5));
+        experiment.change(4, Metric::Log, |_| Measured(5e4));
+        experiment.change(4, Metric::LogFill, |_| Measured(0.5));
+        experiment.change(4, Metric::Rto, |_| Measured(measured_s));
+        let summary = Summary::new(&experiment);
+        let (row, truth) = (&summary.rows[4], restart_s(1e5));
+        match row.fault(Scenario::KillAll).unwrap().recovery.median {
+            Predicted(seconds) => assert!(
+                is_predicted && (seconds - truth).abs() < 0.01 && row.status == Met,
+                "{seconds}"
+            ),
+            other => assert_eq!(
+                (is_predicted, other, row.status),
+                (false, AtLeast(2.5), Undecided)
+            ),
+        }
+    }
+}
+
+#[test]
+fn a_larger_state_is_predicted_from_smaller_ones() {
+    let mut experiment = Experiment {
+        judged: vec![Scenario::KillAll],
+        ..Experiment::default()
+    };
+    for (bytes, smaller_than) in [(400, None), (200, Some(0)), (100, Some(0))] {
+        experiment.state_bytes = bytes;
+        let variant = experiment.add_variant(10_000);
+        experiment.variants[variant].smaller_than = smaller_than;
+        experiment.plant(
+            variant,
+            Scenario::KillAll,
+            &[
+                (Metric::Rto, 1.0 + bytes as f64 / 100.0),
+                (Metric::Memory, 1.0),
+            ],
+        );
+    }
+    experiment.state_bytes = 2_000;
+    let summary = Summary::new(&experiment);
+    let [row] = &summary.rows[..] else {
+        panic!("the smaller states have no rows")
+    };
+    assert!(
+        matches!(row.faults[0].recovery.median, Predicted(20.9..21.1)),
+        "{row:?}"
+    );
+    assert_eq!(row.costs[&Metric::Memory].reading, AtLeast(1.0));
+    experiment.forget(2);
+    assert_eq!(
+        Summary::new(&experiment).rows[0].faults[0].recovery.median,
+        AtLeast(5.0)
+    );
+}
+
+#[test]
+fn a_shared_violation_stands_against_all_its_cells_until_one_repeats_it_alone() {
+    let mut experiment = tuning(Some(5.0));
+    let (kill, power_loss) = (2, 3);
+    let mut verdicts_after = |cell: u32, verdict, run: &str| {
+        experiment.trials.push(Trial {
+            check: check(verdict, run),
+            is_shared: run == "shared",
+            ..Trial::new(cell, 4)
+        });
+        let summary = Summary::new(&experiment);
+        assert_eq!(summary.rows[0].status, Missed);
+        [Scenario::KillAll, Scenario::PowerLoss].map(|fault| {
+            Some(
+                summary.rows[0]
+                    .fault(fault)?
+                    .correctness
+                    .as_ref()?
+                    .check
+                    .verdict,
+            )
+        })
+    };
+    verdicts_after(kill, Validity::Invalid, "shared");
+    assert_eq!(
+        verdicts_after(power_loss, Validity::Invalid, "shared"),
+        [Some(Validity::Invalid); 2]
+    );
+    assert_eq!(
+        verdicts_after(kill, Validity::Valid, "kill"),
+        [Some(Validity::Invalid); 2]
+    );
+    assert_eq!(
+        verdicts_after(power_loss, Validity::Invalid, "power"),
+        [Some(Validity::Valid), Some(Validity::Invalid)]
+    );
+}
+
+#[test]
+fn removed_readings_meet_no_target_and_the_order_of_the_variants_changes_no_advice() {
+    for seed in 0..300 {
+        let mut random = Random::new(seed);
+        let mut experiment = tuning(Some(0.4 + 3.0 * random.unit()));
+        experiment.targets.rpo_s = (random.unit() < 0.5).then_some(0.0);
+        experiment.targets.disk_bytes = (random.unit() < 0.5).then(|| 1e8 + 1e8 * random.unit());
+        for sample in experiment
+            .trials
+            .iter_mut()
+            .flat_map(|trial| &mut trial.samples)
+        {
+            sample.reading = sample.reading.scaled(0.9 + 0.2 * random.unit());
+        }
+        let before = Summary::new(&experiment);
+        let share = 0.3 * random.unit();
+        for sample in experiment
+            .trials
+            .iter_mut()
+            .flat_map(|trial| &mut trial.samples)
+        {
+            if random.unit() < share {
+                sample.reading = Measurement::default();
+            }
+        }
+        for (old, new) in before.rows.iter().zip(&Summary::new(&experiment).rows) {
+            for (old, new) in old.targets.iter().zip(&new.targets) {
+                assert!(
+                    new.status != Met || old.status == Met,
+                    "seed {seed}: {old:?} became {new:?}"
+                );
+            }
+        }
+        let mut order = Vec::from_iter(0..5);
+        random.shuffle(&mut order);
+        let mut shuffled = Experiment {
+            variants: order
+                .iter()
+                .map(|old| experiment.variants[*old].clone())
+                .collect(),
+            ..experiment.clone()
+        };
+        for cell in &mut shuffled.cells {
+            cell.variant = order.iter().position(|old| *old == cell.variant).unwrap();
+        }
+        random.shuffle(&mut shuffled.cells);
+        random.shuffle(&mut shuffled.trials);
+        assert_eq!(advice(&shuffled), advice(&experiment), "seed {seed}");
+    }
+}
+
+#[test]
+fn the_same_samples_give_the_same_answer_in_a_tuning_and_in_a_sweep() {
+    for rto_s in [0.4, 0.65, 0.71, 0.9, 1.5, 5.0] {
+        let mut tuning = tuning(Some(rto_s));
+        tuning.cells.retain(|cell| cell.fault == Scenario::KillAll);
+        let mut sweep = Sweep {
+            varied: vec!["every".into()],
+            ..Sweep::default()
+        };
+        for cell in &tuning.cells {
+            let (variant, number) = (&tuning.variants[cell.variant], cell.number);
+            sweep.cells.push(sweep::Cell {
+                number,
+                scenario: cell.fault,
+                settings: variant.settings.clone(),
+                interval: variant.interval,
+                durability: None,
+                wanted: 3,
+            });
+            sweep.repeats.extend(tuning.trials_of(number).map(|trial| {
+                let service = trial
+                    .value(Metric::Rto)
+                    .map(|seconds| WaitTime::Ms(1e3 * seconds));
+                Repeat {
+                    cell: number,
+                    number: trial.round,
+                    recoveries: vec![Recovered {
+                        service,
+                        ..Recovered::default()
+                    }],
+                    ..Repeat::default()
+                }
+            }));
+        }
+        let mut swept = Experiment {
+            targets: tuning.targets,
+            ..Experiment::from_sweep(&sweep)
+        };
+        swept.variants[2].is_current = true;
+        assert_eq!(swept.variants[4].interval, Some(Interval::Entries(100_000)));
+        assert_eq!(
+            Summary::new(&swept).advice,
+            Summary::new(&tuning).advice,
+            "{rto_s}"
+        );
+    }
+}

@@ -1,0 +1,116 @@
+//! The released keys of `results.json`. The released analyses fill them, and the experiment's advice then replaces theirs, so that
+//! the file gives one answer.
+
+use crate::TargetStatus;
+use crate::experiment::{Metric, Outcome, Report, Row};
+use crate::sweep::{Scenario, Sweep, Target, analyse};
+use crate::tune::{self, Miss, Sizing, Tradeoff, Tuning, VariantResult};
+use serde_json::{Value, json};
+
+pub fn tuning_json(report: &Report<'_>, tuning: &Tuning, sizing: &Sizing) -> Value {
+    let (summary, advice) = (&report.summary, &report.summary.advice);
+    let mut tradeoff = Tradeoff::new(tuning, sizing);
+    let answer = &mut tradeoff.answer;
+    // The runs of the first two releases have no variants that the advice could name.
+    if let Some(controlled) = &mut answer.controlled {
+        answer.outcome = match advice.outcome {
+            Outcome::Keep if answer.outcome == tune::Outcome::Indifferent => {
+                tune::Outcome::Indifferent
+            }
+            Outcome::Keep | Outcome::Change | Outcome::NoTarget => tune::Outcome::Found,
+            Outcome::NoSetting => tune::Outcome::Impossible,
+            Outcome::Unsure => tune::Outcome::Unsure,
+        };
+        (controlled.outcome, controlled.chosen) = (answer.outcome, advice.chosen);
+        answer.chosen = tradeoff
+            .points
+            .iter()
+            .position(|point| Some(point.variant) == advice.chosen);
+        answer.violations = summary
+            .violations
+            .iter()
+            .map(|check| check.run.clone())
+            .collect();
+        for tested in &mut controlled.tested {
+            if let Some(row) = summary.row(tested.variant) {
+                restate(tested, row, tuning.after);
+            }
+        }
+        for point in &mut tradeoff.points {
+            if let Some(tested) = controlled.variant(point.variant) {
+                point.readings = tested.readings;
+            }
+        }
+    }
+    let answer = &tradeoff.answer;
+    json!({
+        "tuning": tuning,
+        "trials": tuning.trials,
+        "answer": answer,
+        "outcome": answer.outcome,
+        "effects": answer.controlled.as_ref().map_or(&[][..], |found| &found.effects),
+        "sizing": (!sizing.is_converted).then_some(sizing),
+        "tradeoff": tradeoff,
+    })
+}
+
+fn restate(tested: &mut VariantResult, row: &Row, fault: Scenario) {
+    let with_status = |status: TargetStatus| {
+        let targets = row
+            .targets
+            .iter()
+            .filter(move |target| target.status == status);
+        let mut misses = Vec::from_iter(targets.map(|target| match target.metric {
+            Metric::Rpo => Miss::Rpo,
+            Metric::P99 => Miss::P99,
+            Metric::Memory => Miss::Memory,
+            Metric::Disk => Miss::Disk,
+            _ => Miss::Rto,
+        }));
+        misses.dedup();
+        misses
+    };
+    (tested.misses, tested.undecided) = (
+        with_status(TargetStatus::Missed),
+        with_status(TargetStatus::Undecided),
+    );
+    tested.readings.rpo_ms = row.rpo.reading.scaled(1e3);
+    tested.readings.rto_ms = row
+        .fault(fault)
+        .map(|result| result.recovery.reading.scaled(1e3))
+        .unwrap_or_default();
+    tested.p95_ms = tested.readings.rto_ms.value().unwrap_or(tested.p95_ms);
+}
+
+pub fn sweep_json(report: &Report<'_>, sweep: &Sweep) -> Value {
+    let (experiment, summary) = (report.experiment, &report.summary);
+    let target = Target {
+        rto_ms: experiment.targets.rto_s.map(|seconds| seconds * 1e3),
+        rpo_s: experiment.targets.rpo_s,
+    };
+    let row = |control: u32| summary.row(experiment.cell(control)?.variant);
+    let mut findings = analyse(sweep, target);
+    let mut assessments = findings.assessments(sweep);
+    for assessment in &mut assessments {
+        assessment.status = row(assessment.cell).map_or(assessment.status, |row| row.status);
+    }
+    let recommendation = &mut findings.recommendation;
+    for candidate in &mut recommendation.judged {
+        match row(candidate.cell).map(|row| row.status) {
+            Some(TargetStatus::Met) => candidate.misses.clear(),
+            Some(_) if candidate.misses.is_empty() => candidate
+                .misses
+                .push("it was not shown to meet the targets".into()),
+            _ => {}
+        }
+    }
+    let is_chosen = |control: u32| {
+        target.is_given()
+            && row(control).is_some_and(|row| Some(row.variant) == summary.advice.chosen)
+    };
+    recommendation.chosen = recommendation
+        .judged
+        .iter()
+        .position(|candidate| is_chosen(candidate.cell));
+    json!({ "sweep": sweep, "findings": findings, "assessments": assessments })
+}

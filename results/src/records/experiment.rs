@@ -1,0 +1,316 @@
+//! The records of an experiment, which is what `tune` and `sweep` run: variants of a store, faults, targets and a budget.
+//!
+//! `experiment.json` holds the [`Experiment`]. `measurements.jsonl` gets a [`Trial`] whenever a [`Cell`] has been measured once.
+
+use super::campaign::{Campaign, Header};
+use super::measurement::Measurement;
+use super::recorded::Program;
+use super::sweep::{Durability, Interval, Scenario};
+use checker::Validity;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The cell of a trial that only prepares others, such as the loading of a state.
+pub const PREPARATION: u32 = 0;
+
+pub type Store = Campaign<Experiment>;
+
+impl Header for Experiment {
+    const NAME: &'static str = "experiment";
+    const LINES: &'static str = "measurements.jsonl";
+    type Line = Trial;
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Experiment {
+    /// Such as `Tuning etcd`.
+    pub title: String,
+    pub system: String,
+    pub seed: u64,
+    pub started: String,
+    pub version: String,
+    /// The command that resumes it.
+    pub resume: String,
+    pub program: Option<Program>,
+    pub machine: Vec<(String, String)>,
+    /// The setting whose values lie along the axis of the figure.
+    pub axis: String,
+    pub variants: Vec<Variant>,
+    pub cells: Vec<Cell>,
+    /// The faults that the RTO applies to.
+    pub judged: Vec<Scenario>,
+    pub targets: Targets,
+    /// Time limit for all trials together. With one, an undecided answer gets more samples than planned.
+    pub budget_s: Option<f64>,
+    /// A cell stops early once the half-width of the 95 % interval of its mean is at most this share of the mean.
+    pub precision: Option<f64>,
+    /// The size of the state that the answer is for.
+    pub state_bytes: u64,
+    /// What all variants share, as names and values.
+    pub conditions: Vec<(String, String)>,
+    /// The settings that differ from the store's own defaults, as in `election.ms=500 (stock: 1000)`.
+    pub deviations: Vec<String>,
+    /// What was left out, and other limits of the method, as one sentence each.
+    pub remarks: Vec<String>,
+    #[serde(skip)]
+    pub trials: Vec<Trial>,
+}
+
+/// Upper limits. Times are in seconds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Targets {
+    /// 95 % of the recoveries from each judged fault must end within this time.
+    pub rto_s: Option<f64>,
+    pub rpo_s: Option<f64>,
+    pub p99_s: Option<f64>,
+    pub memory_bytes: Option<f64>,
+    pub disk_bytes: Option<f64>,
+}
+
+/// One combination of settings.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Variant {
+    /// The values of the varied settings.
+    pub settings: BTreeMap<String, String>,
+    /// The same as `--set` takes them.
+    pub name: String,
+    /// The same as the store's own configuration has them.
+    pub config_lines: Vec<String>,
+    /// Its value on the axis.
+    pub label: String,
+    /// Its other varied settings. Variants that share them form a curve.
+    pub curve: String,
+    /// Its interval, if that is what the axis shows.
+    pub interval: Option<Interval>,
+    pub durability: Option<Durability>,
+    pub is_current: bool,
+    /// Set if this is another variant with a smaller state, which only serves to predict a larger one.
+    pub smaller_than: Option<usize>,
+}
+
+/// One fault with one variant. [`Scenario::Control`] stands for the costs without a fault.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Cell {
+    /// Its number, from 1.
+    pub number: u32,
+    pub variant: usize,
+    pub fault: Scenario,
+    pub method: Method,
+    /// Number of samples to take. A cell that wants none is measured only if the answer depends on it.
+    pub wanted: u32,
+    /// Maximum number of samples from one trial.
+    pub per_trial: u32,
+    /// If time is short, the lowest numbers come first. The cells with 0 are required.
+    pub priority: u32,
+    /// Expected duration of one trial.
+    pub estimate_s: f64,
+    pub state_bytes: u64,
+}
+
+/// How a cell is measured.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Method {
+    /// A clone of the state takes writes until its log is full, crashes, and restarts cold.
+    Crash,
+    /// The fault hits a cluster whose clients are checked.
+    Run,
+    /// Like `Run`, but only the verdict counts.
+    Check,
+}
+
+/// One measurement of one cell.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Trial {
+    pub cell: u32,
+    /// The number of the trial within its cell, from 1.
+    pub round: u32,
+    /// Its share of the time that was spent, with all overhead.
+    pub seconds: f64,
+    pub samples: Vec<Sample>,
+    pub check: Option<Check>,
+    /// Whether its run served other cells too, so that the verdict may be due to their faults.
+    pub is_shared: bool,
+    /// Why it could not be completed.
+    pub error: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Sample {
+    pub metric: Metric,
+    #[serde(flatten)]
+    pub reading: Measurement,
+}
+
+/// The verdict of a run, and what the run exercised during a cell's part of it. A count is `None` if it is unknown.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Check {
+    pub verdict: Validity,
+    pub reason: String,
+    /// The run's directory, relative to the experiment's.
+    pub run: String,
+    /// The command that repeats the run.
+    pub repeat: String,
+    pub operations: Option<u64>,
+    pub checkpoints: Option<u64>,
+    pub transfers: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Metric {
+    /// Time until a write is acknowledged again.
+    Rto,
+    /// Time until a returning server has applied what it missed.
+    CatchUp,
+    /// The period whose acknowledged writes are lost at the worst moment.
+    Rpo,
+    /// Number of acknowledged writes whose loss would have been seen.
+    WritesAtStake,
+    /// The bytes that the disks received for each write.
+    BytesPerWrite,
+    /// The bytes of checkpoints for each write, as the store reports them.
+    CheckpointBytesPerWrite,
+    P99,
+    Memory,
+    Disk,
+    /// Writes per second.
+    Throughput,
+    /// Length of the log at a crash, in writes.
+    Log,
+    LogBytes,
+    /// That length as a share of the longest that the interval allows.
+    LogFill,
+    /// Number of writes from the base state to a crash.
+    Writes,
+    /// The part of an RTO that was measured on an empty cluster and added to a single server's restart.
+    Election,
+    /// Like `Rto`, with the files in the page cache.
+    WarmRto,
+    /// The CPU time and the bytes that a restart used until its first write.
+    RestartCpu,
+    RestartReads,
+    /// Number of snapshots that a returning follower needed.
+    Transfers,
+}
+
+/// The unit in which the samples of a metric are stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unit {
+    Seconds,
+    Bytes,
+    PerSecond,
+    Count,
+    Ratio,
+}
+
+impl Metric {
+    pub fn unit(self) -> Unit {
+        use Metric::*;
+        match self {
+            Rto | CatchUp | Rpo | P99 | Election | WarmRto | RestartCpu => Unit::Seconds,
+            BytesPerWrite | CheckpointBytesPerWrite | Memory | Disk | LogBytes | RestartReads => {
+                Unit::Bytes
+            }
+            Throughput => Unit::PerSecond,
+            WritesAtStake | Log | Writes | Transfers => Unit::Count,
+            LogFill => Unit::Ratio,
+        }
+    }
+
+    /// Returns the time that the RTO applies to after a fault.
+    pub fn recovery_from(fault: Scenario) -> Self {
+        if fault.takes_service() {
+            Self::Rto
+        } else {
+            Self::CatchUp
+        }
+    }
+}
+
+impl Targets {
+    /// Returns the targets that are set.
+    pub fn limits(&self) -> Vec<(Metric, f64)> {
+        let all = [
+            (Metric::Rto, self.rto_s),
+            (Metric::Rpo, self.rpo_s),
+            (Metric::P99, self.p99_s),
+            (Metric::Memory, self.memory_bytes),
+            (Metric::Disk, self.disk_bytes),
+        ];
+        all.into_iter()
+            .filter_map(|(metric, limit)| Some((metric, limit?)))
+            .collect()
+    }
+
+    pub fn limit(&self, of: Metric) -> Option<f64> {
+        self.limits()
+            .into_iter()
+            .find_map(|(metric, limit)| (metric == of).then_some(limit))
+    }
+}
+
+impl Experiment {
+    pub fn cell(&self, number: u32) -> Option<&Cell> {
+        self.cells.iter().find(|cell| cell.number == number)
+    }
+
+    pub fn trials_of(&self, cell: u32) -> impl Iterator<Item = &Trial> + Clone {
+        self.trials.iter().filter(move |trial| trial.cell == cell)
+    }
+
+    /// Returns the number of samples that count towards [`Cell::wanted`].
+    pub fn sample_count(&self, cell: &Cell) -> u32 {
+        let count = |trial: &Trial| {
+            if cell.fault == Scenario::Control || cell.method == Method::Check {
+                u32::from(trial.error.is_none())
+            } else {
+                trial.readings(Metric::recovery_from(cell.fault)).count() as u32
+            }
+        };
+        self.trials_of(cell.number).map(count).sum()
+    }
+
+    pub fn spent_s(&self) -> f64 {
+        self.trials.iter().map(|trial| trial.seconds).sum()
+    }
+}
+
+impl Trial {
+    pub fn new(cell: u32, round: u32) -> Self {
+        Self {
+            cell,
+            round,
+            ..Self::default()
+        }
+    }
+
+    pub fn add(&mut self, metric: Metric, reading: Measurement) {
+        self.samples.push(Sample { metric, reading });
+    }
+
+    /// Adds a measurement, if there is one.
+    pub fn add_value(&mut self, metric: Metric, value: Option<f64>) {
+        if let Some(value) = value {
+            self.add(metric, Measurement::Measured(value));
+        }
+    }
+
+    pub fn readings(&self, metric: Metric) -> impl Iterator<Item = Measurement> + Clone {
+        let samples = self
+            .samples
+            .iter()
+            .filter(move |sample| sample.metric == metric);
+        samples.map(|sample| sample.reading)
+    }
+
+    /// Returns the first value of a metric.
+    pub fn value(&self, metric: Metric) -> Option<f64> {
+        self.readings(metric).find_map(Measurement::value)
+    }
+}

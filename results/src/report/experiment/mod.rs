@@ -1,0 +1,227 @@
+//! The report of an experiment: one sentence, a row for each variant, one figure, and then the details.
+//!
+//! [`sentences`] words the advice, [`tables`] has the rows, [`figure`] draws them, and [`samples`] exports every sample. Sweeps over
+//! backups get the further sections of [`backups`].
+
+mod backups;
+mod figure;
+mod samples;
+mod sentences;
+mod tables;
+#[cfg(test)]
+mod tests;
+
+pub use backups::backup_sections;
+
+use crate::amounts::{count, duration, pluralize, rate, size};
+use crate::analysis::experiment::{Outcome, Row, Summary};
+use crate::records::experiment::{Check, Experiment, Metric, PREPARATION, Unit, Variant};
+use crate::records::sweep::Scenario;
+use crate::report::document::{
+    Block, Card, Document, Facts, Section, Tone, code, footer, report_of, texts,
+};
+use itertools::Itertools;
+use maud::PreEscaped;
+
+const METHOD: &str = "Each round measures every variant once, in random order. A crash trial clones the state, measures the costs over whole \
+    checkpoint cycles, writes until a checkpoint is almost due, crashes, and restarts with a cold page cache. In a run, the faults hit a \
+    cluster whose clients are checked. A recovery ends with the first acknowledged write, and a catch-up when the follower has applied \
+    what it missed. The 95th percentile is the time that one more recovery stays within with 95 % confidence, or that of the samples if \
+    it is longer. With fewer than three samples, a time must meet its target by a factor of two.";
+
+/// An experiment with its summary.
+pub struct Report<'a> {
+    pub experiment: &'a Experiment,
+    pub summary: Summary,
+}
+
+impl<'a> Report<'a> {
+    pub fn new(experiment: &'a Experiment) -> Self {
+        Self {
+            experiment,
+            summary: Summary::new(experiment),
+        }
+    }
+
+    /// Returns the report. `further` sections follow the figure and the remarks.
+    pub fn document(&self, further: Vec<Section>) -> Document {
+        let (experiment, advice) = (self.experiment, &self.summary.advice);
+        let (tone, verdict) = match advice.outcome {
+            _ if !self.summary.violations.is_empty() => (Tone::Bad, "violation"),
+            Outcome::Keep => (Tone::Good, "keep"),
+            Outcome::Change => (Tone::Good, "change"),
+            Outcome::NoTarget => (Tone::Good, "measured"),
+            Outcome::NoSetting => (Tone::Bad, "no setting"),
+            Outcome::Unsure => (Tone::Doubt, "unsure"),
+        };
+        let mut said = vec![self.sentence().into()];
+        match (self.summary.violations.first(), advice.chosen) {
+            (Some(violation), _) => said.push(report_of(&violation.run)),
+            (None, Some(chosen)) => {
+                said.extend(experiment.variants[chosen].config_lines.iter().map(code))
+            }
+            (None, None) => {}
+        }
+        let figure = self
+            .figure()
+            .map(|svg| Block::Drawn(PreEscaped(format!("<figure>{svg}</figure>")), Vec::new()));
+        let mut sections = vec![
+            Section::new("results", "Results")
+                .push(self.overview())
+                .push_details(figure),
+            Section::new("violations", "Violations")
+                .push_all(self.summary.violations.iter().map(violation)),
+            Section::new("remarks", "Remarks").push(Block::List(texts(self.remarks()))),
+        ];
+        sections.extend(further);
+        sections.extend([
+            self.recoveries(),
+            self.costs(),
+            self.conditions(),
+            self.runs(),
+            self.method(),
+        ]);
+        let axis = crate::amounts::or_else(&experiment.axis, "setting");
+        Document {
+            title: experiment.title.clone(),
+            verdict: Some((tone, verdict.to_owned())),
+            heading: format!("{}: correctness, RTO and RPO by {axis}", experiment.system).into(),
+            said,
+            sections,
+            footer: footer(
+                &experiment.version,
+                &["figure.svg", "samples.csv", "report.md", "results.json"],
+            ),
+            ..Document::default()
+        }
+    }
+
+    fn variant(&self, row: &Row) -> &'a Variant {
+        &self.experiment.variants[row.variant]
+    }
+
+    /// Returns the rows that were planned or measured. The others were only kept in reserve.
+    fn rows(&self) -> Vec<&Row> {
+        let is_planned = |row: &&Row| {
+            self.experiment
+                .cells
+                .iter()
+                .any(|cell| cell.variant == row.variant && cell.wanted > 0)
+        };
+        self.summary
+            .rows
+            .iter()
+            .filter(|row| row.has_samples() || is_planned(row))
+            .collect()
+    }
+
+    fn faults(&self) -> Vec<Scenario> {
+        let all = self
+            .experiment
+            .cells
+            .iter()
+            .map(|cell| cell.fault)
+            .filter(|fault| *fault != Scenario::Control);
+        // The faults that hit all servers are the ones that an interval affects most.
+        all.unique()
+            .sorted_by_key(|fault| (!fault.hits_all(), *fault))
+            .collect()
+    }
+
+    fn conditions(&self) -> Section {
+        let facts = Facts::default().with_all(&self.experiment.conditions);
+        Section::new("conditions", "Conditions").push_detail(facts)
+    }
+
+    fn method(&self) -> Section {
+        let experiment = self.experiment;
+        let is_productive = |trial: &&crate::records::experiment::Trial| {
+            trial.cell != PREPARATION && trial.error.is_none()
+        };
+        let productive_s: f64 = experiment
+            .trials
+            .iter()
+            .filter(is_productive)
+            .map(|trial| trial.seconds)
+            .sum();
+        let time = format!(
+            "{} in trials, of {} in all",
+            duration(1e3 * productive_s),
+            duration(1e3 * experiment.spent_s())
+        );
+        let facts = Facts::default()
+            .with("started", &experiment.started)
+            .with("seed", experiment.seed)
+            .with_any("time", (experiment.spent_s() > 0.0).then_some(time))
+            .with_any("program", experiment.program.as_ref())
+            .with_all(&experiment.machine);
+        let more_time = if experiment.budget_s.is_some() {
+            " --for 10m"
+        } else {
+            ""
+        };
+        let resume = Block::Command("resume with", format!("{}{more_time}", experiment.resume));
+        Section::new("method", "Method")
+            .push_detail(METHOD)
+            .push_detail(facts)
+            .push(resume)
+    }
+}
+
+fn violation(check: &Check) -> Card {
+    Card {
+        verdict: (Tone::Bad, "invalid".into()),
+        name: "run".into(),
+        meaning: None,
+        said: check.reason.as_str().into(),
+        blocks: vec![
+            report_of(&check.run).into(),
+            Block::Command("repeat with", check.repeat.clone()),
+        ],
+    }
+}
+
+impl Metric {
+    /// Returns its name in a sentence or a table.
+    fn title(self) -> &'static str {
+        match self {
+            Self::Rto => "RTO",
+            Self::CatchUp => "catch-up",
+            Self::Rpo => "RPO",
+            Self::WritesAtStake => "writes at stake",
+            Self::BytesPerWrite => "bytes per write",
+            Self::CheckpointBytesPerWrite => "checkpoint bytes per write",
+            Self::P99 => "p99",
+            Self::Memory => "memory",
+            Self::Disk => "disk",
+            Self::Throughput => "throughput",
+            Self::Log => "log entries",
+            Self::LogBytes => "log size",
+            Self::LogFill => "share of a full log",
+            Self::Writes => "writes",
+            Self::Election => "election",
+            Self::WarmRto => "warm",
+            Self::RestartCpu => "CPU",
+            Self::RestartReads => "read",
+            Self::Transfers => "snapshot transfers",
+        }
+    }
+
+    fn format(self, value: f64) -> String {
+        match self.unit() {
+            Unit::Seconds if value == 0.0 => "0".into(),
+            Unit::Seconds => duration(1e3 * value),
+            Unit::Bytes => size(value.round() as u64),
+            Unit::PerSecond => rate(value),
+            Unit::Count => count(value.round() as u64),
+            Unit::Ratio => format!("{:.0} %", 100.0 * value),
+        }
+    }
+}
+
+/// Formats a count that may be unknown.
+fn counted(number: Option<u64>, what: &str) -> String {
+    number.map_or(format!("? {what}s"), |number| {
+        pluralize(number as usize, what)
+    })
+}

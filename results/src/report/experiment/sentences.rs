@@ -1,0 +1,395 @@
+//! Words the advice of an experiment, and the remarks that qualify it.
+
+use super::Report;
+use crate::amounts::{count, listed, pluralize};
+use crate::analysis::experiment::{MIN_SAMPLES, Outcome, Row, TargetResult};
+use crate::records::experiment::Metric;
+use crate::records::measurement::{Measurement, MissingReason, TargetStatus};
+use crate::records::sweep::Scenario;
+use checker::Validity;
+use itertools::Itertools;
+
+impl Report<'_> {
+    /// Returns the answer in one sentence.
+    pub fn sentence(&self) -> String {
+        let (summary, advice) = (&self.summary, &self.summary.advice);
+        if !summary.violations.is_empty() {
+            let runs = pluralize(summary.violations.len(), "run");
+            return format!(
+                "{runs} proved a violation, so investigate that before you choose a setting."
+            );
+        }
+        let chosen = advice.chosen.and_then(|variant| summary.row(variant));
+        match (advice.outcome, chosen, self.targets()) {
+            (Outcome::Keep, Some(row), Some(targets)) => {
+                format!(
+                    "Keep {}: it meets {targets}{}, and nothing is clearly cheaper.",
+                    row.name,
+                    self.others_that_meet(row)
+                )
+            }
+            (Outcome::Keep, Some(row), None) => format!(
+                "Keep {}: no other value is clearly cheaper without being worse in another way.",
+                row.name
+            ),
+            (Outcome::Change, Some(row), targets) => {
+                let meets = targets.map_or("it recovers as fast".into(), |targets| {
+                    format!("it meets {targets}{}", self.others_that_meet(row))
+                });
+                format!("Use {}: {meets}{}.", row.name, self.reason_for_change(row))
+            }
+            (Outcome::NoSetting, _, Some(targets)) => {
+                format!("No setting meets {targets}{}.", self.closest_miss())
+            }
+            (Outcome::Unsure, _, Some(targets)) => self.why_unsure(&targets),
+            (Outcome::Unsure, _, None) => {
+                "The time ran out before the current setting was measured.".into()
+            }
+            _ => format!(
+                "{} measured; pass --rto or --rpo for a recommendation.",
+                match self.rows().len() {
+                    1 => "1 setting was".to_owned(),
+                    settings => format!("{settings} settings were"),
+                }
+            ),
+        }
+    }
+
+    /// Formats the targets, as in `RTO 2.00 s and memory 2.0 GiB`.
+    fn targets(&self) -> Option<String> {
+        let limits = self.experiment.targets.limits().into_iter();
+        listed(&Vec::from_iter(limits.map(|(metric, limit)| {
+            format!("{} {}", metric.title(), metric.format(limit))
+        })))
+    }
+
+    fn current(&self) -> Option<&Row> {
+        self.summary
+            .rows
+            .iter()
+            .find(|row| self.variant(row).is_current)
+    }
+
+    /// Formats the acceptable values of one curve, with neighbours as a range.
+    fn acceptable_range(&self, curve: &str) -> Option<String> {
+        let rows = self
+            .rows()
+            .into_iter()
+            .filter(|row| self.variant(row).curve == curve);
+        let runs = rows.chunk_by(|row| self.summary.advice.acceptable.contains(&row.variant));
+        let ranges = runs
+            .into_iter()
+            .filter(|(is_acceptable, _)| *is_acceptable)
+            .flat_map(|(_, rows)| {
+                let variants = Vec::from_iter(rows.map(|row| self.variant(row)));
+                match variants[..] {
+                    [first, _, .., last] if first.interval.is_some() => {
+                        vec![format!("{} to {}", first.label, last.label)]
+                    }
+                    _ => variants
+                        .iter()
+                        .map(|variant| variant.label.clone())
+                        .collect(),
+                }
+            });
+        listed(&Vec::from_iter(ranges))
+    }
+
+    fn others_that_meet(&self, chosen: &Row) -> String {
+        let curve = &self.variant(chosen).curve;
+        let acceptable = self.summary.advice.acceptable.iter();
+        let is_alone = acceptable
+            .filter(|variant| self.experiment.variants[**variant].curve == *curve)
+            .count()
+            < 2;
+        match self.acceptable_range(curve) {
+            Some(range) if !is_alone => format!(" (acceptable: {range})"),
+            _ => String::new(),
+        }
+    }
+
+    fn reason_for_change(&self, chosen: &Row) -> String {
+        let Some(current) = self.current() else {
+            return ", and nothing that does is clearly cheaper".into();
+        };
+        let label = if self.variant(current).curve == self.variant(chosen).curve {
+            &self.variant(current).label
+        } else {
+            &current.name
+        };
+        if current.status != TargetStatus::Met {
+            return format!(
+                ", while with the current {label}, {}",
+                self.shortfall(current)
+            );
+        }
+        let gains = self.summary.advice.gains.iter().map(|metric| {
+            let [new, old] = [chosen, current].map(|row| {
+                row.costs[metric]
+                    .reading
+                    .value()
+                    .map_or(String::new(), |value| metric.format(value))
+            });
+            format!("{} from {old} to {new}", metric.title())
+        });
+        format!(
+            ", and improves on the current {label} in {}",
+            listed(&Vec::from_iter(gains)).unwrap_or_default()
+        )
+    }
+
+    fn closest_miss(&self) -> String {
+        let worst_ratio = |row: &&Row| {
+            let ratios = row.targets.iter().filter_map(|target| {
+                Some(target.reading.value()? / self.experiment.targets.limit(target.metric)?)
+            });
+            ratios.fold(0.0, f64::max)
+        };
+        let missed = self
+            .summary
+            .rows
+            .iter()
+            .filter(|row| row.status == TargetStatus::Missed);
+        let closest = missed.min_by(|a, b| worst_ratio(a).total_cmp(&worst_ratio(b)));
+        closest.map_or(String::new(), |row| {
+            format!(": even with {}, {}", row.name, self.shortfall(row))
+        })
+    }
+
+    fn why_unsure(&self, targets: &str) -> String {
+        let is_undecided = |row: &&Row| row.status == TargetStatus::Undecided;
+        let range = self
+            .current()
+            .and_then(|current| self.acceptable_range(&self.variant(current).curve));
+        if let Some((current, range)) = self.current().filter(is_undecided).zip(range) {
+            return format!(
+                "It is undecided whether the current {} meets {targets}, because {} (acceptable: {range}).",
+                current.name,
+                self.shortfall(current)
+            );
+        }
+        let undecided = self
+            .summary
+            .rows
+            .iter()
+            .filter(is_undecided)
+            .min_by_key(|row| !row.has_samples());
+        let why = undecided.map_or(String::new(), |row| {
+            format!(": with {}, {}", row.name, self.shortfall(row))
+        });
+        format!("It is undecided whether any setting meets {targets}{why}.")
+    }
+
+    /// Describes the targets that a variant misses, or else those that are undecided.
+    fn shortfall(&self, row: &Row) -> String {
+        let describe = |target: &TargetResult| {
+            let subject = target
+                .fault
+                .map_or(format!("the {}", target.metric.title()), |fault| {
+                    format!("the recovery from {fault}")
+                });
+            let value = match target.reading {
+                Measurement::Missing(MissingReason::NoSample) => {
+                    return format!("{subject} was not measured");
+                }
+                Measurement::Missing(reason) => {
+                    return format!("{subject} was not measured, as {reason}");
+                }
+                reading => reading.format(|value| target.metric.format(value)),
+            };
+            match (target.fault, target.status, target.reading) {
+                (Some(_), TargetStatus::Undecided, Measurement::Measured(_)) => {
+                    format!("{subject} is too close to the RTO, at {value}")
+                }
+                (Some(_), ..) => format!("{subject} takes {value}"),
+                (None, ..) => format!("{subject} is {value}"),
+            }
+        };
+        listed(&Vec::from_iter(
+            row.targets
+                .iter()
+                .filter(|target| target.status == row.status)
+                .map(describe),
+        ))
+        .unwrap_or_default()
+    }
+
+    pub(super) fn remarks(&self) -> Vec<String> {
+        let experiment = self.experiment;
+        let subject = self
+            .summary
+            .advice
+            .chosen
+            .and_then(|variant| self.summary.row(variant))
+            .or(self.current());
+        let mut remarks = Vec::from_iter(self.flat_recovery());
+        remarks.extend(subject.into_iter().flat_map(|row| self.slower_faults(row)));
+        remarks.extend(self.no_loss());
+        remarks.extend(self.predictions());
+        remarks.extend(self.missing_costs());
+        remarks.extend(self.incomplete());
+        remarks.extend(self.failures());
+        remarks.extend(experiment.remarks.iter().cloned());
+        remarks.extend(listed(&experiment.deviations).map(|settings| {
+            format!("These settings are not the store's own defaults: {settings}.")
+        }));
+        remarks
+    }
+
+    /// Says so if the varied setting does not matter, and what takes the time instead.
+    fn flat_recovery(&self) -> Option<String> {
+        if !self.summary.advice.is_flat {
+            return None;
+        }
+        let fault = *self.experiment.judged.first()?;
+        let results = Vec::from_iter(self.summary.rows.iter().filter_map(|row| row.fault(fault)));
+        let medians = results
+            .iter()
+            .filter_map(|result| result.recovery.median.value());
+        let (min, max) = medians.minmax().into_option()?;
+        let election = results
+            .iter()
+            .find_map(|result| result.details.get(&Metric::Election).copied())
+            .filter(|seconds| *seconds > 0.0);
+        let time = |seconds| Metric::Rto.format(seconds);
+        let cause = match (fault.hits_all(), election) {
+            (true, Some(election)) => format!("Starting a server and loading its state take {}, and the election adds {}.", time(min - election), time(election)),
+            (true, None) => "That time goes into starting the servers and loading their state, not into replaying the log.".into(),
+            (false, _) if fault.takes_service() => "The timeouts of the failover decide that time.".into(),
+            (false, _) => "That time goes into reconnecting and into the transfer.".into(),
+        };
+        Some(format!(
+            "{} hardly matters to the recovery from {fault}, which takes {} to {}. {cause}",
+            self.experiment.axis,
+            time(min),
+            time(max)
+        ))
+    }
+
+    /// Names the faults that take longer than the RTO, although it does not apply to them.
+    fn slower_faults(&self, row: &Row) -> Vec<String> {
+        let Some(limit) = self.experiment.targets.rto_s else {
+            return Vec::new();
+        };
+        let others = row
+            .faults
+            .iter()
+            .filter(|result| !self.experiment.judged.contains(&result.fault));
+        let slower = others.filter(|result| result.recovery.median.value() > Some(limit));
+        let remark = slower.map(|result| {
+            let (fault, time) = (result.fault, result.recovery.median.format(|seconds| Metric::Rto.format(seconds)));
+            format!("With {}, the recovery from {fault} takes {time}, which exceeds the RTO. To judge it too, list it with --after.", row.name)
+        });
+        remark.collect()
+    }
+
+    fn no_loss(&self) -> Option<String> {
+        let measured = Vec::from_iter(
+            self.summary
+                .rows
+                .iter()
+                .filter(|row| !row.rpo.samples.is_empty()),
+        );
+        let writes: u64 = measured.iter().map(|row| row.writes_at_stake).sum();
+        let is_zero = writes > 0
+            && measured
+                .iter()
+                .all(|row| row.rpo.reading == Measurement::Measured(0.0));
+        is_zero.then(|| format!("The RPO is 0, as it should be with a synced log: none of {} acknowledged writes was lost.", count(writes)))
+    }
+
+    fn predictions(&self) -> Vec<String> {
+        let results = || self.summary.rows.iter().flat_map(|row| &row.faults);
+        let logs = results().filter_map(|result| Some(("longer logs", result.log_fit?)));
+        let fits =
+            logs.chain(results().filter_map(|result| Some(("your state", result.state_fit?))));
+        let worst_first = fits
+            .sorted_by_key(|(_, fit)| fit.passes())
+            .unique_by(|(what, _)| *what);
+        let remarks = worst_first.map(|(what, fit)| {
+            let [predicted, measured] = [fit.predicted_s, fit.measured_s].map(|seconds| Metric::Rto.format(seconds));
+            let verdict = if fit.passes() { "are predicted" } else { "could not be predicted" };
+            format!("Recoveries with {what} {verdict}: in a test, the line gave {predicted} for a measurement of {measured}.")
+        });
+        remarks.collect()
+    }
+
+    fn missing_costs(&self) -> Vec<String> {
+        let reasons = self.summary.rows.iter().filter_map(|row| {
+            match row.costs[&Metric::BytesPerWrite].reading {
+                Measurement::Missing(reason) if reason != MissingReason::NoSample => {
+                    Some(reason.to_string())
+                }
+                _ => None,
+            }
+        });
+        reasons
+            .unique()
+            .map(|reason| format!("Some bytes per write were not measured, because {reason}."))
+            .collect()
+    }
+
+    fn incomplete(&self) -> Option<String> {
+        let experiment = self.experiment;
+        let short = experiment
+            .cells
+            .iter()
+            .filter(|cell| experiment.sample_count(cell) < cell.wanted.min(MIN_SAMPLES));
+        let faults = Vec::from_iter(
+            short
+                .map(|cell| (cell.fault, cell.variant))
+                .sorted()
+                .dedup(),
+        );
+        let name = |fault: Scenario| {
+            if fault == Scenario::Control {
+                "costs"
+            } else {
+                fault.name()
+            }
+        };
+        let parts = faults.chunk_by(|a, b| a.0 == b.0).map(|cells| {
+            format!(
+                "{} with {}",
+                name(cells[0].0),
+                pluralize(cells.len(), "setting")
+            )
+        });
+        listed(&Vec::from_iter(parts)).map(|parts| {
+            format!("Samples or checks are still missing for {parts}. Resume to add them.")
+        })
+    }
+
+    /// Gives the first reason for the trials that failed, and for the checks that proved nothing.
+    fn failures(&self) -> Vec<String> {
+        let errors = Vec::from_iter(
+            self.experiment
+                .trials
+                .iter()
+                .filter_map(|trial| trial.error.as_ref())
+                .dedup(),
+        );
+        let results = self.summary.rows.iter().flat_map(|row| &row.faults);
+        let unknown = results
+            .filter_map(|result| result.correctness.as_ref())
+            .filter(|found| found.check.verdict == Validity::Unknown);
+        let unknown = Vec::from_iter(unknown.map(|found| &found.check.reason));
+        let failed = errors.first().map(|error| {
+            format!(
+                "{} failed, first because {error}",
+                pluralize(errors.len(), "trial")
+            )
+        });
+        let unproved = unknown.first().map(|reason| {
+            format!(
+                "The verdict is unknown in {}, first because {reason}",
+                pluralize(unknown.len(), "cell")
+            )
+        });
+        failed
+            .into_iter()
+            .chain(unproved)
+            .map(|remark| format!("{}.", remark.trim_end_matches('.')))
+            .collect()
+    }
+}

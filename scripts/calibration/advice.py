@@ -1,0 +1,60 @@
+"""The cases that check the advice of `tune`: the dials of the planted store and the targets are drawn, so the right answer is known."""
+
+import math
+import random
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+from statistics import median
+from typing import Any
+
+from calibration.command import Case
+from calibration.planted import WRITE_RATE, Setup
+from calibration.table import AT_LEAST, AT_MOST, MISSING, UNSURE, Reading, Row
+
+DRAWS = 20
+# The shortest interval that planted.yaml allows.
+MIN_INTERVAL = 100
+# An RTO applies to this share of the crashes, which come at any point of the cycle.
+SHARE = 0.95
+
+
+def advice(seed: int, program: Path, directory: Path) -> list[Row]:
+    """Compares what the advice claims with the truth, as the largest share of a target that a setting uses."""
+    setup, draws = Setup(seed, "direct", "local", program, directory), random.Random(f"advice {seed}")
+    dials: dict[str, Any] = {
+        "every": draws.choice([300, 1000, 3000]),
+        "load.ms": draws.randint(200, 900),
+        "replay.us": draws.randint(300, 1200),
+        "checkpoint.ms": draws.randint(50, 200),
+        "keeps": draws.choice(["all", "all", "checkpoint"]),
+    }
+
+    def between(low: float, high: float) -> int:
+        return round(math.exp(draws.uniform(math.log(low), math.log(high))))
+
+    rto_ms, rpo_ms = between(600, 4000), between(200, 4000) if dials["keeps"] == "checkpoint" else 0
+    spec = setup.spec(dials, nodes=1, clients=3, rate=50, background={"rate": WRITE_RATE, "clients": 8})
+    report = setup.run(["tune", "spec.yaml", "--rto", f"{rto_ms}ms", "--rpo", f"{rpo_ms}ms", "--state", "1MiB", "--for", "3m"], spec, nodes=1)
+    restarts = [line for line in setup.truth("ready") if line["replayed"] > 0]
+    empty_ms = median(line["age_ms"] - line["replayed"] * dials["replay.us"] / 1e3 for line in restarts)
+    checkpoint_ms = median(line["ms"] for line in setup.truth("checkpoint"))
+
+    def percent_of_targets(interval: int) -> float:
+        log = SHARE * interval + WRITE_RATE * checkpoint_ms / 1e3
+        shares = [(empty_ms + log * dials["replay.us"] / 1e3) / rto_ms]
+        if rpo_ms:
+            shares.append((1e3 * interval / WRITE_RATE + checkpoint_ms) / rpo_ms)
+        return float(100 * max(shares))
+
+    found = report["summary"]["advice"]
+    if found["chosen"] is not None:
+        interval = int(report["experiment"]["variants"][found["chosen"]]["settings"]["every"])
+        return [Row("tune: advice", "%", Reading(AT_MOST, 100), percent_of_targets(interval), 0)]
+    claim = Reading(AT_LEAST, 100) if found["outcome"] == "no-setting" else Reading(MISSING, None, UNSURE)
+    return [Row("tune: advice", "%", claim, percent_of_targets(MIN_INTERVAL), 0)]
+
+
+def cases(first_seed: int) -> Iterator[Case]:
+    for seed in range(first_seed, first_seed + DRAWS):
+        yield Case(f"advice/{seed}", partial(advice, seed))
