@@ -122,13 +122,16 @@ def stalls(setup: Setup) -> list[Row]:
     seconds = (results["marks"]["load_end"] - results["marks"]["load_start"]) / 1e9
     ready = max(line["at"] for line in setup.truth("ready"))
     lengths = [line["ms"] for line in setup.truth("stall") if line["node"] == "n1" and line["at"] > ready]
+    # A request that a follower forwards waits from the start of the leader's stall until the end of the follower's.
+    all_stalls = setup.truth("stall")
+    spans = [1e3 * (last["at"] - first["at"]) + first["ms"] for first in all_stalls for last in all_stalls if 0 <= last["at"] - first["at"] < first["ms"] / 1e3]
     outages = results["availability"]["service"]["outages"]
     latency, step = results["latency"]["operations"]["all"], results["availability"]["resolution_ms"]
     # The waits in a stall fall evenly from its length to 0, and one in a hundred requests waits longer than the p99.
     p99_ms = mean(lengths) - 10 * seconds / len(lengths)
     return [
         row("test: p99 with stalls", Reading.exact(latency["p99_ms"]), p99_ms),
-        row("test: longest latency", Reading.exact(latency["max_ms"]), max(lengths)),
+        row("test: longest latency", Reading.exact(latency["max_ms"]), max(spans)),
         row("test: outage of a stall", Reading.exact(outages["p50_ms"]), median(lengths), step),
     ]
 
@@ -200,7 +203,7 @@ def tune(setup: Setup) -> list[Row]:
     dials = {**setup.checkpoints, **setup.memory, "indexes": "yes"}
     spec = setup.spec(dials, nodes=1, clients=3, rate=50, background={"rate": WRITE_RATE, "clients": 8})
     every, targets = dials["every"], ["--rto", "20s", "--rpo", "20s", "--p99", "5s", "--memory", "1GiB"]
-    report = setup.run(["tune", "spec.yaml", *targets, "--state", "1MiB", "--vary", "every", "--values", str(every), "--for", "2m"], spec, nodes=1)
+    report = setup.run(["tune", "spec.yaml", *targets, "--state", "1MiB", "--vary", "every", "--values", str(every), "--for", "150s"], spec, nodes=1)
     (point,), tested = report["tradeoff"]["points"], report["answer"]["controlled"]["tested"][0]
 
     def cost(name: str, released_name: str, scale: float = 1.0) -> Reading:

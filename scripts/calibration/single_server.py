@@ -165,9 +165,15 @@ def copy_cold(source: Path, target: Path) -> None:
 def main() -> None:
     found: dict[str, list[float]] = {"memory_mib": [], "rpo_ms": [], "kib_per_write": [], "restart_ms": []}
     data, copy, stop = Path("control-data").resolve(), Path("control-copy").resolve(), threading.Event()
+    if STORE == "etcd":
+        # etcd keeps its last 5,000 entries in memory. Those of the load are whole batches, which a server in operation does not have.
+        with running(data):
+            load()
+            compact()
+            overwrite(CYCLE_WRITES)
     with running(data) as (pid, _):
-        load()
-        compact()
+        if STORE != "etcd":
+            load()
         overwrite(CYCLE_WRITES)
         watcher = threading.Thread(target=watch, args=(pid, data, found, stop))
         watcher.start()

@@ -125,6 +125,8 @@ pub(crate) struct Writes {
     pub begun: AtomicU64,
     /// Once it is set, the writes that are due later are not sent.
     pub ends_at: OnceLock<Instant>,
+    /// When all writers had connected, and the number of writes that they had made by then.
+    pub started: OnceLock<(Instant, u64)>,
 }
 
 /// The latency of each write in milliseconds from when it was due, or the reason why the writes were not completed.
@@ -145,6 +147,7 @@ impl Writes {
             deadline,
             begun: AtomicU64::new(0),
             ends_at: OnceLock::new(),
+            started: OnceLock::new(),
         }
     }
 
@@ -178,8 +181,8 @@ impl Writes {
         let mut writers =
             try_join_all((0..self.clients).map(|number| Writer::connect(system, nodes, number)))
                 .await?;
-        if self.rate.is_some() {
-            // Connecting and finding a writable server are no part of a latency, so the schedule starts after a first write.
+        if self.rate.is_some() || system.clients_are_programs() {
+            // Starting a client and finding a writable server are no part of a latency or a speed, so the schedule starts after a first write.
             let first = writers.iter_mut().map(|writer| self.send_next(writer, end));
             if let Some(Err(reason)) = futures::future::join_all(first)
                 .await
@@ -190,6 +193,7 @@ impl Writes {
             }
         }
         let schedule = (Instant::now(), self.begun.load(Ordering::Relaxed));
+        self.started.get_or_init(|| schedule);
         let all = futures::future::join_all(
             writers
                 .iter_mut()

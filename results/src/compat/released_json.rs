@@ -74,6 +74,16 @@ fn restate(tested: &mut VariantResult, row: &Row, fault: Scenario) {
         with_status(TargetStatus::Missed),
         with_status(TargetStatus::Undecided),
     );
+    let cost = |metric| row.costs[&metric].reading;
+    let costs = &mut tested.readings.costs;
+    // The rounds of a tuning have a throughput each. An earlier release has it only in its own records.
+    if !row.costs[&Metric::Throughput].samples.is_empty() {
+        costs.max_writes_per_s = cost(Metric::Throughput);
+    }
+    costs.p99_ms = cost(Metric::P99).scaled(1e3);
+    costs.bytes_per_write = cost(Metric::BytesPerWrite);
+    costs.memory_bytes = cost(Metric::Memory);
+    costs.disk_bytes = cost(Metric::Disk);
     tested.readings.rpo_ms = row.rpo.reading.scaled(1e3);
     tested.readings.rto_ms = row
         .fault(fault)

@@ -23,6 +23,8 @@ const LIMITED_CYCLE_SHARE: f64 = 0.08;
 /// Multiples of a crash trial's time: for the cycles at full speed, and for further cycles at the write rate.
 const UNPACED_SHARE: f64 = 0.1;
 const FURTHER_CYCLES_SHARE: f64 = 0.4;
+/// The same for the longest single cycle at full speed.
+const UNPACED_CYCLE_SHARE: f64 = 0.25;
 /// Number of cycles that are counted if there is time. Some stores vary the length of a cycle at random.
 const COUNTED_CYCLES: f64 = 4.0;
 /// Intervals and loads are round numbers, so a checkpoint would often begin with the last write of a load, and stall nothing.
@@ -103,7 +105,13 @@ impl Writer<'_> {
         let unpaced_s = UNPACED_SHARE * trial_s;
         let writes = (tail.sizing.max_writes_per_s.unwrap_or(rate) * unpaced_s / 2.0) as u64;
         let unpaced = self
-            .measure("full speed", interval, writes.max(1), None, unpaced_s)
+            .measure(
+                "full speed",
+                interval,
+                writes.max(1),
+                None,
+                UNPACED_CYCLE_SHARE * trial_s,
+            )
             .await?;
         trial.add(Metric::Throughput, throughput(&unpaced));
         Ok(())
@@ -211,8 +219,12 @@ impl Writer<'_> {
             if unit == Unit::Entries {
                 self.shift_cycle(interval, rate).await?;
             }
-            let affordable =
-                (max_cycle_s.min(FURTHER_CYCLES_SHARE * tail.sizing.trial_s) / cycle_s).floor();
+            let share = if rate.is_some() {
+                FURTHER_CYCLES_SHARE
+            } else {
+                UNPACED_SHARE
+            };
+            let affordable = (max_cycle_s.min(share * tail.sizing.trial_s) / cycle_s).floor();
             let total = (min_writes as f64 / interval)
                 .ceil()
                 .max(affordable.min(COUNTED_CYCLES))
@@ -316,7 +328,7 @@ impl Writer<'_> {
 }
 
 fn throughput(unpaced: &Measured) -> Measurement {
-    let speed = unpaced.load.writes as f64 / unpaced.load.time.as_secs_f64();
+    let speed = unpaced.load.speed;
     match unpaced.coverage {
         Coverage::WholeCycles => Measurement::Measured(speed),
         Coverage::NoCheckpoint => Measurement::AtMost(speed),
@@ -405,7 +417,7 @@ mod tests {
             load: Load {
                 latencies,
                 writes: 5_000,
-                time: Duration::from_millis(2_500),
+                speed: 2_000.0,
             },
             coverage,
             bytes: Ok(bytes),

@@ -59,7 +59,8 @@ pub(super) struct Load {
     /// The latency of each write, if the load was paced.
     pub latencies: Vec<f64>,
     pub writes: u64,
-    pub time: Duration,
+    /// Writes per second, once all clients had started.
+    pub speed: f64,
 }
 
 /// The log at a crash.
@@ -309,10 +310,11 @@ impl<'a> Writer<'a> {
             never = ending => never,
         };
         self.add_written(done());
+        let (start, earlier) = writes.started.get().copied().unwrap_or((start, 0));
         Ok(Load {
             latencies,
             writes: done(),
-            time: start.elapsed(),
+            speed: done().saturating_sub(earlier) as f64 / start.elapsed().as_secs_f64(),
         })
     }
 }
