@@ -85,7 +85,11 @@ impl Profile {
             ..spec.clone()
         };
         let system = crate::run::prepare::validate(bare, binary)?.system;
-        for deviation in systems::internal::deviations(system.as_ref()) {
+        let deviations = systems::internal::deviations(system.as_ref());
+        for deviation in deviations
+            .into_iter()
+            .filter(|deviation| !deviation.is_fixed)
+        {
             spec.settings
                 .entry(deviation.key.to_owned())
                 .or_insert(crate::spec::Setting(deviation.stock));

@@ -29,7 +29,7 @@ SERVERS = {
 
 def control(module: str, arguments: list[str], directory: Path) -> tuple[Any, str]:
     """Runs a control in its own namespaces. Returns its results and its output."""
-    isolated = ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc", "sh", "-c", 'ip link set lo up; "$@"', "sh"]
+    isolated = ["unshare", "--net", "--pid", "--ipc", "--fork", "--kill-child", "--mount-proc", "sh", "-c", 'ip link set lo up; "$@"', "sh"]
     command = [*DIES_WITH_PARENT, *isolated, sys.executable, "-m", f"calibration.{module}", *arguments]
     environment = {**os.environ, "PYTHONPATH": str(ROOT / "scripts")}
     done = subprocess.run(command, cwd=directory, env=environment, capture_output=True, text=True, check=False)

@@ -42,7 +42,11 @@ def command(data: Path) -> list[str]:
         initdb = [postgresql("initdb"), str(data), "--username=postgres", "--locale=C", "--auth=trust"]
         subprocess.run([*CONFINED, *initdb], check=True, stdout=subprocess.DEVNULL)
     data.mkdir(exist_ok=True, mode=0o700)
-    Path("zoo.cfg").write_text(f"tickTime=500\ndataDir={data}\nclientPort=2181\nadmin.enableServer=false\nmaxClientCnxns=0\n")
+    if STORE == "zookeeper":
+        # A member of an ensemble starts more slowly than a standalone server, even if it is the only one.
+        ensemble = f"standaloneEnabled=false\nreconfigEnabled=true\ninitLimit=20\nsyncLimit=4\nserver.1={ADDRESS}:2888:3888\n"
+        Path("zoo.cfg").write_text(f"tickTime=500\ndataDir={data}\nclientPort=2181\nadmin.enableServer=false\nmaxClientCnxns=0\n{ensemble}")
+        (data / "myid").write_text("1")
     etcd = ["etcd", f"--data-dir={data}", f"--snapshot-count={INTERVAL}", "--heartbeat-interval=50", "--election-timeout=500"]
     java = ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", f"-Dzookeeper.snapCount={INTERVAL}", "-cp", "/usr/share/java/zookeeper.jar"]
     postgres = [postgresql("postgres"), "-D", str(data), "-h", ADDRESS, "--unix-socket-directories=", "--dynamic-shared-memory-type=sysv"]
@@ -50,7 +54,7 @@ def command(data: Path) -> list[str]:
         "etcd": [*etcd, "--logger=zap", "--log-level=error"],
         "redis": ["redis-server", "--bind", ADDRESS, "--dir", str(data), "--save", INTERVAL],
         "zookeeper": [*java, "org.apache.zookeeper.server.quorum.QuorumPeerMain", "zoo.cfg"],
-        "postgresql": [*postgres, f"--max-wal-size={INTERVAL}B"],
+        "postgresql": [*postgres, "--max-connections=200", f"--max-wal-size={INTERVAL}B"],
     }[STORE]
 
 
@@ -185,7 +189,7 @@ def main() -> None:
         stop.set()
         watcher.join()
         for _ in range(100):
-            if log_share(data) >= 0.85:
+            if log_share(data) >= 0.9:
                 break
             overwrite(CYCLE_WRITES // 20)
     for _ in range(RESTARTS):

@@ -22,6 +22,7 @@ settings:
   backend: {default: hashmap, one-of: [hashmap, rocksdb], try: [rocksdb], help: where the state is kept}
   incremental: {default: false, one-of: [false, true], help: checkpoints of rocksdb hold only new files}
   heartbeat.ms: {default: 1000, stock: 10000, from: 100, to: 10000, help: "time between two heartbeats"}
+  jit.tier: {default: 1, stock: 4, one-of: [1, 4], help: "highest tier of Java's compiler: 1 takes the least CPU time for each restart"}
   heap.mib: {default: 256, from: 256, to: 1000000, help: heap size of each job manager and task manager}
   backup.seconds: {default: 30, from: 1, to: 86400, help: "seconds between two backups; if it is set, backups are taken even without `lose-everything`"}
 
@@ -29,7 +30,7 @@ server:
   jar: ["{set.home}/lib/flink-dist*.jar"]
   files:
     java.args: |
-      -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:-UsePerfData -Xms64m -Xmx{set.heap.mib}m
+      -XX:+UseSerialGC -XX:TieredStopAtLevel={set.jit.tier} -XX:-UsePerfData -Xms64m -Xmx{set.heap.mib}m
       "-Djava.io.tmpdir={dir}/tmp" -Dlog4j.configurationFile=log4j.properties
       --add-opens=java.base/java.lang=ALL-UNNAMED
       --add-opens=java.base/java.net=ALL-UNNAMED

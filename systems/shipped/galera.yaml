@@ -14,6 +14,13 @@ settings:
     help: "innodb_snapshot_isolation, which needs MariaDB 10.11.8 or newer; false: a transaction may overwrite what was committed after it had read; true: updates may still be lost between servers"
   sync-wait: {default: 1, one-of: [0, 1], help: "wsrep_sync_wait; 0: reads don't wait for what other servers have committed"}
   flush: {default: 1, one-of: [0, 1, 2], help: "innodb_flush_log_at_trx_commit; 1: each commit is synced"}
+  buffer-pool.mib: {default: 64, stock: 128, from: 8, to: 1000000, help: innodb_buffer_pool_size}
+  redo-log.mib: {default: 16, stock: 96, from: 4, to: 1000000, help: innodb_log_file_size}
+  gcache.mib: {default: 32, stock: 128, from: 1, to: 1000000, help: "gcache.size: recent writes that are kept for a returning server"}
+  keepalive.seconds: {default: "0.3", stock: "1", help: "evs.keepalive_period: time between two heartbeats"}
+  check.seconds: {default: "0.3", stock: "0.5", help: "evs.inactive_check_period: time between two checks for silent servers"}
+  suspect.seconds: {default: 2, stock: 5, from: 1, to: 3600, help: "evs.suspect_timeout: silence after which a server is suspected"}
+  inactive.seconds: {default: 4, stock: 15, from: 1, to: 3600, help: "evs.inactive_timeout: silence after which a server is removed, even if others still hear it"}
 
 server:
   version: [mariadbd, --version]
@@ -32,8 +39,8 @@ server:
       max_connections=500
       binlog_format=ROW
       innodb_autoinc_lock_mode=2
-      innodb_buffer_pool_size=64M
-      innodb_log_file_size=16M
+      innodb_buffer_pool_size={set.buffer-pool.mib}M
+      innodb_log_file_size={set.redo-log.mib}M
       innodb_flush_log_at_trx_commit={set.flush}
       innodb_snapshot_isolation={set.snapshot-isolation}
       wsrep_on=ON
@@ -45,7 +52,7 @@ server:
       wsrep_sst_method=rsync
       wsrep_sync_wait={set.sync-wait}
       wsrep_notify_cmd={dir}/notify.sh
-      wsrep_provider_options="gmcast.listen_addr=tcp://{addr:4567};ist.recv_addr={addr:4568};gcache.size=32M;evs.keepalive_period=PT0.3S;evs.inactive_check_period=PT0.3S;evs.suspect_timeout=PT2S;evs.inactive_timeout=PT4S"
+      wsrep_provider_options="gmcast.listen_addr=tcp://{addr:4567};ist.recv_addr={addr:4568};gcache.size={set.gcache.mib}M;evs.keepalive_period=PT{set.keepalive.seconds}S;evs.inactive_check_period=PT{set.check.seconds}S;evs.suspect_timeout=PT{set.suspect.seconds}S;evs.inactive_timeout=PT{set.inactive.seconds}S"
     # Starts as after a power loss of the cluster: the members reconnect, and all copy the data of the first, which alone has
     # any.
     data/gvwstate.dat: |

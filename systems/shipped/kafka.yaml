@@ -18,6 +18,7 @@ settings:
   load: {default: partition, one-of: [partition, partitions, metadata], help: "where the prefill, the background load and probes write: to one partition, to all eight, or client quotas to the KRaft log"}
   session.ms: {default: 4000, stock: 9000, from: 1000, to: 600000, try: [9000], help: "silence after which a broker is fenced or out of sync; Kafka's own defaults are 9000 and 30000"}
   heartbeat.ms: {default: 500, stock: 2000, from: 50, to: 600000, help: time between two heartbeats of a broker}
+  jit.tier: {default: 1, stock: 4, one-of: [1, 4], help: "highest tier of Java's compiler: 1 takes the least CPU time for each restart"}
   heap.mib: {default: 256, stock: 1024, from: 128, to: 1000000, help: heap size of each server}
 
 server:
@@ -45,7 +46,7 @@ server:
       replica.lag.time.max.ms={set.session.ms}
       initial.broker.registration.timeout.ms=240000
     java.args: |
-      -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:-UsePerfData -Xms64m -Xmx{set.heap.mib}m
+      -XX:+UseSerialGC -XX:TieredStopAtLevel={set.jit.tier} -XX:-UsePerfData -Xms64m -Xmx{set.heap.mib}m
       -Dlog4j2.level=INFO -Dorg.slf4j.simpleLogger.showDateTime=true
   lists:
     voters: {each: "{peer.number}@{peer:9093}"}

@@ -45,7 +45,8 @@ server:
         listen: "{addr:5432}"
         connect_address: "{addr:5432}"
         data_dir: {data}/postgresql
-        parameters: {{unix_socket_directories: ""}}
+        # The default shared memory would leave files in /dev/shm after a kill.
+        parameters: {{unix_socket_directories: "", dynamic_shared_memory_type: sysv}}
         pg_hba: [host all all all trust, host replication all all trust]
         authentication: {{superuser: {{username: postgres}}, replication: {{username: replicator}}}}
         create_replica_methods: [clone]

@@ -6,6 +6,7 @@ package: redis-server python3
 port: 6379
 
 settings:
+  appendonly: {default: "yes", stock: "no", one-of: ["yes"], help: "the append-only file, which this description depends on; see redis-rdb for a server without it"}
   appendfsync: {default: everysec, one-of: [always, everysec, "no"], help: when the append-only file is synced}
   node-timeout.ms: {default: 1000, stock: 15000, from: 100, to: 600000, help: time without a response before a server is considered down}
   repl-diskless-sync-delay: {default: 0, stock: 5, from: 0, to: 600, help: seconds that a master waits for more replicas before it sends a snapshot}
@@ -18,7 +19,7 @@ server:
     redis.conf: |
       bind {addr}
       protected-mode no
-      appendonly yes
+      appendonly {set.appendonly}
       appendfsync {set.appendfsync}
       save ""
       repl-diskless-sync-delay {set.repl-diskless-sync-delay}

@@ -7,6 +7,7 @@ package: redis-server
 port: 6379
 
 settings:
+  appendonly: {default: "yes", stock: "no", one-of: ["yes"], help: "the append-only file, which this description depends on; see redis-rdb for a server without it"}
   appendfsync: {default: everysec, one-of: [always, everysec, "no"], draw: [always], help: when the append-only file is synced}
   save: {default: "", help: "when an RDB snapshot is written: SECONDS CHANGES, as in redis.conf; empty: never", means: interval-seconds-changes}
   auto-aof-rewrite-percentage:
@@ -38,7 +39,7 @@ server:
       port 6379
       dir {data}
       protected-mode no
-      appendonly yes
+      appendonly {set.appendonly}
       appendfsync {set.appendfsync}
       auto-aof-rewrite-percentage {set.auto-aof-rewrite-percentage}
       auto-aof-rewrite-min-size {set.auto-aof-rewrite-min-size}

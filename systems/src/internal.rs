@@ -237,6 +237,11 @@ pub trait Operator: Send + Sync {
     /// Returns the value that the store uses for a setting when it is not configured, if that is known to differ from ours.
     fn stock_value(&self, name: &str) -> Option<String>;
 
+    /// Returns whether a setting allows only one value, because the description depends on it.
+    fn is_fixed(&self, _name: &str) -> bool {
+        false
+    }
+
     /// Returns a value of a setting as the store's own configuration has it, such as `--snapshot-count=10000`.
     fn config_line(&self, name: &str, value: &str) -> Option<String>;
 }
@@ -278,6 +283,8 @@ pub struct Deviation {
     pub key: &'static str,
     pub value: String,
     pub stock: String,
+    /// Whether the stock value cannot be chosen.
+    pub is_fixed: bool,
 }
 
 impl std::fmt::Display for Deviation {
@@ -298,6 +305,7 @@ pub fn deviations(system: &dyn System) -> Vec<Deviation> {
             key: setting.key,
             value,
             stock,
+            is_fixed: operator.is_fixed(setting.key),
         })
     });
     deviations.collect()

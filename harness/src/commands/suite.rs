@@ -169,6 +169,7 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
             resume_or_start(args, &suite, &suite_dir, &history, &corpus, program)?;
         let mut remarks = orphaned_seed_remarks(&corpus.failing, &suite, args);
         remarks.extend(suite.left_out.iter().cloned());
+        remarks.extend(suite.deviations(args.binary.as_ref(), &args.spec.display().to_string())?);
         session.progress().note(&format!(
             "suite {}, seed {}, directory {}; to resume after an interruption: {}",
             suite.name,

@@ -30,7 +30,7 @@ mod plan;
 pub mod prefill;
 pub mod prepare;
 pub mod program;
-mod record;
+pub(crate) mod record;
 mod recovering;
 pub(crate) mod recovery;
 pub(crate) mod replicas;

@@ -123,10 +123,10 @@ pub(super) fn left_out(plan: &FaultPlan, missing: &[String]) -> Vec<String> {
 }
 
 /// Returns a sentence that names the settings which differ from the store's own defaults, if there are any.
-fn stock_settings(system: &dyn systems::System) -> Option<String> {
+pub(crate) fn stock_settings(system: &dyn systems::System) -> Option<String> {
     let deviations = systems::internal::deviations(system).iter().join(", ");
     (!deviations.is_empty())
-        .then(|| format!("The store's own defaults: this run had {deviations}."))
+        .then(|| format!("The store's own defaults were replaced by {deviations}."))
 }
 
 /// Returns a path as an absolute, shell-quoted argument.

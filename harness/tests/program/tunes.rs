@@ -480,3 +480,17 @@ fn a_plan_names_the_stock_interval_and_the_faults_that_are_left_out() {
     assert!(plan.contains("settings: checkpoint.every=1000, "), "{plan}");
     assert!(!sandbox.dir.path().join("runs").exists());
 }
+
+#[test]
+fn a_setting_that_the_description_depends_on_is_named_but_not_changed() {
+    if !has(&["redis-server"]) {
+        return;
+    }
+    let flags = "tune --plan --env loopback --system redis-sentinel";
+    let (code, plan, stderr) = Sandbox::new().run(&Vec::from_iter(flags.split(' ')));
+    assert_eq!(code, 0, "{stderr}");
+    assert!(
+        plan.contains("own defaults: appendonly=yes (stock: no)\n"),
+        "{plan}"
+    );
+}

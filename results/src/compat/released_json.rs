@@ -1,10 +1,10 @@
 //! The released keys of `results.json`. The released analyses fill them, and the experiment's advice then replaces theirs, so that
 //! the file gives one answer.
 
-use crate::TargetStatus;
 use crate::experiment::{Metric, Outcome, Report, Row};
-use crate::sweep::{Scenario, Sweep, Target, analyse};
+use crate::sweep::{Scenario, Sweep, Target, WaitTime, analyse};
 use crate::tune::{self, Miss, Sizing, Tradeoff, Tuning, VariantResult};
+use crate::{Measurement, TargetStatus};
 use serde_json::{Value, json};
 
 pub fn tuning_json(report: &Report<'_>, tuning: &Tuning, sizing: &Sizing) -> Value {
@@ -39,6 +39,16 @@ pub fn tuning_json(report: &Report<'_>, tuning: &Tuning, sizing: &Sizing) -> Val
         for point in &mut tradeoff.points {
             if let Some(tested) = controlled.variant(point.variant) {
                 point.readings = tested.readings;
+                // The released analysis takes the first loss, which may be that of a mere kill.
+                point.power_loss = match tested.readings.rpo_ms {
+                    Measurement::Measured(ms) if point.power_loss.is_some() => {
+                        Some(WaitTime::Ms(ms))
+                    }
+                    Measurement::AtLeast(ms) if point.power_loss.is_some() => {
+                        Some(WaitTime::LongerThanMs(ms))
+                    }
+                    _ => point.power_loss,
+                };
             }
         }
     }

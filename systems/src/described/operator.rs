@@ -333,6 +333,13 @@ impl Operator for Described {
         by_version.or_else(|| self.description.settings.get(name)?.stock_value())
     }
 
+    fn is_fixed(&self, name: &str) -> bool {
+        self.description
+            .settings
+            .get(name)
+            .is_some_and(|setting| setting.is_fixed())
+    }
+
     fn config_line(&self, name: &str, value: &str) -> Option<String> {
         self.description.config_line(name, value)
     }

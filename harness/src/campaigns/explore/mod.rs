@@ -95,6 +95,9 @@ pub(crate) fn header(spec: &TestSpec, system: &dyn System, seed: u64) -> Explora
     header.settings = spec.system_settings();
     header.why_no_large_values = crate::run::prefill::why_no_texts(spec, system);
     header.not_described = gaps::sentences(spec, system);
+    header
+        .not_described
+        .extend(crate::run::record::stock_settings(system));
     header.min_injections = MIN_INJECTIONS;
     header.version = text::RELEASE.to_owned();
     header.started = jiff::Timestamp::now().to_string();

@@ -123,6 +123,26 @@ impl TestSuite {
     /// Validates every test as far as possible without starting anything. Returns the test that determines the
     /// environment: one with servers, if there is any.
     pub fn check(&self, binary: Option<&PathBuf>, origin: &str) -> Result<ValidatedTest> {
+        let has_servers = |checked: &ValidatedTest| checked.system.servers().is_some();
+        let representative = self
+            .validate(binary, origin)?
+            .into_iter()
+            .find_or_last(has_servers);
+        representative
+            .ok_or_else(|| Failure::usage(format!("{origin}: tests: there are no tests to run")))
+    }
+
+    /// Returns a sentence that names the settings in which tests with thresholds differ from their stores' own defaults.
+    pub fn deviations(&self, binary: Option<&PathBuf>, origin: &str) -> Result<Option<String>> {
+        let tests = self.tests.iter().zip(self.validate(binary, origin)?);
+        let measured = tests.filter(|(test, _)| !test.expect.is_empty());
+        let keys = measured
+            .flat_map(|(_, checked)| systems::internal::deviations(checked.system.as_ref()));
+        let keys = keys.map(|deviation| deviation.key).unique().join(", ");
+        Ok((!keys.is_empty()).then(|| format!("These settings are not the store's own defaults: {keys}. The report of each run has their values.")))
+    }
+
+    fn validate(&self, binary: Option<&PathBuf>, origin: &str) -> Result<Vec<ValidatedTest>> {
         let mut all = Vec::new();
         for test in &self.tests {
             test.check_finds(origin)?;
@@ -139,10 +159,7 @@ impl TestSuite {
                     .map_err(|failure| failure.context(format_args!("{origin}: test {name}")))?,
             );
         }
-        let has_servers = |checked: &ValidatedTest| checked.system.servers().is_some();
-        let representative = all.into_iter().find_or_last(has_servers);
-        representative
-            .ok_or_else(|| Failure::usage(format!("{origin}: tests: there are no tests to run")))
+        Ok(all)
     }
 }
 

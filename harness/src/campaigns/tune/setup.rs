@@ -69,7 +69,15 @@ fn why_unavailable(
         .map(Into::into)
         .collect();
     let why = validate(spec, binary).and_then(|checked| checked.why_unavailable(kind, environment));
-    why.unwrap_or_else(|failure| Some(failure.to_string()))
+    // Validation names the field of the spec, which the user of a tuning has not written.
+    why.unwrap_or_else(|failure| {
+        Some(
+            failure
+                .to_string()
+                .trim_start_matches("nemesis: ")
+                .to_owned(),
+        )
+    })
 }
 
 /// Returns the part of the design that the spec determines.

@@ -297,7 +297,9 @@ impl Description {
             at_path(&path(".default"), setting.accept(&default))?;
             at_path(&path(".variable"), setting.accept(&setting.default_text))?;
             at_path(&path(".try"), setting.to_try.iter().try_for_each(accept))?;
-            at_path(&path(".stock"), setting.stock.iter().try_for_each(accept))?;
+            if !setting.is_fixed() {
+                at_path(&path(".stock"), setting.stock.iter().try_for_each(accept))?;
+            }
             let is_value = |name: &Placeholder| match name.name.as_str() {
                 "value" => Ok(()),
                 other => Err(format!("it can use `{{value}}`, not `{{{other}}}`")),

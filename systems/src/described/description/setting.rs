@@ -140,6 +140,10 @@ impl Setting {
         self.plain_values(self.stock.as_slice()).pop()
     }
 
+    pub(crate) fn is_fixed(&self) -> bool {
+        self.one_of.len() == 1
+    }
+
     pub(crate) fn values_to_try(&self) -> Vec<String> {
         self.plain_values(&self.to_try)
     }
