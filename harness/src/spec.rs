@@ -74,9 +74,10 @@ pub(crate) struct TestSpec {
     /// Number of writes that overwrite prefilled keys after the prefill, so that the state has old versions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub overwrites: Option<u64>,
-    /// Whether the prefill uses the description's `tuning.batch`. That is faster, but each batch is one entry of the log.
+    /// Whether the prefill and the background load use the description's `tuning.batch` and `tuning.grpc`.
+    /// That is faster, but each batch is one entry of the log.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub batch_prefill: bool,
+    pub bulk_writes: bool,
     /// Whether to run the system's maintenance tasks before and during the load. By default, only a tuning runs them.
     #[serde(rename(serialize = "upkeep"), alias = "upkeep")]
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -201,7 +202,7 @@ impl Default for TestSpec {
             workloads: vec!["register".into(), "ledger".into()],
             prefill: Size(1 << 20),
             overwrites: None,
-            batch_prefill: false,
+            bulk_writes: false,
             maintenance: None,
             traffic: Vec::new(),
             strict_logs: false,

@@ -257,11 +257,12 @@ tuning:
         - --initial-advertise-peer-urls=http://{addr:2380}
         - --initial-cluster={members}
         - --initial-cluster-token={run}
-  batch:
-    # A transaction may have 128 operations.
-    size: 128
-    each: {requestPut: {key: "{key|base64}", value: "{value|base64}"}}
-    request: {post: /v3/kv/txn, body: {success: "{batch|json}"}}
+  # The gateway that the operations use would take most of a server's time.
+  grpc:
+    write: {method: /etcdserverpb.KV/Put, fields: {1: "{key}", 2: "{value}"}}
+    # Each write is a `request_put` in the list `success`. A transaction may have 128.
+    batch: {method: /etcdserverpb.KV/Txn, fields: {2: {2: {1: "{key}", 2: "{value}"}}}}
+    batch-size: 128
 
 operations:
   read:

@@ -3,7 +3,7 @@
 //! An [`Operator`] does what a store's users and operators do besides reading and writing keys, and knows the limits that the
 //! store states. An adapter without one has only the plain tasks of [`System::maintenance`].
 
-use crate::{Result, System};
+use crate::{Client, Result, System};
 use async_trait::async_trait;
 use bucket::Bucket;
 use schemars::JsonSchema;
@@ -237,6 +237,11 @@ pub trait Operator: Send + Sync {
     /// Returns the value that the store uses for a setting when it is not configured, if that is known to differ from ours.
     fn stock_value(&self, name: &str) -> Option<String>;
 
+    /// Returns a client that only writes, if the store has a faster protocol for that than for its operations.
+    fn bulk_writer(&self, _node: &NodeId) -> Option<Box<dyn Client>> {
+        None
+    }
+
     /// Returns whether a setting allows only one value, because the description depends on it.
     fn is_fixed(&self, _name: &str) -> bool {
         false
@@ -351,6 +356,22 @@ pub fn trade_offs(system: &dyn System) -> Vec<TradeOff> {
         .operator()
         .map(Operator::trade_offs)
         .unwrap_or_default()
+}
+
+/// Connects a client for writes that are not checked. With `is_bulk`, it uses the store's fastest protocol.
+pub async fn connect_writer(
+    system: &dyn System,
+    node: &NodeId,
+    is_bulk: bool,
+) -> Result<Box<dyn Client>> {
+    if is_bulk
+        && let Some(client) = system
+            .operator()
+            .and_then(|operator| operator.bulk_writer(node))
+    {
+        return Ok(client);
+    }
+    system.connect(node).await
 }
 
 pub fn has_digest(system: &dyn System) -> bool {

@@ -84,7 +84,7 @@ macro_rules! convert_spec {
                     maintenance: spec.upkeep,
                     traffic: Vec::new(),
                     strict_logs: false,
-                    batch_prefill: false,
+                    bulk_writes: false,
                     ignored_errors: Vec::new(),
                     failure_rate: None,
                     fault_time_scale: spec.stretch,

@@ -40,6 +40,7 @@ pub(super) fn start(prepared: &PreparedRun, recovering: &Recovering) -> JoinSet<
                 every: Duration::from_secs_f64(background.clients as f64 / background.rate as f64),
                 keys: keys(background, prepared.spec.prefill),
                 bytes: background.value.0 as usize,
+                is_bulk: prepared.spec.bulk_writes,
                 seed: workloads::seed::derive(prepared.seed, &format!("background {number}")),
             };
             tasks.spawn(writer.run().boxed());
@@ -100,6 +101,7 @@ struct Writer {
     every: Duration,
     keys: u64,
     bytes: usize,
+    is_bulk: bool,
     seed: u64,
 }
 
@@ -111,7 +113,9 @@ impl Writer {
         let mut count = 0;
         loop {
             let node = &self.nodes[self.node % self.nodes.len()];
-            let Ok(mut client) = self.system.connect(node).await else {
+            let Ok(mut client) =
+                systems::internal::connect_writer(self.system.as_ref(), node, self.is_bulk).await
+            else {
                 self.next_node().await;
                 continue;
             };

@@ -12,6 +12,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use systems::System;
+use systems::internal::connect_writer;
 use testbed::NodeId;
 use tokio::time::Instant;
 use workloads::keys::PRELOAD;
@@ -65,10 +66,10 @@ pub(crate) async fn fill(
     }
     let mut writes = Writes::filling(bytes, spec.deadline.0);
     let nodes = Vec::from_iter((1..=spec.nodes).map(NodeId::numbered));
-    if spec.batch_prefill && has_batches(system) {
+    if spec.bulk_writes && has_batches(system) {
         writes.make_batches(system, &nodes).await?;
         writes.begun.store(writes.count, Ordering::Relaxed);
-    } else if spec.batch_prefill {
+    } else if spec.bulk_writes {
         writes = writes.at_full_speed(system);
     }
     writes.count += spec.overwrites.unwrap_or_default();
@@ -121,6 +122,8 @@ pub(crate) struct Writes {
     /// Writes per second, or `None` for as fast as the store accepts them.
     pub rate: Option<f64>,
     pub deadline: Duration,
+    /// Whether they use the store's fastest protocol, instead of that of the checked operations.
+    pub is_bulk: bool,
     /// Number of writes that have been started.
     pub begun: AtomicU64,
     /// Once it is set, the writes that are due later are not sent.
@@ -145,14 +148,16 @@ impl Writes {
             clients: CLIENTS,
             rate: None,
             deadline,
+            is_bulk: false,
             begun: AtomicU64::new(0),
             ends_at: OnceLock::new(),
             started: OnceLock::new(),
         }
     }
 
-    /// Adds writers, unless each would be a process.
+    /// Uses the fastest protocol, and adds writers unless each would be a process.
     pub fn at_full_speed(mut self, system: &dyn System) -> Self {
+        self.is_bulk = true;
         if !system.clients_are_programs() {
             self.clients = self.clients.max(FULL_SPEED_CLIENTS);
         }
@@ -178,9 +183,10 @@ impl Writes {
         nodes: &[NodeId],
         end: Instant,
     ) -> Result<Written> {
-        let mut writers =
-            try_join_all((0..self.clients).map(|number| Writer::connect(system, nodes, number)))
-                .await?;
+        let mut writers = try_join_all(
+            (0..self.clients).map(|number| Writer::connect(system, nodes, number, self.is_bulk)),
+        )
+        .await?;
         if self.rate.is_some() || system.clients_are_programs() {
             // Starting a client and finding a writable server are no part of a latency or a speed, so the schedule starts after a first write.
             let first = writers.iter_mut().map(|writer| self.send_next(writer, end));
@@ -364,16 +370,23 @@ struct Writer<'a> {
     nodes: &'a [NodeId],
     /// Index of the current node, modulo the number of nodes.
     node: usize,
+    is_bulk: bool,
     client: Box<dyn systems::Client>,
 }
 
 impl<'a> Writer<'a> {
-    async fn connect(system: &'a dyn System, nodes: &'a [NodeId], node: usize) -> Result<Self> {
-        let client = system.connect(&nodes[node % nodes.len()]).await?;
+    async fn connect(
+        system: &'a dyn System,
+        nodes: &'a [NodeId],
+        node: usize,
+        is_bulk: bool,
+    ) -> Result<Self> {
+        let client = connect_writer(system, &nodes[node % nodes.len()], is_bulk).await?;
         Ok(Self {
             system,
             nodes,
             node,
+            is_bulk,
             client,
         })
     }
@@ -383,10 +396,12 @@ impl<'a> Writer<'a> {
         tokio::time::sleep(RETRY_PAUSE).await;
         self.node += 1;
         // If the node is unreachable, the next write on the old client reports the error.
-        if let Ok(other) = self
-            .system
-            .connect(&self.nodes[self.node % self.nodes.len()])
-            .await
+        if let Ok(other) = connect_writer(
+            self.system,
+            &self.nodes[self.node % self.nodes.len()],
+            self.is_bulk,
+        )
+        .await
         {
             self.client = other;
         }

@@ -63,9 +63,7 @@ fn the_documented_defaults_are_those_of_the_code() {
             ("overlap", None) => "1".into(),
             ("schedule" | "load", None) => "[]".into(),
             ("compare_replicas", None) => "true".into(),
-            ("batch_prefill" | "fail_fast" | "strict_logs" | "upgrade_once", None) => {
-                "false".into()
-            }
+            ("bulk_writes" | "fail_fast" | "strict_logs" | "upgrade_once", None) => "false".into(),
             (_, None) => "none".into(),
         };
         assert_eq!(default, expected, "{field}");

@@ -115,6 +115,7 @@ pub struct Described {
     processes: Processes,
     deployment: Deployment,
     clients: Arc<lines::ClientPool>,
+    grpc_pool: Arc<tuning::GrpcPool>,
     awaited: parking_lot::Mutex<Option<String>>,
     formed: AtomicBool,
     failed_steps: failed_steps::FailedSteps,
@@ -226,6 +227,7 @@ impl Described {
                 ..Deployment::new(description, settings)
             },
             clients: Arc::new(clients),
+            grpc_pool: Arc::default(),
             http: crate::request::http(0)?,
             tested: None,
             program: PathBuf::new(),

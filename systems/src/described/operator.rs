@@ -333,6 +333,10 @@ impl Operator for Described {
         by_version.or_else(|| self.description.settings.get(name)?.stock_value())
     }
 
+    fn bulk_writer(&self, node: &NodeId) -> Option<Box<dyn crate::Client>> {
+        self.grpc_writer(node)
+    }
+
     fn is_fixed(&self, name: &str) -> bool {
         self.description
             .settings

@@ -2,6 +2,9 @@
 //! start on the user's data.
 
 mod files;
+mod grpc;
+
+pub(super) use grpc::Pool as GrpcPool;
 
 use super::body::Body;
 use super::description::{Setting, for_version};
@@ -55,6 +58,8 @@ pub(crate) struct Section {
     key_count: Option<Request>,
     /// How to load many writes with one request.
     batch: Option<Batch>,
+    /// Writes over gRPC, for loads that are not checked.
+    grpc: Option<grpc::Section>,
 }
 
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
@@ -122,6 +127,9 @@ impl Section {
                 return Err((KEY_COUNT, "expected a request with a `value`".into()));
             }
             request.check(known).map_err(|why| (KEY_COUNT, why))?;
+        }
+        if let Some(grpc) = &self.grpc {
+            grpc.check().map_err(|why| ("tuning.grpc", why))?;
         }
         let batch = self.batch.as_ref();
         batch.map_or(Ok(()), |batch| {
@@ -208,12 +216,7 @@ impl Batch {
         if !(1..=MAX_BATCH_SIZE).contains(&self.size) {
             return Err(format!("`size` must be from 1 to {MAX_BATCH_SIZE}"));
         }
-        self.each.check(&|name| match name.name.as_str() {
-            "key" | "value" => Ok(()),
-            other => Err(format!(
-                "`each` can use `{{key}}` and `{{value}}`, not `{{{other}}}`"
-            )),
-        })?;
+        self.each.check(&check_write_placeholder)?;
         let is_redis = !self.request.redis.is_empty();
         let has_batch = std::cell::Cell::new(false);
         self.request.check(&|name| {
@@ -266,8 +269,34 @@ impl Batch {
     }
 }
 
+fn check_write_placeholder(name: &Placeholder) -> std::result::Result<(), String> {
+    match name.name.as_str() {
+        "key" | "value" => Ok(()),
+        other => Err(format!(
+            "a write can use `{{key}}` and `{{value}}`, not `{{{other}}}`"
+        )),
+    }
+}
+
 fn write_resolver(write: &Op) -> impl Resolver {
     move |name: &Placeholder| operations::value(write, &name.name).map(Cow::into_owned)
+}
+
+impl Described {
+    fn grpc(&self) -> Option<&grpc::Section> {
+        self.extensions.tuning.as_ref()?.grpc.as_ref()
+    }
+
+    /// Returns a client that writes over gRPC, if the description has such a call.
+    pub(super) fn grpc_writer(&self, id: &NodeId) -> Option<Box<dyn crate::Client>> {
+        let grpc = self.grpc()?;
+        let server = self.deployment.on(id).ok()?.server(grpc.port);
+        Some(Box::new(grpc::Writer::new(
+            &grpc.write,
+            &self.grpc_pool,
+            server,
+        )))
+    }
 }
 
 #[async_trait]
@@ -351,10 +380,24 @@ impl Tunable for Described {
     }
 
     fn batch_size(&self) -> Option<usize> {
-        Some(self.extensions.tuning.as_ref()?.batch.as_ref()?.size)
+        match self.grpc() {
+            Some(grpc) if grpc.batch.is_some() => Some(grpc.batch_size),
+            _ => Some(self.extensions.tuning.as_ref()?.batch.as_ref()?.size),
+        }
     }
 
     async fn write_batch(&self, id: &NodeId, writes: &[Op], timeout: Duration) -> Result<()> {
+        if let Some(grpc) = self.grpc()
+            && let Some(call) = &grpc.batch
+        {
+            let server = self.deployment.on(id)?.server(grpc.port);
+            let sent = grpc::Writer::new(call, &self.grpc_pool, server)
+                .send(writes, timeout)
+                .await;
+            return sent.map_err(|failure| {
+                Error::Failed(format!("{id}: tuning.grpc.batch: {}", failure.reason()))
+            });
+        }
         let failed = |why: String| Error::Failed(format!("{id}: tuning.batch: {why}"));
         let section = self.extensions.tuning.as_ref();
         let batch = section.and_then(|section| section.batch.as_ref());
@@ -487,7 +530,23 @@ mod tests {
             ),
             (
                 "{batch: {size: 1, each: ['{addr}'], request: {redis: [A]}}}",
-                "`each` can use",
+                "a write can use",
+            ),
+            (
+                "{grpc: {write: {method: Put, fields: {1: a}}}}",
+                "must be a path",
+            ),
+            (
+                "{grpc: {write: {method: /a/b, fields: {0: a}}}}",
+                "not a field number",
+            ),
+            (
+                "{grpc: {write: {method: /a/b, fields: {1: {2: '{addr}'}}}}}",
+                "a write can use",
+            ),
+            (
+                "{grpc: {write: {method: /a/b, fields: {1: [a]}}}}",
+                "expected a string, or a map",
             ),
         ] {
             let error = parse(section).unwrap_err().to_string();

@@ -370,6 +370,7 @@ fn overwrites(spec: &TestSpec, count: u64, seed: u64) -> Writes {
         seed,
         bytes: load.value.0 as usize,
         clients: load.clients,
+        is_bulk: true,
         ..Writes::filling(0, spec.deadline.0)
     }
 }

@@ -49,7 +49,7 @@ pub(super) async fn pass_long_interval(ctx: &Context, follower: &NodeId) -> Dura
         });
         tokio::select! {
             _ = compacted => {}
-            () = Filler::write(ctx, follower, amount) => {}
+            () = Filler::write(ctx, follower, amount, true) => {}
         }
     }
     began.elapsed()
@@ -165,7 +165,7 @@ pub(super) async fn by_writes(
 /// Writes this amount of filler, or as much as time allows, and triggers snapshots on the other servers.
 pub(crate) async fn by_amount(ctx: &Context, absent: &NodeId, amount: Amount) {
     let deadline = Instant::now() + TIMEOUT;
-    let _ = timeout_at(deadline, Filler::write(ctx, absent, amount)).await;
+    let _ = timeout_at(deadline, Filler::write(ctx, absent, amount, false)).await;
     take_snapshots(ctx, absent).await;
 }
 

@@ -96,6 +96,8 @@ impl Amount {
 pub(super) struct Filler {
     value_bytes: u64,
     writers: usize,
+    /// Whether they use the store's fastest protocol.
+    is_bulk: bool,
     acknowledged: AtomicU64,
     /// For each writer with an acknowledged write: the last acknowledged value, and the last value sent.
     last_values: Mutex<BTreeMap<usize, [Value; 2]>>,
@@ -135,13 +137,14 @@ impl Filler {
         Self {
             value_bytes: (retained_bytes / MAX_RETAINED_WRITES).clamp(VALUE_BYTES.0, VALUE_BYTES.1),
             writers: KEYS,
+            is_bulk: false,
             acknowledged: AtomicU64::new(0),
             last_values: Mutex::default(),
         }
     }
 
-    /// Writes this amount to the servers other than `absent`.
-    pub async fn write(ctx: &Context, absent: &NodeId, amount: Amount) {
+    /// Writes this amount to the servers other than `absent`. With `is_bulk`, it uses the store's fastest protocol.
+    pub async fn write(ctx: &Context, absent: &NodeId, amount: Amount, is_bulk: bool) {
         let writers = if amount.bytes >= VALUE_BYTES.0 {
             KEYS
         } else if amount.writes > LONG_LOG_WRITERS.1 && !ctx.system.clients_are_programs() {
@@ -152,6 +155,7 @@ impl Filler {
         let filler = Self {
             value_bytes: amount.bytes,
             writers,
+            is_bulk,
             ..Self::new(0)
         };
         let entropy = amount.writes * amount.bytes * 6 / 8;
@@ -193,7 +197,9 @@ impl Filler {
         // Use fresh values, because one that the follower has seen before could be sent as a reference.
         let mut stream = Stream::derive(ctx.clock.now(), &format!("nemesis/filler {writer}"));
         for node in nodes.iter().cycle().skip(writer) {
-            if let Ok(mut client) = ctx.system.connect(node).await {
+            if let Ok(mut client) =
+                systems::internal::connect_writer(ctx.system.as_ref(), node, self.is_bulk).await
+            {
                 while self.entropy() < goal {
                     let value =
                         Value::Text(random_text(&mut stream, self.value_bytes as usize).into());

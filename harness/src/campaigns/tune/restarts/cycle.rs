@@ -6,8 +6,8 @@ use crate::exit::Result;
 use crate::run::prefill::Writes;
 use crate::run::prepare::ValidatedTest;
 use results::sweep::Interval;
-use std::time::Duration;
-use systems::System;
+use std::time::{Duration, SystemTime};
+use systems::{LogFiles, ServerStatus, System};
 use tokio::time::{Instant, sleep, timeout};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
@@ -29,6 +29,20 @@ pub(super) struct EndOfCycle {
     pub age: Duration,
     /// The longest time that was seen between two events.
     pub length: Duration,
+}
+
+/// What changes when a checkpoint completes: its index, the number of checkpoints, or the time of its file.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct CheckpointId(Option<u64>, Option<u64>, Option<SystemTime>);
+
+impl CheckpointId {
+    fn new(status: &ServerStatus, files: &LogFiles) -> Self {
+        Self(
+            status.checkpoint_index,
+            status.checkpoints_written,
+            files.checkpoint_modified,
+        )
+    }
 }
 
 /// Waits until an event is almost due. `next` waits for the next one. Returns `None` if one takes longer than `limit`, or they
@@ -157,6 +171,11 @@ impl Restarts {
         Ok((output, writes.begun.into_inner()))
     }
 
+    pub(super) async fn last_checkpoint(&self, system: &dyn System) -> Option<CheckpointId> {
+        let (status, files) = self.inspect_leader(system).await?;
+        Some(CheckpointId::new(&status, &files))
+    }
+
     /// Waits until the leader has another checkpoint, or a shorter log.
     pub(super) async fn next_checkpoint(&self, system: &dyn System) {
         let (mut first, mut longest) = (None, None);
@@ -164,11 +183,7 @@ impl Restarts {
         loop {
             let start = Instant::now();
             if let Some((status, files)) = self.inspect_leader(system).await {
-                let checkpoint = (
-                    status.checkpoint_index,
-                    status.checkpoints_written,
-                    files.checkpoint_modified,
-                );
+                let checkpoint = CheckpointId::new(&status, &files);
                 let length = files.log_entries.or(files.log_bytes);
                 if *first.get_or_insert(checkpoint) != checkpoint || length < longest {
                     return;

@@ -161,6 +161,11 @@ impl Restarts {
                 .await
                 .map_err(|_| Failure::harness("the servers stopped accepting writes"))??;
             writer.add_written(last_writes);
+            if let Some(log) = &mut log
+                && writer.has_left_cycle().await
+            {
+                log.fill = Some(0.0);
+            }
         }
         let at = Instant::now();
         self.kill(checked.system.as_ref()).await?;

@@ -3,6 +3,7 @@
 //! A log is filled by a feedback loop on its measured length, so the crash comes just before a checkpoint no matter when the earlier
 //! ones happened.
 
+use super::cycle::CheckpointId;
 use super::{Restarts, nominal_time, overwrites};
 use crate::campaigns::tune::design::{LOG_FILL, is_time, number_of, target_log, writes_per_unit};
 use crate::exit::Result;
@@ -31,6 +32,8 @@ const MAX_FILL: f64 = 1.25;
 const DRAIN_STEP: f64 = 0.3;
 /// A checkpoint that comes early empties the log, which is then filled again, up to this many times.
 const MAX_FILL_ATTEMPTS: u32 = 8;
+/// The start of a cycle is found in steps of these shares of the interval: one long one, and then up to this many short ones.
+const CYCLE_SEARCH: (f64, f64, u32) = (0.6, 0.05, 24);
 /// A shorter load keeps the clients of the spec.
 const MIN_FULL_SPEED_WRITES: u64 = 2_000;
 /// Further attempts aim below the longest log so far, because the store evidently does not keep to its interval.
@@ -82,6 +85,8 @@ pub struct Writer<'a> {
     maintenance: Maintenance<'a>,
     /// Number of writes so far.
     written: Cell<u64>,
+    /// For a store that hides its log: a checkpoint, and the number of writes that it certainly holds.
+    cycle_start: Cell<Option<(CheckpointId, u64)>>,
 }
 
 impl<'a> Writer<'a> {
@@ -98,6 +103,7 @@ impl<'a> Writer<'a> {
             checked,
             maintenance,
             written: Cell::new(0),
+            cycle_start: Cell::new(None),
         }
     }
 
@@ -143,6 +149,7 @@ impl<'a> Writer<'a> {
         } else {
             Writes::filling(state_bytes, Duration::ZERO).count
         };
+        self.find_cycle_start(longest).await?;
         let (mut attempt, mut drain_steps, peak) = (0, 0, Cell::new(0.0));
         loop {
             self.maintenance.once().await;
@@ -162,7 +169,11 @@ impl<'a> Writer<'a> {
                 target = reached * LOG_FILL.powi((1 + attempt - FULL_LENGTH_ATTEMPTS) as i32);
             }
             // Without a measurement, assume that every checkpoint came exactly on time.
-            let assumed = (prefill + self.written.get()) as f64 % interval.unwrap_or(f64::INFINITY);
+            let since_checkpoint = match self.cycle_start.get() {
+                Some((_, before)) => self.written.get() - before,
+                None => prefill + self.written.get(),
+            };
+            let assumed = since_checkpoint as f64 % interval.unwrap_or(f64::INFINITY);
             let length = reserved as f64 + log.map_or(assumed, |log| log.writes as f64);
             let is_in_bytes = log.is_some_and(|log| log.bytes.is_some());
             if let (Some(interval), false) = (interval, is_time(setting.unit)) {
@@ -221,6 +232,58 @@ impl<'a> Writer<'a> {
                 self.await_log(target, &peak),
             )
             .await?;
+        }
+    }
+
+    /// Writes until just after a checkpoint, if the store shows its checkpoints but not its log. The base state ends with a log of
+    /// unknown length, so counting from there would run past a checkpoint, and crash with an empty log.
+    async fn find_cycle_start(&self, max_writes: f64) -> Result<()> {
+        let (restarts, system) = (self.restarts, self.checked.system.as_ref());
+        let Some(interval) = self.interval(self.checked.spec.prefill.0) else {
+            return Ok(());
+        };
+        let can_fill = LOG_FILL * interval <= max_writes
+            && !is_time(self.tail.setting.unit)
+            && self.tail.design.fixed_writes.is_none();
+        if !can_fill
+            || self.cycle_start.get().is_some()
+            || system.tunable().is_none()
+            || restarts.log(self.checked).await.is_some()
+            || !restarts.shows_checkpoints(system).await
+        {
+            return Ok(());
+        }
+        let (long_step, short_step, max_steps) = CYCLE_SEARCH;
+        self.write("find the cycle", (long_step * interval) as u64, None)
+            .await?;
+        restarts.settle(self.checked).await;
+        let first = restarts.last_checkpoint(system).await;
+        for step in 1..=max_steps {
+            let before = self.written.get();
+            let phase = format!("find the cycle, step {step}");
+            self.write(&phase, (short_step * interval).ceil() as u64, None)
+                .await?;
+            restarts.settle(self.checked).await;
+            if let Some(latest) = restarts.last_checkpoint(system).await
+                && Some(latest) != first
+            {
+                self.cycle_start.set(Some((latest, before)));
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether a checkpoint has emptied a hidden log that was counted as full.
+    pub(super) async fn has_left_cycle(&self) -> bool {
+        match self.cycle_start.get() {
+            Some((start, _)) => {
+                self.restarts
+                    .last_checkpoint(self.checked.system.as_ref())
+                    .await
+                    != Some(start)
+            }
+            None => false,
         }
     }
 

@@ -316,7 +316,14 @@ impl CrashTrial<'_> {
             }
             part.add_value(Metric::LogBytes, log.bytes.map(|bytes| bytes as f64));
             if *fault != Scenario::Control {
-                part.add_value(Metric::LogFill, log.fill);
+                let basis = if log.is_observed {
+                    Measurement::Measured
+                } else {
+                    Measurement::Predicted
+                };
+                if let Some(fill) = log.fill {
+                    part.add(Metric::LogFill, basis(fill));
+                }
             }
         }
     }

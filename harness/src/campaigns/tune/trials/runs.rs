@@ -6,6 +6,7 @@ use crate::campaigns::experiment::runs::Runs;
 use crate::campaigns::sweep::grid::{Builder, GridPoint};
 use crate::campaigns::sweep::queue::Task;
 use crate::campaigns::sweep::schedule::QUIET;
+use crate::campaigns::sweep::shared_setup::SharedSetup;
 use crate::campaigns::sweep::spec::SweepSpec;
 use crate::exit::Result;
 use crate::spec::{Size, Span};
@@ -14,6 +15,7 @@ use results::sweep::Scenario;
 use results::tune::BASELINE;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
+use systems::System;
 
 const WARM_UP: Duration = Duration::from_millis(700);
 /// The range of the pauses between faults: if the age of the log does not matter to the RTO, and if it does.
@@ -85,11 +87,9 @@ impl Trials<'_> {
         if !losses.any(|seconds| seconds > 0.0) {
             return Ok(false);
         }
-        let system = self.checked(cell.variant)?.system;
-        let has_permitted_losses = system
-            .storage()
-            .is_some_and(|storage| !storage.permitted_losses().is_empty());
-        Ok(system.guarantees().durability.is_none() && !has_permitted_losses)
+        Ok(!declares_losses(
+            self.checked(cell.variant)?.system.as_ref(),
+        ))
     }
 
     fn pace(&self, experiment: &Experiment) -> SweepSpec {
@@ -115,7 +115,7 @@ impl Trials<'_> {
     fn point(&self, pace: &SweepSpec, experiment: &Experiment, cell: &Cell) -> Result<GridPoint> {
         let current = self.checked(BASELINE)?;
         let mut base = self.engine.base.clone();
-        (base.prefill, base.batch_prefill) = (Size(cell.state_bytes), true);
+        (base.prefill, base.bulk_writes) = (Size(cell.state_bytes), true);
         base.quiet_period.0 = base.quiet_period.0.min(QUIET);
         if let Some(background) = &mut base.background {
             background.rate = (self.sizing.run_writes_per_s as u64).max(1);
@@ -139,6 +139,15 @@ impl Trials<'_> {
             &BTreeMap::new(),
         )?;
         point.recoveries = cell.wanted;
+        // A loss would be a violation here, and the crash trials have seen none, so power losses can follow each other in one run.
+        let checked = self.checked(cell.variant)?;
+        if fault == Scenario::PowerLoss
+            && cell.method == Method::Check
+            && !declares_losses(checked.system.as_ref())
+        {
+            point.common =
+                SharedSetup::new(&point.spec, Scenario::KillAll, checked.system.as_ref());
+        }
         if let Some(common) = &mut point.common {
             common.joins_rounds = true;
             // Simulated disks would slow down the catch-ups of a run that has a power loss too.
@@ -148,4 +157,12 @@ impl Trials<'_> {
         }
         Ok(point)
     }
+}
+
+/// Returns whether the settings of a store say what it may lose in a crash.
+fn declares_losses(system: &dyn System) -> bool {
+    let has_permitted_losses = system
+        .storage()
+        .is_some_and(|storage| !storage.permitted_losses().is_empty());
+    system.guarantees().durability.is_some() || has_permitted_losses
 }
