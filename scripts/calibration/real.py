@@ -25,6 +25,7 @@ SERVERS = {
     "zookeeper": ("zookeeper", "snap.count", "2000", 1500),
     "postgresql": ("postgresql-single", "max_wal_size", "33554432", 2000),
 }
+LINES = {"etcd": "--snapshot-count=2000", "redis": "save 3 1", "zookeeper": "snapCount=2000", "postgresql": "max_wal_size = 32MB"}
 
 
 def control(module: str, arguments: list[str], directory: Path) -> tuple[Any, str]:
@@ -59,10 +60,14 @@ def failover(store: str, program: Path, directory: Path) -> list[Row]:
 
 def tune(store: str, program: Path, directory: Path) -> list[Row]:
     system, setting, value, cycle_writes = SERVERS[store]
-    flags = ["--system", system, "--profile", "test", "--nodes", "1", "--set", f"{setting}={value}", "--vary", setting, "--values", value]
+    # Releases up to 0.2.0 have no profiles, and print no line of configuration.
+    is_recent = "--profile" in subprocess.check_output([program, "tune", "--help"], text=True)
+    flags = ["--system", system, *(["--profile", "test"] if is_recent else []), "--nodes", "1", "--set", f"{setting}={value}", "--vary", setting, "--values", value]
     sizes = ["--state", f"{STATE_MIB}MiB", "--write-rate", f"{WRITE_RATE}/s", "--rto", "1m", "--rpo", "1m", "--p99", "1m", "--for", "5m"]
     report = shakedown(program, directory, ["tune", *flags, *sizes])
-    truth, _ = control("single_server", [store, value, str(cycle_writes), str(STATE_MIB), str(WRITE_RATE)], directory)
+    (line,) = report["experiment"]["variants"][0]["config_lines"] if is_recent else [LINES[store]]
+    interval = int(value.split()[0])
+    truth, _ = control("single_server", [store, line, *map(str, [interval, cycle_writes, STATE_MIB, WRITE_RATE])], directory)
     (point,), tested = report["tradeoff"]["points"], report["answer"]["controlled"]["tested"][0]
 
     def row(metric: str, unit: str, reading: Reading, values: list[float]) -> Row:
@@ -75,6 +80,7 @@ def tune(store: str, program: Path, directory: Path) -> list[Row]:
         return Reading.exact(point[released_name] and point[released_name]["mean"] * scale)
 
     return [
+        row(f"`{line}`", "", Reading.exact(interval), truth["interval"]),
         row("cold restart", "ms", Reading.exact(tested["median_ms"]), truth["restart_ms"]),
         # The other stores sync each write before they acknowledge it.
         row("RPO", "ms", Reading.waited(point["power_loss"]), truth["rpo_ms"] or [0.0]),

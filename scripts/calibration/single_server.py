@@ -1,7 +1,7 @@
 """The control for `tune`: it runs one server without shakedown, and measures its costs, its loss and its cold restarts.
 
-Arguments: the store, its interval, the writes in one cycle, the MiB of state, and the write rate. It must run in a network
-namespace of its own, in a directory on a disk. It writes control.json.
+Arguments: the store, the line of configuration that `tune` has printed, the interval that it should set, the writes in one cycle, the
+MiB of state, and the write rate. It must run in a network namespace of its own, in a directory on a disk. It writes control.json.
 """
 
 import json
@@ -20,12 +20,14 @@ from pathlib import Path
 
 from calibration.clients import CLIENTS, Etcd, Postgresql
 
-STORE, INTERVAL = sys.argv[1:3]
-CYCLE_WRITES, STATE_MIB, RATE = map(int, sys.argv[3:6])
+STORE, LINE = sys.argv[1:3]
+INTERVAL, CYCLE_WRITES, STATE_MIB, RATE = map(int, sys.argv[3:7])
 KEYS, ADDRESS, WRITERS, RESTARTS = STATE_MIB << 10, "127.0.0.1", 12, 15
 CLOCK_KEY = KEYS + 1
 # Each count of bytes spans this many cycles. ZooKeeper varies their length at random.
 CYCLES = 4
+# ZooKeeper takes a snapshot after half to all of its interval.
+ZOOKEEPER_MEAN_CYCLE = 0.75
 # The description of etcd loads this many keys at once.
 ETCD_BATCH = 128
 # In these namespaces, a server is not root, and neither its processes nor its shared memory outlive this script.
@@ -41,20 +43,23 @@ def command(data: Path) -> list[str]:
     if STORE == "postgresql" and not data.exists():
         initdb = [postgresql("initdb"), str(data), "--username=postgres", "--locale=C", "--auth=trust"]
         subprocess.run([*CONFINED, *initdb], check=True, stdout=subprocess.DEVNULL)
+        with (data / "postgresql.conf").open("a") as configuration:
+            print(LINE, file=configuration)
+    Path("redis.conf").write_text(f"{LINE}\n")
     data.mkdir(exist_ok=True, mode=0o700)
     if STORE == "zookeeper":
         # A member of an ensemble starts more slowly than a standalone server, even if it is the only one.
         ensemble = f"standaloneEnabled=false\nreconfigEnabled=true\ninitLimit=20\nsyncLimit=4\nserver.1={ADDRESS}:2888:3888\n"
-        Path("zoo.cfg").write_text(f"tickTime=500\ndataDir={data}\nclientPort=2181\nadmin.enableServer=false\nmaxClientCnxns=0\n{ensemble}")
+        Path("zoo.cfg").write_text(f"tickTime=500\ndataDir={data}\nclientPort=2181\nadmin.enableServer=false\nmaxClientCnxns=0\n{ensemble}{LINE}\n")
         (data / "myid").write_text("1")
-    etcd = ["etcd", f"--data-dir={data}", f"--snapshot-count={INTERVAL}", "--heartbeat-interval=50", "--election-timeout=500"]
-    java = ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", f"-Dzookeeper.snapCount={INTERVAL}", "-cp", "/usr/share/java/zookeeper.jar"]
+    etcd = ["etcd", f"--data-dir={data}", LINE, "--heartbeat-interval=50", "--election-timeout=500"]
+    java = ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", "/usr/share/java/zookeeper.jar"]
     postgres = [postgresql("postgres"), "-D", str(data), "-h", ADDRESS, "--unix-socket-directories=", "--dynamic-shared-memory-type=sysv"]
     return {
         "etcd": [*etcd, "--logger=zap", "--log-level=error"],
-        "redis": ["redis-server", "--bind", ADDRESS, "--dir", str(data), "--save", INTERVAL],
+        "redis": ["redis-server", "redis.conf", "--bind", ADDRESS, "--dir", str(data)],
         "zookeeper": [*java, "org.apache.zookeeper.server.quorum.QuorumPeerMain", "zoo.cfg"],
-        "postgresql": [*postgres, "--max-connections=200", f"--max-wal-size={INTERVAL}B"],
+        "postgresql": [*postgres, "--max-connections=200"],
     }[STORE]
 
 
@@ -142,12 +147,27 @@ def log_share(data: Path) -> float:
     """Returns the length of the log as a share of a cycle."""
     with closing(CLIENTS[STORE](ADDRESS, 60)) as client:
         if isinstance(client, Postgresql):
-            return int(client.sql("SELECT pg_current_wal_insert_lsn() - redo_lsn FROM pg_control_checkpoint()")) / int(INTERVAL)
+            return int(client.sql("SELECT pg_current_wal_insert_lsn() - redo_lsn FROM pg_control_checkpoint()")) / INTERVAL
         if isinstance(client, Etcd):
             snapshot = max(int(path.stem.split("-")[1], 16) for path in data.glob("member/snap/*.snap"))
-            return (int(client.post("maintenance/status", {})["raftIndex"]) - snapshot) / int(INTERVAL)
+            return (int(client.post("maintenance/status", {})["raftIndex"]) - snapshot) / INTERVAL
     # Redis replays no log, and the point at which ZooKeeper takes a snapshot is random.
     return 1.0
+
+
+def interval_in_effect(data: Path) -> float:
+    """Returns the interval that the server reports. etcd and ZooKeeper report none, but name each snapshot after its position in the log."""
+    with closing(CLIENTS[STORE](ADDRESS, 60)) as client:
+        if isinstance(client, Postgresql):
+            return int(client.sql("SELECT pg_size_bytes(current_setting('max_wal_size'))"))
+    if STORE == "redis":
+        _, seconds, _ = subprocess.check_output(["redis-cli", "-h", ADDRESS, "config", "get", "save"], text=True).split()
+        return int(seconds)
+    if STORE == "etcd":
+        positions = sorted(int(path.stem.split("-")[1], 16) for path in data.glob("member/snap/*.snap"))
+        return (positions[-1] - positions[0]) / (len(positions) - 1)
+    positions = sorted(int(path.suffix[1:], 16) for path in data.glob("version-2/snapshot.*"))[-2 * CYCLES :]
+    return (positions[-1] - positions[0]) / (len(positions) - 1) / ZOOKEEPER_MEAN_CYCLE
 
 
 def compact() -> None:
@@ -188,6 +208,7 @@ def main() -> None:
             compact()
         stop.set()
         watcher.join()
+        found["interval"] = [interval_in_effect(data)]
         for _ in range(100):
             if log_share(data) >= 0.9:
                 break

@@ -14,6 +14,8 @@ use results::trials;
 
 /// A trial may yield fewer samples than planned. A cell gets up to this share of extra trials, and at least one.
 const EXTRA_TRIALS_SHARE: f64 = 0.5;
+/// A further round in a shared run needs no deployment and no change of settings, so it takes about this share of the time.
+const JOINED_ROUND_SHARE: f64 = 0.5;
 /// A recovery time that is still too close to its target with this many samples stays undecided.
 const MAX_SAMPLES: u32 = 20;
 /// Minimum number of samples for a confidence interval, and the seed that makes it reproducible.
@@ -45,14 +47,24 @@ pub(crate) fn due(experiment: &Experiment) -> Vec<Task> {
     tasks
 }
 
+/// Returns the expected time of all tasks that remain.
+pub(crate) fn remaining_s(experiment: &Experiment) -> f64 {
+    due(experiment)
+        .iter()
+        .map(|task| task_s(experiment, task))
+        .sum()
+}
+
 /// The position of a task in the queue.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Turn {
     /// A doubt about a verdict is settled before anything else.
     is_routine: bool,
-    round: u32,
+    /// The round, except that a tuning's runs repeat their cells together, after the last planned round of crashes.
+    stage: u32,
     /// Crashes come first, because they show what a store loses by design.
     is_run: bool,
+    round: u32,
     /// In the first round, the most important trials show how long the others will take.
     priority: u32,
     random: Option<usize>,
@@ -66,10 +78,17 @@ fn turn(experiment: &Experiment, task: &Task) -> Turn {
         experiment.cells.iter().map(|cell| cell.number),
     );
     let is_next = task.number == last_round(experiment, task.cell) + 1;
+    let is_run = cell.is_some_and(|cell| cell.method != Method::Crash);
+    let is_joined = is_run && task.number > 1 && experiment.budget_s.is_some();
     Turn {
         is_routine: !(is_next && awaits_own_run(experiment, task.cell)),
+        stage: if is_joined {
+            task.number.max(MIN_SAMPLES)
+        } else {
+            task.number
+        },
+        is_run,
         round: task.number,
-        is_run: cell.is_some_and(|cell| cell.method != Method::Crash),
         priority: cell.map_or(0, |cell| if task.number == 1 { cell.priority } else { 0 }),
         random: order.iter().position(|number| *number == task.cell),
     }
@@ -185,9 +204,10 @@ pub(crate) fn runs_alone(experiment: &Experiment, cell: u32) -> bool {
 /// Keeps the priorities whose tasks all fit into the time. If there are none, it keeps the tasks that fit by themselves.
 fn within_time(experiment: &Experiment, mut tasks: Vec<Task>, left_s: f64) -> Vec<Task> {
     let cost = |task: &Task| {
-        experiment.cell(task.cell).map_or((0, 0.0), |cell| {
-            (cell.priority, expected_s(experiment, cell))
-        })
+        (
+            experiment.cell(task.cell).map_or(0, |cell| cell.priority),
+            task_s(experiment, task),
+        )
     };
     let levels = tasks.iter().map(cost).into_grouping_map().sum();
     let (mut admitted, mut spare_s) = (Vec::new(), left_s);
@@ -214,6 +234,23 @@ fn within_time(experiment: &Experiment, mut tasks: Vec<Task>, left_s: f64) -> Ve
         tasks.retain(|task| admitted.contains(&cost(task).0));
     }
     tasks
+}
+
+/// Returns the time that a task is expected to add.
+fn task_s(experiment: &Experiment, task: &Task) -> f64 {
+    let Some(cell) = experiment.cell(task.cell) else {
+        return 0.0;
+    };
+    let joins_previous_round = task.number > last_round(experiment, cell.number) + 1
+        && experiment
+            .trials_of(cell.number)
+            .any(|trial| trial.is_shared);
+    let share = if joins_previous_round {
+        JOINED_ROUND_SHARE
+    } else {
+        1.0
+    };
+    share * expected_s(experiment, cell)
 }
 
 /// Returns the expected time of the trial that a task is a part of. The cells of a crash share it.

@@ -13,8 +13,10 @@ use testbed::NodeId;
 use tokio::time::{Instant, sleep, timeout};
 use workloads::keys::PROBES;
 
-/// Pause after a rejected write.
+/// Pause after a rejected write. An attempt of a client program costs more CPU time, on both sides: PostgreSQL forks for each, and
+/// recovers 15 % more slowly at the shorter pause.
 const PAUSE: Duration = Duration::from_millis(5);
+const PAUSE_FOR_PROGRAMS: Duration = Duration::from_millis(20);
 /// A write without a response may have been dropped, so another is sent after this time. It is longer for client
 /// programs, which need a process for each.
 const RESEND_AFTER: Duration = Duration::from_millis(25);
@@ -35,15 +37,15 @@ async fn at(system: &dyn System, node: &NodeId) -> Result<()> {
         key: Key::Int(PROBES),
         value: Value::Int(0),
     };
-    let resend_after = if system.clients_are_programs() {
-        RESEND_AFTER_FOR_PROGRAMS
+    let (min_pause, resend_after) = if system.clients_are_programs() {
+        (PAUSE_FOR_PROGRAMS, RESEND_AFTER_FOR_PROGRAMS)
     } else {
-        RESEND_AFTER
+        (PAUSE, RESEND_AFTER)
     };
     let (mut in_flight, mut idle_client) = (FuturesUnordered::new(), None);
     let start = Instant::now();
     loop {
-        let pause = PAUSE.max(start.elapsed() / RESOLUTION);
+        let pause = min_pause.max(start.elapsed() / RESOLUTION);
         let mut client = match idle_client.take() {
             Some(client) => client,
             None => system.connect(node).await?,

@@ -4,7 +4,7 @@
 //! cheaper and worse in nothing. If it is not, the advice is the smallest change that is acceptable. What was not measured
 //! never favours a variant.
 
-use super::estimate::Estimate;
+use super::estimate::{Estimate, MIN_SAMPLES};
 use super::summary::{Row, TargetResult};
 use crate::records::experiment::{Experiment, Metric};
 use crate::records::measurement::TargetStatus;
@@ -77,7 +77,10 @@ impl Advice {
                 }
             }
             // Another variant must not win because the current one was not measured.
-            Some(current) if undecided.contains(&current) && !is_borderline(current) => {
+            Some(current)
+                if undecided.contains(&current)
+                    && (!is_borderline(current) || advisor.lacks_recoveries(current)) =>
+            {
                 (Outcome::Unsure, None)
             }
             _ => match advisor.best(&acceptable, current) {
@@ -135,6 +138,16 @@ impl<'a> Advisor<'a> {
             TargetStatus::Missed => false,
             TargetStatus::Undecided => is_borderline(row) || !self.follows_a_miss(row),
         }
+    }
+
+    /// Returns whether a judged fault has too few samples to show their spread.
+    fn lacks_recoveries(&self, row: &Row) -> bool {
+        let mut results = self
+            .experiment
+            .judged
+            .iter()
+            .filter_map(|fault| row.fault(*fault));
+        results.any(|result| result.recovery.samples.len() < MIN_SAMPLES as usize)
     }
 
     /// Returns whether the next shorter interval that was decided misses a target that a longer one cannot help with.

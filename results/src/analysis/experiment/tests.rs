@@ -125,6 +125,14 @@ fn a_current_value_at_the_limit_gets_more_samples() {
 }
 
 #[test]
+fn no_value_wins_because_the_current_one_has_too_few_samples() {
+    let mut experiment = tuning(Some(1.2));
+    experiment.trials.retain(|trial| trial.round < 3);
+    assert_eq!(Summary::new(&experiment).rows[1].status, Met);
+    assert_eq!(advice(&experiment), (Outcome::Unsure, ""));
+}
+
+#[test]
 fn no_setting_is_ruled_out_before_the_shortest_has_been_measured() {
     let mut experiment = tuning(Some(0.4));
     experiment.forget(4);

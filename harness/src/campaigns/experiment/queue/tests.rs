@@ -65,6 +65,14 @@ fn every_cell_is_measured_once_before_any_is_repeated() {
 }
 
 #[test]
+fn runs_repeat_their_cells_together_after_the_crashes() {
+    let mut experiment = tuning(Method::Crash, 5.0);
+    experiment.cells[2].method = Method::Run;
+    let cells = run(&mut experiment, 600.0, 10.0);
+    assert_eq!((&cells[..3], &cells[7..]), (&[1, 2, 3][..], &[3, 3][..]));
+}
+
+#[test]
 fn if_time_is_short_the_important_cells_get_all_their_samples() {
     assert_eq!(
         counts(&run(&mut tuning(Method::Crash, 5.0), 65.0, 10.0)),

@@ -25,6 +25,8 @@ const UNPACED_SHARE: f64 = 0.1;
 const FURTHER_CYCLES_SHARE: f64 = 0.4;
 /// The same for the longest single cycle at full speed.
 const UNPACED_CYCLE_SHARE: f64 = 0.25;
+/// If time is short, the loads are sized for this share of a trial's time.
+const HURRIED_SHARE: f64 = 0.5;
 /// Number of cycles that are counted if there is time. Some stores vary the length of a cycle at random.
 const COUNTED_CYCLES: f64 = 4.0;
 /// Intervals and loads are round numbers, so a checkpoint would often begin with the last write of a load, and stall nothing.
@@ -61,7 +63,7 @@ struct Paced {
 impl Writer<'_> {
     pub async fn measure_costs(&self, trial: &mut Trial) -> Result<()> {
         let (tail, system) = (self.tail, self.checked.system.as_ref());
-        let (rate, trial_s) = (tail.design.writes_per_s, tail.sizing.trial_s);
+        let (rate, trial_s) = (tail.design.writes_per_s, self.trial_s());
         let window = (rate * (PACED_SHARE * trial_s).max(1.0)) as u64;
         let mut max_cycle_s = MAX_CYCLE_SHARE * trial_s;
         if tail.tuning.limits != Limits::default() {
@@ -102,6 +104,10 @@ impl Writer<'_> {
                 },
             );
         }
+        // No target applies to the throughput, so one sample must do if time is short.
+        if tail.is_hurried && trial.round > 1 {
+            return Ok(());
+        }
         let unpaced_s = UNPACED_SHARE * trial_s;
         let writes = (tail.sizing.max_writes_per_s.unwrap_or(rate) * unpaced_s / 2.0) as u64;
         let unpaced = self
@@ -115,6 +121,16 @@ impl Writer<'_> {
             .await?;
         trial.add(Metric::Throughput, throughput(&unpaced));
         Ok(())
+    }
+
+    /// Returns the time of a trial, by which its loads are sized.
+    fn trial_s(&self) -> f64 {
+        let share = if self.tail.is_hurried {
+            HURRIED_SHARE
+        } else {
+            1.0
+        };
+        share * self.tail.sizing.trial_s
     }
 
     /// Returns the interval in writes. If it is set in bytes, a few writes show how much each adds to the log, which may be a whole page.
@@ -224,7 +240,7 @@ impl Writer<'_> {
             } else {
                 UNPACED_SHARE
             };
-            let affordable = (max_cycle_s.min(share * tail.sizing.trial_s) / cycle_s).floor();
+            let affordable = (max_cycle_s.min(share * self.trial_s()) / cycle_s).floor();
             let total = (min_writes as f64 / interval)
                 .ceil()
                 .max(affordable.min(COUNTED_CYCLES))

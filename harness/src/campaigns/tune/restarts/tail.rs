@@ -50,6 +50,8 @@ pub struct Tail<'a> {
     pub design: &'a Design,
     pub sizing: &'a Sizing,
     pub setting: IntervalSetting,
+    /// Whether time is short, so that the costs are measured with shorter loads.
+    pub is_hurried: bool,
     /// Whether clusters start from a base state. Otherwise each loads its own.
     pub is_clonable: bool,
     /// All variants get the same writes in a round.

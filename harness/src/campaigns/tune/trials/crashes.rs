@@ -6,7 +6,7 @@
 
 use super::Trials;
 use super::loss::Search;
-use crate::campaigns::experiment::Measured;
+use crate::campaigns::experiment::{Measured, queue};
 use crate::campaigns::sweep::queue::Task;
 use crate::campaigns::tune::design::{CYCLES_TO_ALIGN, WATCHED_SHARE, is_time};
 use crate::campaigns::tune::page_cache::PageCache;
@@ -21,7 +21,10 @@ use results::amounts::duration;
 use results::experiment::{Experiment, Method, Metric, Trial};
 use results::sweep::Scenario;
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+
+/// Time is short if the trials that are due need more than this share of what is left.
+const USABLE_TIME_SHARE: f64 = 0.9;
 
 /// The trial of each cell that a crash trial serves.
 pub(super) type Parts = BTreeMap<Scenario, Trial>;
@@ -63,7 +66,14 @@ impl Trials<'_> {
             .phase(&format!("{} left; round {round}", self.left()), name);
 
         let checked = self.timed(variant)?;
+        // Shorter loads only add noise to the costs, which is better than leaving out cells.
+        let left_s = self
+            .until
+            .saturating_duration_since(Instant::now())
+            .as_secs_f64();
+        let is_hurried = queue::remaining_s(experiment) > USABLE_TIME_SHARE * left_s;
         let tail = Tail {
+            is_hurried,
             tuning: &self.tuning,
             design: &self.design,
             sizing: &self.sizing,

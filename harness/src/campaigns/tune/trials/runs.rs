@@ -18,6 +18,8 @@ use std::time::{Duration, Instant};
 use systems::System;
 
 const WARM_UP: Duration = Duration::from_millis(700);
+/// The longest wait for the latencies to return to their level after a recovery. A busy machine would always use up a sweep's.
+const MAX_GAP: Duration = Duration::from_millis(1_200);
 /// The range of the pauses between faults: if the age of the log does not matter to the RTO, and if it does.
 const SPREADS: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
 const UNDECLARED_LOSS: &str = "the store loses acknowledged writes in such a crash, and its description does not say which it may lose";
@@ -101,6 +103,7 @@ impl Trials<'_> {
         SweepSpec {
             name: "tune".into(),
             warmup: Span(WARM_UP),
+            gap: Span(MAX_GAP),
             spread: Span(if experiment.cells.iter().any(times_restarts) {
                 SPREADS.1
             } else {
