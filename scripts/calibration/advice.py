@@ -37,12 +37,14 @@ def advice(seed: int, program: Path, directory: Path) -> list[Row]:
     spec = setup.spec(dials, nodes=1, clients=3, rate=50, background={"rate": WRITE_RATE, "clients": 8})
     report = setup.run(["tune", "spec.yaml", "--rto", f"{rto_ms}ms", "--rpo", f"{rpo_ms}ms", "--state", "1MiB", "--for", "3m"], spec, nodes=1)
     restarts = [line for line in setup.truth("ready") if line["replayed"] > 0]
-    empty_ms = median(line["age_ms"] - line["replayed"] * dials["replay.us"] / 1e3 for line in restarts)
+    # The start of a process takes longer on a busy machine, and its spread counts towards the RTO.
+    starts_ms = [line["age_ms"] - line["replayed"] * dials["replay.us"] / 1e3 for line in restarts]
     checkpoint_ms = median(line["ms"] for line in setup.truth("checkpoint"))
 
     def percent_of_targets(interval: int) -> float:
-        log = SHARE * interval + WRITE_RATE * checkpoint_ms / 1e3
-        shares = [(empty_ms + log * dials["replay.us"] / 1e3) / rto_ms]
+        logs = [percent / 100 * interval + WRITE_RATE * checkpoint_ms / 1e3 for percent in range(101)]
+        recoveries_ms = sorted(start_ms + log * dials["replay.us"] / 1e3 for start_ms in starts_ms for log in logs)
+        shares = [recoveries_ms[int(SHARE * len(recoveries_ms))] / rto_ms]
         if rpo_ms:
             shares.append((1e3 * interval / WRITE_RATE + checkpoint_ms) / rpo_ms)
         return float(100 * max(shares))
