@@ -120,7 +120,17 @@ impl SweepRunner<'_> {
             return Ok(Experiment::read_sweep(directory, &sweep)?);
         }
         let mut experiment = planned(&sweep, &self.grid.points);
-        let settings = self.grid.base.settings();
+        let mut settings = self.grid.base.settings();
+        // The default interval between backups is that of our tests, which is nobody's current one.
+        if !self
+            .grid
+            .base
+            .spec
+            .settings
+            .contains_key(systems::backups::INTERVAL_SETTING)
+        {
+            settings.remove(systems::backups::INTERVAL_SETTING);
+        }
         for variant in &mut experiment.variants {
             variant.is_current = variant
                 .settings

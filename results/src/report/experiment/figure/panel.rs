@@ -9,7 +9,7 @@ use plotters::prelude::*;
 use plotters::style::text_anchor::{HPos, Pos, VPos};
 
 /// The room left of the columns, right of them, and both together.
-pub(super) const LABEL_WIDTH: u32 = 84;
+pub(super) const LABEL_WIDTH: u32 = 104;
 pub(super) const LEGEND_WIDTH: u32 = 166;
 pub(super) const MARGINS: u32 = LABEL_WIDTH + LEGEND_WIDTH;
 const TITLE_HEIGHT: u32 = 28;
