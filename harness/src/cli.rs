@@ -34,7 +34,7 @@ pub enum Command {
     /// Check and measure a recorded run again
     #[command(after_long_help = exit::HELP)]
     Analyze(analyze::Analyze),
-    /// Compare runs, sweeps or suites, and report significant changes
+    /// Compare the correctness, recovery and speed of stores; or compare recorded runs
     #[command(after_help = help::COMPARE)]
     Compare(compare::Compare),
     /// Check a history file against a consistency model

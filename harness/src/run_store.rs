@@ -22,7 +22,7 @@ pub enum Contents {
     Night,
     Sweep,
     Tuning,
-    /// An A/B comparison and its runs.
+    /// A comparison and its runs.
     Comparison,
     Other,
 }
@@ -34,7 +34,7 @@ impl Contents {
             () if has("sweep.json") => Self::Sweep,
             () if has("tune.json") => Self::Tuning,
             () if has("suite.json") => Self::Night,
-            () if has("compare.html") => Self::Comparison,
+            () if has("compare.html") || has("sides.json") => Self::Comparison,
             () if has("spec.yaml") || (has("results.json") && has("history.jsonl")) => Self::Run,
             () => Self::Other,
         }
@@ -56,8 +56,11 @@ pub fn walk(root: &Path) -> impl Iterator<Item = Result<(PathBuf, Contents)>> {
                 Err(error) if depth == 0 => return Some(Err(error).usage_at(&path)),
                 Err(error) => return Some(Err(error).harness_at(&path)),
             };
-            // A tuning creates and deletes server data in `states` while it runs.
-            let is_data = |path: &PathBuf| contents == Contents::Tuning && path.ends_with("states");
+            // These create and delete server data in `states` while they run.
+            let is_data = |path: &PathBuf| {
+                matches!(contents, Contents::Tuning | Contents::Comparison)
+                    && path.ends_with("states")
+            };
             stack.extend(
                 below
                     .into_iter()

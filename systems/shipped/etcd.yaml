@@ -238,7 +238,10 @@ functions:
 
 # A request may have 1.5 MiB. etcd states no times, so these are many times what it needs.
 limits: {value-size: 1MiB, shutdown: 30s, failover: 20s}
-cluster: {quorum: majority, single-server: true}
+cluster:
+  quorum: majority
+  single-server: true
+  failure-detection: {timeout: "{set.election.ms}ms", about: "--election-timeout, which each follower lengthens at random, up to twice that"}
 
 tuning:
   store-defaults: {snapshot.count: 100000}

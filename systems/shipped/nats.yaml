@@ -152,7 +152,13 @@ digest:
 
 # A message may have 1 MiB with its headers, but a read of the leader returns it in Base64.
 limits: {value-size: 512KiB, shutdown: 30s, failover: 45s}
-cluster: {replicas: "{set.replicas}", single-server: true}
+cluster:
+  replicas: "{set.replicas}"
+  single-server: true
+  failure-detection: {timeout: 4s, about: "the election timeout, which cannot be configured; each follower lengthens it at random, up to 9 s"}
+
+tuning:
+  pipeline: {nats: "$KV.b.{key}"}
 
 trade-offs:
   stale-leader:

@@ -200,7 +200,9 @@ backup:
 maintenance:
   vacuum: {every: 30s, command: [psql, "--host={addr}", --username=postgres, --command=VACUUM]}
 
-cluster: {clients: leader}
+cluster:
+  clients: leader
+  failure-detection: {timeout: "{set.ttl.seconds}s", about: "Patroni's ttl"}
 
 client:
   program: [python3, -S, postgresql.py, "{set.isolation}", "{set.reads}"]

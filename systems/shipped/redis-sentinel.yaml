@@ -9,7 +9,7 @@ port: 6379
 settings:
   appendonly: {default: "yes", stock: "no", one-of: ["yes"], help: "the append-only file, which this description depends on; see redis-rdb for a server without it"}
   appendfsync: {default: everysec, one-of: [always, everysec, "no"], draw: [always], help: when the append-only file is synced}
-  save: {default: "", help: "when an RDB snapshot is written: SECONDS CHANGES, as in redis.conf; empty: never", means: interval-seconds-changes}
+  save: {default: "", stock: "3600 1 300 100 60 10000", help: "when an RDB snapshot is written: SECONDS CHANGES, as in redis.conf; empty: never", means: interval-seconds-changes}
   auto-aof-rewrite-percentage:
     default: 100
     from: 0
@@ -175,7 +175,11 @@ digest:
 
 # A master waits for up to 10 s for its replicas when it stops. A value may have 512 MiB.
 limits: {value-size: 1MiB, shutdown: 30s}
-cluster: {single-server: true, clients: leader}
+cluster:
+  single-server: true
+  clients: leader
+  # A Sentinel asks each server for its role every 10 s, and only then demotes an old master.
+  failure-detection: {timeout: "{set.down-after.ms}ms", about: "Sentinel's down-after-milliseconds", demotion: 11s}
 
 trade-offs:
   asynchronous-replication:
@@ -210,6 +214,7 @@ tuning:
     redis: [EVAL, "local n = 0 for keys in redis.call('INFO', 'keyspace'):gmatch(':keys=(%d+)') do n = n + keys end return n", 0]
     value: json
   batch: {size: 256, each: ["{key}", "{value}"], request: {redis: [MSET]}}
+  pipeline: {redis: [SET, "{key}", "{value}"]}
 
 operations:
   read: {redis: [GETEX, "{key}"], value: json}

@@ -25,6 +25,7 @@ settings:
   null-pointers: {default: allowed, one-of: [allowed, forbidden], help: "whether a server may log a NullPointerException that it has caught, in a run without `strict_logs`"}
   heap.mib: {default: 256, stock: 1000, from: 64, to: 1000000, help: heap size of each server}
   jit.tier: {default: 1, stock: 4, one-of: [1, 4], help: "highest tier of Java's compiler: 1 takes the least CPU time for each restart, and 4, Java's default, suits measurements"}
+  gc: {default: Serial, stock: G1, one-of: [Serial, Parallel, G1], help: "Java's garbage collector: Serial starts fastest"}
   home: {default: /usr/share/java, help: "where Debian's package puts zookeeper.jar, or the directory of a release on this machine, with its lib/"}
 
 server:
@@ -141,7 +142,7 @@ server:
   start:
     - java
     - -Xmx{set.heap.mib}m
-    - -XX:+UseSerialGC
+    - -XX:+Use{set.gc}GC
     - -XX:TieredStopAtLevel={set.jit.tier}
     - -XX:-UsePerfData
     - -Dzookeeper.snapCount={set.snap.count}
@@ -249,7 +250,10 @@ digest:
 
 # A node may hold 1 MiB, but a leader keeps its last 500 entries on its heap. ZooKeeper states no times.
 limits: {value-size: 64KiB, shutdown: 30s, failover: 45s}
-cluster: {quorum: majority, single-server: true}
+cluster:
+  quorum: majority
+  single-server: true
+  failure-detection: {timeout: "{set.tick.ms}ms", times: "{set.sync-limit}", about: "tickTime={set.tick.ms} times syncLimit={set.sync-limit}; a closed connection starts an election at once"}
 
 trade-offs:
   stale-leader:
@@ -262,6 +266,7 @@ trade-offs:
 
 tuning:
   store-defaults: {snap.count: 100000}
+  pipeline: {zookeeper: "/{key}"}
   log-entries: [python3, -S, "{dir}/log-entries.py", "{addr}", "{data}/version-2"]
 
 client:

@@ -1,6 +1,7 @@
 //! What a store needs from its cluster and its clients: the section `cluster` of a description.
 
-use crate::described::template::Template;
+use crate::described::template::{Resolver, Template};
+use crate::internal;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -53,4 +54,47 @@ pub(crate) struct Section {
     /// Whether one server alone is a supported deployment too. Some rounds of an exploration then have only one.
     #[serde(rename = "single-server")]
     pub runs_alone: bool,
+    /// How the servers notice that their leader has gone silent. A comparison reports it, and plans its time by it.
+    #[serde(rename = "failure-detection")]
+    pub failure_detection: Option<FailureDetection>,
+}
+
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct FailureDetection {
+    /// The silence after which the leader may be replaced, such as `{set.election.ms}ms`.
+    timeout: Template,
+    /// A factor of that time, such as a number of ticks.
+    times: Option<Template>,
+    /// Which settings determine it, in the store's own terms.
+    about: Template,
+    /// How long a leader that was replaced may go on acknowledging writes after it has returned, such as `10s`.
+    demotion: Option<Template>,
+}
+
+impl FailureDetection {
+    pub fn templates(&self) -> impl Iterator<Item = &Template> {
+        [&self.timeout, &self.about]
+            .into_iter()
+            .chain(&self.times)
+            .chain(&self.demotion)
+    }
+
+    /// Returns `None` if these settings do not give a duration and a whole number.
+    pub fn resolve(&self, settings: &dyn Resolver) -> Option<internal::FailureDetection> {
+        let times = match &self.times {
+            Some(times) => times.fill(settings).ok()?.parse().ok()?,
+            None => 1,
+        };
+        let demotion = match &self.demotion {
+            Some(time) => text::units::duration(&time.fill(settings).ok()?)?,
+            None => std::time::Duration::ZERO,
+        };
+        Some(internal::FailureDetection {
+            demotion,
+            timeout: text::units::duration(&self.timeout.fill(settings).ok()?)?
+                .checked_mul(times)?,
+            about: self.about.fill(settings).ok()?,
+        })
+    }
 }

@@ -99,6 +99,17 @@ pub struct Promises {
     pub runs_alone: bool,
 }
 
+/// How the servers notice that their leader has gone silent.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FailureDetection {
+    /// The silence after which they may replace it.
+    pub timeout: Duration,
+    /// Which settings determine that, in the store's own terms.
+    pub about: String,
+    /// How long a leader that was replaced may go on acknowledging writes after it has returned.
+    pub demotion: Duration,
+}
+
 /// What a store does with the bucket of its run.
 #[derive(Clone, Debug, Default)]
 pub struct BucketUse {
@@ -242,6 +253,20 @@ pub trait Operator: Send + Sync {
         None
     }
 
+    /// Returns the name of that protocol.
+    fn bulk_protocol(&self) -> Option<&'static str> {
+        None
+    }
+
+    /// Returns how the checked operations reach the store.
+    fn protocol(&self) -> &'static str {
+        "HTTP/1.1"
+    }
+
+    fn failure_detection(&self) -> Option<FailureDetection> {
+        None
+    }
+
     /// Returns whether a setting allows only one value, because the description depends on it.
     fn is_fixed(&self, _name: &str) -> bool {
         false
@@ -372,6 +397,15 @@ pub async fn connect_writer(
         return Ok(client);
     }
     system.connect(node).await
+}
+
+pub fn bulk_protocol(system: &dyn System) -> Option<&'static str> {
+    system.operator()?.bulk_protocol()
+}
+
+/// Returns whether each concurrent writer of a bulk load needs a process.
+pub fn writers_are_programs(system: &dyn System) -> bool {
+    system.clients_are_programs() && bulk_protocol(system).is_none()
 }
 
 pub fn has_digest(system: &dyn System) -> bool {

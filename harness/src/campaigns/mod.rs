@@ -3,11 +3,10 @@
 //! | campaign | what it runs | what it records |
 //! |---|---|---|
 //! | [`suite`] | a list of tests | a line per run, the history of all suite runs, the failing seeds |
-//! | `experiment` | variants of a store under faults; [`sweep`] builds one from a grid, and [`tune`] from a pilot | a line per trial |
+//! | `experiment` | variants under faults; [`sweep`] builds one from a grid, [`tune`] from a pilot, and [`compare`] from its sides | a line per trial |
 //! | [`shrink`] | smaller versions of a failing run | a line per run |
 //! | [`bisect`] | one test against several versions of a store | a line per run |
 //! | `explore` | rounds of crashes at file operations | a line per round and per finding |
-//! | [`compare`] | two variants alternately | a line per round |
 //!
 //! [`merge`] combines a campaign that was split across several machines, one [`part`] each. A run counts once its line
 //! is on disk, and an interrupted campaign resumes from those lines. This module holds the code that campaigns share.

@@ -56,6 +56,8 @@ pub(super) const BISECT: &str = "Examples:
   shakedown bisect v1.0 HEAD --test smaller.yaml --failure-rate 1/10 --build ./build.sh";
 
 pub(super) const COMPARE: &str = "Examples:
+  shakedown compare etcd zookeeper nats redis-sentinel --for 30m
+  shakedown compare etcd etcd:election.ms=300 --after kill-leader
   shakedown compare runs/monday runs/tuesday --fail-on-regression
   shakedown compare --ab '--binary old/strata' '--binary new/strata'";
 

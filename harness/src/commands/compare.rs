@@ -1,10 +1,13 @@
-//! `shakedown compare`: compares recorded runs, or runs two variants alternately and compares them.
+//! `shakedown compare`: compares recorded runs, or runs two variants alternately and compares them. [`stores`] measures any number of sides.
+
+mod stores;
 
 use super::test::Test;
 use crate::campaigns;
 use crate::campaigns::compare::interleaved::{
     ComparedVariant, ComparisonPlan, ComparisonStore, VariantPair,
 };
+use crate::campaigns::compare::trials::SidesStore;
 use crate::campaigns::compare::{alignment, subject};
 use crate::exit::{self, At as _, Failure, Result};
 use crate::flags::{Output, ReportFiles, RunsDir};
@@ -20,10 +23,10 @@ use text::shell;
 
 #[derive(Debug, Args)]
 pub struct Compare {
-    /// Two runs or directories of runs: base and new. With --with: the base runs. Or the directory of an --ab
-    /// comparison to resume
+    /// The sides, each a store or a description, as in etcd or etcd:election.ms=300,name=fast,program=bin/etcd. Or two runs
+    /// or directories of runs: base and new. With --with: the base runs. Or the directory of a comparison to resume
     #[arg(
-        value_name = "RUN",
+        value_name = "SIDE|RUN",
         required_unless_present = "ab",
         conflicts_with = "ab"
     )]
@@ -32,18 +35,18 @@ pub struct Compare {
     #[arg(long, value_name = "RUN", num_args = 1.., conflicts_with = "ab")]
     pub with: Vec<PathBuf>,
     /// Run two variants alternately, each given as one string of `shakedown test` flags
-    #[arg(long, num_args = 2, value_names = ["BASE", "NEW"], allow_hyphen_values = true, help_heading = "A/B runs")]
+    #[arg(long, num_args = 2, value_names = ["BASE", "NEW"], allow_hyphen_values = true)]
     pub ab: Option<Vec<String>>,
-    /// Runs of each variant; default: 8, and more while recovery is undecided
-    #[arg(long, requires = "ab", value_parser = clap::value_parser!(u32).range(1..=1_000), help_heading = "A/B runs")]
+    /// Number of rounds; default: 3, and more if --for allows. With --ab: 8, and more while recovery is undecided
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=1_000))]
     pub repeats: Option<u32>,
-    /// Time budget for the runs
-    #[arg(long = "for", value_name = "TIME", help_heading = "A/B runs")]
+    /// Time budget
+    #[arg(long = "for", value_name = "TIME")]
     pub time: Option<Span>,
     #[command(flatten)]
     pub(crate) resume: crate::flags::Resume,
-    /// Seed of the first round
-    #[arg(long, requires = "ab", help_heading = "A/B runs")]
+    /// Fixes the operations and the times of faults
+    #[arg(long)]
     pub seed: Option<u64>,
     /// Names of the two sides in the report
     #[arg(long, num_args = 2, value_names = ["BASE", "NEW"], action = clap::ArgAction::Set)]
@@ -56,6 +59,8 @@ pub struct Compare {
     /// Exit with code 1 if a new run is invalid, 3 if a metric regressed, and 2 if nothing could be compared
     #[arg(long)]
     pub fail_on_regression: bool,
+    #[command(flatten)]
+    sides: Box<stores::SideFlags>,
     #[command(flatten)]
     pub store: RunsDir,
     #[command(flatten)]
@@ -80,13 +85,32 @@ struct Report<'a> {
 pub fn run(args: &Compare) -> Result<u8> {
     args.resume
         .check(args.paths.first().map(PathBuf::as_path))?;
+    match args.paths.as_slice() {
+        [directory] if args.with.is_empty() && SidesStore::exists_at(directory) => {
+            return stores::resume(args, directory);
+        }
+        paths if args.with.is_empty() && paths.iter().any(|path| !path.is_dir()) => {
+            return stores::begin(args);
+        }
+        _ if args.sides.is_given() => {
+            return Err(Failure::usage(
+                "--after, --state and the other flags of the sides need stores as arguments, as in `shakedown compare etcd nats`",
+            ));
+        }
+        _ if args.ab.is_none() && (args.repeats.is_some() || args.seed.is_some()) => {
+            return Err(Failure::usage(
+                "--repeats and --seed need --ab, or stores as arguments",
+            ));
+        }
+        _ => {}
+    }
     match (&args.ab, args.paths.as_slice()) {
         (Some(flags), _) => begin(args, &flags[0], &flags[1]),
         (None, [dir]) if args.with.is_empty() && ComparisonStore::exists_at(dir) => {
             resume(args, dir)
         }
         _ if args.time.is_some() => Err(Failure::usage(
-            "--for: this needs --ab, or the directory of an --ab comparison",
+            "--for: this needs stores as arguments, --ab, or the directory of a comparison",
         )),
         _ => {
             // Reading the histories is slow, and only the HTML page and the JSON use them.

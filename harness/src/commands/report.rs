@@ -1,5 +1,6 @@
 //! `shakedown report`: regenerates the reports in a directory of any kind.
 
+use crate::campaigns::compare::trials;
 use crate::campaigns::{explore, suite};
 use crate::exit::{Failure, Result, VALID};
 use crate::flags::{Output, ReportFiles, RunsDir};
@@ -58,6 +59,8 @@ fn campaign(path: &Path) -> Result<Option<(Document, PathBuf)>> {
             super::sweep::last_target(path),
         )?
         .document
+    } else if trials::SidesStore::exists_at(path) {
+        trials::publish(path)?.document
     } else if SuiteRunDir::exists_at(path) {
         suite::rewrite(&SuiteRunDir::at(path))?
     } else {

@@ -1,7 +1,7 @@
 //! `shakedown tune`.
 
 mod backups;
-mod sizing;
+pub(super) mod sizing;
 
 use super::sweep::target;
 use crate::campaigns;

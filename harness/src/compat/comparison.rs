@@ -94,7 +94,17 @@ impl Pair {
         first_seed: u64,
         dir: &Path,
     ) -> Result<()> {
-        self.current().run(session, repeats, first_seed, dir).await
+        for round in 0..repeats {
+            if self
+                .current()
+                .round(session, round, first_seed, dir)
+                .await?
+                .is_none()
+            {
+                break;
+            }
+        }
+        Ok(())
     }
 }
 

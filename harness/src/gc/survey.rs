@@ -89,6 +89,10 @@ pub fn survey(runs: &Path) -> Result<Vec<StoredRun>> {
                 enclosing.push((dir, Claim::Suite));
             }
             Contents::Sweep | Contents::Tuning => enclosing.push((dir, Claim::Sweep)),
+            // Its report links to its runs, as that of a sweep does.
+            Contents::Comparison if dir.join("sides.json").is_file() => {
+                enclosing.push((dir, Claim::Sweep))
+            }
             // The rounds of an exploration within a suite run belong to that suite run.
             _ if enclosing.is_empty() && results::explore::Store::exists_at(&dir) => {
                 enclosing.push((dir, Claim::Sweep));

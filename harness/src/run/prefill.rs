@@ -12,7 +12,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use systems::System;
-use systems::internal::connect_writer;
+use systems::internal::{bulk_protocol, connect_writer, writers_are_programs};
 use testbed::NodeId;
 use tokio::time::Instant;
 use workloads::keys::PRELOAD;
@@ -158,7 +158,7 @@ impl Writes {
     /// Uses the fastest protocol, and adds writers unless each would be a process.
     pub fn at_full_speed(mut self, system: &dyn System) -> Self {
         self.is_bulk = true;
-        if !system.clients_are_programs() {
+        if !writers_are_programs(system) {
             self.clients = self.clients.max(FULL_SPEED_CLIENTS);
         }
         self
@@ -183,6 +183,13 @@ impl Writes {
         nodes: &[NodeId],
         end: Instant,
     ) -> Result<Written> {
+        if self.is_bulk && system.clients_are_programs() && bulk_protocol(system).is_some() {
+            // The client program may create what all writes need, such as a stream.
+            let mut program = Writer::connect(system, nodes, 0, false).await?;
+            if let Err(reason) = self.send_next(&mut program, end).await {
+                return Ok(Err(reason));
+            }
+        }
         let mut writers = try_join_all(
             (0..self.clients).map(|number| Writer::connect(system, nodes, number, self.is_bulk)),
         )
@@ -305,8 +312,11 @@ impl Writes {
             let due = self
                 .rate
                 .map(|rate| start + Duration::from_secs_f64((at - first) as f64 / rate));
-            if let Some(due) = due {
+            let mut start = due;
+            if let Some(due) = due.filter(|due| *due > Instant::now()) {
                 tokio::time::sleep_until(due).await;
+                // The timer may be a millisecond late. This writer was idle, so that is not the store's doing.
+                start = Some(Instant::now());
             }
             if self
                 .ends_at
@@ -317,7 +327,7 @@ impl Writes {
             }
             self.send(at, writer, end).await?;
             // Latencies are meaningful only at a fixed rate.
-            latencies.extend(due.map(|due| (at, due.elapsed().as_secs_f64() * 1e3)));
+            latencies.extend(start.map(|start| (at, start.elapsed().as_secs_f64() * 1e3)));
         }
     }
 
@@ -414,7 +424,11 @@ pub(super) fn filler(number: u64, bytes: usize) -> String {
     let mut word = number.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     while text.len() < bytes {
         word = word.rotate_left(17).wrapping_mul(0xff51_afd7_ed55_8ccd);
-        text.push_str(&format!("{word:016x}"));
+        // Formatting would take most of the time of a fast load.
+        let digits: [u8; 16] = std::array::from_fn(|digit| {
+            b"0123456789abcdef"[(word >> (60 - 4 * digit)) as usize & 0xf]
+        });
+        text.push_str(str::from_utf8(&digits).unwrap_or_default());
     }
     text.truncate(bytes);
     text

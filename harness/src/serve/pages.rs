@@ -377,6 +377,7 @@ fn collection(site: &Shared, id: &Id, found: &Listing) -> Collection {
         "suite.jsonl",
         "explore.json",
         "rounds.jsonl",
+        "measurements.jsonl",
         "results.json",
         "compare.html",
     ];

@@ -19,7 +19,7 @@ pub use crate::compat::serve_store::*;
 /// Maximum length of an [`Id`].
 const MAX_ID_BYTES: usize = 1_024;
 
-const SERVED_FILES: [&str; 34] = [
+const SERVED_FILES: [&str; 38] = [
     "report.html",
     "results.json",
     results::suite::store::FINDINGS,
@@ -49,6 +49,10 @@ const SERVED_FILES: [&str; 34] = [
     "explore.json",
     "explore.yaml",
     "rounds.jsonl",
+    "experiment.json",
+    "measurements.jsonl",
+    "sides.json",
+    "samples.csv",
     "finding.yaml",
     "compare.html",
     "compare.json",

@@ -7,6 +7,7 @@ mod blame;
 mod board;
 mod bucket_protocol;
 mod buckets;
+mod comparisons;
 mod container_images;
 mod crash_points;
 mod disk;

@@ -1,6 +1,11 @@
-//! The records of an experiment, which is what `tune` and `sweep` run: variants of a store, faults, targets and a budget.
+//! The records of an experiment, which is what `tune`, `sweep` and `compare` run: variants of a store, faults, targets and a budget.
 //!
-//! `experiment.json` holds the [`Experiment`]. `measurements.jsonl` gets a [`Trial`] whenever a [`Cell`] has been measured once.
+//! `experiment.json` holds the [`Experiment`]. `measurements.jsonl` gets a [`Trial`] whenever a [`Cell`] has been measured once. [`sides`] has
+//! what only a comparison records.
+
+mod sides;
+
+pub use sides::{ComparedFault, LoadStep, Side, Timeline};
 
 use super::campaign::{Campaign, Header};
 use super::measurement::Measurement;
@@ -89,6 +94,9 @@ pub struct Variant {
     pub is_current: bool,
     /// Set if this is another variant with a smaller state, which only serves to predict a larger one.
     pub smaller_than: Option<usize>,
+    /// Set if it is a side of a comparison.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub side: Option<Side>,
 }
 
 /// One fault with one variant. [`Scenario::Control`] stands for the costs without a fault.
@@ -98,6 +106,9 @@ pub struct Cell {
     pub number: u32,
     pub variant: usize,
     pub fault: Scenario,
+    /// Whether the leader is frozen instead of killed. [`Scenario`] is released, and cannot get a variant for that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_pause: bool,
     pub method: Method,
     /// Number of samples to take. A cell that wants none is measured only if the answer depends on it.
     pub wanted: u32,
@@ -137,6 +148,11 @@ pub struct Trial {
     pub is_shared: bool,
     /// Why it could not be completed.
     pub error: Option<String>,
+    /// In a comparison: the loads without faults, and the writes around a failover.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub steps: Vec<LoadStep>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub timeline: Option<Timeline>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -152,6 +168,9 @@ pub struct Sample {
 pub struct Check {
     pub verdict: Validity,
     pub reason: String,
+    /// The documented trade-off that explains all that is wrong with an invalid run of a comparison.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trade_off: Option<String>,
     /// The run's directory, relative to the experiment's.
     pub run: String,
     /// The command that repeats the run.
@@ -172,11 +191,18 @@ pub enum Metric {
     Rpo,
     /// Number of acknowledged writes whose loss would have been seen.
     WritesAtStake,
+    /// Number of acknowledged writes that were lost.
+    LostWrites,
     /// The bytes that the disks received for each write.
     BytesPerWrite,
     /// The bytes of checkpoints for each write, as the store reports them.
     CheckpointBytesPerWrite,
+    P50,
     P99,
+    /// The CPU time of all servers, as a share of one core.
+    Cpu,
+    /// The part of the CPU time of the servers and the harness that the harness used at the highest rate.
+    HarnessCpuShare,
     Memory,
     Disk,
     /// Writes per second.
@@ -213,13 +239,13 @@ impl Metric {
     pub fn unit(self) -> Unit {
         use Metric::*;
         match self {
-            Rto | CatchUp | Rpo | P99 | Election | WarmRto | RestartCpu => Unit::Seconds,
+            Rto | CatchUp | Rpo | P50 | P99 | Election | WarmRto | RestartCpu => Unit::Seconds,
             BytesPerWrite | CheckpointBytesPerWrite | Memory | Disk | LogBytes | RestartReads => {
                 Unit::Bytes
             }
             Throughput => Unit::PerSecond,
-            WritesAtStake | Log | Writes | Transfers => Unit::Count,
-            LogFill => Unit::Ratio,
+            WritesAtStake | LostWrites | Log | Writes | Transfers => Unit::Count,
+            LogFill | Cpu | HarnessCpuShare => Unit::Ratio,
         }
     }
 

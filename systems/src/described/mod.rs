@@ -115,7 +115,7 @@ pub struct Described {
     processes: Processes,
     deployment: Deployment,
     clients: Arc<lines::ClientPool>,
-    grpc_pool: Arc<tuning::GrpcPool>,
+    bulk_connections: tuning::BulkConnections,
     awaited: parking_lot::Mutex<Option<String>>,
     formed: AtomicBool,
     failed_steps: failed_steps::FailedSteps,
@@ -215,6 +215,16 @@ impl Described {
                 description.system
             )));
         }
+        if let Some(detection) = &extensions.cluster.failure_detection
+            && detection
+                .resolve(&description::Settings(&settings))
+                .is_none()
+        {
+            return Err(Error::Setting(format!(
+                "{}: cluster.failure-detection: expected a `timeout` and a `demotion` with a unit, such as 500ms, and a whole number as `times`",
+                description.system
+            )));
+        }
         Ok(Self {
             description,
             repertoire: operator::Repertoire::new(description, &extensions),
@@ -227,7 +237,7 @@ impl Described {
                 ..Deployment::new(description, settings)
             },
             clients: Arc::new(clients),
-            grpc_pool: Arc::default(),
+            bulk_connections: Default::default(),
             http: crate::request::http(0)?,
             tested: None,
             program: PathBuf::new(),

@@ -334,7 +334,27 @@ impl Operator for Described {
     }
 
     fn bulk_writer(&self, node: &NodeId) -> Option<Box<dyn crate::Client>> {
-        self.grpc_writer(node)
+        self.fast_writer(node)
+    }
+
+    fn bulk_protocol(&self) -> Option<&'static str> {
+        self.fast_protocol()
+    }
+
+    fn protocol(&self) -> &'static str {
+        let mut operations = self.description.operations.values();
+        if !self.description.client_command().is_empty() {
+            "a client program"
+        } else if operations.any(|request| !request.redis.is_empty()) {
+            "the Redis protocol"
+        } else {
+            "HTTP/1.1"
+        }
+    }
+
+    fn failure_detection(&self) -> Option<internal::FailureDetection> {
+        let declared = self.extensions.cluster.failure_detection.as_ref()?;
+        declared.resolve(&Settings(&self.deployment.settings.lock()))
     }
 
     fn is_fixed(&self, name: &str) -> bool {

@@ -40,7 +40,9 @@ pub async fn send(
 
 impl Connection {
     async fn round_trip(&mut self, argv: &[String]) -> io::Result<Reply> {
-        self.0.write_all(&command(argv)).await?;
+        let mut command = Vec::new();
+        encode(argv, &mut command);
+        self.0.write_all(&command).await?;
         self.0.flush().await?;
         self.reply(0).await
     }
@@ -108,14 +110,14 @@ fn invalid_reply(what: &str) -> io::Error {
     )
 }
 
-fn command(argv: &[String]) -> Vec<u8> {
-    let mut bytes = format!("*{}\r\n", argv.len()).into_bytes();
+/// Appends a command in its wire format.
+pub(super) fn encode(argv: &[String], output: &mut Vec<u8>) {
+    use std::io::Write;
+    // Writing to a vector cannot fail.
+    let _ = Write::write_fmt(output, format_args!("*{}\r\n", argv.len()));
     for word in argv {
-        bytes.extend(format!("${}\r\n", word.len()).into_bytes());
-        bytes.extend(word.as_bytes());
-        bytes.extend(b"\r\n");
+        let _ = Write::write_fmt(output, format_args!("${}\r\n{word}\r\n", word.len()));
     }
-    bytes
 }
 
 #[cfg(test)]

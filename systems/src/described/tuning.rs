@@ -3,8 +3,8 @@
 
 mod files;
 mod grpc;
-
-pub(super) use grpc::Pool as GrpcPool;
+mod pipeline;
+mod pool;
 
 use super::body::Body;
 use super::description::{Setting, for_version};
@@ -23,6 +23,7 @@ use serde::Deserialize;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 use testbed::NodeId;
 
@@ -60,6 +61,15 @@ pub(crate) struct Section {
     batch: Option<Batch>,
     /// Writes over gRPC, for loads that are not checked.
     grpc: Option<grpc::Section>,
+    /// Pipelined writes in the protocol of Redis, ZooKeeper or NATS, for loads that are not checked.
+    pipeline: Option<pipeline::Section>,
+}
+
+/// The connections of the loads that are not checked.
+#[derive(Default)]
+pub(super) struct BulkConnections {
+    grpc: Arc<pool::Pool<grpc::Connection>>,
+    pipeline: Arc<pool::Pool<pipeline::Connection>>,
 }
 
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
@@ -130,6 +140,9 @@ impl Section {
         }
         if let Some(grpc) = &self.grpc {
             grpc.check().map_err(|why| ("tuning.grpc", why))?;
+        }
+        if let Some(pipeline) = &self.pipeline {
+            pipeline.check().map_err(|why| ("tuning.pipeline", why))?;
         }
         let batch = self.batch.as_ref();
         batch.map_or(Ok(()), |batch| {
@@ -287,15 +300,31 @@ impl Described {
         self.extensions.tuning.as_ref()?.grpc.as_ref()
     }
 
-    /// Returns a client that writes over gRPC, if the description has such a call.
-    pub(super) fn grpc_writer(&self, id: &NodeId) -> Option<Box<dyn crate::Client>> {
-        let grpc = self.grpc()?;
-        let server = self.deployment.on(id).ok()?.server(grpc.port);
-        Some(Box::new(grpc::Writer::new(
-            &grpc.write,
-            &self.grpc_pool,
-            server,
-        )))
+    fn pipeline(&self) -> Option<&pipeline::Section> {
+        self.extensions.tuning.as_ref()?.pipeline.as_ref()
+    }
+
+    /// Returns the name of the protocol of [`Self::fast_writer`].
+    pub(super) fn fast_protocol(&self) -> Option<&'static str> {
+        self.grpc()
+            .map(|_| "gRPC")
+            .or_else(|| self.pipeline()?.protocol_name())
+    }
+
+    /// Returns a client that only writes, if the description has `grpc` or `pipeline`.
+    pub(super) fn fast_writer(&self, id: &NodeId) -> Option<Box<dyn crate::Client>> {
+        let (node, pools) = (self.deployment.on(id).ok()?, &self.bulk_connections);
+        if let Some(grpc) = self.grpc() {
+            return Some(Box::new(grpc::Writer::new(
+                &grpc.write,
+                &pools.grpc,
+                node.server(grpc.port),
+            )));
+        }
+        let pipeline = self.pipeline()?;
+        Some(Box::new(
+            pipeline.writer(&pools.pipeline, node.server(pipeline.port))?,
+        ))
     }
 }
 
@@ -391,7 +420,7 @@ impl Tunable for Described {
             && let Some(call) = &grpc.batch
         {
             let server = self.deployment.on(id)?.server(grpc.port);
-            let sent = grpc::Writer::new(call, &self.grpc_pool, server)
+            let sent = grpc::Writer::new(call, &self.bulk_connections.grpc, server)
                 .send(writes, timeout)
                 .await;
             return sent.map_err(|failure| {
@@ -532,6 +561,9 @@ mod tests {
                 "{batch: {size: 1, each: ['{addr}'], request: {redis: [A]}}}",
                 "a write can use",
             ),
+            ("{pipeline: {}}", "exactly one of"),
+            ("{pipeline: {nats: a, zookeeper: /a}}", "exactly one of"),
+            ("{pipeline: {redis: [SET, '{addr}']}}", "a write can use"),
             (
                 "{grpc: {write: {method: Put, fields: {1: a}}}}",
                 "must be a path",

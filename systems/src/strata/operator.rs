@@ -113,6 +113,15 @@ impl Operator for Strata {
         self.settings.lock().get(name)
     }
 
+    fn failure_detection(&self) -> Option<crate::internal::FailureDetection> {
+        let timeout = self.setting("raft.election-timeout")?;
+        Some(crate::internal::FailureDetection {
+            timeout: text::units::duration(&timeout)?,
+ demotion: Duration::ZERO,
+            about: "--election-timeout, which followers shorten while heartbeats are punctual; a closed connection starts an election at once".into(),
+        })
+    }
+
     fn stock_value(&self, name: &str) -> Option<String> {
         super::settings::stock_value(name).map(str::to_owned)
     }

@@ -5,6 +5,8 @@
 //! round. An interrupted comparison resumes from these files.
 
 use super::{alignment, subject};
+use crate::campaigns::experiment::{self, Measure, Measured};
+use crate::campaigns::sweep::queue::Task;
 use crate::campaigns::{expected_time, same_program};
 use crate::exit::{Failure, Result};
 use crate::run::prepare::{self, ValidatedTest};
@@ -14,7 +16,9 @@ use crate::spec::TestSpec;
 use checker::Validity;
 use results::Program;
 use results::compare::{self, Comparison, Context, headline};
+use results::experiment::{Cell, Experiment, Method, Trial};
 use results::records::campaign::{Campaign, Header};
+use results::sweep::Scenario;
 use results::trials::{self, Finding, SUFFICIENT_PAIRS};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
@@ -30,6 +34,8 @@ const DEFAULT_BUDGET: Duration = Duration::from_secs(600);
 const ALPHA: f64 = 0.02;
 /// With fewer pairs, no paired test is significant. Both runs of a pair have the same faults, so they are no independent samples.
 const MIN_PAIRS: usize = 6;
+/// The only cell of the experiment.
+const PAIR: u32 = 1;
 
 /// One side of the comparison: flags of `shakedown test` and the spec that they resolve to.
 #[derive(Serialize, Deserialize)]
@@ -101,24 +107,8 @@ impl VariantPair {
         Ok(if a.system.servers().is_some() { a } else { b })
     }
 
-    /// Runs `repeats` rounds and stores only their runs. Stops early if the user interrupts.
-    pub async fn run(
-        &self,
-        session: &Session,
-        repeats: u32,
-        first_seed: u64,
-        dir: &Path,
-    ) -> Result<()> {
-        for round in 0..repeats {
-            if self.round(session, round, first_seed, dir).await?.is_none() {
-                break;
-            }
-        }
-        Ok(())
-    }
-
     /// Runs one round. Returns `None` if it was interrupted.
-    async fn round(
+    pub async fn round(
         &self,
         session: &Session,
         round: u32,
@@ -167,6 +157,54 @@ impl VariantPair {
     }
 }
 
+/// Measures the rounds of a plan, and records them in its own files.
+struct Pairs<'a> {
+    plan: &'a ComparisonPlan,
+    session: &'a Session,
+    store: &'a ComparisonStore,
+}
+
+impl Measure for Pairs<'_> {
+    async fn measure(
+        &mut self,
+        _: &Experiment,
+        tasks: &[Task],
+        _: Option<Instant>,
+    ) -> Result<Option<Vec<Measured>>> {
+        let (plan, directory, number) = (self.plan, self.store.path(), tasks[0].number);
+        for (original, now) in plan.programs.iter().zip(plan.pair.programs()?) {
+            same_program(directory, original, &now, "start a new comparison")?;
+        }
+        let Some(round) = plan
+            .pair
+            .round(self.session, number - 1, plan.seed, directory)
+            .await?
+        else {
+            return Ok(None);
+        };
+        self.store.append(&round)?;
+        Ok(Some(vec![(Trial::new(PAIR, number), None)]))
+    }
+
+    fn wants_another_round(&mut self, experiment: &Experiment, _: f64) -> Result<bool> {
+        let longest_s = experiment
+            .trials
+            .iter()
+            .map(|trial| trial.seconds)
+            .fold(0.0, f64::max);
+        if self.plan.repeats.is_some()
+            || experiment.spent_s() + longest_s > self.plan.budget().as_secs_f64()
+        {
+            return Ok(false);
+        }
+        let effects = self.plan.comparison(self.store, false)?.effects;
+        let recovery = effects
+            .iter()
+            .find(|effect| effect.on == headline::RECOVERY);
+        Ok(recovery.is_some_and(|effect| effect.finding == Finding::NotShown))
+    }
+}
+
 impl ComparisonPlan {
     /// Describes how many rounds are planned and how long they will take.
     pub fn estimate(&self) -> String {
@@ -206,38 +244,35 @@ impl ComparisonPlan {
 
     /// Runs rounds until the recovery result is conclusive, the time is up, or the user interrupts.
     pub async fn run(&self, session: &Session, store: &ComparisonStore) -> Result<()> {
-        while !session.interrupt().happened() && self.needs_more_rounds(store)? {
-            for (original, now) in self.programs.iter().zip(self.pair.programs()?) {
-                same_program(store.path(), original, &now, "start a new comparison")?;
-            }
-            let number = store.lines()?.len() as u32;
-            if let Some(round) = self
-                .pair
-                .round(session, number, self.seed, store.path())
-                .await?
-            {
-                store.append(&round)?;
-            }
-        }
-        Ok(())
-    }
-
-    fn needs_more_rounds(&self, store: &ComparisonStore) -> Result<bool> {
-        let completed_rounds = store.lines()?;
-        let seconds = || completed_rounds.iter().map(|round| round.seconds);
-        let has_time =
-            seconds().sum::<f64>() + seconds().fold(0.0, f64::max) <= self.budget().as_secs_f64();
-        if completed_rounds.len() < self.min_rounds() {
-            return Ok(has_time || self.budget_s.is_none());
-        }
-        if self.repeats.is_some() || !has_time {
-            return Ok(false);
-        }
-        let effects = self.comparison(store, false)?.effects;
-        let recovery = effects
-            .iter()
-            .find(|effect| effect.on == headline::RECOVERY);
-        Ok(recovery.is_some_and(|effect| effect.finding == Finding::NotShown))
+        // A round is one trial, because its two runs count only as a pair.
+        let trial = |(number, round): (u32, Round)| Trial {
+            seconds: round.seconds,
+            ..Trial::new(PAIR, number)
+        };
+        let trials = Vec::from_iter((1..).zip(store.lines()?).map(trial));
+        let mut experiment = Experiment {
+            variants: vec![results::experiment::Variant::default()],
+            cells: vec![Cell {
+                wanted: self.min_rounds().max(trials.len()) as u32,
+                ..Cell::new(PAIR, 0, Scenario::Control, Method::Check)
+            }],
+            budget_s: self.budget_s,
+            trials,
+            ..Experiment::default()
+        };
+        let left =
+            |budget_s: f64| Duration::from_secs_f64((budget_s - experiment.spent_s()).max(0.0));
+        let until = self
+            .budget_s
+            .map(|budget_s| Instant::now() + left(budget_s));
+        let mut pairs = Pairs {
+            plan: self,
+            session,
+            store,
+        };
+        experiment::run(session, None, &mut experiment, &mut pairs, until)
+            .await
+            .map(drop)
     }
 
     /// Compares the completed rounds. With `recoveries`, also reads the histories to plot the recoveries.

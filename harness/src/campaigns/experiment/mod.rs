@@ -37,19 +37,30 @@ pub(crate) trait Measure {
     ) -> Result<Option<Vec<Measured>>>;
 
     /// Appends a trial to the command's released records.
-    fn record(&mut self, experiment: &Experiment, trial: &Trial, run: Option<Repeat>)
-    -> Result<()>;
+    fn record(
+        &mut self,
+        _experiment: &Experiment,
+        _trial: &Trial,
+        _run: Option<Repeat>,
+    ) -> Result<()> {
+        Ok(())
+    }
+
+    /// Returns whether the cells get another round, once all have their samples and `left_s` seconds remain.
+    fn wants_another_round(&mut self, _experiment: &Experiment, _left_s: f64) -> Result<bool> {
+        Ok(false)
+    }
 }
 
-/// Runs the trials that are due, until there are none, the time is up, or the session is interrupted.
+/// Runs the trials that are due, until there are none, the time is up, or the session is interrupted. Without a store, they are only
+/// recorded by `measure`.
 pub(crate) async fn run(
     session: &Session,
-    directory: &Path,
+    store: Option<&Store>,
     experiment: &mut Experiment,
     measure: &mut impl Measure,
     until: Option<Instant>,
 ) -> Result<SweepEnd> {
-    let store = Store::at(directory);
     loop {
         let start = Instant::now();
         let left_s = until.map_or(f64::INFINITY, |until| {
@@ -57,7 +68,19 @@ pub(crate) async fn run(
         });
         let tasks = queue::next(experiment, left_s);
         if tasks.is_empty() {
-            return Ok(SweepEnd::Complete);
+            if !queue::due(experiment).is_empty()
+                || !measure.wants_another_round(experiment, left_s)?
+            {
+                return Ok(SweepEnd::Complete);
+            }
+            experiment
+                .cells
+                .iter_mut()
+                .for_each(|cell| cell.wanted += 1);
+            store
+                .map(|store| store.write_header(experiment))
+                .transpose()?;
+            continue;
         }
         if session.interrupt().happened() {
             return Ok(SweepEnd::Early);
@@ -66,7 +89,7 @@ pub(crate) async fn run(
             // The time of an unfinished trial counts against a budget too.
             if experiment.budget_s.is_some() {
                 record(
-                    &store,
+                    store,
                     experiment,
                     measure,
                     vec![(Trial::new(PREPARATION, 0), None)],
@@ -75,13 +98,34 @@ pub(crate) async fn run(
             }
             return Ok(SweepEnd::Early);
         };
-        record(&store, experiment, measure, measured, start)?;
+        record(store, experiment, measure, measured, start)?;
+    }
+}
+
+/// Returns `None` if the work was interrupted, or has not ended by `until`.
+pub(crate) async fn bounded<T>(
+    session: &Session,
+    until: Option<Instant>,
+    work: impl Future<Output = Result<T>>,
+) -> Result<Option<T>> {
+    tokio::select! {
+        done = work => done.map(Some),
+        () = deadline(until) => Ok(None),
+        () = session.interrupt().wait() => Ok(None),
+    }
+}
+
+/// Completes at `until`, or never if there is none.
+pub(crate) async fn deadline(until: Option<Instant>) {
+    match until {
+        Some(until) => tokio::time::sleep_until(until.into()).await,
+        None => std::future::pending().await,
     }
 }
 
 /// Records trials that have shared the time since `start`.
 pub(crate) fn record(
-    store: &Store,
+    store: Option<&Store>,
     experiment: &mut Experiment,
     measure: &mut impl Measure,
     measured: Vec<Measured>,
@@ -91,7 +135,7 @@ pub(crate) fn record(
     for (trial, run) in measured {
         let trial = Trial { seconds, ..trial };
         measure.record(experiment, &trial, run)?;
-        store.append(&trial)?;
+        store.map(|store| store.append(&trial)).transpose()?;
         experiment.trials.push(trial);
     }
     Ok(())
@@ -134,19 +178,32 @@ pub(crate) fn publish(
     released["sentence"] = report.sentence().into();
     released["experiment"] = serde_json::to_value(report.experiment)?;
     released["summary"] = serde_json::to_value(&report.summary)?;
-    let store = Store::at(directory);
-    store.write("results.json", &serde_json::to_string_pretty(&released)?)?;
-    store.write("samples.csv", &report.samples_csv())?;
-    if let Some(figure) = report.figure() {
-        store.write("figure.svg", &figure)?;
-    }
-    store.write("report.md", &document.markdown())?;
-    store.write("report.html", &document.html())?;
-    Ok(Published {
+    let published = Published {
         document,
         json: released,
         code: exit_code(report),
-    })
+    };
+    published.write(directory, report.experiment, report.figure())?;
+    Ok(published)
+}
+
+impl Published {
+    /// Writes the files that the reports of all experiments have.
+    pub fn write(
+        &self,
+        directory: &Path,
+        experiment: &Experiment,
+        figure: Option<String>,
+    ) -> Result<()> {
+        let store = Store::at(directory);
+        store.write("results.json", &serde_json::to_string_pretty(&self.json)?)?;
+        store.write("samples.csv", &experiment.samples_csv())?;
+        if let Some(figure) = figure {
+            store.write("figure.svg", &figure)?;
+        }
+        store.write("report.md", &self.document.markdown())?;
+        Ok(store.write("report.html", &self.document.html())?)
+    }
 }
 
 /// Returns the exit code. Advice that rests on fewer samples than a required cell wants counts as unknown.

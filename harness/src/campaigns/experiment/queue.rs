@@ -16,6 +16,8 @@ use results::trials;
 const EXTRA_TRIALS_SHARE: f64 = 0.5;
 /// A further round in a shared run needs no deployment and no change of settings, so it takes about this share of the time.
 const JOINED_ROUND_SHARE: f64 = 0.5;
+/// Estimates can be far too low, so optional trials wait while the required ones need more than this share of the time that is left.
+const MAX_REQUIRED_SHARE: f64 = 0.5;
 /// A recovery time that is still too close to its target with this many samples stays undecided.
 const MAX_SAMPLES: u32 = 20;
 /// Minimum number of samples for a confidence interval, and the seed that makes it reproducible.
@@ -40,6 +42,7 @@ pub(crate) fn due(experiment: &Experiment) -> Vec<Task> {
         experiment
             .cells
             .iter()
+            .filter(|cell| experiment.why_not_started(cell.variant).is_none())
             .flat_map(|cell| remaining(experiment, cell, cell.wanted)),
     );
     tasks.extend(deciding(experiment, &tasks));
@@ -78,7 +81,9 @@ fn turn(experiment: &Experiment, task: &Task) -> Turn {
         experiment.cells.iter().map(|cell| cell.number),
     );
     let is_next = task.number == last_round(experiment, task.cell) + 1;
-    let is_run = cell.is_some_and(|cell| cell.method != Method::Crash);
+    // A comparison keeps its rounds whole, and everything within them in random order.
+    let is_run =
+        !experiment.is_comparison() && cell.is_some_and(|cell| cell.method != Method::Crash);
     let is_joined = is_run && task.number > 1 && experiment.budget_s.is_some();
     Turn {
         is_routine: !(is_next && awaits_own_run(experiment, task.cell)),
@@ -210,9 +215,12 @@ fn within_time(experiment: &Experiment, mut tasks: Vec<Task>, left_s: f64) -> Ve
         )
     };
     let levels = tasks.iter().map(cost).into_grouping_map().sum();
+    let is_pressed = levels
+        .get(&0)
+        .is_some_and(|required_s| *required_s > MAX_REQUIRED_SHARE * left_s);
     let (mut admitted, mut spare_s) = (Vec::new(), left_s);
     for (priority, seconds) in levels.into_iter().sorted_by_key(|(priority, _)| *priority) {
-        if priority == 0 || seconds <= spare_s {
+        if priority == 0 || (!is_pressed && seconds <= spare_s) {
             admitted.push(priority);
             spare_s -= seconds;
         }
@@ -253,15 +261,14 @@ fn task_s(experiment: &Experiment, task: &Task) -> f64 {
     share * expected_s(experiment, cell)
 }
 
-/// Returns the expected time of the trial that a task is a part of. The cells of a crash share it.
+/// Returns the expected time of the trial that a task is a part of. The cells of a crash share it, and so do those of a comparison's run.
 fn trial_s(experiment: &Experiment, task: &Task) -> f64 {
     let Some(own) = experiment.cell(task.cell) else {
         return 0.0;
     };
+    let is_shared = own.method == Method::Crash || experiment.is_comparison();
     let is_part = |cell: &&Cell| {
-        *cell == own
-            || own.method == Method::Crash
-                && (cell.variant, cell.method) == (own.variant, Method::Crash)
+        *cell == own || is_shared && (cell.variant, cell.method) == (own.variant, own.method)
     };
     experiment
         .cells

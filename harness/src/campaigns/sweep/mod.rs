@@ -82,7 +82,7 @@ impl SweepRunner<'_> {
         let mut measure = self.measure(session, &mut executor)?;
         experiment::run(
             session,
-            self.store.path(),
+            Some(&results::experiment::Store::at(self.store.path())),
             &mut experiment,
             &mut measure,
             self.until,
@@ -104,7 +104,7 @@ impl SweepRunner<'_> {
             return Ok(SweepEnd::Early);
         };
         experiment::record(
-            &results::experiment::Store::at(self.store.path()),
+            Some(&results::experiment::Store::at(self.store.path())),
             &mut experiment,
             &mut measure,
             measured,

@@ -7,8 +7,8 @@ mod cache;
 pub mod design;
 mod first_write;
 mod mirror;
-mod page_cache;
-mod restarts;
+pub(super) mod page_cache;
+pub(super) mod restarts;
 pub(crate) mod setup;
 mod trials;
 

@@ -28,6 +28,7 @@ mod source;
 mod tail;
 
 pub use catch_up::Absence;
+pub use observe::largest;
 pub use power_loss::{Crash, Crashed, Loss, Moment};
 pub use tail::{Tail, Writer};
 
@@ -153,7 +154,7 @@ impl Restarts {
     }
 
     /// Sends writes that should take about `expected`. Returns their latencies if they are paced.
-    async fn send(
+    pub async fn send(
         &self,
         system: &dyn System,
         writes: &Writes,
@@ -166,13 +167,13 @@ impl Restarts {
     }
 
     /// Waits until any server has accepted a write. The caller must set a timeout.
-    async fn first_write(&self, system: &dyn System) -> Result<()> {
+    pub async fn first_write(&self, system: &dyn System) -> Result<()> {
         self.unless_exited(system, first_write::at_any(system, &self.nodes()))
             .await
     }
 
     /// Runs `work`, but fails as soon as a server has exited. Requests would otherwise be retried until their time limit.
-    async fn unless_exited<T>(
+    pub async fn unless_exited<T>(
         &self,
         system: &dyn System,
         work: impl Future<Output = Result<T>>,
@@ -310,7 +311,7 @@ impl Restarts {
     }
 
     /// Starts a new cluster on empty nodes.
-    async fn deploy(&self, system: &dyn System) -> Result<()> {
+    pub async fn deploy(&self, system: &dyn System) -> Result<()> {
         let nodes = self.directory.join("nodes");
         match self.machines() {
             Some(machines) => machines.clear().await?,
@@ -336,7 +337,7 @@ impl Restarts {
         try_join_all(kills).await.map(drop)
     }
 
-    fn nodes(&self) -> Vec<NodeId> {
+    pub fn nodes(&self) -> Vec<NodeId> {
         self.environment()
             .nodes()
             .iter()
@@ -359,7 +360,7 @@ async fn open_nodes(
 }
 
 /// Returns unpaced writes to random keys of the state, shaped like the background load of the spec.
-fn overwrites(spec: &TestSpec, count: u64, seed: u64) -> Writes {
+pub fn overwrites(spec: &TestSpec, count: u64, seed: u64) -> Writes {
     let load = spec.background.clone().unwrap_or_default();
     Writes {
         count,

@@ -13,7 +13,7 @@ use super::Tuner;
 use super::design::{Candidates, Capacity, Planner, Speed, is_time};
 use super::restarts::Restarts;
 use super::setup::{self, Records};
-use crate::campaigns::experiment::{self, Measure, Measured};
+use crate::campaigns::experiment::{self, Measure, Measured, bounded};
 use crate::campaigns::sweep::executor::RunExecutor;
 use crate::campaigns::sweep::queue::Task;
 use crate::exit::{Failure, Result};
@@ -108,7 +108,12 @@ impl Measure for Trials<'_> {
             .is_some_and(|cell| cell.method == Method::Crash)
         {
             let session = self.session;
-            return bounded(session, self.until, self.crash_trial(experiment, tasks)).await;
+            return bounded(
+                session,
+                Some(self.until),
+                self.crash_trial(experiment, tasks),
+            )
+            .await;
         }
         // A run needs the addresses and the hosts of the crash trials.
         self.close().await?;
@@ -131,18 +136,6 @@ impl Measure for Trials<'_> {
     }
 }
 
-/// Returns `None` if the work was interrupted, or has not ended by `until`.
-async fn bounded<T>(
-    session: &Session,
-    until: Instant,
-    work: impl Future<Output = Result<T>>,
-) -> Result<Option<T>> {
-    tokio::select! {
-        done = tokio::time::timeout_at(until.into(), work) => done.ok().transpose(),
-        () = session.interrupt().wait() => Ok(None),
-    }
-}
-
 impl Trials<'_> {
     async fn run(&mut self, experiment: &mut Experiment, start: Instant) -> Result<()> {
         let (directory, session, until) = (self.engine.store.path(), self.session, self.until);
@@ -153,18 +146,19 @@ impl Trials<'_> {
             &program,
             "pass the original with --binary, or start a new tuning",
         )?;
-        let is_prepared = bounded(session, until, self.prepare(experiment))
+        let is_prepared = bounded(session, Some(until), self.prepare(experiment))
             .await?
             .is_some();
+        let store = Store::at(directory);
         experiment::record(
-            &Store::at(directory),
+            Some(&store),
             experiment,
             self,
             vec![(Trial::new(PREPARATION, 0), None)],
             start,
         )?;
         if is_prepared {
-            experiment::run(session, directory, experiment, self, Some(until)).await?;
+            experiment::run(session, Some(&store), experiment, self, Some(until)).await?;
         }
         Ok(())
     }

@@ -251,21 +251,21 @@ fn check_environment(sizing: &Sizing, environment: &str) -> Result<()> {
     })
 }
 
-fn state(text: &str) -> std::result::Result<Size, String> {
+pub fn state(text: &str) -> std::result::Result<Size, String> {
     let size = Some(text::units::parse_size(text)?)
         .filter(|bytes| (MIN_STATE_BYTES..=MAX_STATE_BYTES).contains(bytes));
     size.map(Size)
         .ok_or_else(|| "expected a size from 1MiB to 1024TiB, such as 2GiB".to_owned())
 }
 
-fn value_size(text: &str) -> std::result::Result<Size, String> {
+pub fn value_size(text: &str) -> std::result::Result<Size, String> {
     let size =
         Some(text::units::parse_size(text)?).filter(|bytes| (1..=MAX_VALUE_BYTES).contains(bytes));
     size.map(Size)
         .ok_or_else(|| "expected a size from 1B to 1MiB, such as 4KiB".to_owned())
 }
 
-fn write_rate(text: &str) -> std::result::Result<u64, String> {
+pub fn write_rate(text: &str) -> std::result::Result<u64, String> {
     let rate = text.strip_suffix("/s").unwrap_or(text).parse().ok();
     rate.filter(|rate| *rate > 0)
         .ok_or_else(|| "expected writes per second, such as 3000/s".to_owned())

@@ -145,9 +145,14 @@ impl Filler {
 
     /// Writes this amount to the servers other than `absent`. With `is_bulk`, it uses the store's fastest protocol.
     pub async fn write(ctx: &Context, absent: &NodeId, amount: Amount, is_bulk: bool) {
+        let has_programs = if is_bulk {
+            systems::internal::writers_are_programs(ctx.system.as_ref())
+        } else {
+            ctx.system.clients_are_programs()
+        };
         let writers = if amount.bytes >= VALUE_BYTES.0 {
             KEYS
-        } else if amount.writes > LONG_LOG_WRITERS.1 && !ctx.system.clients_are_programs() {
+        } else if amount.writes > LONG_LOG_WRITERS.1 && !has_programs {
             LONG_LOG_WRITERS.0
         } else {
             SMALL_VALUE_WRITERS

@@ -8,6 +8,7 @@ use super::estimate::{Estimate, MIN_SAMPLES};
 use super::summary::{Row, TargetResult};
 use crate::records::experiment::{Experiment, Metric};
 use crate::records::measurement::TargetStatus;
+use itertools::Itertools;
 use serde::Serialize;
 
 /// The costs that are a reason for a change. Disk space is only a limit, because any longer log needs more.
@@ -44,6 +45,8 @@ pub struct Advice {
     pub acceptable: Vec<usize>,
     /// The costs that the chosen variant lowers.
     pub gains: Vec<Metric>,
+    /// If the current variant is kept: an acceptable one that lowers a cost clearly, but may be worse in another way.
+    pub alternative: Option<(usize, Metric)>,
     /// Whether all variants were measured to recover about equally fast from the judged faults.
     pub is_flat: bool,
     /// The variants whose further samples could decide an unsure answer.
@@ -104,6 +107,12 @@ impl Advice {
             gains: chosen.zip(current).map_or(Vec::new(), |(chosen, current)| {
                 advisor.gains(chosen, current)
             }),
+            alternative: match (outcome, current) {
+                (Outcome::Keep, Some(current)) if has_targets => {
+                    largest_saving(&acceptable, current)
+                }
+                _ => None,
+            },
             is_flat: advisor.is_flat(),
             open: undecided
                 .iter()
@@ -112,6 +121,24 @@ impl Advice {
                 .collect(),
         }
     }
+}
+
+/// Returns the variant and the cost that are the smallest part of the current cost, of those that are clearly lower.
+fn largest_saving(acceptable: &[&Row], current: &Row) -> Option<(usize, Metric)> {
+    let costs = RUNNING_COSTS
+        .into_iter()
+        .filter(|metric| *metric != Metric::Throughput);
+    let savings = costs
+        .cartesian_product(acceptable)
+        .filter_map(|(metric, row)| {
+            let (own, other) = (&row.costs[&metric], &current.costs[&metric]);
+            let share = own.reading.value()? / other.reading.value()?;
+            own.is_clearly_below(other)
+                .then_some((row.variant, metric, share))
+        });
+    savings
+        .min_by(|a, b| a.2.total_cmp(&b.2))
+        .map(|(variant, metric, _)| (variant, metric))
 }
 
 /// Returns whether a variant is undecided only because its times are too close to the RTO.

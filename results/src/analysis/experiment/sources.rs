@@ -309,6 +309,7 @@ impl Cell {
             number,
             variant,
             fault,
+            is_pause: false,
             method,
             wanted: 0,
             per_trial: 1,

@@ -91,6 +91,11 @@ fn a_gain_in_one_cost_is_no_reason_if_another_rises_or_is_unknown() {
         let mut experiment = tuning(Some(1.5));
         experiment.change(3, Metric::Memory, change);
         assert_eq!(advice(&experiment), (Outcome::Keep, "every=10000"));
+        assert_eq!(
+            Summary::new(&experiment).advice.alternative,
+            Some((3, Metric::BytesPerWrite)),
+            "the report names the saving"
+        );
     }
 }
 

@@ -137,7 +137,7 @@ impl Render for Table {
             }
         };
         html! {
-            div.scroll.tall[self.rows.len() > MAX_VISIBLE_ROWS] { table.stacked[self.stacked].fit[narrow && !long.contains(&true)] {
+            div.scroll.tall[self.rows.len() > MAX_VISIBLE_ROWS] { table.stacked[self.stacked].even[self.even].fit[narrow && !long.contains(&true)] {
                 thead {
                     (self.groups())
                     tr { @for column in &self.columns {

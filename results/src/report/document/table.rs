@@ -7,6 +7,7 @@ pub struct Table {
     pub(super) columns: Vec<Column>,
     pub(super) rows: Vec<Row>,
     pub(super) stacked: bool,
+    pub(super) even: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -44,6 +45,7 @@ impl<T> Rows<T> {
             table: Table {
                 columns: Vec::new(),
                 stacked: false,
+                even: false,
                 rows: vec![Row::default(); items.len()],
             },
             items,
@@ -100,6 +102,12 @@ impl<T> Rows<T> {
     /// Shows each row as a paragraph on narrow screens, to avoid horizontal scrolling.
     pub fn stacked(mut self) -> Self {
         self.table.stacked = true;
+        self
+    }
+
+    /// Gives all columns the same width on a page, and wraps their text.
+    pub(crate) fn even(mut self) -> Self {
+        self.table.even = true;
         self
     }
 

@@ -1,9 +1,10 @@
 //! The report of an experiment: one sentence, a row for each variant, one figure, and then the details.
 //!
 //! [`sentences`] words the advice, [`tables`] has the rows, [`figure`] draws them, and [`samples`] exports every sample. Sweeps over
-//! backups get the further sections of [`backups`].
+//! backups get the further sections of [`backups`]. A [`comparison`] has its own table and plots.
 
 mod backups;
+mod comparison;
 mod figure;
 mod samples;
 mod sentences;
@@ -12,6 +13,7 @@ mod tables;
 mod tests;
 
 pub use backups::backup_sections;
+pub use comparison::ComparisonReport;
 
 use crate::amounts::{count, duration, pluralize, rate, size};
 use crate::analysis::experiment::{Outcome, Row, Summary};
@@ -79,7 +81,7 @@ impl<'a> Report<'a> {
             self.costs(),
             self.conditions(),
             self.runs(),
-            self.method(),
+            method(experiment, METHOD),
         ]);
         let axis = crate::amounts::or_else(&experiment.axis, "setting");
         Document {
@@ -132,40 +134,39 @@ impl<'a> Report<'a> {
         let facts = Facts::default().with_all(&self.experiment.conditions);
         Section::new("conditions", "Conditions").push_detail(facts)
     }
+}
 
-    fn method(&self) -> Section {
-        let experiment = self.experiment;
-        let is_productive = |trial: &&crate::records::experiment::Trial| {
-            trial.cell != PREPARATION && trial.error.is_none()
-        };
-        let productive_s: f64 = experiment
-            .trials
-            .iter()
-            .filter(is_productive)
-            .map(|trial| trial.seconds)
-            .sum();
-        let time = format!(
-            "{} in trials, of {} in all",
-            duration(1e3 * productive_s),
-            duration(1e3 * experiment.spent_s())
-        );
-        let facts = Facts::default()
-            .with("started", &experiment.started)
-            .with("seed", experiment.seed)
-            .with_any("time", (experiment.spent_s() > 0.0).then_some(time))
-            .with_any("program", experiment.program.as_ref())
-            .with_all(&experiment.machine);
-        let more_time = if experiment.budget_s.is_some() {
-            " --for 10m"
-        } else {
-            ""
-        };
-        let resume = Block::Command("resume with", format!("{}{more_time}", experiment.resume));
-        Section::new("method", "Method")
-            .push_detail(METHOD)
-            .push_detail(facts)
-            .push(resume)
-    }
+fn method(experiment: &Experiment, explanation: &str) -> Section {
+    let is_productive = |trial: &&crate::records::experiment::Trial| {
+        trial.cell != PREPARATION && trial.error.is_none()
+    };
+    let productive_s: f64 = experiment
+        .trials
+        .iter()
+        .filter(is_productive)
+        .map(|trial| trial.seconds)
+        .sum();
+    let time = format!(
+        "{} in trials, of {} in all",
+        duration(1e3 * productive_s),
+        duration(1e3 * experiment.spent_s())
+    );
+    let facts = Facts::default()
+        .with("started", &experiment.started)
+        .with("seed", experiment.seed)
+        .with_any("time", (experiment.spent_s() > 0.0).then_some(time))
+        .with_any("program", experiment.program.as_ref())
+        .with_all(&experiment.machine);
+    let more_time = if experiment.budget_s.is_some() {
+        " --for 10m"
+    } else {
+        ""
+    };
+    let resume = Block::Command("resume with", format!("{}{more_time}", experiment.resume));
+    Section::new("method", "Method")
+        .push_detail(explanation)
+        .push_detail(facts)
+        .push(resume)
 }
 
 fn violation(check: &Check) -> Card {
@@ -191,7 +192,11 @@ impl Metric {
             Self::WritesAtStake => "writes at stake",
             Self::BytesPerWrite => "bytes per write",
             Self::CheckpointBytesPerWrite => "checkpoint bytes per write",
+            Self::LostWrites => "lost writes",
+            Self::P50 => "p50",
             Self::P99 => "p99",
+            Self::Cpu => "CPU",
+            Self::HarnessCpuShare => "the harness's share of the CPU",
             Self::Memory => "memory",
             Self::Disk => "disk",
             Self::Throughput => "throughput",

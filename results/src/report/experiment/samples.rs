@@ -1,27 +1,25 @@
 //! Exports every sample of an experiment as CSV.
 
-use super::Report;
-use crate::records::experiment::{Sample, Unit};
+use crate::records::experiment::{ComparedFault, Experiment, Sample, Unit};
 use crate::records::measurement::Measurement;
 use crate::records::sweep::Scenario;
 use std::borrow::Cow;
 
-impl Report<'_> {
+impl Experiment {
     /// Returns `samples.csv`. The fault of a cost is empty, and so is a value that was not measured.
     pub fn samples_csv(&self) -> String {
-        let experiment = self.experiment;
         let mut csv = String::from("variant,fault,round,metric,value,unit,basis\n");
-        for trial in &experiment.trials {
-            let Some(cell) = experiment.cell(trial.cell) else {
+        for trial in &self.trials {
+            let Some(cell) = self.cell(trial.cell) else {
                 continue;
             };
-            let variant = field(&experiment.variants[cell.variant].name);
-            let fault = if cell.fault == Scenario::Control {
-                ""
-            } else {
-                cell.fault.name()
+            let variant = field(&self.variants[cell.variant].name);
+            let fault = match cell.fault {
+                Scenario::Control => "",
+                _ if cell.is_pause => ComparedFault::PauseLeader.name(),
+                fault => fault.name(),
             };
-            for Sample { metric, reading } in experiment.samples(cell, trial) {
+            for Sample { metric, reading } in self.samples(cell, trial) {
                 let unit = match metric.unit() {
                     Unit::Seconds => "s",
                     Unit::Bytes => "B",

@@ -23,9 +23,14 @@ impl Report<'_> {
         match (advice.outcome, chosen, self.targets()) {
             (Outcome::Keep, Some(row), Some(targets)) => {
                 format!(
-                    "Keep {}: it meets {targets}{}, and nothing is clearly cheaper.",
+                    "Keep {}: it meets {targets}{}, and nothing is clearly cheaper{}.",
                     row.name,
-                    self.others_that_meet(row)
+                    self.others_that_meet(row),
+                    if advice.alternative.is_some() {
+                        " without being worse in another way"
+                    } else {
+                        ""
+                    }
                 )
             }
             (Outcome::Keep, Some(row), None) => format!(
@@ -199,7 +204,9 @@ impl Report<'_> {
             };
             match (target.fault, target.status, target.reading) {
                 (Some(_), TargetStatus::Undecided, Measurement::Measured(_)) => {
-                    format!("{subject} is too close to the RTO, at {value}")
+                    format!(
+                        "{subject} takes {value}, which is too close to the RTO for so few samples"
+                    )
                 }
                 (Some(_), ..) => format!("{subject} takes {value}"),
                 (None, ..) => format!("{subject} is {value}"),
@@ -224,6 +231,7 @@ impl Report<'_> {
             .or(self.current());
         let mut remarks = Vec::from_iter(self.flat_recovery());
         remarks.extend(subject.into_iter().flat_map(|row| self.slower_faults(row)));
+        remarks.extend(self.alternative());
         remarks.extend(self.no_loss());
         remarks.extend(self.predictions());
         remarks.extend(self.missing_costs());
@@ -234,6 +242,22 @@ impl Report<'_> {
             format!("These settings are not the store's own defaults: {settings}.")
         }));
         remarks
+    }
+
+    /// Names the saving that the advice has passed over.
+    fn alternative(&self) -> Option<String> {
+        let (variant, metric) = self.summary.advice.alternative?;
+        let (row, current) = (self.summary.row(variant)?, self.current()?);
+        let [own, other] = [row, current].map(|row| {
+            row.costs[&metric]
+                .reading
+                .format(|value| metric.format(value))
+        });
+        Some(format!(
+            "{} lowers the {} from {other} to {own}, but may raise another cost. The table shows the values in between.",
+            row.name,
+            metric.title()
+        ))
     }
 
     /// Says so if the varied setting does not matter, and what takes the time instead.

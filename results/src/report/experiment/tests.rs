@@ -97,7 +97,7 @@ fn bounds_look_different_from_measurements_in_the_figure_and_the_samples() {
     experiment.change(4, Metric::LogFill, |_| Measured(0.01));
     experiment.change(4, Metric::Rpo, |_| AtLeast(1e-9));
     assert_eq!(triangles(&experiment), 8);
-    let csv = Report::new(&experiment).samples_csv();
+    let csv = experiment.samples_csv();
     assert!(csv.starts_with("variant,fault,round,metric,value,unit,basis\nevery=1000,,1,bytes-per-write,30690,B,measured\n"), "{csv}");
     for line in [
         "every=1000,kill-all,2,rto,0.52,s,measured",

@@ -239,6 +239,13 @@ impl Description {
                 return refuse(path, "`client` needs a client program");
             }
         }
+        if let Some(detection) = &extensions.cluster.failure_detection {
+            check_templates(
+                "cluster.failure-detection",
+                detection.templates(),
+                &self.names(&[]),
+            )?;
+        }
         check_templates(
             "cluster.replicas",
             &extensions.cluster.replicas,

@@ -1,12 +1,13 @@
 //! The field `tuning.grpc`: writes over gRPC, for a store whose `operations` go through a slower gateway.
 //!
 //! A message has only strings and nested messages, which the description gives by field number, so no schema is needed. Only the
-//! status of a response is read. All clients of a server share one HTTP/2 connection, as those of a gRPC library do.
+//! status of a response is read.
 
+use super::pool::{Pool, Shared};
 use super::{MAX_BATCH_SIZE, check_write_placeholder, write_resolver};
 use crate::Client;
 use crate::described::template::{Resolver, Template};
-use crate::request::{Failure, connect, outcome, within};
+use crate::request::{Failure, outcome, within};
 use async_trait::async_trait;
 use bytes::Bytes;
 use checker::{Op, Outcome, Ret};
@@ -16,9 +17,9 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::net::TcpStream;
 
 /// Protobuf's wire type of strings and nested messages.
 const LENGTH_DELIMITED: u64 = 2;
@@ -130,46 +131,21 @@ fn push_varint(output: &mut Vec<u8>, mut number: u64) {
     output.push(number as u8);
 }
 
-/// The connections that clients are using. One is closed when its last client is dropped.
-#[derive(Default)]
-pub(in crate::described) struct Pool(tokio::sync::Mutex<BTreeMap<SocketAddr, Weak<Connection>>>);
-
-struct Connection {
+pub(super) struct Connection {
     requests: SendRequest<Bytes>,
-    is_broken: AtomicBool,
 }
 
-impl Pool {
-    async fn get(&self, server: SocketAddr, limit: Duration) -> Result<Arc<Connection>, Failure> {
-        let usable = |connections: &BTreeMap<SocketAddr, Weak<Connection>>| {
-            let connection = connections.get(&server)?.upgrade()?;
-            (!connection.is_broken.load(Ordering::Relaxed)).then_some(connection)
-        };
-        if let Some(connection) = usable(&*self.0.lock().await) {
-            return Ok(connection);
-        }
-        // The lock is not held meanwhile, because an unreachable server must not delay the clients of the others.
-        let stream = connect(server, limit).await?;
-        let mut connections = self.0.lock().await;
-        if let Some(connection) = usable(&connections) {
-            return Ok(connection);
-        }
+impl Connection {
+    async fn open(stream: TcpStream) -> Result<Self, Failure> {
         // The handshake only writes, so it does not wait for the server.
         let handshake = h2::client::handshake(stream).await;
         let (requests, driver) =
             handshake.map_err(|error| Failure::definite(format!("connect: {error}")))?;
         // The task ends with the last handle. Its errors reach the requests.
         tokio::spawn(driver);
-        let connection = Arc::new(Connection {
-            requests,
-            is_broken: AtomicBool::new(false),
-        });
-        connections.insert(server, Arc::downgrade(&connection));
-        Ok(connection)
+        Ok(Self { requests })
     }
-}
 
-impl Connection {
     /// Sends a request, and returns the headers that have its status.
     async fn exchange(&self, uri: &str, frame: Bytes) -> std::io::Result<http::HeaderMap> {
         let request = http::Request::post(uri)
@@ -194,13 +170,13 @@ impl Connection {
 /// A client that only writes.
 pub(super) struct Writer {
     call: Call,
-    pool: Arc<Pool>,
+    pool: Arc<Pool<Connection>>,
     server: SocketAddr,
-    connection: Option<Arc<Connection>>,
+    connection: Option<Arc<Shared<Connection>>>,
 }
 
 impl Writer {
-    pub fn new(call: &Call, pool: &Arc<Pool>, server: SocketAddr) -> Self {
+    pub fn new(call: &Call, pool: &Arc<Pool<Connection>>, server: SocketAddr) -> Self {
         Self {
             call: call.clone(),
             pool: pool.clone(),
@@ -214,15 +190,14 @@ impl Writer {
             .call
             .frame(writes)
             .map_err(|why| Failure::definite(format!("unsupported: {why}")))?;
-        let connection = match self.connection.take() {
-            Some(connection) => connection,
-            None => self.pool.get(self.server, limit).await?,
+        let shared = match self.connection.take() {
+            Some(shared) => shared,
+            None => self.pool.get(self.server, limit, Connection::open).await?,
         };
         let uri = format!("http://{}{}", self.server, self.call.method);
-        let headers = within(limit, connection.exchange(&uri, frame)).await;
-        let headers =
-            headers.inspect_err(|_| connection.is_broken.store(true, Ordering::Relaxed))?;
-        self.connection = Some(connection);
+        let headers = within(limit, shared.connection.exchange(&uri, frame)).await;
+        let headers = headers.inspect_err(|_| shared.mark_broken())?;
+        self.connection = Some(shared);
         let header = |name| {
             headers
                 .get(name)
@@ -261,7 +236,7 @@ impl Client for Writer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::sync::atomic::AtomicUsize;
+    use std::sync::atomic::{AtomicUsize, Ordering};
     use tokio::net::TcpListener;
 
     const TIMEOUT: Duration = Duration::from_secs(10);

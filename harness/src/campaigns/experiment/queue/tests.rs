@@ -90,6 +90,13 @@ fn if_time_is_short_the_important_cells_get_all_their_samples() {
 }
 
 #[test]
+fn an_optional_trial_with_a_wrong_estimate_cannot_take_the_time_of_the_required_ones() {
+    let mut experiment = tuning(Method::Crash, 5.0);
+    (experiment.cells[1].method, experiment.cells[1].estimate_s) = (Method::Run, 1.0);
+    assert_eq!(run(&mut experiment, 39.0, 10.0), [1, 1, 1, 2]);
+}
+
+#[test]
 fn a_time_near_its_target_gets_samples_until_it_is_decided_or_has_twenty() {
     let decided = counts(&run(&mut tuning(Method::Crash, 1.25), 6_000.0, 10.0));
     assert!((4..10).contains(&decided[0]), "{decided:?}");

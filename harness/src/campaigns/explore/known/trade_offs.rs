@@ -29,7 +29,7 @@ pub(crate) fn entries(system: &dyn System) -> Vec<KnownFinding> {
 }
 
 /// Returns the name of the trade-off that explains everything that is wrong with a run.
-pub(in super::super) fn explaining(
+pub(crate) fn explaining(
     trade_offs: &[TradeOff],
     recorded: &Recorded,
     results: &Results,

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 const TRICKLE: (Duration, u64) = (Duration::from_secs(15), 2 << 20);
 
 /// The peak usage of each server, in bytes. It is 0 if no sample succeeded.
-pub(super) struct Peaks {
+pub struct Peaks {
     pub memory: Vec<u64>,
     pub disk: Vec<u64>,
 }
@@ -34,7 +34,7 @@ pub(super) struct Log {
 
 impl Restarts {
     /// Runs `load` while sampling the servers.
-    pub(super) async fn with_peaks<T>(
+    pub async fn with_peaks<T>(
         &self,
         system: &dyn System,
         load: impl Future<Output = Result<T>>,
@@ -94,7 +94,7 @@ impl Restarts {
     }
 
     /// Waits, for a limited time, until the followers have caught up and the servers are idle.
-    pub(super) async fn settle(&self, checked: &ValidatedTest) {
+    pub async fn settle(&self, checked: &ValidatedTest) {
         let (system, limit) = (checked.system.as_ref(), state_timeout(checked));
         if let Some(index) = self
             .leader(system)
@@ -111,7 +111,7 @@ impl Restarts {
     }
 
     /// Waits, for a limited time, until no server is writing a checkpoint.
-    pub(super) async fn await_idle(&self, checked: &ValidatedTest) {
+    pub async fn await_idle(&self, checked: &ValidatedTest) {
         let (system, limit) = (checked.system.as_ref(), state_timeout(checked));
         let activity = async || {
             let stored: u64 = self.data_bytes().await.iter().sum();
@@ -184,6 +184,20 @@ impl Restarts {
         Some(cpu_time_and_bytes_read(&server))
     }
 
+    /// Returns the CPU time of all servers, with their helpers, if they are on this machine.
+    pub fn local_cpu_time(&self, system: &dyn System) -> Option<Duration> {
+        if self.is_remote {
+            return None;
+        }
+        let servers = self
+            .nodes()
+            .into_iter()
+            .map(|node| servers::process(system, &node));
+        servers
+            .map(|server| Some(cpu_time_and_bytes_read(&server?).0))
+            .sum()
+    }
+
     async fn resident_bytes(&self, system: &dyn System, node: &dyn Node) -> u64 {
         match servers::process(system, node.id()) {
             Some(server) => node.memory(&server).await.unwrap_or(0),
@@ -232,7 +246,7 @@ impl Restarts {
 }
 
 /// Returns the largest of the servers' peaks, unless one of them is unknown.
-pub(super) fn largest(peaks: &[u64]) -> Option<u64> {
+pub fn largest(peaks: &[u64]) -> Option<u64> {
     if peaks.contains(&0) {
         None
     } else {

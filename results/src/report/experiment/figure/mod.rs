@@ -2,8 +2,8 @@
 //!
 //! Each variant has a column. The curves of a second setting stand side by side, so that they share the vertical axes.
 
-mod panel;
-mod scale;
+pub(super) mod panel;
+pub(super) mod scale;
 
 use super::{Report, counted};
 use crate::amounts::count;
@@ -29,7 +29,7 @@ const RPO_HEIGHT: u32 = 90;
 const COST_HEIGHT: u32 = 170;
 const KEY_HEIGHT: u32 = 44;
 /// The palette of Okabe and Ito, which people with any colour vision can tell apart.
-const COLORS: [RGBColor; 7] = [
+pub(super) const COLORS: [RGBColor; 7] = [
     RGBColor(0, 114, 178),
     RGBColor(230, 159, 0),
     RGBColor(0, 158, 115),
@@ -56,17 +56,9 @@ impl Report<'_> {
         ];
         let heights = plots.map(|plot| plot + columns.panel_margin());
         let size = (columns.width, heights.iter().sum::<u32>() + KEY_HEIGHT);
-        let mut svg = String::new();
-        // Drawing into a string cannot fail.
-        self.draw(
-            SVGBackend::with_string(&mut svg, size).into_drawing_area(),
-            &rows,
-            &columns,
-            heights,
-        )
-        .ok()?;
-        // The figure shrinks with its page.
-        Some(svg.replacen("<svg ", r#"<svg role="img" aria-label="Correctness, RTO, RPO and costs" style="max-width:100%;height:auto" "#, 1))
+        render(size, "Correctness, RTO, RPO and costs", |root| {
+            self.draw(root, &rows, &columns, heights)
+        })
     }
 
     fn columns(&self, rows: &[&Row]) -> Columns {
@@ -95,8 +87,7 @@ impl Report<'_> {
         }
     }
 
-    fn draw(&self, root: Area<'_>, rows: &[&Row], columns: &Columns, heights: [u32; 4]) -> Drawn {
-        root.fill(&WHITE)?;
+    fn draw(&self, root: &Area<'_>, rows: &[&Row], columns: &Columns, heights: [u32; 4]) -> Drawn {
         let (verdicts, rest) = root.split_vertically(heights[0]);
         let (rto, rest) = rest.split_vertically(heights[1]);
         let (rpo, rest) = rest.split_vertically(heights[2]);
@@ -112,8 +103,7 @@ impl Report<'_> {
             &centered(17),
             (center, 0),
         )?;
-        key.draw_text(&KEY.replace("  ", "\u{2003}"), &centered(14), (center, 24))?;
-        root.present()
+        key.draw_text(&KEY.replace("  ", "\u{2003}"), &centered(14), (center, 24))
     }
 
     fn draw_verdicts(&self, area: &Area<'_>, rows: &[&Row], columns: &Columns) -> Drawn {
@@ -305,6 +295,25 @@ impl Report<'_> {
     }
 }
 
+/// Returns an SVG document that shrinks with its page. `label` describes it for a screen reader.
+pub(super) fn render(
+    size: (u32, u32),
+    label: &'static str,
+    draw: impl FnOnce(&Area<'_>) -> Drawn,
+) -> Option<String> {
+    let mut svg = String::new();
+    let root = SVGBackend::with_string(&mut svg, size).into_drawing_area();
+    // Drawing into a string cannot fail.
+    root.fill(&WHITE)
+        .and_then(|()| draw(&root))
+        .and_then(|()| root.present())
+        .ok()?;
+    drop(root);
+    let attributes =
+        format!(r#"<svg role="img" aria-label="{label}" style="max-width:100%;height:auto" "#);
+    Some(svg.replacen("<svg ", &attributes, 1))
+}
+
 /// Returns the two lines of a verdict's tile.
 fn verdict_lines(check: Option<&Check>, is_wide: bool) -> [String; 2] {
     let Some(check) = check else {
@@ -338,6 +347,6 @@ fn verdict_lines(check: Option<&Check>, is_wide: bool) -> [String; 2] {
 }
 
 /// Shortens a user's text, and makes its control characters visible, which XML does not allow.
-fn abbreviate(text: &str, max_length: usize) -> String {
+pub(super) fn abbreviate(text: &str, max_length: usize) -> String {
     text::shown::abbreviate(&text::shown::inline(text), max_length).into_owned()
 }

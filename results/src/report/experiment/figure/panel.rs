@@ -17,13 +17,14 @@ const CURVE_HEIGHT: u32 = 16;
 const AXIS_HEIGHT: u32 = 26;
 /// The series of a panel are this share of a column apart, so that their samples do not hide each other.
 const SERIES_DISTANCE: f64 = 0.09;
-pub(super) const INK: RGBColor = RGBColor(30, 34, 40);
-const GRID: RGBColor = RGBColor(228, 230, 234);
+pub(in crate::report::experiment) const INK: RGBColor = RGBColor(30, 34, 40);
+pub(in crate::report::experiment) const GRID: RGBColor = RGBColor(228, 230, 234);
 const TARGET: RGBColor = RGBColor(200, 30, 30);
 const ACCEPTABLE: RGBAColor = RGBAColor(0, 158, 115, 0.1);
 
-pub(super) type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
-pub(super) type Drawn<T = ()> = Result<T, DrawingAreaErrorKind<std::io::Error>>;
+pub(in crate::report::experiment) type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
+pub(in crate::report::experiment) type Drawn<T = ()> =
+    Result<T, DrawingAreaErrorKind<std::io::Error>>;
 
 /// The horizontal axis, with an entry in each list for each variant.
 pub(super) struct Columns {
@@ -47,7 +48,7 @@ pub(super) struct Panel<'a, 'b> {
     columns: &'a Columns,
 }
 
-pub(super) fn font(size: u32) -> TextStyle<'static> {
+pub(in crate::report::experiment) fn font(size: u32) -> TextStyle<'static> {
     ("sans-serif", size).into_font().color(&INK)
 }
 

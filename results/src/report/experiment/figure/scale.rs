@@ -8,7 +8,7 @@ const MAX_TICKS: usize = 7;
 
 /// An axis with fixed ticks. One type serves all panels, so that plotters' charts are instantiated once.
 #[derive(Clone, Debug)]
-pub(super) struct Scale {
+pub(in crate::report::experiment) struct Scale {
     pub range: Range<f64>,
     pub ticks: Vec<f64>,
     is_logarithmic: bool,

@@ -1,0 +1,334 @@
+//! Measures the cells of a comparison, and writes its report. A trial that fails affects only its own cells.
+
+use super::faults;
+use super::sides::SideSpec;
+use super::speed::SpeedTrial;
+use crate::campaigns::experiment::{self, Measure, Measured, Published, bounded, deadline, queue};
+use crate::campaigns::same_program;
+use crate::campaigns::sweep::queue::Task;
+use crate::campaigns::tune::restarts::Restarts;
+use crate::exit::{self, Failure, Result};
+use crate::run::prepare;
+use crate::run::session::Session;
+use crate::run_store::remove_data;
+use crate::spec::Span;
+use checker::Validity;
+use itertools::Itertools;
+use results::experiment::{
+    Cell, ComparedFault, ComparisonReport, Experiment, Method, Store, Trial,
+};
+use results::records::campaign::{Campaign, Header};
+use results::tune::Sizing;
+use serde::{Deserialize, Serialize};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+/// Spare time adds rounds up to this number.
+const MAX_ROUNDS: u32 = 20;
+/// Another round begins only if this multiple of the mean round fits into the time.
+const ROUND_MARGIN: f64 = 1.1;
+/// The end of the budget is kept for stopping a trial that runs over, and for the report.
+const RESERVE: Duration = Duration::from_secs(10);
+
+/// What is needed to resume a comparison, besides its experiment. It is stored as `sides.json`.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Sides {
+    /// In the order of the experiment's variants.
+    pub sides: Vec<SideSpec>,
+    /// Whether spare time adds rounds.
+    pub fills_budget: bool,
+}
+
+pub(crate) type SidesStore = Campaign<Sides>;
+
+impl Header for Sides {
+    const NAME: &'static str = "sides";
+    const LINES: &'static str = Experiment::LINES;
+    type Line = Trial;
+}
+
+impl Sides {
+    /// Runs the trials that are due, until the time is up or the user interrupts.
+    pub async fn run(
+        &self,
+        session: &Session,
+        directory: &Path,
+        experiment: &mut Experiment,
+    ) -> Result<()> {
+        let left = |budget_s: f64| {
+            Duration::from_secs_f64((budget_s - experiment.spent_s()).max(0.0))
+                .saturating_sub(RESERVE)
+        };
+        let until = experiment
+            .budget_s
+            .map(|budget_s| Instant::now() + left(budget_s));
+        let mut trials = Trials {
+            sides: self,
+            session,
+            directory,
+        };
+        experiment::run(
+            session,
+            Some(&Store::at(directory)),
+            experiment,
+            &mut trials,
+            until,
+        )
+        .await
+        .map(drop)
+    }
+}
+
+struct Trials<'a> {
+    sides: &'a Sides,
+    session: &'a Session,
+    directory: &'a Path,
+}
+
+/// The cells that share a trial, in the order in which it measures them.
+type Parts = Vec<(ComparedFault, Trial)>;
+
+impl Measure for Trials<'_> {
+    async fn measure(
+        &mut self,
+        experiment: &Experiment,
+        tasks: &[Task],
+        until: Option<Instant>,
+    ) -> Result<Option<Vec<Measured>>> {
+        let cells = Vec::from_iter(
+            tasks
+                .iter()
+                .filter_map(|task| Some((task, experiment.cell(task.cell)?))),
+        );
+        let Some(&(
+            first,
+            Cell {
+                variant,
+                method,
+                wanted,
+                ..
+            },
+        )) = cells.first()
+        else {
+            return Ok(None);
+        };
+        let shared = cells.iter().filter(|(task, cell)| {
+            (task.number, cell.variant, cell.method) == (first.number, *variant, *method)
+        });
+        let mut parts = Vec::from_iter(shared.filter_map(|(task, cell)| {
+            Some((cell.compared_fault()?, Trial::new(cell.number, task.number)))
+        }));
+        parts.sort_by_key(|(fault, _)| faults::position(*fault));
+
+        let side = &self.sides.sides[*variant];
+        let original = experiment.variants[*variant]
+            .side
+            .as_ref()
+            .and_then(|side| side.program.clone());
+        same_program(
+            self.directory,
+            &original,
+            &side.validate()?.program()?,
+            "start a new comparison",
+        )?;
+        let left = match until {
+            Some(until) => format!(
+                "{} left",
+                Span::whole_seconds(until.saturating_duration_since(Instant::now()) + RESERVE)
+            ),
+            None => format!(
+                "about {} left",
+                Span::whole_seconds(Duration::from_secs_f64(queue::remaining_s(experiment)))
+            ),
+        };
+        let what = parts.iter().map(|(fault, _)| fault.title()).join(", ");
+        let progress = self.session.progress();
+        progress.note(&format!(
+            "{left}; round {} of {}, {}: {what}",
+            first.number,
+            first.number.max(*wanted),
+            side.name
+        ));
+
+        let measured = if *method == Method::Crash {
+            self.unchecked_trial(side, &mut parts, first.seed, until)
+                .await
+        } else {
+            self.checked_run(side, &mut parts, first.seed, until).await
+        };
+        match measured {
+            Ok(None) => return Ok(None),
+            Ok(Some(())) => {}
+            Err(failure) => {
+                let error = systems::log_excerpt::one_line(&failure.to_string());
+                progress.note(&format!("{}: {error}", side.name));
+                // The loads for speed come last, so only their part may be half done.
+                let unfinished = parts.iter_mut().filter(|(fault, trial)| {
+                    *fault == ComparedFault::None || trial.samples.is_empty()
+                });
+                unfinished.for_each(|(_, trial)| trial.error = Some(error.clone()));
+            }
+        }
+        Ok(Some(
+            parts.into_iter().map(|(_, trial)| (trial, None)).collect(),
+        ))
+    }
+
+    fn wants_another_round(&mut self, experiment: &Experiment, left_s: f64) -> Result<bool> {
+        let rounds = experiment
+            .cells
+            .iter()
+            .map(|cell| cell.wanted)
+            .max()
+            .unwrap_or(MAX_ROUNDS);
+        let has_time =
+            left_s.is_finite() && left_s >= ROUND_MARGIN * experiment.spent_s() / f64::from(rounds);
+        Ok(self.sides.fills_budget && has_time && rounds < MAX_ROUNDS)
+    }
+}
+
+impl Trials<'_> {
+    /// Returns `None` if the run was interrupted, or has not ended by `until`.
+    async fn checked_run(
+        &self,
+        side: &SideSpec,
+        parts: &mut Parts,
+        seed: u64,
+        until: Option<Instant>,
+    ) -> Result<Option<()>> {
+        let system = side.validate()?.system;
+        let spec = faults::spec(
+            &side.spec,
+            &Vec::from_iter(parts.iter().map(|(fault, _)| *fault)),
+            faults::demotion(system.as_ref()),
+            seed,
+        );
+        // A run must heal its faults and remove its cluster, so it is stopped like one that the user interrupts.
+        let (session, stop) = self.session.with_trigger();
+        let overrun = async {
+            deadline(until).await;
+            stop.send_replace(true);
+            std::future::pending().await
+        };
+        let runs = Store::at(self.directory).runs();
+        let run = tokio::select! {
+            run = Box::pin(session.execute(spec, seed, side.binary.clone(), &runs)) => run,
+            never = overrun => never,
+        };
+        if session.interrupt().happened() {
+            return Ok(None);
+        }
+        let run = run?;
+        let directory = run.folder.path();
+        let name = directory
+            .strip_prefix(self.directory)
+            .unwrap_or(directory)
+            .display()
+            .to_string();
+        let check = faults::check(&run, name, system.as_ref());
+        let verdict = check
+            .trade_off
+            .as_ref()
+            .map_or(check.verdict.to_string(), |name| {
+                format!("the documented trade-off `{name}`")
+            });
+        session
+            .progress()
+            .note(&format!("{verdict}: {}", check.reason));
+        if check.verdict != Validity::Invalid || check.trade_off.is_some() {
+            remove_data(directory)?;
+        }
+        for (number, (fault, trial)) in (1..).zip(parts) {
+            faults::measure(trial, *fault, number, &run);
+            trial.check = Some(check.clone());
+        }
+        Ok(Some(()))
+    }
+
+    /// Measures a cold restart and the speed. Returns `None` if that was interrupted, or has not ended by `until`.
+    async fn unchecked_trial(
+        &self,
+        side: &SideSpec,
+        parts: &mut Parts,
+        seed: u64,
+        until: Option<Instant>,
+    ) -> Result<Option<()>> {
+        let (session, checked, states) = (
+            self.session,
+            side.validate()?,
+            self.directory.join("states"),
+        );
+        let mut sizing = Sizing::default();
+        sizing.is_remote = prepare::requested_environment_kind(&checked.spec)?.is_remote();
+        let cluster = Restarts::open(
+            session.environment(),
+            &checked,
+            &states,
+            &sizing,
+            session.progress(),
+        )
+        .await?;
+        let speed = SpeedTrial {
+            cluster: &cluster,
+            checked: &checked,
+            seed,
+            progress: session.progress(),
+        };
+        let work = async {
+            let mut unwanted = Trial::default();
+            let costs = parts
+                .iter_mut()
+                .find(|(fault, _)| *fault == ComparedFault::None);
+            speed
+                .load_state(costs.map_or(&mut unwanted, |(_, trial)| trial))
+                .await?;
+            for (fault, trial) in parts {
+                match fault {
+                    ComparedFault::None => speed.measure_speed(trial).await?,
+                    _ => speed.restart(trial).await?,
+                }
+            }
+            Ok(())
+        };
+        let measured = bounded(session, until, Box::pin(work)).await;
+        cluster.close().await?;
+        testbed::files::remove_dir(&states)?;
+        measured
+    }
+}
+
+/// Writes the report files of the trials so far.
+pub(crate) fn publish(directory: &Path) -> Result<Published> {
+    let experiment = read(directory)?;
+    let (report, store) = (ComparisonReport::new(&experiment), Store::at(directory));
+    let sentences =
+        Vec::from_iter((0..experiment.variants.len()).map(|side| report.sentence(side)));
+    let json = serde_json::json!({"sentences": sentences, "standings": report.standings, "experiment": experiment});
+    for (name, svg) in report.plots() {
+        store.write(name, &svg)?;
+    }
+    let code = if report.standings.has_violation() {
+        exit::INVALID
+    } else if report.is_complete() {
+        exit::VALID
+    } else {
+        exit::UNKNOWN
+    };
+    let published = Published {
+        document: report.document(),
+        json,
+        code,
+    };
+    published.write(directory, &experiment, report.figure())?;
+    Ok(published)
+}
+
+pub(crate) fn read(directory: &Path) -> Result<Experiment> {
+    let experiment = Experiment::read(directory).map_err(Failure::usage)?;
+    experiment.ok_or_else(|| {
+        Failure::usage(format!(
+            "{}: the comparison has no experiment.json",
+            directory.display()
+        ))
+    })
+}

@@ -1,0 +1,301 @@
+//! The report of a comparison: a sentence for each side, one table, three plots, and the conditions.
+//!
+//! There is no overall score. [`sentences`] sums up each side, [`table`] has the metrics, and [`plots`] draws their samples.
+
+mod plots;
+mod sentences;
+mod table;
+#[cfg(test)]
+mod tests;
+
+use super::{method, violation};
+use crate::amounts::{listed, or_else};
+use crate::analysis::experiment::{MIN_SAMPLES, Standing, Standings};
+use crate::records::experiment::{ComparedFault, Experiment, LoadStep, Metric, Side};
+use crate::report::document::{
+    Block, Card, Document, Facts, Rows, Section, Text, Tone, cited, footer, report_of, texts,
+};
+use itertools::Itertools;
+use maud::PreEscaped;
+
+const METHOD: &str = "A round gives every side the same operations, data, faults and seed, in random order, and each trial has a new cluster. \
+    In one checked run, the leader is killed, isolated and frozen, each time until another server has taken over, and then a follower \
+    is isolated until it needs a snapshot. Clients can still reach an isolated leader. A recovery ends with the first write that another \
+    server acknowledges. In a second run, all servers lose what they have not synced, as if the kernel had written nothing back by itself. \
+    A third cluster loads the state, which gives its memory and disk, and restarts with a cold page cache. After a warm-up, it gets writes \
+    at fixed rates, whose latency counts from when each was due. The sustained rate is what it acknowledges while it is offered more. \
+    A side is marked as best if a t-test shows that it is at least 10 % better than each other side. \
+    Identical sides get such a mark, in any row, in at most 5 % of the comparisons.";
+
+/// A comparison with its standings.
+pub struct ComparisonReport<'a> {
+    pub experiment: &'a Experiment,
+    pub standings: Standings,
+}
+
+impl<'a> ComparisonReport<'a> {
+    pub fn new(experiment: &'a Experiment) -> Self {
+        Self {
+            experiment,
+            standings: Standings::new(experiment),
+        }
+    }
+
+    /// Returns whether every side has started, has enough samples in each cell that applies, and has no run without a verdict.
+    pub fn is_complete(&self) -> bool {
+        let experiment = self.experiment;
+        let wanted = experiment
+            .cells
+            .iter()
+            .map(|cell| cell.wanted.min(MIN_SAMPLES))
+            .max()
+            .unwrap_or(0);
+        let has_samples = |standing: &Standing| {
+            standing.not_applicable.is_some() || standing.samples.len() >= wanted as usize
+        };
+        self.sides().all(|side| {
+            experiment.why_not_started(side).is_none()
+                && self.standings.checks[side].unknown.is_empty()
+        }) && self
+            .standings
+            .rows
+            .iter()
+            .flat_map(|row| &row.sides)
+            .all(has_samples)
+    }
+
+    pub fn document(&self) -> Document {
+        let experiment = self.experiment;
+        let (tone, verdict) = if self.standings.has_violation() {
+            (Tone::Bad, "violation")
+        } else if self.is_complete() {
+            (Tone::Good, "measured")
+        } else {
+            (Tone::Doubt, "incomplete")
+        };
+        let plots = self.plots();
+        let drawn = plots.iter().map(|(_, svg)| {
+            Block::Drawn(PreEscaped(format!("<figure>{svg}</figure>")), Vec::new())
+        });
+        let files = plots.iter().map(|(name, _)| *name).chain([
+            "figure.svg",
+            "samples.csv",
+            "report.md",
+            "results.json",
+        ]);
+        Document {
+            title: experiment.title.clone(),
+            verdict: Some((tone, verdict.to_owned())),
+            heading: experiment.title.as_str().into(),
+            said: self
+                .sides()
+                .map(|side| self.sentence(side).into())
+                .collect(),
+            sections: vec![
+                self.results(),
+                Section::new("plots", "Plots").push_details(drawn),
+                self.checks(),
+                Section::new("remarks", "Remarks").push(Block::List(texts(self.remarks()))),
+                self.conditions(),
+                self.loads(),
+                method(experiment, METHOD),
+            ],
+            footer: footer(&experiment.version, &Vec::from_iter(files)),
+            ..Document::default()
+        }
+    }
+
+    fn sides(&self) -> std::ops::Range<usize> {
+        0..self.experiment.variants.len()
+    }
+
+    fn name(&self, side: usize) -> &str {
+        &self.experiment.variants[side].name
+    }
+
+    fn facts(&self, side: usize) -> Side {
+        self.experiment.variants[side]
+            .side
+            .clone()
+            .unwrap_or_default()
+    }
+
+    /// Lists the runs that were not valid, and the trade-offs that have shown.
+    fn checks(&self) -> Section {
+        let mut section = Section::new("checks", "Violations and trade-offs");
+        for (side, checks) in self.standings.checks.iter().enumerate() {
+            let name = self.name(side).to_owned();
+            section = section.push_all(checks.violations.iter().map(|check| Card {
+                name: name.clone(),
+                ..violation(check)
+            }));
+            section = section.push_all(checks.unknown.iter().map(|check| Card {
+                name: name.clone(),
+                verdict: (Tone::Doubt, "unknown".into()),
+                ..violation(check)
+            }));
+            for (trade_off, (about, source)) in self.facts(side).trade_offs {
+                let runs = Vec::from_iter(
+                    checks
+                        .trade_offs
+                        .iter()
+                        .filter(|check| check.trade_off.as_ref() == Some(&trade_off)),
+                );
+                if runs.is_empty() {
+                    continue;
+                }
+                section = section.push_detail(Card {
+                    verdict: (Tone::Doubt, "documented".into()),
+                    name: name.clone(),
+                    meaning: None,
+                    said: Text::from(format!("{about}. ")) + cited("Its manual says so.", &source),
+                    blocks: vec![Block::List(
+                        runs.iter()
+                            .map(|check| {
+                                Text::from(format!("{} ", check.reason)) + report_of(&check.run)
+                            })
+                            .collect(),
+                    )],
+                });
+            }
+        }
+        section
+    }
+
+    /// Returns what limits the result, and why trials have failed.
+    fn remarks(&self) -> Vec<String> {
+        let mut remarks = self.experiment.remarks.clone();
+        for side in self
+            .sides()
+            .filter(|side| self.experiment.why_not_started(*side).is_none())
+        {
+            let name = self.name(side);
+            let deviations = self.facts(side).deviations;
+            if !deviations.is_empty() {
+                remarks.push(format!(
+                    "{name} does not have its store's own defaults: {}.",
+                    deviations.join(", ")
+                ));
+            }
+            for fault in ComparedFault::ALL {
+                let trials = self.experiment.trials_with(side, fault);
+                for (error, trials) in trials
+                    .filter_map(|trial| Some((trial.error.as_ref()?, trial.round.to_string())))
+                    .into_group_map()
+                    .into_iter()
+                    .sorted()
+                {
+                    let what = fault.title();
+                    remarks.push(format!(
+                        "{name} has no sample of {what} in round {}: {}.",
+                        listed(&trials).unwrap_or_default(),
+                        error.trim_end_matches('.')
+                    ));
+                }
+            }
+        }
+        let speeds = self
+            .standings
+            .row(ComparedFault::None, Metric::Throughput)
+            .into_iter()
+            .flat_map(|row| row.sides.iter().enumerate());
+        let limited = speeds
+            .filter(|(_, speed)| speed.median.value().is_some() && !speed.median.is_measured());
+        if let Some(names) = listed(&Vec::from_iter(
+            limited.map(|(side, _)| self.name(side).to_owned()),
+        )) {
+            remarks.push(format!("The harness limited the rate of {names}, so the sustained rates are not ranked. More cores, or separate machines, lift that limit."));
+        }
+        remarks
+    }
+
+    fn conditions(&self) -> Section {
+        type Condition<'a> = (&'static str, &'a dyn Fn(usize, Side) -> String);
+        let harness_share = |side: usize, _| {
+            let share = Standing::new(
+                self.experiment,
+                side,
+                ComparedFault::None,
+                Metric::HarnessCpuShare,
+            );
+            share
+                .median
+                .format(|share| Metric::HarnessCpuShare.format(share))
+        };
+        let conditions: [Condition; 8] = [
+            ("version", &|_, side| side.version.unwrap_or(side.system)),
+            ("program", &|_, side| {
+                side.program
+                    .map_or("-".into(), |program| program.to_string())
+            }),
+            ("servers", &|_, side| side.nodes.to_string()),
+            ("timeout of a silent leader", &|_, side| {
+                side.failure_detection
+                    .unwrap_or("not in its description".into())
+            }),
+            ("deviations from stock", &|_, side| {
+                or_else(side.deviations.join(", "), "none")
+            }),
+            ("protocol of the checked operations", &|_, side| {
+                side.protocol
+            }),
+            ("protocol of the loads for speed", &|_, side| {
+                side.speed_protocol
+            }),
+            (
+                "the harness's share of the CPU time at the sustained rate",
+                &harness_share,
+            ),
+        ];
+        let mut rows = Rows::new(conditions).text("", |(title, _)| *title);
+        for side in self.sides() {
+            rows = rows.text(self.name(side), |(_, value)| value(side, self.facts(side)));
+        }
+        Section::new("conditions", "Conditions")
+            .push_detail(rows)
+            .push_detail(Facts::default().with_all(&self.experiment.conditions))
+    }
+
+    /// Lists every load without faults.
+    fn loads(&self) -> Section {
+        let trials = self.sides().flat_map(|side| {
+            self.experiment
+                .trials_with(side, ComparedFault::None)
+                .map(move |trial| (side, trial))
+        });
+        let steps = Vec::from_iter(trials.flat_map(|(side, trial)| {
+            trial
+                .steps
+                .iter()
+                .map(move |step| (side, trial.round, *step))
+        }));
+        let section = Section::new("loads", "Loads");
+        if steps.is_empty() {
+            return section;
+        }
+        let latency = |step: &LoadStep, seconds: f64| {
+            format!(
+                "{}{}",
+                if step.is_saturated { "≥ " } else { "" },
+                Metric::P50.format(seconds)
+            )
+        };
+        let rows = Rows::new(steps)
+            .text("side", |(side, ..): &(usize, u32, LoadStep)| {
+                self.name(*side)
+            })
+            .number("round", |(_, round, _)| *round)
+            .number("offered", |(.., step)| {
+                Metric::Throughput.format(step.offered_per_s)
+            })
+            .number("acknowledged", |(.., step)| {
+                Metric::Throughput.format(step.acknowledged_per_s)
+            })
+            .number("p50", |(.., step)| latency(step, step.p50_s))
+            .number("p99", |(.., step)| latency(step, step.p99_s));
+        section.push_detail(Block::folded(
+            "Every load without faults",
+            vec![rows.into()],
+        ))
+    }
+}

@@ -1,0 +1,198 @@
+use super::*;
+use crate::records::experiment::{Cell, Check, Timeline, Trial, Variant};
+use crate::records::measurement::Measurement::{AtLeast, Measured};
+use checker::Validity;
+
+const FAULTS: [ComparedFault; 3] = [
+    ComparedFault::PauseLeader,
+    ComparedFault::Lag,
+    ComparedFault::None,
+];
+
+/// Returns three rounds of sides whose times grow, and whose rates shrink, by a factor of three from one to the next.
+fn comparison(names: &[&str]) -> Experiment {
+    let variant = |name: &&str| Variant {
+        name: (*name).to_owned(),
+        side: Some(Side {
+            acknowledgement: "survives".into(),
+            ..Side::default()
+        }),
+        ..Variant::default()
+    };
+    let mut experiment = Experiment {
+        title: "Comparison".into(),
+        variants: names.iter().map(variant).collect(),
+        ..Experiment::default()
+    };
+    for (number, (side, fault)) in (1..).zip((0..names.len()).cartesian_product(FAULTS)) {
+        experiment.cells.push(Cell {
+            wanted: 3,
+            ..fault.cell(number, side)
+        });
+        for round in 1..=3 {
+            let scale = 3f64.powi(side as i32) * (0.9 + 0.05 * f64::from(round));
+            let mut trial = Trial::new(number, round);
+            if fault == ComparedFault::None {
+                trial.add(Metric::Throughput, Measured(9_000.0 / scale));
+                for metric in [
+                    Metric::P50,
+                    Metric::P99,
+                    Metric::Cpu,
+                    Metric::Memory,
+                    Metric::Disk,
+                ] {
+                    trial.add(metric, Measured(scale));
+                }
+                trial.steps = vec![LoadStep {
+                    offered_per_s: 500.0,
+                    acknowledged_per_s: 500.0,
+                    p50_s: scale,
+                    p99_s: scale,
+                    is_saturated: false,
+                }];
+            } else {
+                trial.add(Metric::recovery_from(fault.scenario()), Measured(scale));
+                trial.add(Metric::LostWrites, Measured(0.0));
+                trial.timeline = Some(Timeline {
+                    start_s: -1.0,
+                    window_s: 0.5,
+                    writes: vec![50, 50, 0, 0, 50],
+                });
+                trial.check = Some(Check {
+                    verdict: Validity::Valid,
+                    run: format!("runs/{side}-{round}"),
+                    ..Check::default()
+                });
+            }
+            experiment.trials.push(trial);
+        }
+    }
+    experiment
+}
+
+fn trials(experiment: &mut Experiment, side: usize) -> impl Iterator<Item = &mut Trial> {
+    experiment
+        .trials
+        .iter_mut()
+        .filter(move |trial| (trial.cell as usize - 1) / FAULTS.len() == side)
+}
+
+#[test]
+fn each_side_gets_a_sentence_and_a_column() {
+    let experiment = comparison(&["fast", "slow"]);
+    let report = ComparisonReport::new(&experiment);
+    assert!(report.is_complete());
+    assert_eq!(
+        report.sentence(1),
+        "slow passed its checks in 3 runs, lost no acknowledged write, replaced its leader in 3.00 s and sustained 3,000 writes per second."
+    );
+    for row in &report.standings.rows {
+        assert_eq!(
+            row.best,
+            (row.metric != Metric::LostWrites).then_some(0),
+            "{}",
+            row.title()
+        );
+    }
+    let page = report.document().html();
+    assert!(
+        page.contains("1.00 s ★")
+            && page.contains("950 ms to 1.05 s, n = 3")
+            && page.contains("runs/1-2/report.html"),
+        "{page}"
+    );
+    assert_eq!(
+        Vec::from_iter(report.plots().iter().map(|(file, _)| *file)),
+        ["recoveries.svg", "throughput.svg", "latency.svg"]
+    );
+    assert!(
+        experiment
+            .samples_csv()
+            .contains("\nslow,pause-leader,2,rto,3,s,measured\n")
+    );
+}
+
+#[test]
+fn a_documented_trade_off_is_no_violation_and_hides_none() {
+    let mut experiment = comparison(&["a", "b"]);
+    for check in trials(&mut experiment, 0).filter_map(|trial| trial.check.as_mut()) {
+        (check.verdict, check.trade_off) = (Validity::Invalid, Some("stale-leader".into()));
+    }
+    let report = ComparisonReport::new(&experiment);
+    assert!(!report.standings.has_violation());
+    assert!(
+        report
+            .sentence(0)
+            .starts_with("a showed a documented anomaly in 3 of 3 runs")
+    );
+
+    for check in trials(&mut experiment, 0)
+        .filter(|trial| trial.round == 2)
+        .filter_map(|trial| trial.check.as_mut())
+    {
+        check.trade_off = None;
+    }
+    let report = ComparisonReport::new(&experiment);
+    assert!(report.standings.has_violation());
+    assert!(
+        report
+            .sentence(0)
+            .starts_with("a violated a check in 1 of 3 runs")
+    );
+    assert_eq!(
+        report.standings.rows[0].best,
+        Some(0),
+        "it keeps its column"
+    );
+}
+
+#[test]
+fn a_side_that_does_not_start_keeps_its_column_and_leaves_the_others_ranked() {
+    let mut experiment = comparison(&["broken", "b", "c"]);
+    for trial in trials(&mut experiment, 0) {
+        *trial = Trial {
+            error: Some("n1 exited".into()),
+            ..Trial::new(trial.cell, trial.round)
+        };
+    }
+    let report = ComparisonReport::new(&experiment);
+    assert_eq!(report.sentence(0), "broken did not start: n1 exited.");
+    assert_eq!(report.standings.rows[0].best, Some(1));
+    assert!(!report.is_complete());
+}
+
+#[test]
+fn a_rate_that_the_harness_limits_is_a_bound_and_is_not_ranked() {
+    let mut experiment = comparison(&["a", "b"]);
+    for sample in trials(&mut experiment, 1)
+        .flat_map(|trial| &mut trial.samples)
+        .filter(|sample| sample.metric == Metric::Throughput)
+    {
+        sample.reading = AtLeast(3_000.0);
+    }
+    let report = ComparisonReport::new(&experiment);
+    assert!(report.sentence(1).contains("at least 3,000 writes"));
+    assert_eq!(
+        report
+            .standings
+            .row(ComparedFault::None, Metric::Throughput)
+            .unwrap()
+            .best,
+        None
+    );
+    assert!(report.remarks()[0].starts_with("The harness limited the rate of b"));
+}
+
+#[test]
+fn the_name_of_a_side_stays_text() {
+    let experiment = comparison(&["<script>&\u{1b}", "=1+1"]);
+    let report = ComparisonReport::new(&experiment);
+    let figure = report.figure().unwrap();
+    assert!(
+        !figure.contains("<script>")
+            && !figure.contains('\u{1b}')
+            && figure.contains("&lt;script&gt;&amp;")
+    );
+    assert!(!report.document().html().contains("<script>&"));
+    assert!(experiment.samples_csv().contains("\n'=1+1,"));
+}

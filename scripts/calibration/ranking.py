@@ -1,0 +1,64 @@
+"""The cases that check how `compare` ranks three settings of the planted store. A seed decides which is best in each row."""
+
+import random
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+
+from calibration.command import Case, shakedown
+from calibration.planted import STORE
+from calibration.table import Reading, Row
+
+# The values of each dial, from the best to the worst.
+DIALS = {
+    "failover.ms": [700, 1500, 3200],
+    "load.ms": [300, 1000, 2500],
+    "catch-up.ms": [500, 1500, 3500],
+    "lose": [3, 10, 30],
+    "rate": [1200, 600, 300],
+    "latency.ms": [4, 20, 60],
+    "cpu.percent": [0, 20, 40],
+    "memory.mib": [20, 100, 250],
+    "disk.mib": [2, 6, 18],
+}
+# The dial behind each metric. A cold restart is the one recovery that is no failover.
+METRICS = {
+    "rto": "failover.ms",
+    "catch-up": "catch-up.ms",
+    "lost-writes": "lose",
+    "throughput": "rate",
+    "p50": "latency.ms",
+    "p99": "latency.ms",
+    "cpu": "cpu.percent",
+    "memory": "memory.mib",
+    "disk": "disk.mib",
+}
+SIDES = range(3)
+
+
+def ranking(seed: int, program: Path, directory: Path) -> list[Row]:
+    """Gives each row's order and its best side as side numbers, such as 213 and 2. A row without a best side has 0."""
+    draws = random.Random(f"ranking {seed}")
+    orders = {dial: draws.sample(SIDES, len(SIDES)) for dial in DIALS}
+    settings = [",".join(f"{dial}={values[orders[dial].index(side)]}" for dial, values in DIALS.items()) for side in SIDES]
+    sides = [f"{STORE / 'ranked.yaml'}:name=side {side + 1},{settings[side]}" for side in SIDES]
+    flags = ["--set", f"truth={directory}", "--state", "1MiB", "--write-rate", "200/s", "--seed", str(seed)]
+    rows = []
+    for row in shakedown(program, directory, ["compare", *sides, *flags])["standings"]["rows"]:
+        truth = orders["load.ms" if row["fault"] == "kill-all" else METRICS[row["metric"]]]
+        medians = [Reading.typed(side["median"]).value for side in row["sides"]]
+        known = {side: median for side, median in enumerate(medians) if median is not None}
+        order = sorted(known, key=known.__getitem__, reverse=row["metric"] == "throughput")
+        title = f"compare: {row['metric']}" + ("" if row["fault"] == "none" else f" of {row['fault']}")
+        rows.append(Row(f"{title}, order", "", Reading.exact(digits(order)), digits(truth), 0))
+        rows.append(Row(f"{title}, best", "", Reading.exact(digits([] if row["best"] is None else [row["best"]])), digits(truth[:1]), 0))
+    return rows
+
+
+def digits(sides: list[int]) -> int:
+    return int("".join(str(side + 1) for side in sides) or 0)
+
+
+def cases(seeds: list[int]) -> Iterator[Case]:
+    for seed in seeds:
+        yield Case(f"ranking/{seed}", partial(ranking, seed))
