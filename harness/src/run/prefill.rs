@@ -420,16 +420,38 @@ impl<'a> Writer<'a> {
 
 /// Returns a value of `bytes` bytes that is derived from `number`.
 pub(super) fn filler(number: u64, bytes: usize) -> String {
-    let mut text = String::with_capacity(bytes + 16);
+    let mut text = Vec::with_capacity(bytes + 16);
     let mut word = number.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     while text.len() < bytes {
         word = word.rotate_left(17).wrapping_mul(0xff51_afd7_ed55_8ccd);
-        // Formatting would take most of the time of a fast load.
-        let digits: [u8; 16] = std::array::from_fn(|digit| {
-            b"0123456789abcdef"[(word >> (60 - 4 * digit)) as usize & 0xf]
-        });
-        text.push_str(str::from_utf8(&digits).unwrap_or_default());
+        text.extend_from_slice(&hex_digits((word >> 32) as u32));
+        text.extend_from_slice(&hex_digits(word as u32));
     }
     text.truncate(bytes);
-    text
+    String::from_utf8(text).expect("hexadecimal digits are ASCII")
+}
+
+/// Converts all digits at once. One at a time, they would take a fifth of the CPU time of a fast load.
+fn hex_digits(number: u32) -> [u8; 8] {
+    const EACH_BYTE: u64 = 0x0101_0101_0101_0101;
+    // Each step halves the groups of bits, until every digit has its own byte.
+    let mut digits = u64::from(number);
+    digits = (digits | digits << 16) & 0x0000_ffff_0000_ffff;
+    digits = (digits | digits << 8) & 0x00ff_00ff_00ff_00ff;
+    digits = (digits | digits << 4) & 0x0f0f_0f0f_0f0f_0f0f;
+    // Adding 6 carries into the upper half of the bytes that are 10 or more.
+    let letters = ((digits + 6 * EACH_BYTE) >> 4) & EACH_BYTE;
+    (digits + u64::from(b'0') * EACH_BYTE + u64::from(b'a' - b'9' - 1) * letters).to_be_bytes()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hex_digits_are_those_of_the_formatter() {
+        for number in [0, 9, 10, 0x0123_4567, 0x89ab_cdef, 0xf0a9_09af, u32::MAX] {
+            assert_eq!(hex_digits(number), format!("{number:08x}").as_bytes());
+        }
+    }
 }

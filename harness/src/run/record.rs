@@ -9,6 +9,7 @@ use crate::spec::TestSpec;
 use crate::spec::stored::{BOOTS, SOURCES, SavedSpec};
 use itertools::Itertools;
 use nemesis::{FaultPlan, Kind};
+use results::compare::DEFAULTS_REPLACED;
 use results::{Marks, Method, Run, RunDir};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -125,8 +126,7 @@ pub(super) fn left_out(plan: &FaultPlan, missing: &[String]) -> Vec<String> {
 /// Returns a sentence that names the settings which differ from the store's own defaults, if there are any.
 pub(crate) fn stock_settings(system: &dyn systems::System) -> Option<String> {
     let deviations = systems::internal::deviations(system).iter().join(", ");
-    (!deviations.is_empty())
-        .then(|| format!("The store's own defaults were replaced by {deviations}."))
+    (!deviations.is_empty()).then(|| format!("{DEFAULTS_REPLACED}{deviations}."))
 }
 
 /// Returns a path as an absolute, shell-quoted argument.

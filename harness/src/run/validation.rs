@@ -92,6 +92,25 @@ pub(crate) fn check_explorable(spec: TestSpec, binary: Option<PathBuf>) -> Resul
     }
 }
 
+/// Returns why the first fault of a spec's schedule, which has this kind, cannot be injected in an environment, if that is so.
+pub(crate) fn why_impossible(
+    spec: TestSpec,
+    binary: Option<PathBuf>,
+    kind: Kind,
+    environment: &str,
+) -> Option<String> {
+    match validate(spec, binary).and_then(|checked| checked.why_unavailable(kind, environment)) {
+        Ok(why) => why,
+        // Validation names the field of the spec, which the user of a tuning or a comparison has not written.
+        Err(failure) => Some(
+            failure
+                .to_string()
+                .trim_start_matches("nemesis: ")
+                .to_owned(),
+        ),
+    }
+}
+
 /// Validates everything that can be validated without side effects. Both runs and `--plan` call this, so they reject
 /// the same specs.
 pub(crate) fn validate(mut spec: TestSpec, binary: Option<PathBuf>) -> Result<ValidatedTest> {

@@ -23,13 +23,14 @@ class RankedServer(server.Server):
         """The key of each append since the last loss."""
         self.routes = dict(peer.split("=") for peer in OPTIONS["peers"].split(","))
         self.heard: dict[str, float] = {}
+        # Only the run with a power loss mounts a disk.
+        self.has_simulated_disk = DATA.is_mount()
         super().__init__()
 
     def recover(self) -> None:
         is_restart = (DATA / "started").exists()
         super().recover()
-        # Only the run with a power loss mounts a disk.
-        if is_restart and DATA.is_mount() and self.leader == ADDRESS:
+        if is_restart and self.has_simulated_disk and self.leader == ADDRESS:
             os.write(self.log, f"{self.term + 1} LEAD {ADDRESS}\n".encode())
 
     def apply(self, term: str, command: str, *arguments: str) -> None:
@@ -38,6 +39,9 @@ class RankedServer(server.Server):
         super().apply(term, command, *arguments)
         if command == "RPUSH" and self.index > index_before:
             self.appended.append(arguments[0])
+            if self.has_simulated_disk:
+                # A power loss counts only if the store has used its disk, and the log is elsewhere.
+                (DATA / "last-append").write_text(arguments[0])
         if self.term > term_before:
             for key in self.appended[-int(OPTIONS["lose"]) :]:
                 self.values[key].pop()

@@ -112,12 +112,18 @@ fn invalid_reply(what: &str) -> io::Error {
 
 /// Appends a command in its wire format.
 pub(super) fn encode(argv: &[String], output: &mut Vec<u8>) {
-    use std::io::Write;
-    // Writing to a vector cannot fail.
-    let _ = Write::write_fmt(output, format_args!("*{}\r\n", argv.len()));
+    encode_length(b'*', argv.len(), output);
     for word in argv {
-        let _ = Write::write_fmt(output, format_args!("${}\r\n{word}\r\n", word.len()));
+        encode_length(b'$', word.len(), output);
+        output.extend_from_slice(word.as_bytes());
+        output.extend_from_slice(b"\r\n");
     }
+}
+
+fn encode_length(marker: u8, length: usize, output: &mut Vec<u8>) {
+    output.push(marker);
+    output.extend_from_slice(itoa::Buffer::new().format(length).as_bytes());
+    output.extend_from_slice(b"\r\n");
 }
 
 #[cfg(test)]

@@ -91,6 +91,8 @@ impl Template {
         for segment in &self.0 {
             match segment {
                 Segment::Text(plain) => text.push_str(plain),
+                // Many templates are a single placeholder, whose value may be large.
+                Segment::Name(name) if text.is_empty() => text = name.fill(resolver)?,
                 Segment::Name(name) => text.push_str(&name.fill(resolver)?),
             }
         }

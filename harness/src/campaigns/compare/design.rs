@@ -262,17 +262,7 @@ fn why_unavailable(
     }
     let spec = faults::spec(&side.spec, &[fault], Duration::ZERO, 0);
     let kind = spec.schedule.first()?.kind;
-    let why = prepare::validate(spec, side.binary.clone())
-        .and_then(|checked| checked.why_unavailable(kind, environment));
-    // Validation names the field of the spec, which the user of a comparison has not written.
-    why.unwrap_or_else(|failure| {
-        Some(
-            failure
-                .to_string()
-                .trim_start_matches("nemesis: ")
-                .to_owned(),
-        )
-    })
+    prepare::why_impossible(spec, side.binary.clone(), kind, environment)
 }
 
 fn deployment_s(checked: &ValidatedTest, method: Method) -> f64 {

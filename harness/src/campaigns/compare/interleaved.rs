@@ -320,13 +320,6 @@ impl ComparisonPlan {
         comparison.left_out.extend_from_slice(&self.left_out);
         for (side, variant) in [("base", &self.pair.a), ("new", &self.pair.b)] {
             let checked = variant.checked()?;
-            let deviations = systems::internal::deviations(checked.system.as_ref());
-            if !deviations.is_empty() {
-                context.caveats.push(format!(
-                    "The {side} side does not have its store's own defaults: {}.",
-                    itertools::join(deviations, ", ")
-                ));
-            }
             let assignments = results::amounts::assigned(&checked.settings(), ", ");
             comparison
                 .conditions

@@ -233,11 +233,10 @@ fn side(text: &str, common: &Common<'_>, shared: &BTreeMap<String, Setting>) -> 
             .resolve_settings(&spec.system_settings())
             .map_err(Failure::usage)?;
     }
-    let program = argument.program.clone().or_else(|| {
-        std::env::var_os("STRATA_BIN")
-            .filter(|_| description.is_none())
-            .map(PathBuf::from)
-    });
+    let mut program = argument.program.clone();
+    if program.is_none() && description.is_none() {
+        program = std::env::var_os("STRATA_BIN").map(PathBuf::from);
+    }
     let binary = program
         .map(|path| {
             if path.is_file() {

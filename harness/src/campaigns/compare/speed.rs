@@ -22,8 +22,11 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use workloads::seed::derive;
 
-/// Number of writes in flight: with a protocol that we speak, and if each needs a process.
-const WRITERS: (usize, usize) = (128, 32);
+/// Number of writes in flight: if they share a connection, if each has its own, and if each needs a process. With too few on one
+/// connection, the harness and a fast store take turns instead of working at the same time.
+const PIPELINED_WRITERS: usize = 512;
+const CONNECTED_WRITERS: usize = 128;
+const PROGRAM_WRITERS: usize = 32;
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A load that has not ended this long after it should have is a failure.
 const MAX_DELAY: Duration = Duration::from_secs(60);
@@ -46,6 +49,8 @@ const MIN_RATE_SHARE: f64 = 0.9;
 const BUSY: f64 = 0.8;
 /// If the harness has this share of a busy machine, the store would be at least one and a half times as fast without it.
 const MAX_HARNESS_SHARE: f64 = 1.0 / 3.0;
+/// A machine is busy at this share of its CPUs. Processes that wait for each other leave a part idle even if CPU time is their limit.
+const BUSY_MACHINE: f64 = 2.0 / 3.0;
 
 pub(super) struct SpeedTrial<'a> {
     pub cluster: &'a Restarts,
@@ -115,6 +120,8 @@ impl SpeedTrial<'_> {
         timeout(READY_TIMEOUT, self.cluster.first_write(system))
             .await
             .map_err(|_| Failure::harness("the cluster accepts no write"))??;
+        // A leader is much faster until its followers are back.
+        self.cluster.settle(self.checked).await;
         let mut offered = OVERLOAD * self.warm_up().await?;
         let (mut overload, mut overload_cpu) =
             self.step(offered, offered * LONG_STEP_S / OVERLOAD).await?;
@@ -160,10 +167,13 @@ impl SpeedTrial<'_> {
     }
 
     fn writers(&self) -> usize {
-        if systems::internal::writers_are_programs(self.checked.system.as_ref()) {
-            WRITERS.1
+        let system = self.checked.system.as_ref();
+        if systems::internal::bulk_protocol(system).is_some() {
+            PIPELINED_WRITERS
+        } else if system.clients_are_programs() {
+            PROGRAM_WRITERS
         } else {
-            WRITERS.0
+            CONNECTED_WRITERS
         }
     }
 
@@ -314,7 +324,8 @@ fn is_limited_by_harness(steps: &[LoadStep], cpu: CpuUse, writers: usize, cpus: 
     };
     // One task sends all writes.
     let has_busy_sender = cpu.harness >= BUSY;
-    let is_machine_busy = cpu.harness + cpu.servers.unwrap_or_default() >= BUSY * cpus as f64;
+    let is_machine_busy =
+        cpu.harness + cpu.servers.unwrap_or_default() >= BUSY_MACHINE * cpus as f64;
     let takes_cpu_from_servers = is_machine_busy && cpu.harness_share() >= Some(MAX_HARNESS_SHARE);
     // By Little's law, this many writes would be in flight even if none of them had to queue.
     let least_latency_s = steps
@@ -336,6 +347,7 @@ mod tests {
             // The store waits for its disk.
             (0.2, 0.1, 2, 0.002, true, false),
             (0.7, 1.2, 2, 0.002, true, true),
+            (0.56, 0.98, 2, 0.001, true, true),
             (0.7, 1.2, 16, 0.002, true, false),
             (1.0, 4.0, 16, 0.002, true, true),
             (0.1, 0.1, 2, 0.012, true, true),

@@ -68,16 +68,8 @@ fn why_unavailable(
         .into_iter()
         .map(Into::into)
         .collect();
-    let why = validate(spec, binary).and_then(|checked| checked.why_unavailable(kind, environment));
-    // Validation names the field of the spec, which the user of a tuning has not written.
-    why.unwrap_or_else(|failure| {
-        Some(
-            failure
-                .to_string()
-                .trim_start_matches("nemesis: ")
-                .to_owned(),
-        )
-    })
+    spec.prefill.0 = spec.prefill.0.min(MAX_CHECK_STATE_BYTES);
+    prepare::why_impossible(spec, binary, kind, environment)
 }
 
 /// Returns the part of the design that the spec determines.

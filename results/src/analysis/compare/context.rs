@@ -8,6 +8,8 @@ use serde::Serialize;
 
 /// A machine is busy above this load average for each CPU. The previous run accounts for about half of it.
 const BUSY_LOAD: f64 = 2.0;
+/// The beginning of the remark in which a run names the settings that differ from its store's own defaults.
+pub const DEFAULTS_REPLACED: &str = "The store's own defaults were replaced by ";
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[non_exhaustive]
@@ -51,6 +53,16 @@ impl Context {
                 caveats.push(format!(
                     "The {name} side did not reach the requested rate in {}, whose latencies are therefore lower bounds.",
                     crate::amounts::pluralize(saturated, "run")
+                ));
+            }
+            let remarks = side
+                .runs
+                .iter()
+                .flat_map(|entry| &entry.results.run.not_exercised);
+            let deviations = remarks.filter_map(|remark| remark.strip_prefix(DEFAULTS_REPLACED));
+            for settings in deviations.unique() {
+                caveats.push(format!(
+                    "The {name} side does not have its store's own defaults: {settings}"
                 ));
             }
         }

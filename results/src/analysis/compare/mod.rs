@@ -13,6 +13,8 @@ pub mod headline;
 mod row;
 
 pub use context::Context;
+#[doc(hidden)]
+pub use context::DEFAULTS_REPLACED;
 pub use row::{Change, Row, Summary, Verdict};
 
 use crate::analysis::measure::Results;

@@ -494,3 +494,18 @@ fn slow_equal_interleaved_sides_rarely_differ_and_no_interval_excluding_zero_is_
         "{alarms} alarms, {inconclusive} intervals without zero"
     );
 }
+
+#[test]
+fn a_side_without_its_stores_own_defaults_is_named_once() {
+    let mut random = Random::new(3);
+    let (base, mut new) = (side(&mut random, 3, 1.0), side(&mut random, 3, 1.0));
+    for run in &mut new.runs {
+        let remarks = &mut run.results.run.not_exercised;
+        remarks.push("No clock was changed.".into());
+        remarks.push(format!("{DEFAULTS_REPLACED}tick.ms=500 (stock: 2000)."));
+    }
+    assert_eq!(
+        Context::new(&base, &new).caveats,
+        ["The new side does not have its store's own defaults: tick.ms=500 (stock: 2000)."]
+    );
+}
