@@ -30,7 +30,7 @@ mod tail;
 pub use catch_up::Absence;
 pub use observe::largest;
 pub use power_loss::{Crash, Crashed, Loss, Moment};
-pub use tail::{Tail, Writer};
+pub use tail::{FilledLog, Tail, Writer};
 
 use super::page_cache::PageCache;
 use super::{first_write, mirror};

@@ -220,7 +220,6 @@ impl<'a> Advisor<'a> {
         };
         let variant = |row: &Row| &self.experiment.variants[row.variant];
         let Some(current) = current else {
-            let interval = |row: &Row| variant(row).interval.map_or(0.0, super::rank);
             let is_measured = |row: &Row| {
                 row.targets
                     .iter()
@@ -229,7 +228,7 @@ impl<'a> Advisor<'a> {
             return unbeaten.into_iter().max_by(|a, b| {
                 is_measured(a)
                     .cmp(&is_measured(b))
-                    .then(interval(a).total_cmp(&interval(b)))
+                    .then(self.interval_rank(a).total_cmp(&self.interval_rank(b)))
             });
         };
         // Changing one setting is less than changing two.
@@ -243,6 +242,13 @@ impl<'a> Advisor<'a> {
         unbeaten
             .into_iter()
             .min_by_key(|row| (changes(row), position(row).abs_diff(position(current))))
+    }
+
+    /// Returns a number that grows with the interval.
+    fn interval_rank(&self, row: &Row) -> f64 {
+        self.experiment.variants[row.variant]
+            .interval
+            .map_or(0.0, super::rank)
     }
 
     /// Returns the costs that `row` clearly lowers, or none if it may be worse than `other` in any way.
@@ -259,9 +265,18 @@ impl<'a> Advisor<'a> {
             let is_known = |row: &Row| row.costs[metric].reading.estimate().is_some();
             *metric != Metric::Throughput && is_known(other) && !is_known(row)
         };
+        // Latency and throughput vary so much that their medians would decide at random. More checkpoints must be shown to do no
+        // harm, and fewer are taken to do none unless that was shown.
+        let has_fewer_checkpoints = self.interval_rank(row) > self.interval_rank(other);
+        let may_be_worse = |metric: Metric| match metric {
+            Metric::P99 | Metric::Throughput if has_fewer_checkpoints => {
+                is_better(metric, other, row, Estimate::is_clearly_below)
+            }
+            _ => is_better(metric, other, row, Estimate::may_be_below),
+        };
         let costs_more = RUNNING_COSTS
             .iter()
-            .any(|metric| lacks(metric) || is_better(*metric, other, row, Estimate::seems_below));
+            .any(|metric| lacks(metric) || may_be_worse(*metric));
         if costs_more || self.may_be_riskier(row, other) {
             return Vec::new();
         }

@@ -132,31 +132,37 @@ impl Estimate {
         }
     }
 
-    /// Returns whether its median is well below that of `other`, whatever their noise.
-    pub(super) fn seems_below(&self, other: &Self) -> bool {
-        let medians = self.median.estimate().zip(other.median.value());
-        medians.is_some_and(|(own, other)| CLEAR_RATIO * own < other)
+    /// Returns whether it may be below `other`: one of its samples is well below one of the other's.
+    pub(super) fn may_be_below(&self, other: &Self) -> bool {
+        let min = self.estimates().reduce(f64::min);
+        let max = other
+            .samples
+            .iter()
+            .filter_map(|sample| sample.value())
+            .reduce(f64::max);
+        min.zip(max)
+            .is_some_and(|(min, max)| CLEAR_RATIO * min < max)
     }
 
     /// Returns whether it is below `other` by more than the noise of either.
     pub(super) fn is_clearly_below(&self, other: &Self) -> bool {
-        let range = |estimate: &Self| {
-            estimate.reading.estimate()?;
-            let values = Vec::from_iter(
-                estimate
-                    .samples
-                    .iter()
-                    .filter_map(|sample| sample.estimate()),
-            );
-            let (min, max) = (
-                values.iter().copied().reduce(f64::min)?,
-                values.iter().copied().reduce(f64::max)?,
-            );
-            (values.len() > 1).then_some((min, max))
+        let has_spread = |estimate: &Self| {
+            estimate.reading.estimate().is_some() && estimate.estimates().count() > 1
         };
-        range(self)
-            .zip(range(other))
-            .is_some_and(|((_, max), (min, _))| CLEAR_RATIO * max < min)
+        let (max, min) = (
+            self.estimates().reduce(f64::max),
+            other.estimates().reduce(f64::min),
+        );
+        has_spread(self)
+            && has_spread(other)
+            && max
+                .zip(min)
+                .is_some_and(|(max, min)| CLEAR_RATIO * max < min)
+    }
+
+    /// Returns the samples that are no bounds.
+    fn estimates(&self) -> impl Iterator<Item = f64> {
+        self.samples.iter().filter_map(|sample| sample.estimate())
     }
 }
 

@@ -100,6 +100,36 @@ fn a_gain_in_one_cost_is_no_reason_if_another_rises_or_is_unknown() {
 }
 
 #[test]
+fn the_noise_of_a_latency_does_not_change_the_advice() {
+    let mut random = Random::new(7);
+    let mut outcomes = |rto_s: f64| {
+        Vec::from_iter((0..200).map(|_| {
+            // As with etcd, the shortest interval saves memory, and all write the same bytes. The longer ones write fewer.
+            let mut experiment = tuning(Some(rto_s));
+            for variant in [0, 1] {
+                experiment.change(variant, Metric::BytesPerWrite, |_| Measured(4e3));
+            }
+            experiment.change(0, Metric::Memory, |memory| memory.scaled(0.25));
+            let samples = experiment
+                .trials
+                .iter_mut()
+                .flat_map(|trial| &mut trial.samples);
+            for sample in samples.filter(|sample| sample.metric == Metric::P99) {
+                sample.reading = sample.reading.scaled((0.4 * random.normal()).exp());
+            }
+            advice(&experiment).1.to_owned()
+        }))
+    };
+    for (rto_s, expected) in [(0.9, "every=10000"), (1.5, "every=30000")] {
+        let same = outcomes(rto_s)
+            .into_iter()
+            .filter(|name| name == expected)
+            .count();
+        assert!(same >= 170, "{expected} in {same} of 200");
+    }
+}
+
+#[test]
 fn a_longer_interval_that_loses_more_needs_an_rpo_that_allows_it() {
     let mut experiment = tuning(Some(5.0));
     for (variant, interval) in INTERVALS.into_iter().enumerate() {

@@ -205,10 +205,11 @@ impl Report<'_> {
             match (target.fault, target.status, target.reading) {
                 (Some(_), TargetStatus::Undecided, Measurement::Measured(_)) => {
                     format!(
-                        "{subject} takes {value}, which is too close to the RTO for so few samples"
+                        "{subject} can take {value}, which is too close to the RTO for so few samples"
                     )
                 }
-                (Some(_), ..) => format!("{subject} takes {value}"),
+                // The table has the median, and this is the 95th percentile.
+                (Some(_), ..) => format!("{subject} can take {value}"),
                 (None, ..) => format!("{subject} is {value}"),
             }
         };

@@ -35,11 +35,11 @@ fn the_first_screen_has_one_sentence_the_line_and_a_row_for_each_interval() {
 fn each_outcome_gives_its_reason() {
     let sentence = |experiment: &Experiment| Report::new(experiment).sentence();
     assert!(sentence(&tuning(Some(0.4))).starts_with(
-        "No setting meets RTO 400 ms: even with every=1000, the recovery from kill-all takes 5"
+        "No setting meets RTO 400 ms: even with every=1000, the recovery from kill-all can take 5"
     ));
     assert!(
         sentence(&tuning(Some(0.65)))
-            .contains("while with the current 10,000, the recovery from kill-all takes 7")
+            .contains("while with the current 10,000, the recovery from kill-all can take 7")
     );
     let mut experiment = tuning(Some(5.0));
     experiment.forget(2);

@@ -18,8 +18,10 @@ use systems::Unit;
 use testbed::process::device_writes::written_between;
 use tokio::time::{Instant, sleep, timeout};
 
-/// With a limit on a cost, a cycle may take this share of the time budget.
+/// With a limit on a cost, a cycle may take this share of the time budget. So may one cycle of an interval in bytes.
 const LIMITED_CYCLE_SHARE: f64 = 0.08;
+/// The time of a long cycle's measurement, as a multiple of the cycle: it awaits two checkpoints, and each may be late.
+const MAX_CYCLES_AWAITED: f64 = 5.0;
 /// Multiples of a crash trial's time: for the cycles at full speed, and for further cycles at the write rate.
 const UNPACED_SHARE: f64 = 0.1;
 const FURTHER_CYCLES_SHARE: f64 = 0.4;
@@ -61,13 +63,24 @@ struct Paced {
 }
 
 impl Writer<'_> {
-    pub async fn measure_costs(&self, trial: &mut Trial) -> Result<()> {
+    /// With `was_full`, this trial has filled the log, which shows that a cycle is within reach. The tuning ends after `left_s`.
+    pub async fn measure_costs(
+        &self,
+        trial: &mut Trial,
+        was_full: bool,
+        left_s: f64,
+    ) -> Result<()> {
         let (tail, system) = (self.tail, self.checked.system.as_ref());
         let (rate, trial_s) = (tail.design.writes_per_s, self.trial_s());
         let window = (rate * (PACED_SHARE * trial_s).max(1.0)) as u64;
         let mut max_cycle_s = MAX_CYCLE_SHARE * trial_s;
-        if tail.tuning.limits != Limits::default() {
-            max_cycle_s = max_cycle_s.max(LIMITED_CYCLE_SHARE * tail.tuning.budget_s);
+        // Such a cycle cannot be predicted, because its first writes may add whole pages to the log.
+        let needs_long_cycle = tail.setting.unit == Unit::Bytes && was_full && trial.round == 1;
+        if needs_long_cycle || tail.tuning.limits != Limits::default() {
+            // A trial that runs out of time loses its other samples too.
+            let long_cycle_s =
+                (LIMITED_CYCLE_SHARE * tail.tuning.budget_s).min(left_s / MAX_CYCLES_AWAITED);
+            max_cycle_s = max_cycle_s.max(long_cycle_s);
         }
         let interval = self.writes_per_cycle().await?;
         let is_long = |writes: &f64| {
@@ -257,9 +270,15 @@ impl Writer<'_> {
         } else {
             Coverage::Partial
         });
+        // A log in bytes grows more slowly once its pages have been written.
+        let longest_cycle_s = if unit == Unit::Bytes {
+            cycle_s.max(max_cycle_s)
+        } else {
+            cycle_s
+        };
         let limit = cycle_timeout(
             self.checked,
-            Duration::from_secs_f64(cycle_s.min(tail.tuning.budget_s)),
+            Duration::from_secs_f64(longest_cycle_s.min(tail.tuning.budget_s)),
         );
         let next_checkpoint = async || {
             timeout(limit, restarts.next_checkpoint(system))

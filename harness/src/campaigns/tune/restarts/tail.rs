@@ -79,6 +79,13 @@ pub struct FilledLog {
     pub is_observed: bool,
 }
 
+impl FilledLog {
+    /// Returns whether a checkpoint was about to complete.
+    pub fn is_full(self) -> bool {
+        self.fill.is_none_or(|fill| fill >= MIN_FILL * LOG_FILL)
+    }
+}
+
 /// Writes the tail of one variant.
 pub struct Writer<'a> {
     pub restarts: &'a Restarts,

@@ -11,7 +11,7 @@ use crate::campaigns::sweep::queue::Task;
 use crate::campaigns::tune::design::{CYCLES_TO_ALIGN, WATCHED_SHARE, is_time};
 use crate::campaigns::tune::page_cache::PageCache;
 use crate::campaigns::tune::restarts::{
-    Absence, Crash, Crashed, Loss, Moment, Tail, Writer, state_timeout,
+    Absence, Crash, Crashed, FilledLog, Loss, Moment, Tail, Writer, state_timeout,
 };
 use crate::exit::{Failure, Result};
 use crate::run::prepare::ValidatedTest;
@@ -40,6 +40,12 @@ pub(super) struct CrashTrial<'a> {
 }
 
 impl Trials<'_> {
+    fn left_s(&self) -> f64 {
+        self.until
+            .saturating_duration_since(Instant::now())
+            .as_secs_f64()
+    }
+
     /// Measures the first task, and the other cells of its variant that are due. A failure makes only these cells unknown.
     pub(super) async fn crash_trial(
         &mut self,
@@ -67,11 +73,7 @@ impl Trials<'_> {
 
         let checked = self.timed(variant)?;
         // Shorter loads only add noise to the costs, which is better than leaving out cells.
-        let left_s = self
-            .until
-            .saturating_duration_since(Instant::now())
-            .as_secs_f64();
-        let is_hurried = queue::remaining_s(experiment) > USABLE_TIME_SHARE * left_s;
+        let is_hurried = queue::remaining_s(experiment) > USABLE_TIME_SHARE * self.left_s();
         let tail = Tail {
             is_hurried,
             tuning: &self.tuning,
@@ -148,12 +150,14 @@ impl CrashTrial<'_> {
                 if has_crash { crash } else { Crash::Kill },
             )
             .await?;
+        let mut was_full = false;
         if has_crash {
             let moment = self.moment(&writer).await;
             let crashed = restarts
                 .crash(&writer, crash, moment, !is_time(self.tail.setting.unit))
                 .await?;
             let loss = self.recover(&crashed, crash, parts).await?;
+            was_full = crashed.log.is_some_and(FilledLog::is_full);
             search.add((crash, crashed.moment), loss);
             self.add_log(&crashed, loss, parts);
             restarts.continue_warm(checked).await?;
@@ -162,7 +166,9 @@ impl CrashTrial<'_> {
             self.catch_up(&writer, part).await?;
         }
         if let Some(part) = parts.get_mut(&Scenario::Control) {
-            writer.measure_costs(part).await?;
+            writer
+                .measure_costs(part, was_full, self.trials.left_s())
+                .await?;
         }
         restarts.stop(checked).await?;
         if has_crash {
