@@ -178,8 +178,9 @@ limits: {value-size: 1MiB, shutdown: 30s}
 cluster:
   single-server: true
   clients: leader
-  # A Sentinel asks each server for its role every 10 s, and only then demotes an old master.
-  failure-detection: {timeout: "{set.down-after.ms}ms", about: "Sentinel's down-after-milliseconds", demotion: 11s}
+  # A Sentinel asks each server for its role every 10 s, and only then demotes an old master. By default, its full
+  # synchronization begins 5 s later.
+  failure-detection: {timeout: "{set.down-after.ms}ms", about: "Sentinel's down-after-milliseconds", demotion: 16s}
 
 trade-offs:
   asynchronous-replication:

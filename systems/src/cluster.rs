@@ -68,7 +68,7 @@ pub(crate) struct FailureDetection {
     times: Option<Template>,
     /// Which settings determine it, in the store's own terms.
     about: Template,
-    /// How long a leader that was replaced may go on acknowledging writes after it has returned, such as `10s`.
+    /// How long a leader that was replaced needs after its return to become a follower with the new data, such as `10s`.
     demotion: Option<Template>,
 }
 

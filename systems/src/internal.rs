@@ -106,7 +106,7 @@ pub struct FailureDetection {
     pub timeout: Duration,
     /// Which settings determine that, in the store's own terms.
     pub about: String,
-    /// How long a leader that was replaced may go on acknowledging writes after it has returned.
+    /// How long a leader that was replaced needs after its return to become a follower with the new data.
     pub demotion: Duration,
 }
 

@@ -1,7 +1,9 @@
 //! Tests measuring an interval of the synthetic run as if it were a separate run.
 
 use crate::specimen;
-use results::{RunInterval, measure};
+use checker::Validity;
+use results::sweep::{self, Scenario};
+use results::{Recorded, RunInterval, measure};
 
 #[test]
 fn a_fault_is_measured_in_its_interval_as_in_the_whole_run() {
@@ -68,4 +70,36 @@ fn an_interval_counts_only_its_own_events_and_keeps_the_verdict_of_the_run() {
 
 fn checkpoint_bytes(results: &results::Results) -> u64 {
     results.checkpoints.all.bytes_written
+}
+
+#[test]
+fn a_lag_without_a_snapshot_makes_only_its_own_interval_unknown_and_is_no_sample() {
+    let mut recorded = specimen::recorded();
+    for sample in &mut recorded.samples {
+        sample.status.snapshots_installed = Some(0);
+        sample.status.snapshots_installed_total = Some(0);
+    }
+    let interval = |recorded: &Recorded, fault: u32| {
+        let whole = measure(recorded);
+        assert_ne!(whole.valid, Validity::Valid);
+        let interval = RunInterval {
+            from: whole.marks.load_start,
+            to: whole.marks.load_end,
+            faults: Some((fault, fault)),
+        };
+        let part = interval.extract(recorded);
+        let record = sweep::repeat(Scenario::Lag, &part, &interval.measure(&part, &whole));
+        (record.valid, record.recoveries.len())
+    };
+    assert_eq!(interval(&recorded, 1), (Validity::Valid, 1));
+    assert_eq!(interval(&recorded, 4), (Validity::Unknown, 0));
+
+    // Any other reason still applies to the whole run.
+    let mut unchecked = recorded.clone();
+    unchecked.verdicts.remove("ledger");
+    assert_eq!(interval(&unchecked, 1).0, Validity::Unknown);
+    for verdict in [Validity::Unknown, Validity::Invalid] {
+        recorded.verdicts.get_mut("ledger").unwrap().valid = verdict;
+        assert_eq!(interval(&recorded, 1).0, verdict);
+    }
 }

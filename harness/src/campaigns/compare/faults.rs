@@ -23,8 +23,10 @@ const PAUSE_MS: u64 = 1_500;
 const RANDOM_PAUSE_MS: u64 = 1_000;
 /// The shortest duration of a fault. One that removes the leader lasts until another server has taken over.
 const MIN_DURATION_MS: u64 = 500;
-/// The longest wait for steady service after a fault.
+/// The longest wait for steady service after a fault. A power loss may take every write so far, which leaves nothing to check
+/// unless the service has resumed.
 const STEADY_WITHIN_MS: u64 = 2_000;
+const STEADY_AFTER_POWER_LOSS_MS: u64 = 30_000;
 /// The time that a schedule allows for each fault, besides the wait for a failover.
 const TIME_PER_FAULT: Duration = Duration::from_secs(60);
 /// A fault is charged with the losses among the writes from this long before it, in nanoseconds.
@@ -46,7 +48,7 @@ pub(super) fn position(fault: ComparedFault) -> Option<usize> {
     .position(|other| *other == fault)
 }
 
-/// Returns how long a system may have two leaders after a failover. A fault within that time would seem to need no recovery.
+/// Returns how long a replaced leader needs to become a follower. An earlier fault would find two leaders, or interrupt its catch-up.
 pub(super) fn demotion(system: &dyn System) -> Duration {
     let detection = system
         .operator()
@@ -89,13 +91,18 @@ pub(super) fn spec(
         } else {
             PAUSE_MS.max(demotion.as_millis() as u64) + random.random_range(0..RANDOM_PAUSE_MS)
         };
+        let steady_within_ms = if kind == Kind::PowerLoss {
+            STEADY_AFTER_POWER_LOSS_MS
+        } else {
+            STEADY_WITHIN_MS
+        };
         spec.schedule.push(
             ScheduledFault::new(kind, target, MIN_DURATION_MS)
                 .until_failover()
                 .with(|fault| {
                     (fault.number, fault.variant, fault.start_ms, fault.pause_ms) =
                         (number, variant, start_ms, pause_ms);
-                    fault.steady_within_ms = Some(STEADY_WITHIN_MS);
+                    fault.steady_within_ms = Some(steady_within_ms);
                 }),
         );
         start_ms += MIN_DURATION_MS + pause_ms;
@@ -205,7 +212,7 @@ mod tests {
         )
         .schedule;
         assert!(
-            schedule[..2].iter().all(|fault| fault.pause_ms > 10_000),
+            schedule[..2].iter().all(|fault| fault.pause_ms > 15_000),
             "{schedule:?}"
         );
     }

@@ -9,6 +9,9 @@ use checker::{Validity, Verdict};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
+/// The gates that fail if one fault has tested less than it should. That takes nothing from what the other faults have tested.
+pub(super) const OF_SINGLE_FAULTS: [&str; 2] = ["every-fault-effective", "lag-installs-snapshot"];
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gate {
     pub passed: bool,

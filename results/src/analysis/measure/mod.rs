@@ -189,7 +189,8 @@ impl Results {
 }
 
 impl RunInterval {
-    /// Computes the metrics of this interval, but keeps the verdict of the whole run.
+    /// Computes the metrics of this interval. It has the verdict of the whole run, unless that is unknown only because a fault outside
+    /// the interval has missed its purpose.
     pub fn measure(&self, part: &Recorded, whole: &Results) -> Results {
         self.measure_with(part, &Supplement::default(), whole)
     }
@@ -201,12 +202,23 @@ impl RunInterval {
         supplement: &Supplement,
         whole: &Results,
     ) -> Results {
+        let own = measure_with(part, supplement);
+        let (mut valid, mut reason, mut gates) =
+            (whole.valid, whole.reason.clone(), whole.gates.clone());
+        for name in gates::OF_SINGLE_FAULTS {
+            let has_failed = gates.get(name).is_some_and(|gate| !gate.passed);
+            if has_failed && valid == Validity::Unknown {
+                gates.insert(name.to_owned(), own.gates[name].clone());
+                valid = overall(whole.checks.values(), gates.values());
+                reason = overall_reason(&whole.checks, &gates, &own.faults);
+            }
+        }
         Results {
-            valid: whole.valid,
-            reason: whole.reason.clone(),
-            gates: whole.gates.clone(),
+            valid,
+            reason,
+            gates,
             checkpoints: checkpoints_since(part, self.from),
-            ..measure_with(part, supplement)
+            ..own
         }
     }
 }

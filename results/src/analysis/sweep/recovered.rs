@@ -46,7 +46,7 @@ pub fn repeat(scenario: Scenario, recorded: &Recorded, results: &Results) -> Rep
     }
 }
 
-/// Returns `None` if the fault never took effect.
+/// Returns `None` if the fault never took effect, or a lagging follower has caught up without a snapshot.
 fn recovered(
     scenario: Scenario,
     recorded: &Recorded,
@@ -54,6 +54,9 @@ fn recovered(
     fault: &FaultSummary,
 ) -> Option<Recovered> {
     let rto = fault.rto.as_ref()?;
+    if fault.kind == "lag" && fault.snapshots_installed == 0 && rto.rejoin_ms.is_some() {
+        return None;
+    }
     let t0 = fault.effective_ms?;
     let down_ms = fault.heal_ms.map_or(0.0, |heal| heal - t0);
     let deciding_restart = deciding_restart(scenario, rto);
