@@ -130,6 +130,8 @@ pub(crate) struct Writes {
     pub ends_at: OnceLock<Instant>,
     /// When all writers had connected, and the number of writes that they had made by then.
     pub started: OnceLock<(Instant, u64)>,
+    /// Why the first write that had to be sent again has failed.
+    pub first_failure: OnceLock<String>,
 }
 
 /// The latency of each write in milliseconds from when it was due, or the reason why the writes were not completed.
@@ -152,6 +154,7 @@ impl Writes {
             begun: AtomicU64::new(0),
             ends_at: OnceLock::new(),
             started: OnceLock::new(),
+            first_failure: OnceLock::new(),
         }
     }
 
@@ -363,6 +366,10 @@ impl Writes {
                 }
                 Outcome::Fail(reason) | Outcome::Info(reason) => reason,
             };
+            // Before the schedule starts, writers fail while they look for a writable server.
+            if self.started.get().is_some() {
+                self.first_failure.get_or_init(|| reason.to_string());
+            }
             if Instant::now() >= end {
                 let Self { count, bytes, .. } = self;
                 return Err(format!(

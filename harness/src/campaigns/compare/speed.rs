@@ -255,6 +255,11 @@ impl SpeedTrial<'_> {
         };
         let (latencies_ms, (counted_from, before)) =
             tokio::try_join!(self.send(&writes), first_usage)?;
+        if let Some(reason) = writes.first_failure.get() {
+            self.progress.note(&format!(
+                "some writes failed and were sent again, which lowers the rate: {reason}"
+            ));
+        }
         let seconds = writes
             .started
             .get()

@@ -25,6 +25,8 @@ use tokio::net::TcpStream;
 const LENGTH_DELIMITED: u64 = 2;
 const MAX_FIELD_NUMBER: u32 = (1 << 29) - 1;
 const STATUS_OK: &str = "0";
+/// The window of a connection also limits its unread responses. With the default, `h2` closes it at about 150 small ones.
+const WINDOW_BYTES: u32 = 4 << 20;
 
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -138,7 +140,10 @@ pub(super) struct Connection {
 impl Connection {
     async fn open(stream: TcpStream) -> Result<Self, Failure> {
         // The handshake only writes, so it does not wait for the server.
-        let handshake = h2::client::handshake(stream).await;
+        let handshake = h2::client::Builder::new()
+            .initial_connection_window_size(WINDOW_BYTES)
+            .handshake(stream)
+            .await;
         let (requests, driver) =
             handshake.map_err(|error| Failure::definite(format!("connect: {error}")))?;
         // The task ends with the last handle. Its errors reach the requests.
@@ -303,6 +308,47 @@ mod tests {
                     .send_response(response.body(()).unwrap(), true)
                     .unwrap();
             });
+        }
+    }
+
+    #[tokio::test]
+    async fn a_connection_holds_a_small_response_for_each_of_many_writers() {
+        const WRITERS: usize = 1_000;
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let stream = TcpStream::connect(listener.local_addr().unwrap())
+            .await
+            .unwrap();
+        tokio::spawn(async move {
+            let mut connection = h2::server::handshake(listener.accept().await.unwrap().0)
+                .await
+                .unwrap();
+            while let Some(Ok((_, mut respond))) = connection.accept().await {
+                let mut body = respond
+                    .send_response(http::Response::new(()), false)
+                    .unwrap();
+                body.send_data(Bytes::from_static(b"small"), false).unwrap();
+                body.send_trailers(http::HeaderMap::new()).unwrap();
+            }
+        });
+        let Ok(Connection { mut requests }) = Connection::open(stream).await else {
+            panic!("no connection");
+        };
+        // No body is read until all responses have arrived.
+        let mut responses = Vec::new();
+        for _ in 0..WRITERS {
+            requests = requests.ready().await.unwrap();
+            let request = http::Request::post("http://a/b").body(()).unwrap();
+            responses.push(
+                requests
+                    .send_request(request, true)
+                    .unwrap()
+                    .0
+                    .await
+                    .unwrap(),
+            );
+        }
+        for response in responses {
+            assert_eq!(response.into_body().data().await.unwrap().unwrap(), "small");
         }
     }
 
