@@ -21,7 +21,7 @@ use systems::internal::{self, PermittedAnomaly};
 const DEPLOYMENT_S: f64 = 8.0;
 const FAILOVER_S: f64 = 6.0;
 const LAG_S: f64 = 10.0;
-const POWER_LOSS_S: f64 = 8.0;
+const POWER_LOSS_S: f64 = 10.0;
 const RESTART_S: f64 = 3.0;
 const SPEED_S: f64 = 18.0;
 /// The speed at which a store is expected to load its state, and to get through a checkpoint interval.

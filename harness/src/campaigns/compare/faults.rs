@@ -86,7 +86,10 @@ pub(super) fn spec(
             }
             ComparedFault::KillAll | ComparedFault::None => continue,
         };
-        let pause_ms = if number as usize == faults.len() {
+        let pause_ms = if kind == Kind::PowerLoss {
+            // When the probes succeed again, each client may still wait for a request that was lost.
+            base.deadline.millis() + PAUSE_MS
+        } else if number as usize == faults.len() {
             0
         } else {
             PAUSE_MS.max(demotion.as_millis() as u64) + random.random_range(0..RANDOM_PAUSE_MS)
@@ -194,6 +197,13 @@ mod tests {
                 (Kind::Lag, None)
             ]
         );
+    }
+
+    #[test]
+    fn the_load_outlasts_the_requests_that_a_power_loss_left_unanswered() {
+        let base = TestSpec::default();
+        let schedule = spec(&base, &[ComparedFault::PowerLoss], Duration::ZERO, 7).schedule;
+        assert!(schedule[0].pause_ms > base.deadline.millis());
     }
 
     #[test]
