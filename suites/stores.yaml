@@ -1,5 +1,5 @@
-# Injects the same faults into every installed store (see `shakedown doctor`), and compares availability, recovery time and
-# lost writes on one page. Redis loses writes, as documented, so the suite ends as invalid.
+# Injects the same kinds of fault into every installed store (see `shakedown doctor`), with the short timeouts of the tests. Redis
+# loses writes, as documented, so the suite ends as invalid. To compare the stores' times, use `shakedown compare`.
 name: stores
 only_installed: true
 reruns: 0
