@@ -14,7 +14,8 @@ DIALS = {
     "failover.ms": [700, 1500, 3200],
     "load.ms": [300, 1000, 2500],
     "catch-up.ms": [500, 1500, 3500],
-    "lose": [3, 10, 30],
+    # A loss must not reach back more than 1.5 s, or a part of it is charged to the previous fault.
+    "lose": [2, 5, 12],
     "rate": [1200, 600, 300],
     "latency.ms": [4, 20, 60],
     "cpu.percent": [0, 20, 40],
