@@ -181,6 +181,7 @@ tests:
     settings: {consistency: quorum}
     time: 30s
     nemesis: [client-clock]
+    fault_time_scale: 1
     finds: linearizable
   - name: cassandra-transactions
     system: cassandra
@@ -210,12 +211,14 @@ tests:
   # Kafka relies on replicas instead of syncs.
   - name: kafka-power-loss
     system: kafka
+    workloads: [ledger]
     settings: {durability.check: strict}
     status_every: 250ms
     schedule: *power-loss
     finds: ledger
   - name: kafka-synced
     system: kafka
+    workloads: [ledger]
     status_every: 250ms
     settings: {sync.records: 1}
     schedule: *power-loss

@@ -1,17 +1,21 @@
 //! Flags that several commands share.
 
-use crate::exit::{At as _, Result};
-use crate::spec::{Size, Span, TestSpec};
+mod report_files;
+
+use crate::exit::Result;
+use crate::spec::{Adaptable, Size, Span, TestSpec};
 use checker::formats::{Format, NilReads};
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use results::report::Document;
 use serde::Serialize;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use testbed::disk::Filesystem;
 
 #[doc(hidden)]
 pub use crate::compat::flags::*;
+
+pub use report_files::ReportFiles;
+pub(crate) use report_files::{check_writable, create_parent};
 
 /// The headings under which `--help` groups flags.
 pub(crate) mod heading {
@@ -51,11 +55,25 @@ impl Deployment {
         override_with(&mut spec.system, &self.system);
         override_with(&mut spec.env, &self.env);
         override_with(&mut spec.nodes, &self.nodes);
-        override_with(&mut spec.prefill, &self.prefill);
+        if let Some(size) = self.prefill {
+            spec.prefill = size;
+            spec.make_explicit(Adaptable::Prefill);
+        }
         if self.inventory.is_some() {
             spec.inventory.clone_from(&self.inventory);
         }
         spec.set_all(&self.settings)
+    }
+
+    /// Returns the spec of the file, or else `default`, with the defaults of the store and these flags.
+    pub(crate) fn resolve(&self, file: Option<&Path>, default: TestSpec) -> Result<TestSpec> {
+        let system = self.system.as_deref();
+        let mut spec = match file {
+            Some(path) => TestSpec::read_for(path, system)?,
+            None => default.with_defaults_of(system)?,
+        };
+        self.apply_to(&mut spec)?;
+        Ok(spec)
     }
 
     /// Returns whether any of these flags was given.
@@ -115,6 +133,29 @@ pub fn override_with<T: Clone>(field: &mut T, flag: &Option<T>) {
     }
 }
 
+/// Flags that override the load of a spec.
+pub(crate) struct LoadFlags<'a> {
+    pub workloads: &'a Option<Vec<String>>,
+    pub rate: Option<u64>,
+    pub clients: Option<usize>,
+    pub deadline: Option<Span>,
+}
+
+impl LoadFlags<'_> {
+    pub fn apply_to(&self, spec: &mut TestSpec) {
+        override_with(&mut spec.rate, &self.rate);
+        override_with(&mut spec.clients, &self.clients);
+        if let Some(workloads) = self.workloads {
+            spec.workloads.clone_from(workloads);
+            spec.make_explicit(Adaptable::Workloads);
+        }
+        if let Some(deadline) = self.deadline {
+            spec.deadline = deadline;
+            spec.make_explicit(Adaptable::Deadline);
+        }
+    }
+}
+
 /// Limits of the checkers.
 #[derive(Debug, Args)]
 pub struct CheckLimits {
@@ -124,6 +165,22 @@ pub struct CheckLimits {
     /// Memory limit for each checker, for example 1GiB
     #[arg(long, visible_alias = "memory-limit", help_heading = heading::CHECKING)]
     pub check_memory: Option<Size>,
+}
+
+impl CheckLimits {
+    /// Overrides the limits of a spec. `length_flag` is the command's flag for what Jepsen calls `--time-limit`.
+    pub(crate) fn apply_to(&self, spec: &mut TestSpec, length_flag: &str) {
+        override_with(&mut spec.check_time, &self.check_time);
+        override_with(&mut spec.check_memory, &self.check_memory);
+        // Clap does not report which alias was used. With `--ab`, one argument has several flags.
+        let has_alias =
+            std::env::args_os().any(|argument| argument.to_string_lossy().contains("--time-limit"));
+        if self.check_time.is_some() && has_alias {
+            crate::progress::warn(&format!(
+                "--time-limit limits the checkers, as --check-time does. Pass {length_flag} to set how long the load runs"
+            ));
+        }
+    }
 }
 
 #[derive(Debug, Args)]
@@ -165,46 +222,6 @@ impl Output {
             println!("{}", serde_json::to_string(value)?)
         } else {
             text()
-        }
-        Ok(())
-    }
-}
-
-/// Report files to write in addition to those in the results directory.
-#[derive(Clone, Debug, Default, Args)]
-pub struct ReportFiles {
-    /// Also write the report as HTML to this file
-    #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
-    pub html: Option<PathBuf>,
-    /// Also write the report as Markdown to this file
-    #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
-    pub markdown: Option<PathBuf>,
-}
-
-impl ReportFiles {
-    /// Returns the files for one of several runs, such as `report-7.html` for `report.html`.
-    pub(crate) fn with_seed(&self, seed: u64) -> Self {
-        let rename = |path: &PathBuf| {
-            let mut name = path.file_stem().unwrap_or_default().to_owned();
-            name.push(format!("-{seed}"));
-            if let Some(extension) = path.extension() {
-                name.push(".");
-                name.push(extension);
-            }
-            path.with_file_name(name)
-        };
-        Self {
-            html: self.html.as_ref().map(rename),
-            markdown: self.markdown.as_ref().map(rename),
-        }
-    }
-
-    pub fn write(&self, document: &Document) -> Result<()> {
-        if let Some(path) = &self.html {
-            std::fs::write(path, document.html()).usage_at(path)?;
-        }
-        if let Some(path) = &self.markdown {
-            std::fs::write(path, document.markdown()).usage_at(path)?;
         }
         Ok(())
     }

@@ -14,6 +14,16 @@ pub use crate::compat::progress::*;
 /// Interval between lines when standard error is not a terminal.
 const HEARTBEAT: Duration = Duration::from_secs(10);
 
+/// Prints a warning about the user's input, also with `--quiet`. Input is checked many times, but each warning appears once.
+pub(crate) fn warn(text: &str) {
+    static PRINTED: Mutex<Vec<String>> = Mutex::new(Vec::new());
+    let mut printed = PRINTED.lock();
+    if !testbed::netns::is_reexecuted() && !printed.iter().any(|earlier| earlier == text) {
+        printed.push(text.to_owned());
+        eprintln!("warning: {}", shown::lines(&shown::inline(text)));
+    }
+}
+
 /// The values shown in the progress line. Those that are `None` are omitted.
 #[derive(Clone, Debug, Default)]
 pub struct ProgressState {

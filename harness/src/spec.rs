@@ -7,11 +7,12 @@ use crate::exit::{At as _, Failure, Result};
 use nemesis::ScheduledFault;
 use renamed::RENAMED;
 use serde::{Deserialize, Serialize, Serializer};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use testbed::disk::Filesystem;
+use text::units::field;
 use text::yaml::Document;
 
 pub mod files;
@@ -19,15 +20,20 @@ pub mod load;
 pub(crate) mod paths;
 pub(crate) mod renamed;
 pub mod repeat;
+pub(crate) mod resolve;
 mod scalars;
 pub(crate) mod scenario;
 pub mod stored;
 mod system_defaults;
 
 pub use crate::compat::spec::Spec;
+pub(crate) use resolve::Adaptable;
 
 /// Maximum number of nodes of a run.
 pub(crate) const MAX_NODES: usize = 9;
+
+/// The value of `--nemesis` that disables faults.
+const NO_FAULTS: &str = "none";
 
 /// Reads a configuration file. An error names the file.
 pub(crate) fn settings(path: &Path) -> Result<String> {
@@ -73,6 +79,7 @@ pub(crate) struct TestSpec {
     pub prefill: Size,
     /// Number of writes that overwrite prefilled keys after the prefill, so that the state has old versions.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "field::optional_count")]
     pub overwrites: Option<u64>,
     /// Whether the prefill and the background load use the description's `tuning.batch` and `tuning.grpc`.
     /// That is faster, but each batch is one entry of the log.
@@ -119,6 +126,7 @@ pub(crate) struct TestSpec {
     /// Length of the main phase.
     pub time: Span,
     /// Target rate of all clients together, in operations per second.
+    #[serde(deserialize_with = "field::rate")]
     pub rate: u64,
     /// Number of clients whose operations are recorded in the history.
     pub clients: usize,
@@ -147,9 +155,13 @@ pub(crate) struct TestSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure_rate: Option<results::explore::FailureRate>,
     /// Minimum number of successful operations. With fewer, the verdict is unknown.
+    #[serde(deserialize_with = "field::count")]
     pub min_ops: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub seed: Option<u64>,
+    /// The fields that were given the value of their default, and must therefore not be adapted.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub explicit: BTreeSet<Adaptable>,
 }
 
 /// Writes that fill the log and change the state, so that there is something to checkpoint and to recover. They are
@@ -158,11 +170,13 @@ pub(crate) struct TestSpec {
 #[serde(default, deny_unknown_fields)]
 pub struct Background {
     /// Target rate of all writers together, in writes per second.
+    #[serde(deserialize_with = "field::rate")]
     pub rate: u64,
     pub clients: usize,
     /// Size of each value.
     pub value: Size,
     /// Number of distinct keys. 0 means as many as the prefill wrote, and at least 1,000.
+    #[serde(deserialize_with = "field::count")]
     pub keys: u64,
 }
 
@@ -232,23 +246,12 @@ impl Default for TestSpec {
             failure_rate: None,
             min_ops: 1_000,
             seed: None,
+            explicit: BTreeSet::new(),
         }
     }
 }
 
 impl TestSpec {
-    /// Reads a spec and resolves its relative paths; errors name the file, line and column.
-    pub fn read(path: &Path) -> Result<Self> {
-        let text = settings(path)?;
-        if let Some(repeat) = repeat::RepeatedRun::load(&text, path) {
-            return Ok(repeat.spec);
-        }
-        let mut spec = Self::parse(&text, &path.display().to_string())?;
-        spec.resolve_paths(path);
-        spec.fall_back_to_copy(path);
-        Ok(spec)
-    }
-
     /// Parses a spec that came from `origin`.
     pub fn parse(text: &str, origin: &str) -> Result<Self> {
         let document = Document::new(text, origin).map_err(Failure::usage)?;
@@ -280,6 +283,18 @@ impl TestSpec {
         self.settings
             .insert(key.trim().to_owned(), Setting(value.trim().to_owned()));
         Ok(())
+    }
+
+    /// Applies `--nemesis`, which replaces all faults of the file.
+    pub fn set_nemesis(&mut self, names: &[String]) {
+        self.nemesis = names.to_vec();
+        self.nemesis.retain(|name| name != NO_FAULTS);
+        self.make_explicit(Adaptable::Nemesis);
+        if !self.schedule.is_empty() {
+            crate::progress::warn("--nemesis replaces the `schedule` of the file");
+            self.schedule.clear();
+            self.load.retain(|rule| rule.during.is_none());
+        }
     }
 
     /// Applies each `--set key=value`.

@@ -254,6 +254,16 @@ pub trait Node: Send + Sync {
     async fn mount_disk(&self, _dir: &Path) -> Result<()> {
         Err(Error::Unsupported(disk::NO_DISKS.into()))
     }
+    /// Mounts a simulated disk with these limits over a directory of the node, until the result is dropped.
+    #[doc(hidden)]
+    async fn mount_temporary_disk(
+        &self,
+        dir: &Path,
+        bytes_per_s: Option<u64>,
+        latency: Duration,
+    ) -> Result<Arc<dyn disk::Disk>> {
+        disk::mount_throttled(dir, bytes_per_s, latency)
+    }
     /// Returns the node's simulated disk, if one is mounted.
     fn disk(&self) -> Option<Arc<dyn disk::Disk>> {
         None
@@ -326,6 +336,11 @@ pub trait Node: Send + Sync {
         let read = move || process::device_writes::WriteCounters::read(&server, &directory);
         let counters = crate::blocking::spawn(read).await;
         counters.map_err(|error| Error::Failed(format!("cannot count written bytes: {error}")))
+    }
+    /// Returns what a server and its descendants have done so far.
+    #[doc(hidden)]
+    async fn activity(&self, server: &Process) -> Result<process::usage::Activity> {
+        Ok(process::usage::Activity::read(server))
     }
     /// Returns the total CPU time of all threads of a process. Fails if it has exited.
     async fn processor_time(&self, process: &Process) -> Result<Duration> {
@@ -472,6 +487,16 @@ pub trait Environment: Send + Sync {
     }
     /// Returns the intervals so far in which the controller had no connection to a node.
     fn gaps(&self) -> Vec<ConnectionOutage> {
+        Vec::new()
+    }
+    /// Returns the time that a request takes longer, if the clients reach the nodes through tunnels.
+    #[doc(hidden)]
+    fn tunnel_round_trip(&self) -> Option<Duration> {
+        None
+    }
+    /// Returns the intervals so far in which a tunnel was broken, except by a requested reboot.
+    #[doc(hidden)]
+    fn tunnel_breaks(&self) -> Vec<ConnectionOutage> {
         Vec::new()
     }
     /// Kills every process and undoes all changes. Idempotent.

@@ -23,6 +23,15 @@ pub fn split(text: &str) -> Option<Vec<String>> {
     quote.is_none().then_some(words)
 }
 
+/// Replaces a leading `~/` by the home directory, where no shell has done so.
+#[doc(hidden)]
+pub fn expand_home(word: &str) -> String {
+    match (word.strip_prefix("~/"), std::env::var("HOME")) {
+        (Some(rest), Ok(home)) => format!("{}/{rest}", home.trim_end_matches('/')),
+        _ => word.to_owned(),
+    }
+}
+
 /// Quotes an argument for a POSIX shell, unless it contains only safe characters.
 pub fn quoted(word: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./=:,+@%".contains(c);

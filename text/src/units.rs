@@ -33,6 +33,43 @@ pub fn parse_size(text: &str) -> Result<u64, String> {
     })
 }
 
+/// Parses a whole number as people write it: `10000`, `10_000`, `10k`, `1.5M` or `1e4`.
+#[doc(hidden)]
+pub fn count(text: &str) -> Option<u64> {
+    let text = text.trim().replace('_', "");
+    if let Ok(number) = text.parse() {
+        return Some(number);
+    }
+    let (number, suffix) = number_and_unit(&text);
+    let exponent: u32 = match suffix {
+        "" => 0,
+        "k" | "K" => 3,
+        "M" => 6,
+        other => other.strip_prefix(['e', 'E'])?.parse().ok()?,
+    };
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let digits: u128 = format!("{whole}{fraction}").parse().ok()?;
+    let scaled = digits.checked_mul(10u128.checked_pow(exponent)?)?;
+    let divisor = 10u128.checked_pow(fraction.len().try_into().ok()?)?;
+    if !scaled.is_multiple_of(divisor) {
+        return None;
+    }
+    (scaled / divisor).try_into().ok()
+}
+
+/// Like [`count`], with an error that says how to write one.
+#[doc(hidden)]
+pub fn parse_count(text: &str) -> Result<u64, String> {
+    count(text).ok_or_else(|| format!("{text:?} is not a whole number, such as 500 or 10k"))
+}
+
+/// Parses a number of events per second: a [`count`], which may be followed by `/s`.
+#[doc(hidden)]
+pub fn parse_rate(text: &str) -> Result<u64, String> {
+    count(text.trim().strip_suffix("/s").unwrap_or(text))
+        .ok_or_else(|| format!("{text:?} is not a whole number per second, such as 500/s or 10k/s"))
+}
+
 /// The unit of a plain number, as given by the name of its flag, field or setting.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +95,8 @@ impl Unit {
 
     /// Parses a plain number, or converts a size or a duration that is a whole number of this unit.
     pub fn count(self, text: &str) -> Result<u64, String> {
-        if let Ok(number) = text.parse() {
+        // `64M` and `64k` are no plain numbers here, because they look like units.
+        if let Some(number) = count(text).filter(|_| !text.ends_with(char::is_alphabetic)) {
             return Ok(number);
         }
         let (amount, per_unit) = match self {
@@ -107,6 +145,33 @@ impl Visitor<'_> for Unit {
     }
 }
 
+/// Reads a whole number, or a string with this parser.
+struct Number(fn(&str) -> Result<u64, String>);
+
+impl Visitor<'_> for Number {
+    type Value = u64;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a whole number")
+    }
+
+    fn visit_u64<E: de::Error>(self, number: u64) -> Result<u64, E> {
+        Ok(number)
+    }
+
+    fn visit_i64<E: de::Error>(self, number: i64) -> Result<u64, E> {
+        u64::try_from(number).map_err(|_| E::invalid_value(Unexpected::Signed(number), &self))
+    }
+
+    fn visit_f64<E: de::Error>(self, number: f64) -> Result<u64, E> {
+        count(&number.to_string()).ok_or_else(|| E::invalid_type(Unexpected::Float(number), &self))
+    }
+
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<u64, E> {
+        self.0(text).map_err(E::custom)
+    }
+}
+
 /// Functions for `#[serde(deserialize_with)]`, for fields such as `start_ms` that also take `1.5s`.
 #[doc(hidden)]
 pub mod field {
@@ -118,6 +183,28 @@ pub mod field {
 
     pub fn bytes<'de, D: Deserializer<'de>>(field: D) -> Result<u64, D::Error> {
         field.deserialize_any(Unit::Bytes)
+    }
+
+    pub fn count<'de, D: Deserializer<'de>>(field: D) -> Result<u64, D::Error> {
+        field.deserialize_any(Number(parse_count))
+    }
+
+    pub fn rate<'de, D: Deserializer<'de>>(field: D) -> Result<u64, D::Error> {
+        field.deserialize_any(Number(parse_rate))
+    }
+
+    pub fn optional_count<'de, D: Deserializer<'de>>(field: D) -> Result<Option<u64>, D::Error> {
+        #[derive(serde::Deserialize)]
+        #[serde(transparent)]
+        struct Count(#[serde(deserialize_with = "count")] u64);
+        Ok(Option::deserialize(field)?.map(|Count(number)| number))
+    }
+
+    pub fn optional_rate<'de, D: Deserializer<'de>>(field: D) -> Result<Option<u64>, D::Error> {
+        #[derive(serde::Deserialize)]
+        #[serde(transparent)]
+        struct Rate(#[serde(deserialize_with = "rate")] u64);
+        Ok(Option::deserialize(field)?.map(|Rate(number)| number))
     }
 
     pub fn optional_millis<'de, D: Deserializer<'de>>(field: D) -> Result<Option<u64>, D::Error> {
@@ -138,6 +225,23 @@ pub mod field {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn counts_and_rates_are_read_as_people_write_them() {
+        for text in [
+            "10000", " 10_000 ", "10k", "10K", "0.01M", "1e4", "1E+4", "10000.0",
+        ] {
+            assert_eq!(count(text), Some(10_000), "{text}");
+            assert_eq!(parse_rate(&format!("{text}/s")), Ok(10_000), "{text}");
+        }
+        for text in [
+            "", "k", "e4", "1.5", "1.2345k", "-1", "1e-1", "1e99", "10m", "10,000", "1.2.3", "10/s",
+        ] {
+            assert_eq!(count(text), None, "{text}");
+        }
+        assert_eq!(Unit::Milliseconds.count("1e3"), Ok(1_000));
+        assert!(Unit::Bytes.count("64M").is_err());
+    }
 
     #[test]
     fn a_number_whose_name_has_a_unit_may_be_written_with_another() {

@@ -19,6 +19,9 @@ use systems::System;
 #[doc(hidden)]
 pub use crate::compat::campaigns_vary::*;
 
+/// A larger grid is almost certainly a mistake.
+pub(crate) const MAX_COMBINATIONS: usize = 1_000;
+
 /// The varied names and their values, in file order.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Axes(Vec<(String, Vec<Value>)>);
@@ -50,6 +53,18 @@ impl Axes {
         counts.fold(1, usize::saturating_mul)
     }
 
+    /// Rejects a grid that is too large, and numbers that their commas have split.
+    pub(crate) fn check(&self) -> std::result::Result<(), String> {
+        if self.count() > MAX_COMBINATIONS {
+            return Err(format!("vary: more than {MAX_COMBINATIONS} combinations"));
+        }
+        for (name, values) in &self.0 {
+            check_digit_groups(&Vec::from_iter(values.iter().map(text)))
+                .map_err(|why| format!("vary: {name}: {why}"))?;
+        }
+        Ok(())
+    }
+
     /// Returns all combinations, with the last name varying fastest. Without axes, there is one empty combination.
     pub fn combinations(&self) -> Vec<Vec<(&str, &Value)>> {
         let axes = self
@@ -60,10 +75,27 @@ impl Axes {
     }
 }
 
+/// Rejects a list in which a number such as `10,000` has become two values.
+pub(crate) fn check_digit_groups(values: &[String]) -> std::result::Result<(), String> {
+    let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    for (first, second) in values.iter().map(|value| value.trim()).tuple_windows() {
+        let is_leading_group = is_digits(first) && first.len() <= 3 && !first.starts_with('0');
+        if is_leading_group && is_digits(second) && second.len() == 3 && second.starts_with('0') {
+            return Err(format!(
+                "a comma separates values, so `{first},{second}` is two of them; write {first}{second}"
+            ));
+        }
+    }
+    Ok(())
+}
+
 /// Formats a value as the text of a setting.
 pub fn text(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
+        Value::Number(number) if number.is_f64() => {
+            Setting::from_float(number.as_f64().unwrap_or_default()).0
+        }
         // JSON is valid YAML.
         other => serde_json::to_string(other).unwrap_or_default(),
     }
@@ -113,6 +145,7 @@ fn set_field(spec: &mut TestSpec, name: &str, value: &str) -> Result<()> {
             failed(format!("{value}: {error}"))
         }
     })?;
+    spec.mark_given([name]);
     Ok(())
 }
 

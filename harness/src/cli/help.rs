@@ -1,6 +1,12 @@
 //! The layout of `--help`: commands grouped by task, and examples for the main commands.
 
-use clap::Command;
+use crate::campaigns::explore;
+use crate::commands::tune;
+use crate::spec::TestSpec;
+use crate::spec::renamed::RENAMED;
+use clap::{Arg, Command};
+use itertools::Itertools;
+use serde_json::Value;
 
 /// The headings of `shakedown --help`, each with its commands. A test checks that every visible command is listed.
 const GROUPS: [(&str, &[&str]); 7] = [
@@ -22,7 +28,10 @@ pub(super) const OVERVIEW: &str = "Examples:
   shakedown test --system etcd --nemesis kill     # test another store
   shakedown help test                             # show the flags and examples of a command";
 
-pub(super) const TEST: &str = "Examples:
+pub(super) const TEST: &str =
+    "A store may have other defaults. `shakedown system show STORE` prints them.
+
+Examples:
   shakedown test --system etcd --nodes 3 --nemesis kill,partition --time 2m
   shakedown test --set reads=local                # provoke stale reads in the built-in store
   shakedown test my.yaml --repeats 10             # run a spec with ten seeds
@@ -87,6 +96,65 @@ pub(super) fn after(exit_codes: &str, examples: &str) -> String {
     format!("{exit_codes}\n\n{examples}")
 }
 
+/// Adds to the help of each flag the value that its command's default spec has.
+pub(super) fn add_defaults(program: Command) -> Command {
+    let shared = ["system", "env", "nodes"];
+    let load = [
+        "prefill",
+        "workload",
+        "rate",
+        "clients",
+        "deadline",
+        "check_time",
+        "check_memory",
+    ];
+    let own_of_test = ["name", "nemesis", "time", "min_ops", "quiet_period"];
+    let commands = [
+        (
+            "test",
+            TestSpec::default(),
+            [&shared[..], &load, &own_of_test].concat(),
+        ),
+        (
+            "explore",
+            explore::default_spec(None).unwrap_or_default(),
+            [&shared[..], &load].concat(),
+        ),
+        ("tune", tune::default_spec(), shared.to_vec()),
+        ("sweep", TestSpec::default(), shared.to_vec()),
+    ];
+    commands
+        .into_iter()
+        .fold(program, |program, (name, spec, flags)| {
+            let fields = serde_json::json!(spec);
+            program.mut_subcommand(name, |command| {
+                command.mut_args(|flag| with_default(flag, &flags, &fields))
+            })
+        })
+}
+
+fn with_default(flag: Arg, listed: &[&str], fields: &Value) -> Arg {
+    let field = match flag.get_id().as_str() {
+        name if !listed.contains(&name) => return flag,
+        "workload" => "workloads",
+        name => RENAMED.former(name).unwrap_or(name),
+    };
+    let plain = |value: &Value| {
+        value
+            .as_str()
+            .map_or_else(|| value.to_string(), str::to_owned)
+    };
+    let default = match &fields[field] {
+        Value::Array(items) => items.iter().map(plain).join(","),
+        value => plain(value),
+    };
+    let help = format!(
+        "{} [default: {default}]",
+        flag.get_help().cloned().unwrap_or_default()
+    );
+    flag.help(help)
+}
+
 /// Replaces the flat list of commands in the help with [`GROUPS`].
 ///
 /// Clap has no headings for subcommands, so the list is written into the help template. Manual pages and completions do
@@ -117,7 +185,6 @@ mod tests {
     use crate::cli::Cli;
     use clap::error::ErrorKind;
     use clap::{CommandFactory, Parser};
-    use itertools::Itertools;
 
     #[test]
     fn every_visible_command_is_in_exactly_one_group() {

@@ -43,7 +43,7 @@ impl Args for Cli {
 
 impl CommandFactory for Cli {
     fn command() -> clap::Command {
-        help::group_commands(Derived::command())
+        help::group_commands(help::add_defaults(Derived::command()))
     }
 
     fn command_for_update() -> clap::Command {

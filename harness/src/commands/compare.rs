@@ -41,7 +41,7 @@ pub struct Compare {
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=1_000))]
     pub repeats: Option<u32>,
     /// Time budget
-    #[arg(long = "for", value_name = "TIME")]
+    #[arg(long = "for", alias = "time", value_name = "TIME")]
     pub time: Option<Span>,
     #[command(flatten)]
     pub(crate) resume: crate::flags::Resume,
@@ -51,7 +51,7 @@ pub struct Compare {
     /// Names of the two sides in the report
     #[arg(long, num_args = 2, value_names = ["BASE", "NEW"], action = clap::ArgAction::Set)]
     names: Option<Vec<String>>,
-    /// Compare runs even if their loads or faults differ
+    /// Compare runs even if their machines, loads or faults differ
     #[arg(long = "allow-different", alias = "anyway", conflicts_with = "ab")]
     pub anyway: bool,
     #[command(flatten)]
@@ -85,6 +85,7 @@ struct Report<'a> {
 pub fn run(args: &Compare) -> Result<u8> {
     args.resume
         .check(args.paths.first().map(PathBuf::as_path))?;
+    args.pages.check()?;
     match args.paths.as_slice() {
         [directory] if args.with.is_empty() && SidesStore::exists_at(directory) => {
             return stores::resume(args, directory);
@@ -157,6 +158,12 @@ fn label(paths: &[PathBuf]) -> String {
 fn variant(flags: &str, letter: &str) -> Result<(ComparedVariant, bool)> {
     let variant_error = |error: &dyn Display| Failure::usage(format!("--ab, {letter}: {error}"));
     let args = shell::split(flags).ok_or_else(|| variant_error(&"a quote is not closed"))?;
+    // No shell has seen these words.
+    let expand = |word: &String| match word.rsplit_once('=') {
+        Some((name, value)) => format!("{name}={}", shell::expand_home(value)),
+        None => shell::expand_home(word),
+    };
+    let args = args.iter().map(expand);
     let command = clap::Command::new("test").no_binary_name(true);
     let matches = Test::augment_args(command.bin_name("shakedown test")).try_get_matches_from(args);
     let test = matches.and_then(|matches| Test::from_arg_matches(&matches));

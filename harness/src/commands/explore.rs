@@ -6,12 +6,13 @@ use crate::campaigns::part::Part;
 use crate::campaigns::{lock, new_dir, same_program};
 use crate::exit::{At as _, Failure, Result, VALID, code_of};
 use crate::flags::{
-    CheckLimits, Deployment, Output, ReportFiles, RunsDir, filesystem_parser, override_with,
+    CheckLimits, Deployment, LoadFlags, Output, ReportFiles, RunsDir, filesystem_parser,
+    override_with,
 };
 use crate::run::prepare::{self, ValidatedTest};
 use crate::run::session::{self, Session};
 use crate::run_store::remove_data_of_unfinished;
-use crate::spec::{Span, TestSpec};
+use crate::spec::{Adaptable, Span, TestSpec};
 use clap::Args;
 use nemesis::scenario::Scenario;
 use results::explore::Store;
@@ -31,8 +32,11 @@ pub struct Explore {
     #[command(flatten)]
     resume: crate::flags::Resume,
     /// How long to search. Up to a quarter of it goes to reducing findings [default: 10m]
-    #[arg(long = "for", value_name = "TIME")]
+    #[arg(long = "for", alias = "time", value_name = "TIME")]
     pub time: Option<Span>,
+    /// Print the spec that all rounds derive from, and exit
+    #[arg(long)]
+    plan: bool,
     /// Search until every action was tried at every crash point, or until --for is over if that is given
     #[arg(long)]
     pub until_covered: bool,
@@ -48,7 +52,7 @@ pub struct Explore {
     /// directory sync protects [default: ordered]
     #[arg(long, value_name = "LEVEL", value_parser = filesystem_parser())]
     pub filesystem: Option<Filesystem>,
-    /// Workloads, separated by commas, with options: bank:accounts=4 (see `shakedown list`)
+    /// Workloads, separated by commas, with options: bank:accounts=4 (see `shakedown list workloads`)
     #[arg(long, value_delimiter = ',')]
     pub workload: Option<Vec<String>>,
     /// Kinds of fault to mix in between the injections, separated by commas, or `none`
@@ -67,14 +71,14 @@ pub struct Explore {
     /// Add the scenario in this file to the built-in ones; may be repeated
     #[arg(long = "scenario", value_name = "FILE")]
     pub scenarios: Vec<PathBuf>,
-    /// Run only these scenarios, separated by commas (see `shakedown list`)
+    /// Run only these scenarios, separated by commas (see `shakedown list scenarios`)
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub only: Vec<String>,
     /// Print the file of a built-in scenario, or of a part that one includes, and exit
     #[arg(long, value_name = "NAME", exclusive = true)]
     pub show_scenario: Option<String>,
-    /// Target rate, in operations per second
-    #[arg(long)]
+    /// Target rate, in operations per second, for example 500/s
+    #[arg(long, value_parser = text::units::parse_rate)]
     pub rate: Option<u64>,
     /// Number of history clients
     #[arg(long)]
@@ -119,13 +123,6 @@ pub struct Explore {
     pub output: Output,
 }
 
-/// Returns whether a spec file names the kinds of fault itself.
-fn has_nemesis_field(path: &Path) -> bool {
-    let text = crate::spec::settings(path).unwrap_or_default();
-    let fields = text::yaml::parse::<serde_yaml::Value>(&text, "spec");
-    fields.is_ok_and(|fields| fields.get("nemesis").is_some())
-}
-
 fn show_scenario(name: &str) -> Result<u8> {
     let files = Scenario::built_in_files();
     let Some((_, text)) = files.iter().find(|(known, _)| *known == name) else {
@@ -149,6 +146,8 @@ pub fn run(args: &Explore) -> Result<u8> {
         return Err(Failure::usage("--for: at least 1s is needed"));
     }
     args.resume.check(args.spec.as_deref())?;
+    args.pages.check()?;
+    prepare::set_planning(args.plan);
     let resumed = args.spec.as_deref().filter(|path| path.is_dir());
     let spec = match resumed {
         Some(directory) => args.stored_spec(directory)?,
@@ -159,6 +158,13 @@ pub fn run(args: &Explore) -> Result<u8> {
     let known = args.known.as_deref().map(KnownFindings::read).transpose()?;
     library::check_names("--only", &args.only, &own)?;
     let checked = prepare::check_explorable(spec.clone(), args.binary.clone())?;
+    if args.plan {
+        session::preview(&checked, args.output)?;
+        let text = serde_yaml::to_string(&spec)?;
+        args.output
+            .print(&spec, || print!("{}", text::shown::lines(&text)))?;
+        return Ok(VALID);
+    }
     session::with_session(&checked, args.output.quiet, async |session| {
         let session = &session.with_jobs(args.jobs.map(usize::from))?;
         let store = match resumed {
@@ -220,22 +226,22 @@ impl Explore {
 
     /// Returns the spec file, or the default, with the flags applied.
     fn resolve(&self) -> Result<TestSpec> {
-        let mut spec = match &self.spec {
-            Some(path) => TestSpec::read(path)?,
-            None => explore::default_spec(self.deployment.system.as_deref())?,
-        };
+        let mut spec = self
+            .deployment
+            .resolve(self.spec.as_deref(), explore::default_spec(None)?)?;
         override_with(&mut spec.name, &self.name);
-        self.deployment.apply_to(&mut spec)?;
-        override_with(&mut spec.rate, &self.rate);
-        override_with(&mut spec.clients, &self.clients);
-        override_with(&mut spec.deadline, &self.deadline);
-        override_with(&mut spec.workloads, &self.workload);
+        let load = LoadFlags {
+            workloads: &self.workload,
+            rate: self.rate,
+            clients: self.clients,
+            deadline: self.deadline,
+        };
+        load.apply_to(&mut spec);
+        self.limits.apply_to(&mut spec, "--for");
         override_with(&mut spec.nemesis, &self.nemesis);
-        override_with(&mut spec.check_time, &self.limits.check_time);
-        override_with(&mut spec.check_memory, &self.limits.check_memory);
         spec.nemesis.retain(|kind| kind != "none");
-        if self.nemesis.is_some() || self.spec.as_deref().is_some_and(has_nemesis_field) {
-            explore::make_faults_explicit(&mut spec);
+        if self.nemesis.is_some() {
+            spec.make_explicit(Adaptable::Nemesis);
         }
         spec.filesystem = self.filesystem.or(spec.filesystem);
         spec.upgrade_to = self.upgrade_to.clone().or(spec.upgrade_to);

@@ -27,6 +27,9 @@ pub struct Heal {
 
 pub fn run(args: &Heal) -> Result<u8> {
     let Some(name) = args.env.as_deref() else {
+        if let Some(inventory) = &args.inventory {
+            machines::warn_unused(inventory);
+        }
         return heal_local(args);
     };
     let kind: EnvironmentKind = name
@@ -46,8 +49,8 @@ pub fn run(args: &Heal) -> Result<u8> {
 /// Cleans up remote machines. Their agents find and report the leftovers, which the local runs do not record.
 fn machines(name: &str, kind: EnvironmentKind, args: &Heal) -> Result<u8> {
     doctor::choose(kind).map_err(Failure::usage)?;
-    let logins = machines::all(name, args.inventory.as_deref(), &|line| eprintln!("{line}"))?;
-    let healed = session::runtime()?.block_on(machines::heal(logins));
+    let listed = machines::list(name, args.inventory.as_deref(), &|line| eprintln!("{line}"))?;
+    let healed = session::runtime()?.block_on(machines::heal_machines(listed));
     let clean = healed.iter().all(|(_, outcome)| match outcome {
         Ok(agent_report) => agent_report
             .as_deref()

@@ -4,7 +4,7 @@ mod support;
 
 use crate::exit::{Result, VALID};
 use crate::flags::Output;
-use clap::Args;
+use clap::{Args, ValueEnum};
 use nemesis::Kind;
 use nemesis::clock::Jump;
 use nemesis::links::Shape;
@@ -17,14 +17,76 @@ use testbed::environments;
 
 #[derive(Debug, Args)]
 pub struct List {
+    /// Print only this list
+    #[arg(value_enum)]
+    topic: Option<Topic>,
     #[command(flatten)]
     pub output: Output,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
+enum Topic {
+    #[value(alias = "stores", alias = "settings")]
+    Systems,
+    Workloads,
+    Faults,
+    Scenarios,
+    Environments,
+    Models,
+    Metrics,
+}
+
+impl Topic {
+    /// Returns its keys in the JSON document.
+    fn keys(self) -> &'static [&'static str] {
+        match self {
+            Self::Systems => &["systems"],
+            Self::Workloads => &["workloads"],
+            Self::Faults => &[
+                "faults",
+                "supported_faults",
+                "partitions",
+                "members",
+                "slow_links",
+                "clocks",
+            ],
+            Self::Scenarios => &["scenarios"],
+            Self::Environments => &["environments"],
+            Self::Models => &["models"],
+            Self::Metrics => &["metrics"],
+        }
+    }
+
+    fn print(self, systems: &[systems::registry::SystemDoc]) {
+        match self {
+            Self::Systems => print_systems(systems),
+            Self::Workloads => print_workloads(),
+            Self::Faults => print_faults(),
+            Self::Scenarios => print_scenarios(),
+            Self::Environments => print_environments(),
+            Self::Models => print_models(),
+            Self::Metrics => print_metrics(),
+        }
+    }
+}
+
 pub fn run(args: &List) -> Result<u8> {
     let systems = systems::list();
-    args.output
-        .print(&document(&systems), || print_text(&systems))?;
+    let mut document = document(&systems);
+    if let (Some(topic), Some(lists)) = (args.topic, document.as_object_mut()) {
+        lists.retain(|key, _| topic.keys().contains(&key.as_str()));
+    }
+    args.output.print(&document, || match args.topic {
+        Some(topic) => topic.print(&systems),
+        None => {
+            for (position, topic) in Topic::value_variants().iter().enumerate() {
+                if position > 0 {
+                    println!();
+                }
+                topic.print(&systems);
+            }
+        }
+    })?;
     Ok(VALID)
 }
 
@@ -60,7 +122,7 @@ fn document(systems: &[systems::registry::SystemDoc]) -> Value {
     })
 }
 
-fn print_text(systems: &[systems::registry::SystemDoc]) {
+fn print_systems(systems: &[systems::registry::SystemDoc]) {
     println!("systems (--system)");
     for system in systems {
         row(system.name, system.description);
@@ -69,7 +131,10 @@ fn print_text(systems: &[systems::registry::SystemDoc]) {
             println!("          {}; {}", setting.help, setting.allowed);
         }
     }
-    println!("\nworkloads (--workload NAME, or NAME:OPTION=NUMBER:...)");
+}
+
+fn print_workloads() {
+    println!("workloads (--workload NAME, or NAME:OPTION=NUMBER:...)");
     for workload in workloads::ALL {
         row(workload.name, workload.about);
         for option in workload.options {
@@ -80,7 +145,10 @@ fn print_text(systems: &[systems::registry::SystemDoc]) {
             );
         }
     }
-    println!("\nfaults (--nemesis)");
+}
+
+fn print_faults() {
+    println!("faults (--nemesis)");
     for kind in Kind::ALL {
         row(kind.name(), kind.description());
     }
@@ -89,20 +157,32 @@ fn print_text(systems: &[systems::registry::SystemDoc]) {
     println!("members: {}", Change::ALL.map(Change::name).join(", "));
     println!("slow links: {}", Quality::ALL.map(Quality::name).join(", "));
     println!("clocks: {}", Jump::ALL.map(Jump::name).join(", "));
-    println!("\nscenarios (explore --only, test --scenario)");
+}
+
+fn print_scenarios() {
+    println!("scenarios (explore --only, test --scenario)");
     for scenario in Scenario::built_in() {
         println!("  {:<21} {}", scenario.name(), scenario.about());
     }
-    println!("\nenvironments (--env)");
+}
+
+fn print_environments() {
+    println!("environments (--env)");
     row("auto", "netns where it works, else loopback");
     for known in environments::ALL {
         row(known.name, known.help);
     }
-    println!("\nmodels (check --model)");
+}
+
+fn print_models() {
+    println!("models (check --model)");
     for (name, about) in checker::MODELS {
         row(name, about);
     }
-    println!("\nmetrics (expect: in a suite)");
+}
+
+fn print_metrics() {
+    println!("metrics (expect: in a suite)");
     for metric in results::metrics::ALL {
         let (name, example) = (metric.name, metric.unit.example());
         println!("  {name:<31} {}, as {example}", metric.help);

@@ -80,7 +80,7 @@ fn print_result(
     (output, pages): (Output, &ReportFiles),
     report: Option<&Path>,
 ) -> Result<()> {
-    pages.write(document)?;
+    pages.write_copies(document, report)?;
     output.print(value, || {
         print!("{}", document.terminal(colour()));
         if let Some(path) = report {

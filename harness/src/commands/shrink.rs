@@ -62,6 +62,10 @@ pub fn run(args: &Shrink) -> Result<u8> {
         let why = "no check proved a violation, so there is nothing to shrink";
         return Err(format!("{why} ({})", results.reason)).usage_at(directory.path());
     }
+    args.out
+        .as_deref()
+        .map(crate::flags::check_writable)
+        .transpose()?;
     let checked = storage::base_test(&directory, args.binary.clone())?;
     session::with_session(&checked, args.output.quiet, async |session| {
         checked.print_differences(&directory.spec());
@@ -80,6 +84,7 @@ pub fn run(args: &Shrink) -> Result<u8> {
         session.progress().finish();
         let smallest = storage::save_smallest(directory.path(), &search, &shrunk)?;
         if let Some(path) = args.out.as_ref().filter(|_| shrunk.reproduced.failed > 0) {
+            crate::flags::create_parent(path)?;
             storage::write_spec(path, &shrunk.smallest)?;
         }
         print(args, &search.base, &shrunk, &smallest)?;

@@ -3,11 +3,11 @@
 use crate::campaigns::part::Part;
 use crate::campaigns::suite::runner::FinishedSuiteRun;
 use crate::campaigns::suite::runner::{self, SuiteRunner, approximate_duration};
-use crate::campaigns::suite::spec::Overrides;
+use crate::campaigns::suite::spec::{Overrides, Resolution};
 use crate::campaigns::suite::{self, Copies, TestSuite};
 use crate::campaigns::{same_program, stamp};
 use crate::exit::{self, Failure, Result};
-use crate::flags::{Output, ReportFiles, RunsDir, heading};
+use crate::flags::{Output, ReportFiles, RunsDir, check_writable, heading};
 use crate::run::{machine, prepare, session};
 use crate::spec::Span;
 use clap::Args;
@@ -54,7 +54,12 @@ pub struct SuiteArgs {
     #[arg(long)]
     pub resume: bool,
     /// Time budget, for example 6h; the tests with the fewest runs so far go first
-    #[arg(long = "for", value_name = "TIME", help_heading = "Selection")]
+    #[arg(
+        long = "for",
+        alias = "time",
+        value_name = "TIME",
+        help_heading = "Selection"
+    )]
     pub time: Option<Span>,
     /// Number of reruns of a failing seed, to measure its failure rate; default: from the suite file
     #[arg(long, value_parser = clap::value_parser!(u32).range(0..=1_000), help_heading = "After a violation")]
@@ -81,6 +86,12 @@ pub struct SuiteArgs {
     /// Environment: auto, netns, loopback, ssh or vagrant
     #[arg(long, help_heading = heading::SYSTEM)]
     pub env: Option<String>,
+    /// For ssh, the file that lists the machines; for vagrant, the directory of the Vagrantfile
+    #[arg(long, visible_alias = "hosts", value_name = "PATH", help_heading = heading::SYSTEM)]
+    inventory: Option<PathBuf>,
+    /// System for every test that does not vary it
+    #[arg(long, help_heading = heading::SYSTEM)]
+    system: Option<String>,
     /// A setting of the system for every test; may be repeated
     #[arg(long = "set", value_name = "KEY=VALUE", help_heading = heading::SYSTEM)]
     pub settings: Vec<String>,
@@ -118,6 +129,8 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
         html: args.pages.html.clone(),
         markdown: args.pages.markdown.clone(),
     };
+    args.pages.check()?;
+    args.junit.as_deref().map(check_writable).transpose()?;
     if !args.plan {
         copies.withdraw()?;
         args.export
@@ -125,7 +138,12 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
             .map(suite::export::clear)
             .transpose()?;
     }
-    let mut suite = TestSuite::read(&args.spec, &overrides)?;
+    let resolution = Resolution {
+        system: args.system.clone(),
+        inventory: args.inventory.clone(),
+        is_earlier: false,
+    };
+    let mut suite = TestSuite::read_with(&args.spec, &overrides, &resolution)?;
     suite.shrink = (args.no_shrink.then_some(Span(Duration::ZERO)))
         .or(args.shrink)
         .or(suite.shrink);
@@ -150,7 +168,7 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
     }
     let checked = suite.check(args.binary.as_ref(), &args.spec.display().to_string())?;
     if args.plan {
-        session::choose_environment(&checked)?;
+        session::preview(&checked, args.output)?;
         return print_plan(args, &suite);
     }
     session::with_session(&checked, args.output.quiet, async |session| {
@@ -159,6 +177,22 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
         let suite_dir = suite::open(&args.store.runs, &suite.name)?;
         let history = suite_dir.history().map_err(read_failure)?;
         let corpus = suite_dir.corpus(&history).map_err(read_failure)?;
+        if args.resume
+            && let Some((_, plan)) = suite_dir.unfinished().map_err(read_failure)?
+            && !has_planned_tests(&suite, &plan)?
+        {
+            let earlier = TestSuite::read_with(
+                &args.spec,
+                &overrides,
+                &Resolution {
+                    is_earlier: true,
+                    ..resolution
+                },
+            )?;
+            if has_planned_tests(&earlier, &plan)? {
+                suite.tests = earlier.tests;
+            }
+        }
         // Tests of known bugs and of specific releases have their own programs, which their runs record.
         let is_shared = suite
             .tests
@@ -278,6 +312,15 @@ fn read_failure(error: run_dir::Error) -> Failure {
     }
 }
 
+fn has_planned_tests(suite: &TestSuite, original: &Plan) -> Result<bool> {
+    let now = runner::plan_runs(suite, original.seed, &[], &[])?;
+    let tests = |plan: &Plan| {
+        let tests = plan.tests.clone().into_iter();
+        Vec::from_iter(tests.map(|test| (test.name, test.seeds, test.expect, test.spec)))
+    };
+    Ok(tests(&now) == tests(original))
+}
+
 /// Checks that a resumed suite run has the same seed, budget and tests that it started with.
 fn check_unchanged(
     suite: &TestSuite,
@@ -285,16 +328,11 @@ fn check_unchanged(
     original: &Plan,
     suite_run: &SuiteRunDir,
 ) -> Result<()> {
-    let now = runner::plan_runs(suite, original.seed, &[], &[])?;
-    let tests = |plan: &Plan| {
-        let tests = plan.tests.clone().into_iter();
-        Vec::from_iter(tests.map(|test| (test.name, test.seeds, test.expect, test.spec)))
-    };
     let seed = args.seed.or(suite.seed);
     let changed_part = match () {
         () if seed.is_some_and(|seed| seed != original.seed) => "the seed",
         () if args.time.is_some() != original.budget_s.is_some() => "the use of --for",
-        () if tests(&now) != tests(original) => "the suite",
+        () if !has_planned_tests(suite, original)? => "the suite",
         () => return Ok(()),
     };
     Err(Failure::usage(format!(

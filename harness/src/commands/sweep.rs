@@ -4,10 +4,10 @@ use crate::campaigns;
 use crate::campaigns::experiment::{self, Published};
 use crate::campaigns::part::Part;
 use crate::campaigns::sweep::grid::{self, SweepGrid};
-use crate::campaigns::sweep::spec::SweepSpec;
+use crate::campaigns::sweep::spec::{RESERVED_FIELDS, SweepSpec};
 use crate::campaigns::sweep::{SweepEnd, SweepRunner, estimate_runs};
 use crate::exit::{self, Failure, Result};
-use crate::flags::{Output, ReportFiles, RunsDir};
+use crate::flags::{Deployment, Output, Profile, ReportFiles, RunsDir, heading};
 use crate::run::{machine, prepare, session};
 use crate::spec::Span;
 use clap::Args;
@@ -47,7 +47,7 @@ pub struct SweepArgs {
     #[arg(long, value_name = "TIME", value_parser = rpo)]
     pub rpo: Option<Span>,
     /// Start no run that would not finish within this time; the sweep can be resumed later
-    #[arg(long = "for", value_name = "TIME")]
+    #[arg(long = "for", alias = "time", value_name = "TIME")]
     pub time: Option<Span>,
     #[command(flatten)]
     pub(crate) resume: crate::flags::Resume,
@@ -55,6 +55,11 @@ pub struct SweepArgs {
     /// `shakedown merge`
     #[arg(long, value_name = "PART/PARTS")]
     pub part: Option<Part>,
+    #[command(flatten)]
+    pub(crate) deployment: Deployment,
+    /// The values of the settings that are not given; default: test
+    #[arg(long, help_heading = heading::SYSTEM)]
+    pub(crate) profile: Option<Profile>,
     /// Fixes the order of runs, their operations and the times of their faults
     #[arg(long)]
     pub seed: Option<u64>,
@@ -72,6 +77,7 @@ pub struct SweepArgs {
 pub fn run(args: &SweepArgs) -> Result<u8> {
     args.resume.check(Some(&args.sweep))?;
     crate::run::prepare::set_planning(args.plan);
+    args.pages.check()?;
     let resumed = args.sweep.is_dir();
     run_spec(args, &read(args, resumed)?, resumed)
 }
@@ -90,7 +96,7 @@ pub(super) fn run_spec(args: &SweepArgs, spec: &SweepSpec, resumed: bool) -> Res
     let grid = grid::build(spec, &args.binary)?;
     let seed = spec.seed.unwrap_or_else(prepare::fresh_seed);
     if args.plan {
-        session::choose_environment(&grid.base)?;
+        session::preview(&grid.base, args.output)?;
         return print_plan(args, spec, &grid, seed);
     }
     let again = args.cell.map(|cell| grid.point(cell)).transpose()?;
@@ -141,7 +147,19 @@ fn read(args: &SweepArgs, resumed: bool) -> Result<SweepSpec> {
             let why = format!("{} is not a sweep directory", args.sweep.display());
             return Err(Failure::usage(format!("{flag}: {why}")));
         }
-        let spec = SweepSpec::read(&args.sweep)?;
+        let mut spec = SweepSpec::read(&args.sweep)?;
+        spec.check_axes()?;
+        if args.rpo.is_some()
+            && !spec
+                .scenarios
+                .iter()
+                .any(|planned| planned.scenario.may_lose())
+        {
+            return Err(Failure::usage(
+                "--rpo: none of the sweep's scenarios measures lost writes; add `power-loss` to `scenarios`",
+            ));
+        }
+        resolve_base(args, &mut spec)?;
         return Ok(SweepSpec {
             recoveries: args.recoveries.unwrap_or(spec.recoveries),
             controls: args.controls.unwrap_or(spec.controls),
@@ -158,6 +176,11 @@ fn read(args: &SweepArgs, resumed: bool) -> Result<SweepSpec> {
         (args.seed.is_some(), "--seed"),
         (args.part.is_some(), "--part"),
         (args.precision.is_some(), "--precision"),
+        (
+            args.deployment.is_given(),
+            "--system, --set or another flag of the system",
+        ),
+        (args.profile.is_some(), "--profile"),
     ];
     if let Some((_, flag)) = fixed_flags.iter().find(|(is_set, _)| *is_set) {
         return Err(Failure::usage(format!(
@@ -173,6 +196,41 @@ fn read(args: &SweepArgs, resumed: bool) -> Result<SweepSpec> {
         )));
     }
     SweepSpec::read(&path)
+}
+
+/// Writes the flags and the defaults of the store into the base, so that the sweep resumes as it has started.
+fn resolve_base(args: &SweepArgs, spec: &mut SweepSpec) -> Result<()> {
+    let flags = &args.deployment;
+    let inventory = flags
+        .inventory
+        .as_deref()
+        .map(std::path::absolute)
+        .transpose()?;
+    let fields = serde_json::json!({
+        "system": flags.system, "env": flags.env, "inventory": inventory, "nodes": flags.nodes, "prefill": flags.prefill,
+    });
+    for (name, value) in fields.as_object().into_iter().flatten() {
+        if !value.is_null() {
+            spec.base
+                .insert(name.as_str().into(), serde_yaml::to_value(value)?);
+        }
+    }
+    // A reserved field is an error in the file, but a store's defaults may have one.
+    spec.base_spec()?;
+    crate::spec::resolve::add_store_defaults(&mut spec.base)?;
+    spec.base
+        .retain(|field, _| !RESERVED_FIELDS.iter().any(|reserved| field == reserved));
+
+    let mut base = spec.base_spec()?;
+    base.set_all(&flags.settings)?;
+    if let Some(profile) = args.profile {
+        profile.apply_to(&mut base, args.binary.clone())?;
+    }
+    if !base.settings.is_empty() {
+        spec.base
+            .insert("settings".into(), serde_yaml::to_value(&base.settings)?);
+    }
+    Ok(())
 }
 
 fn begin(args: &SweepArgs, spec: &SweepSpec, grid: &SweepGrid, seed: u64) -> Result<Store> {

@@ -2,7 +2,7 @@
 
 use crate::exit::{Failure, Result, VALID, code_of};
 use crate::flags::{
-    CheckLimits, Deployment, Output, ReportFiles, RunsDir, filesystem_parser, heading,
+    CheckLimits, Deployment, LoadFlags, Output, ReportFiles, RunsDir, filesystem_parser, heading,
     override_with,
 };
 use crate::run::{prepare, session};
@@ -24,29 +24,29 @@ pub struct Test {
     /// The values of the settings that are not given; default: test
     #[arg(long, help_heading = heading::SYSTEM)]
     pub(crate) profile: Option<crate::flags::Profile>,
-    /// Comma-separated workloads with options, for example bank:accounts=4 (see `shakedown list`)
+    /// Comma-separated workloads with options, for example bank:accounts=4 (see `shakedown list workloads`)
     #[arg(long, value_delimiter = ',', help_heading = heading::LOAD)]
     pub workload: Option<Vec<String>>,
-    /// Comma-separated kinds of fault, or the name or file of one scenario to repeat; `none` injects no faults
+    /// Comma-separated kinds of fault (see `shakedown list faults`), or the name or file of one scenario to repeat; `none` injects no faults
     #[arg(long, visible_alias = "scenario", value_delimiter = ',', help_heading = heading::FAULTS)]
     pub nemesis: Option<Vec<String>>,
     /// Maximum number of random faults that are active at the same time
     #[arg(long, value_name = "N", help_heading = heading::FAULTS)]
     pub overlap: Option<usize>,
-    /// Length of the main phase, for example 60s
-    #[arg(long, help_heading = heading::LOAD)]
+    /// Length of the main phase
+    #[arg(long, visible_alias = "for", help_heading = heading::LOAD)]
     pub time: Option<Span>,
     /// Multiply the durations of faults and pauses by this factor, for stores that detect failures slowly
     #[arg(long = "fault-time-scale", alias = "stretch", value_name = "FACTOR", help_heading = heading::FAULTS)]
     pub stretch: Option<u32>,
-    /// Target rate, in operations per second
-    #[arg(long, help_heading = heading::LOAD)]
+    /// Target rate, in operations per second, for example 500/s
+    #[arg(long, value_parser = text::units::parse_rate, help_heading = heading::LOAD)]
     pub rate: Option<u64>,
     /// Number of clients
     #[arg(long, help_heading = heading::LOAD)]
     pub clients: Option<usize>,
     /// Minimum number of successful operations; with fewer, the verdict is unknown
-    #[arg(long, help_heading = heading::CHECKING)]
+    #[arg(long, value_parser = text::units::parse_count, help_heading = heading::CHECKING)]
     pub min_ops: Option<u64>,
     /// Timeout of each operation
     #[arg(long, help_heading = heading::LOAD)]
@@ -99,27 +99,23 @@ pub struct Test {
 impl Test {
     /// Returns the spec from the file, or the default spec, with the flags applied.
     pub(crate) fn to_spec(&self) -> Result<TestSpec> {
-        let mut spec = match &self.spec {
-            Some(path) => TestSpec::read(path)?,
-            None => TestSpec::default().with_defaults_of(self.deployment.system.as_deref())?,
-        };
+        let mut spec = self
+            .deployment
+            .resolve(self.spec.as_deref(), TestSpec::default())?;
         override_with(&mut spec.name, &self.name);
-        self.deployment.apply_to(&mut spec)?;
         override_with(&mut spec.time, &self.time);
-        override_with(&mut spec.rate, &self.rate);
-        override_with(&mut spec.clients, &self.clients);
         override_with(&mut spec.min_ops, &self.min_ops);
-        override_with(&mut spec.deadline, &self.deadline);
         override_with(&mut spec.quiet_period, &self.quiet_period);
-        override_with(&mut spec.workloads, &self.workload);
-        override_with(&mut spec.check_time, &self.limits.check_time);
-        override_with(&mut spec.check_memory, &self.limits.check_memory);
-        if let Some(kinds) = &self.nemesis {
-            spec.nemesis = kinds
-                .iter()
-                .filter(|kind| *kind != "none")
-                .cloned()
-                .collect();
+        let load = LoadFlags {
+            workloads: &self.workload,
+            rate: self.rate,
+            clients: self.clients,
+            deadline: self.deadline,
+        };
+        load.apply_to(&mut spec);
+        self.limits.apply_to(&mut spec, "--time");
+        if let Some(names) = &self.nemesis {
+            spec.set_nemesis(names);
         }
         spec.overlap = self.overlap.or(spec.overlap);
         spec.seed = self.seed.or(spec.seed);
@@ -175,6 +171,7 @@ fn shorten_schedule(spec: &mut TestSpec) -> Option<String> {
 
 pub fn run(args: &Test) -> Result<u8> {
     crate::run::prepare::set_planning(args.plan);
+    args.pages.check()?;
     let mut spec = args.to_spec()?;
     let shortened = args.time.and_then(|_| shorten_schedule(&mut spec));
     let check = |spec: &TestSpec| prepare::validate(spec.clone(), args.binary.clone());
@@ -193,7 +190,7 @@ pub fn run(args: &Test) -> Result<u8> {
     let seeds = (0..args.count).map(|number| first_seed.wrapping_add(number.into()));
     if args.plan {
         report_differences();
-        session::choose_environment(&checked)?;
+        session::preview(&checked, args.output)?;
         if let Some(scenario) = checked.scenario() {
             let text = scenario.to_yaml();
             let steps: serde_yaml::Value = serde_yaml::from_str(&text)?;

@@ -9,6 +9,7 @@ use crate::campaigns::experiment::{self, Published};
 use crate::campaigns::tune::Tuner;
 use crate::campaigns::tune::design::is_time;
 use crate::campaigns::tune::setup::{self, MIN_TIME, Records};
+use crate::campaigns::vary::{MAX_COMBINATIONS, check_digit_groups};
 use crate::exit::{self, At as _, Failure, Result};
 use crate::flags::{Deployment, Output, Profile, ReportFiles, RunsDir, heading};
 use crate::run::prepare::{self, ValidatedTest};
@@ -46,10 +47,10 @@ pub struct TuneArgs {
     pub disk: Option<Size>,
     /// Comma-separated faults that the RTO applies to: kill-all, power-loss, partition, lag, kill-leader, kill-follower; or
     /// lose-everything to tune backups. By default the first four are measured, and the RTO applies to kill-all
-    #[arg(long, value_name = "FAULTS", value_delimiter = ',', value_parser = after)]
+    #[arg(long, alias = "nemesis", value_name = "FAULTS", value_delimiter = ',', value_parser = after)]
     pub after: Vec<Scenario>,
     /// Time budget; default: 10m, or 5m if neither a store nor a state is given
-    #[arg(long = "for", value_name = "TIME")]
+    #[arg(long = "for", alias = "time", value_name = "TIME")]
     pub time: Option<Span>,
     /// Print the settings and faults that would be measured, and exit
     #[arg(long)]
@@ -112,6 +113,7 @@ impl TuneArgs {
 
 pub fn run(args: &TuneArgs) -> Result<u8> {
     args.resume.check(args.from.as_deref())?;
+    args.pages.check()?;
     prepare::set_planning(args.plan);
     if let Some(path) = args.from.as_ref().filter(|path| path.is_dir()) {
         let tuning = resumed(args, path)?;
@@ -137,6 +139,7 @@ pub fn run(args: &TuneArgs) -> Result<u8> {
     check_values(args, &base)?;
     let sizing = sizing::new(args, &checked, setting)?;
     if args.plan {
+        session::preview(&checked, args.output)?;
         return print_plan(
             args,
             &new_tuning(args, &checked, setting, &sizing)?.1,
@@ -266,35 +269,36 @@ fn limits(args: &TuneArgs, before: Limits) -> Limits {
     }
 }
 
-/// Returns the spec of all runs. Without a file, the load is a stream of writes that two cores sustain with room to
-/// spare.
+/// Returns the spec of a tuning without a file. Its load is a stream of writes that two cores sustain with room to spare.
+pub(crate) fn default_spec() -> TestSpec {
+    TestSpec {
+        nodes: 3,
+        clients: 6,
+        rate: 150,
+        prefill: Size(16 << 20),
+        background: Some(Background {
+            rate: 2_000,
+            clients: 24,
+            ..Background::default()
+        }),
+        status_every: Span(Duration::from_millis(20)),
+        quiet_period: Span(Duration::from_secs(1)),
+        min_ops: 100,
+        ..TestSpec::default()
+    }
+}
+
+/// Returns the spec of all runs.
 fn base(args: &TuneArgs) -> Result<TestSpec> {
-    let mut spec = match &args.from {
-        Some(path) => TestSpec::read(path)?,
-        None => TestSpec {
-            nodes: 3,
-            clients: 6,
-            rate: 150,
-            prefill: Size(16 << 20),
-            background: Some(Background {
-                rate: 2_000,
-                clients: 24,
-                ..Background::default()
-            }),
-            status_every: Span(Duration::from_millis(20)),
-            quiet_period: Span(Duration::from_secs(1)),
-            min_ops: 100,
-            ..TestSpec::default()
-        }
-        .with_defaults_of(args.deployment.system.as_deref())?,
-    };
+    let mut spec = args
+        .deployment
+        .resolve(args.from.as_deref(), default_spec())?;
     spec.name = "tune".into();
     // Maintenance would change the user's data before they are timed. A compaction, for one, discards their history.
     spec.maintenance.get_or_insert(args.sizing.source.is_none());
     // Each run schedules its own faults.
     spec.nemesis.clear();
     spec.schedule.clear();
-    args.deployment.apply_to(&mut spec)?;
     args.sizing.apply(&mut spec)?;
     // A file keeps the settings that it was written for, and a tuning of backups times nothing that they change.
     let is_own = args.from.is_none() && !args.after.contains(&Scenario::LoseEverything);
@@ -363,6 +367,15 @@ fn check_targets(args: &TuneArgs, checked: &ValidatedTest) -> Result<()> {
 
 /// Rejects values and write counts that cannot be tried.
 fn check_values(args: &TuneArgs, base: &TestSpec) -> Result<()> {
+    let curve_values = args.curves.as_ref().map_or(&[][..], |(_, values)| values);
+    if args.values.len().max(1) * curve_values.len().max(1) > MAX_COMBINATIONS {
+        return Err(Failure::usage(format!(
+            "--values and --curves: more than {MAX_COMBINATIONS} combinations"
+        )));
+    }
+    for (flag, values) in [("--values", &args.values[..]), ("--curves", curve_values)] {
+        check_digit_groups(values).map_err(|why| Failure::usage(format!("{flag}: {why}")))?;
+    }
     let values = args
         .vary
         .iter()
@@ -483,6 +496,10 @@ fn new_tuning(
 }
 
 fn after(name: &str) -> std::result::Result<Scenario, String> {
+    // The name that `--nemesis` has for all kinds of kill.
+    if name == "kill" {
+        return Ok(Scenario::KillAll);
+    }
     let mut known = Vec::from(Scenario::ALL);
     known.retain(|scenario| *scenario != Scenario::Control);
     let found = known.iter().find(|scenario| scenario.name() == name);

@@ -87,6 +87,7 @@ macro_rules! convert_spec {
                     bulk_writes: false,
                     ignored_errors: Vec::new(),
                     failure_rate: None,
+                    explicit: Default::default(),
                     fault_time_scale: spec.stretch,
                     quiet_period: spec.quiet,
                     schedule: convert_all(&spec.schedule),

@@ -4,11 +4,12 @@ use super::vagrant;
 use crate::exit::{Failure, Result};
 use crate::progress::Progress;
 use crate::spec::TestSpec;
+use parking_lot::Mutex;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use testbed::Environment;
 use testbed::doctor::EnvironmentKind;
-use testbed::remote::inventory::{self, Home, Login};
+use testbed::remote::inventory::{self, Home, Login, Machine};
 use testbed::remote::requirements::Requirements;
 
 #[doc(hidden)]
@@ -17,19 +18,41 @@ pub use crate::compat::run_machines::*;
 /// Validates the inventory and the presence of the agent without contacting any machine.
 pub(crate) fn validate(kind: EnvironmentKind, spec: &TestSpec) -> Result<()> {
     if !kind.is_remote() {
+        if let Some(inventory) = &spec.inventory {
+            warn_unused(inventory);
+        }
         return Ok(());
     }
     match kind {
         // Only vagrant knows the machines, and it may have to create them first.
         EnvironmentKind::Vagrant => vagrant::directory(spec.inventory.as_deref()).map(|_| ())?,
-        _ => logins("ssh", spec, &|_| {}).map(|_| ())?,
+        _ => select("ssh", spec, &|_| {}).map(|_| ())?,
     }
     agent().map(|_| ())
 }
 
+pub(crate) fn warn_unused(inventory: &Path) {
+    crate::progress::warn(&format!(
+        "the inventory {} is NOT USED, and only this machine takes part. Pass --env ssh or --env vagrant to use it",
+        inventory.display()
+    ));
+}
+
+/// Returns a line for each machine that a spec would use. Those of Vagrant are not known before they run.
+pub(crate) fn planned(spec: &TestSpec) -> Result<Vec<String>> {
+    if spec.env != "ssh" {
+        return Ok(Vec::new());
+    }
+    Ok(select("ssh", spec, &|_| {})?.iter().map(describe).collect())
+}
+
+fn describe(machine: &Machine) -> String {
+    format!("{} is {machine}", machine.login.node)
+}
+
 /// Returns the first `spec.nodes` machines of the inventory.
-fn logins(name: &str, spec: &TestSpec, note: &dyn Fn(&str)) -> Result<Vec<Login>> {
-    let listed = all(name, spec.inventory.as_deref(), note)?;
+fn select(name: &str, spec: &TestSpec, note: &dyn Fn(&str)) -> Result<Vec<Machine>> {
+    let listed = list(name, spec.inventory.as_deref(), note)?;
     if listed.len() < spec.nodes {
         return Err(Failure::usage(format!(
             "nodes: {} are requested, but the inventory lists {}",
@@ -42,16 +65,38 @@ fn logins(name: &str, spec: &TestSpec, note: &dyn Fn(&str)) -> Result<Vec<Login>
 
 /// Returns all machines of `ssh` or `vagrant`. `note` receives progress messages for slow steps.
 pub fn all(name: &str, inventory: Option<&Path>, note: &dyn Fn(&str)) -> Result<Vec<Login>> {
-    match name {
-        "vagrant" => vagrant::logins(inventory, note),
-        _ => {
-            let path = inventory
-                .ok_or_else(|| Failure::usage("--env ssh: list the machines with --hosts FILE"))?;
-            let origin = path.display().to_string();
-            let text = crate::spec::settings(path)?;
-            inventory::read(&text, &origin, &Home::here()).map_err(Failure::usage)
-        }
+    Ok(list(name, inventory, note)?
+        .into_iter()
+        .map(|machine| machine.login)
+        .collect())
+}
+
+/// Like [`all`], with the routes to the machines.
+pub(crate) fn list(
+    name: &str,
+    inventory: Option<&Path>,
+    note: &dyn Fn(&str),
+) -> Result<Vec<Machine>> {
+    if name == "vagrant" {
+        return Ok(vagrant::logins(inventory, note)?
+            .into_iter()
+            .map(Machine::from)
+            .collect());
     }
+    let path = inventory.ok_or_else(|| {
+        Failure::usage("--env ssh: list the machines with --inventory FILE, or --hosts FILE")
+    })?;
+    let text = crate::spec::settings(path)?;
+    // A spec is validated for each of its variants, and resolving an ssh configuration starts a program for each host.
+    static LAST_READ: Mutex<Option<(String, Vec<Machine>)>> = Mutex::new(None);
+    let mut last_read = LAST_READ.lock();
+    if let Some((_, machines)) = last_read.as_ref().filter(|(last, _)| *last == text) {
+        return Ok(machines.clone());
+    }
+    let machines = inventory::read_machines(&text, &path.display().to_string(), &Home::here())
+        .map_err(Failure::usage)?;
+    *last_read = Some((text, machines.clone()));
+    Ok(machines)
 }
 
 /// Returns the path of `shakedown-agent`, which must be next to this program.
@@ -94,18 +139,28 @@ pub(crate) async fn connect(
     };
     std::fs::create_dir_all(dir)?;
     let clients = dir.canonicalize()?;
-    let logins = logins(name, spec, &|line| progress.note(line))?;
-    let machines = testbed::ssh::open_for(logins, plan, required).await;
+    let selected = select(name, spec, &|line| progress.note(line))?;
+    selected
+        .iter()
+        .for_each(|machine| progress.note(&describe(machine)));
+    let machines = testbed::ssh::open_machines(selected, plan, required).await;
     let machines = machines.map_err(|error| Failure::harness(error.to_string()))?;
     machines.keep_clients_in(clients);
+    super::tunnel::announce(machines.as_ref(), progress);
     Ok(machines)
 }
 
 /// Cleans up what runs left on the machines, and returns each machine's label and report.
 pub async fn heal(logins: Vec<Login>) -> Vec<(String, testbed::Result<Option<String>>)> {
-    let healing = logins.into_iter().map(|login| async move {
-        let node = format!("{} ({})", login.node, login.host);
-        (node, testbed::ssh::heal(login).await)
+    heal_machines(logins.into_iter().map(Machine::from).collect()).await
+}
+
+pub(crate) async fn heal_machines(
+    machines: Vec<Machine>,
+) -> Vec<(String, testbed::Result<Option<String>>)> {
+    let healing = machines.into_iter().map(|machine| async move {
+        let node = format!("{} ({})", machine.login.node, machine.login.host);
+        (node, testbed::ssh::heal_machine(machine).await)
     });
     futures::future::join_all(healing).await
 }
@@ -124,10 +179,10 @@ mod tests {
             inventory: Some(path.clone()),
             ..TestSpec::default()
         };
-        assert_eq!(logins("ssh", &spec(2), &|_| {}).unwrap().len(), 2);
-        let error = logins("ssh", &spec(4), &|_| {}).unwrap_err().to_string();
+        assert_eq!(select("ssh", &spec(2), &|_| {}).unwrap().len(), 2);
+        let error = select("ssh", &spec(4), &|_| {}).unwrap_err().to_string();
         assert_eq!(error, "nodes: 4 are requested, but the inventory lists 3");
-        let error = logins("ssh", &TestSpec::default(), &|_| {})
+        let error = select("ssh", &TestSpec::default(), &|_| {})
             .unwrap_err()
             .to_string();
         assert!(error.contains("--hosts"), "{error}");

@@ -42,6 +42,7 @@ pub mod servers;
 pub mod session;
 mod suspect;
 pub(crate) mod traffic;
+pub(crate) mod tunnel;
 mod upgrade;
 pub mod vagrant;
 mod validation;
@@ -110,6 +111,10 @@ pub(crate) async fn execute(
         .await?;
         remarks
             .extend(server_checks::record_late_exits(prepared, directory, stored.marks.end).await?);
+        if let Some(environment) = &prepared.environment {
+            remarks.extend(tunnel::remark(environment.as_ref()));
+            tunnel::save(directory, environment.as_ref())?;
+        }
         Ok::<_, Failure>(remarks)
     };
     let recorded = recording.await;

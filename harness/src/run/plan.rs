@@ -3,7 +3,7 @@
 use crate::exit::{Failure, Result};
 use crate::spec::{Span, TestSpec};
 use nemesis::schedule::Schedule;
-use nemesis::{FaultPlan, Kind};
+use nemesis::{FaultPlan, Kind, Target};
 use std::time::Duration;
 use systems::System;
 
@@ -69,11 +69,43 @@ pub(crate) fn fault_plan(spec: &TestSpec, kinds: &[Kind], seed: u64) -> Result<F
         fault.duration_ms *= u64::from(scale);
         fault.pause_ms *= u64::from(scale);
     }
+    apply_targets(&mut plan, &spec.nemesis);
     if spec.upgrade_once {
         plan.upgrade_once();
     }
     plan.overlap(spec.overlap.unwrap_or(1));
     Ok(plan)
+}
+
+/// Returns the kind and the target of a fault that is named as in `--after`.
+pub(crate) fn targeted_fault(name: &str) -> Option<(Kind, Target)> {
+    match name {
+        "kill-leader" => Some((Kind::Kill, Target::Leader)),
+        "kill-follower" => Some((Kind::Kill, Target::Follower)),
+        "kill-all" => Some((Kind::Kill, Target::All)),
+        "pause-leader" => Some((Kind::Pause, Target::Leader)),
+        _ => None,
+    }
+}
+
+/// Gives the generated faults of a kind, in turn, the targets that its names have. The kind's own name keeps the drawn target.
+fn apply_targets(plan: &mut FaultPlan, names: &[String]) {
+    for kind in [Kind::Kill, Kind::Pause] {
+        let mut targets = Vec::new();
+        for name in names {
+            match targeted_fault(name) {
+                Some((named, target)) if named == kind => targets.push(Some(target)),
+                None if name == kind.name() => targets.push(None),
+                _ => {}
+            }
+        }
+        let faults = plan.faults.iter_mut().filter(|fault| fault.kind == kind);
+        for (fault, target) in faults.zip(targets.iter().cycle()) {
+            if let Some(target) = target {
+                fault.target = target.clone();
+            }
+        }
+    }
 }
 
 /// Returns a seed for a run that does not specify one.

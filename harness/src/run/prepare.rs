@@ -19,7 +19,7 @@ use testbed::{Environment, NodeId, environments};
 use workloads::Workload;
 
 pub use super::plan::fresh_seed;
-pub(crate) use super::plan::{fault_plan, plan_for};
+pub(crate) use super::plan::{fault_plan, plan_for, targeted_fault};
 pub(crate) use super::validation::{
     ValidatedTest, check_explorable, requested_environment_kind, set_planning, validate,
     why_impossible,

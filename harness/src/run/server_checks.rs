@@ -184,6 +184,7 @@ pub fn check(
         records: faults,
         logs: &logs,
     };
+    super::tunnel::apply(&mut verdicts, directory);
     super::disk_limits::apply(&mut verdicts, &evidence, history);
     evidence.attach_suspect(&mut verdicts);
     evidence.add_headlines(history, &mut verdicts);

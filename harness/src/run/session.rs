@@ -6,6 +6,7 @@
 use super::evaluation::CheckedRun;
 use super::prepare::{self, ValidatedTest};
 use crate::exit::{At as _, Failure, Result};
+use crate::flags::Output;
 use crate::interrupt::Interrupt;
 use crate::progress::Progress;
 use crate::spec::TestSpec;
@@ -44,6 +45,23 @@ pub(crate) fn choose_environment(checked: &ValidatedTest) -> Result<Choice> {
             why: "the system has no servers".into(),
         })
     }
+}
+
+/// Does for `--plan` what starts a session: it checks the environment, and names the machines.
+pub(crate) fn preview(checked: &ValidatedTest, output: Output) -> Result<()> {
+    choose_environment(checked)?;
+    if checked.system.servers().is_none() {
+        return Ok(());
+    }
+    for line in super::machines::planned(&checked.spec)? {
+        let line = text::shown::inline(&line);
+        if output.json {
+            eprintln!("{line}");
+        } else {
+            println!("{line}");
+        }
+    }
+    Ok(())
 }
 
 /// Runs `work` with a session in the environment that `checked` requests.

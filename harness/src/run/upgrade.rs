@@ -31,7 +31,7 @@ pub fn add_fault(spec: &mut TestSpec) {
     let name = Kind::Upgrade.to_string();
     if spec.upgrade_to.is_some() && !spec.nemesis.contains(&name) && spec.scenario_entry().is_none()
     {
-        if spec.nemesis == TestSpec::default().nemesis {
+        if spec.is_automatic(crate::spec::Adaptable::Nemesis) {
             spec.nemesis.clear();
         }
         spec.nemesis.push(name);

@@ -4,8 +4,9 @@ use super::plan::{OTHER_FAULTS_TIME, fault_plan};
 use super::program::{self, Binary};
 use super::{crash_points, filesystem, machines, upgrade, workload};
 use crate::exit::{Failure, Result};
+use crate::progress::warn;
 use crate::spec::repeat::RepeatedRun;
-use crate::spec::{Setting, Size, Span, TestSpec};
+use crate::spec::{Adaptable, Setting, Size, Span, TestSpec};
 use itertools::Itertools;
 use nemesis::explore::Explorer;
 use nemesis::scenario::Scenario;
@@ -34,8 +35,8 @@ pub(crate) struct ValidatedTest {
     pub spec: TestSpec,
     pub system: Arc<dyn System>,
     pub kinds: Vec<Kind>,
-    /// Whether the user chose no faults, so that the run uses those default faults that are available.
-    pub uses_default_faults: bool,
+    /// Whether a fault that the environment lacks is left out instead of refused.
+    pub skips_unavailable_faults: bool,
     /// For each default fault that is unavailable, the reason.
     pub missing: Vec<String>,
     pub binary: Binary,
@@ -54,7 +55,7 @@ pub(crate) fn set_planning(is_planning: bool) {
 pub(crate) fn check_explorable(spec: TestSpec, binary: Option<PathBuf>) -> Result<ValidatedTest> {
     // Rounds add the available default faults themselves. Explicitly chosen faults are planned independently of the
     // round's length.
-    let nemesis = if spec.nemesis == TestSpec::default().nemesis {
+    let nemesis = if spec.is_automatic(Adaptable::Nemesis) {
         Vec::new()
     } else {
         spec.nemesis
@@ -128,6 +129,14 @@ pub(crate) fn validate(mut spec: TestSpec, binary: Option<PathBuf>) -> Result<Va
             .dedup()
             .collect(),
     };
+    // Two names, such as `kill-leader` and `kill-all`, may have the same kind.
+    if spec
+        .nemesis
+        .iter()
+        .any(|name| super::plan::targeted_fault(name).is_some())
+    {
+        kinds = kinds.into_iter().unique_by(|kind| kind.name()).collect();
+    }
     workload::by_names(&spec.workloads)?;
     // `STRATA_BIN` applies only to strata, whereas `--binary` applies to whichever system is tested.
     let is_strata_bin = |path: &PathBuf| {
@@ -172,12 +181,9 @@ pub(crate) fn validate(mut spec: TestSpec, binary: Option<PathBuf>) -> Result<Va
         system = with_settings(&spec)?;
     }
     upgrade::offer(&spec, system.as_ref())?;
-    let default_workloads = workload::defaults_for(system.as_ref());
-    if described.is_some()
-        && spec.workloads == TestSpec::default().workloads
-        && !default_workloads.is_empty()
-    {
-        spec.workloads = default_workloads;
+    if let Some(description) = described {
+        adapt_workloads(&mut spec, system.as_ref());
+        warn_of_ambiguous_units(&spec, description);
     }
     workload::check_served(&spec.workloads, system.as_ref())?;
     super::traffic::check(&spec, system.as_ref())?;
@@ -210,7 +216,7 @@ pub(crate) fn validate(mut spec: TestSpec, binary: Option<PathBuf>) -> Result<Va
     }
     // Maelstrom programs keep all state in memory, and most send all of it to each other.
     if described.is_some_and(|description| description.maelstrom.is_some())
-        && spec.prefill == TestSpec::default().prefill
+        && spec.is_automatic(Adaptable::Prefill)
     {
         spec.prefill = Size(0);
     }
@@ -242,16 +248,21 @@ pub(crate) fn validate(mut spec: TestSpec, binary: Option<PathBuf>) -> Result<Va
             "nemesis: cannot run the scenario `{name}`: {why}"
         )));
     }
-    let uses_default_faults = described.is_some()
-        && spec.schedule.is_empty()
-        && spec.nemesis == TestSpec::default().nemesis;
+    let is_default_set = is_default_set(&spec.nemesis, &TestSpec::default().nemesis);
+    let skips_unavailable_faults =
+        described.is_some() && spec.schedule.is_empty() && is_default_set;
     let mut missing = Vec::new();
-    if uses_default_faults {
+    if skips_unavailable_faults {
         (kinds, missing) = nemesis::available(&kinds, &capabilities, system.as_ref());
+        if !spec.is_automatic(Adaptable::Nemesis) {
+            missing
+                .iter()
+                .for_each(|why| warn(&format!("skipping the fault {why}")));
+        }
         let has_indexes = system
             .monitor()
             .is_some_and(|monitor| monitor.tells_log_start());
-        if kinds.contains(&Kind::Lag) && !has_indexes {
+        if spec.is_automatic(Adaptable::Nemesis) && kinds.contains(&Kind::Lag) && !has_indexes {
             kinds.retain(|kind| *kind != Kind::Lag);
             missing.push(format!(
                 "lag: {} does not report where its log begins, so this fault needs many writes; enable it with --nemesis lag",
@@ -277,11 +288,47 @@ pub(crate) fn validate(mut spec: TestSpec, binary: Option<PathBuf>) -> Result<Va
         spec,
         system,
         kinds,
-        uses_default_faults,
+        skips_unavailable_faults,
         missing,
         binary,
         explorer: scenario.map(|scenario| Arc::new(Explorer::repeating(scenario))),
     })
+}
+
+/// Returns whether a list has the entries of the default, in any order. What a store cannot do of such a list is left out with a
+/// warning, because released commands have accepted it.
+fn is_default_set(given: &[String], default: &[String]) -> bool {
+    given.iter().sorted().eq(default.iter().sorted())
+}
+
+/// Gives a described store the workloads that it supports, unless others were chosen.
+fn adapt_workloads(spec: &mut TestSpec, system: &dyn System) {
+    let supported = workload::defaults_for(system);
+    if supported.is_empty() {
+        return;
+    }
+    if spec.is_automatic(Adaptable::Workloads) {
+        spec.workloads = supported;
+    } else if is_default_set(&spec.workloads, &TestSpec::default().workloads)
+        && workload::check_served(&spec.workloads, system).is_err()
+    {
+        warn(&format!(
+            "{} does not support {}; running {} instead",
+            system.name(),
+            spec.workloads.join(" and "),
+            supported.join(" and ")
+        ));
+        spec.workloads = supported;
+    }
+}
+
+fn warn_of_ambiguous_units(spec: &TestSpec, description: &Description) {
+    for (key, value) in &spec.settings {
+        let setting = description.settings.get(key);
+        if let Some(remark) = setting.and_then(|setting| setting.ambiguous_unit(&value.0)) {
+            warn(&format!("{key}: {remark}"));
+        }
+    }
 }
 
 /// Validates the settings that scheduled faults change, by applying them in order to systems that are never started.
@@ -357,6 +404,9 @@ pub(crate) fn requested_environment_kind(spec: &TestSpec) -> Result<EnvironmentK
 }
 
 fn kind(name: &str) -> Result<Kind> {
+    if let Some((kind, _)) = super::plan::targeted_fault(name) {
+        return Ok(kind);
+    }
     name.parse().map_err(|error| {
         let scenarios = Scenario::built_in().map(Scenario::name);
         Failure::usage(match text::similar::closest(name, scenarios) {
@@ -378,10 +428,12 @@ impl ValidatedTest {
     /// unavailable.
     pub fn faults_in(&self, environment: &str) -> Result<(Vec<Kind>, Vec<String>)> {
         let (mut kinds, mut missing) = (self.kinds.clone(), self.missing.clone());
-        if !self.uses_default_faults {
+        if !self.skips_unavailable_faults {
             return Ok((kinds, missing));
         }
-        if let Some(why) = why_lag_is_unavailable(&self.spec, self.system.as_ref()) {
+        if self.spec.is_automatic(Adaptable::Nemesis)
+            && let Some(why) = why_lag_is_unavailable(&self.spec, self.system.as_ref())
+        {
             kinds.retain(|kind| *kind != Kind::Lag);
             missing.push(why);
         }

@@ -21,6 +21,7 @@ pub struct LoadRule {
     pub during: Option<u32>,
     /// Maximum operations per second for each of these servers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "text::units::field::optional_rate")]
     pub rate: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_percent: Option<u32>,

@@ -89,6 +89,9 @@ fn resolve_system(system: &str, file: &Path) -> String {
 
 /// Returns a path that `file` contains, so that it is usable from the current directory.
 pub(crate) fn resolve(path: &Path, file: &Path) -> PathBuf {
+    if let Some(text) = path.to_str().filter(|text| text.starts_with("~/")) {
+        return text::shell::expand_home(text).into();
+    }
     let beside_file = file.parent().unwrap_or(Path::new("")).join(path);
     let from_current = path.canonicalize().ok();
     match beside_file.canonicalize().ok() {

@@ -72,6 +72,17 @@ impl<'de> Deserialize<'de> for Size {
     }
 }
 
+impl Setting {
+    /// YAML reads both `1.0` and `1e3` as floats. The first is meant as a decimal, and the second as a count.
+    pub(crate) fn from_float(value: f64) -> Self {
+        if value.fract() == 0.0 && value.abs() < 1e3 {
+            Self(format!("{value:.1}"))
+        } else {
+            Self(value.to_string())
+        }
+    }
+}
+
 /// Settings may be written as YAML numbers and booleans; they are kept as text.
 impl<'de> Deserialize<'de> for Setting {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -80,7 +91,7 @@ impl<'de> Deserialize<'de> for Setting {
             type Value = Setting;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a string, an integer or a boolean")
+                f.write_str("a string, a number or a boolean")
             }
 
             fn visit_bool<E: Error>(self, value: bool) -> Result<Setting, E> {
@@ -93,6 +104,10 @@ impl<'de> Deserialize<'de> for Setting {
 
             fn visit_u64<E: Error>(self, value: u64) -> Result<Setting, E> {
                 Ok(Setting(value.to_string()))
+            }
+
+            fn visit_f64<E: Error>(self, value: f64) -> Result<Setting, E> {
+                Ok(Setting::from_float(value))
             }
 
             fn visit_str<E: Error>(self, value: &str) -> Result<Setting, E> {

@@ -1,7 +1,6 @@
 //! Adapts a spec to the description of its system, and rejects what the description rules out.
 
-use super::renamed::RENAMED;
-use super::{Span, TestSpec};
+use super::{Adaptable, Span, TestSpec};
 use crate::exit::{Failure, Result};
 use nemesis::ScheduledFault;
 use std::time::Duration;
@@ -11,23 +10,6 @@ use systems::described::Description;
 const MAX_PROBE_INTERVAL: Duration = Duration::from_secs(10);
 
 impl TestSpec {
-    /// Applies the `defaults` of a system's description. Flags are applied afterwards.
-    pub fn with_defaults_of(self, system: Option<&str>) -> Result<Self> {
-        let system = system.unwrap_or_default();
-        // An invalid system is reported later, when the run is validated.
-        let Ok(Some(description)) = systems::registry::described(system) else {
-            return Ok(self);
-        };
-        let mut spec = self;
-        for (name, value) in &description.defaults {
-            let mut fields = serde_json::to_value(spec)?;
-            fields[RENAMED.former(name).unwrap_or(name)] = value.clone();
-            spec = serde_json::from_value(fields)
-                .map_err(|error| Failure::usage(format!("{system}: defaults.{name}: {error}")))?;
-        }
-        Ok(spec)
-    }
-
     /// Lengthens the probe interval and the timeout for a slow store, and rejects faults that target unknown helper
     /// processes.
     pub(crate) fn adapt_to(&mut self, description: Option<&Description>) -> Result<()> {
@@ -41,7 +23,7 @@ impl TestSpec {
             self.probe_every = self.probe_every.max(Span(
                 Duration::from_millis(interval_ms).min(MAX_PROBE_INTERVAL),
             ));
-            if self.deadline == Self::default().deadline {
+            if self.is_automatic(Adaptable::Deadline) {
                 self.deadline = self.deadline.max(Span(2 * slow_threshold.0));
             }
         }

@@ -26,6 +26,8 @@ mod fixtures;
 mod functions;
 mod gates;
 mod gc;
+mod inputs;
+mod inventories;
 mod known;
 mod membership;
 mod operations;

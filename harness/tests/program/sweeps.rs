@@ -126,9 +126,9 @@ fn a_sweep_without_time_runs_nothing_and_prints_how_to_resume() {
 fn a_target_without_a_measured_recovery_is_undecided() {
     let sandbox = Sandbox::new();
     sandbox.write("quick.yaml", &quick_spec());
-    let (code, text, _) = sandbox.run(&["sweep", "quick.yaml", "--rto", "1ms", "--rpo", "0"]);
+    let (code, text, _) = sandbox.run(&["sweep", "quick.yaml", "--rto", "1ms"]);
     assert!(
-        code == 2 && text.contains("undecided whether any setting meets RTO 1 ms and RPO 0"),
+        code == 2 && text.contains("undecided whether any setting meets RTO 1 ms"),
         "{code}: {text}"
     );
 }

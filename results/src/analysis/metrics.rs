@@ -101,6 +101,10 @@ impl Metric {
 
     /// Returns the exact value or a lower bound.
     pub fn reading(&self, results: &Results) -> Option<Reading> {
+        // While a tunnel to the servers was broken, the clients saw an outage that was not the store's.
+        if results.checks.contains_key("tunnel") && !self.name.starts_with("rpo.") {
+            return None;
+        }
         match self.source {
             Source::Number(number) => number(results).map(Reading::Exactly),
             Source::Reading(reading) => reading(results),

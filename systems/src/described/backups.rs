@@ -21,7 +21,6 @@ use futures::future::{join_all, try_join_all};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -232,23 +231,19 @@ impl Described {
         })
     }
 
-    /// Makes a backup of the first node, which must be on this machine, from a copy of `file` with this name.
+    /// Makes a backup of the first node from a copy of `file` with this name.
     pub(super) async fn backup_from_file(&self, file: &Path, name: &str) -> Result<Backup> {
         let (id, number) = (self.deployment.env()?.nodes()[0].id().clone(), 1);
-        let copy = files::create(&self.deployment.on(&id)?, number)
-            .await?
-            .join(name);
-        // Unlike `fs::copy`, this makes a writable copy of a read-only file.
-        let copied = File::open(file)
-            .and_then(|mut file| std::io::copy(&mut file, &mut File::create(&copy)?));
+        let node = self.deployment.on(&id)?;
+        let copy = files::create(&node, number).await?.join(name);
+        let bytes = files::upload(file, &node, &copy).await?;
         Ok(Backup {
             number,
             bases: Vec::new(),
             nodes: vec![id],
             began: Instant::now(),
             finished: Instant::now(),
-            bytes: copied
-                .map_err(|error| Error::Failed(format!("copy {}: {error}", file.display())))?,
+            bytes,
         })
     }
 

@@ -344,7 +344,11 @@ impl Settings {
                     keys.collect::<Vec<_>>().join(", ")
                 )));
             };
-            let value = value.trim();
+            let number = match setting.form {
+                Form::Count(_) => units::count(value).map(|number| number.to_string()),
+                _ => None,
+            };
+            let value = number.as_deref().unwrap_or(value.trim());
             if !setting.form.accepts(value) {
                 return Err(Error::Setting(format!(
                     "strata: setting `{key}` cannot be `{value}`; allowed: {}",

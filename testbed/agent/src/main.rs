@@ -52,6 +52,9 @@ enum Command {
     /// Wait for the agent of a run to exit, then clean up after it
     #[command(hide = true)]
     Watch(RunArgs),
+    /// Connect the controller's clients, on standard input and output, to the ports of an address of this host
+    #[command(hide = true)]
+    Tunnel { address: std::net::IpAddr },
     /// Unpack the files on standard input into a directory
     #[command(hide = true)]
     Receive { folder: PathBuf },
@@ -165,6 +168,17 @@ fn run() -> Result<()> {
                 }
             };
             run_daemon().with_context(|| dir.display().to_string())
+        }
+        Command::Tunnel { address } => {
+            let runtime = runtime()?;
+            let served = runtime.block_on(testbed::remote::tunnel::serve(
+                address,
+                tokio::io::stdin(),
+                tokio::io::stdout(),
+            ));
+            // A pending read of standard input would block the shutdown of the runtime.
+            runtime.shutdown_background();
+            served.context("the tunnel was closed")
         }
         Command::Receive { folder: directory } => {
             testbed::tree::receive(std::io::stdin().lock(), &directory)

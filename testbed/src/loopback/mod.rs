@@ -12,6 +12,8 @@ mod link;
 mod probe;
 mod proxy;
 
+pub(crate) use proxy::listen_again;
+
 use crate::endpoints::{CONTROLLER, Endpoint, Endpoints, Pairs};
 use crate::process::{LaunchContext, Spawner, lock};
 use crate::{

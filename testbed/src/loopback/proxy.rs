@@ -63,7 +63,7 @@ pub(super) async fn serve(route: Arc<Route>, listener: std::net::TcpListener) ->
     loop {
         accept(&route, listener, &mut connections).await;
         await_target(&route, &mut connections).await;
-        listener = reopen(route.listen).await;
+        listener = listen_again(route.listen).await;
     }
 }
 
@@ -107,7 +107,7 @@ async fn await_target(route: &Route, connections: &mut JoinSet<ConnectionEnd>) {
 }
 
 /// Listens again on an address that this run owns. Retries, because an old socket may still be closing.
-async fn reopen(address: SocketAddr) -> TcpListener {
+pub(crate) async fn listen_again(address: SocketAddr) -> TcpListener {
     loop {
         let socket = TcpSocket::new_v4().and_then(|socket| {
             socket.set_reuseaddr(true)?;

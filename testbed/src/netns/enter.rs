@@ -71,6 +71,12 @@ pub fn is_inside() -> bool {
     std::env::var(STAGE_VARIABLE).as_deref() == Ok(STAGE_INSIDE) && getppid().as_raw() == 1
 }
 
+/// Returns whether [`enter`] has started this process, which then repeats what the program did before that call.
+#[doc(hidden)]
+pub fn is_reexecuted() -> bool {
+    std::env::var_os(STAGE_VARIABLE).is_some()
+}
+
 /// Gives the calling thread, and all threads and programs that it starts, a network and mounts of their own. Each such thread can
 /// have a [`Netns`](super::Netns), whose controller has the same address as the others.
 pub fn isolate_thread() -> Result<()> {

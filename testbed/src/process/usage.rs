@@ -44,6 +44,27 @@ fn proportional_bytes(process: &Process) -> Option<u64> {
     Some(size.trim().strip_suffix(" kB")?.parse::<u64>().ok()? << 10)
 }
 
+/// The counters of a program and its descendants. The kernel may not count bytes.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, serde::Serialize, serde::Deserialize)]
+#[non_exhaustive]
+pub struct Activity {
+    pub cpu_time: Duration,
+    pub read_bytes: Option<u64>,
+    pub dirtied_bytes: Option<u64>,
+}
+
+impl Activity {
+    pub fn read(process: &Process) -> Self {
+        let (cpu_time, read_bytes) = cpu_time_and_bytes_read(process);
+        Self {
+            cpu_time,
+            read_bytes,
+            dirtied_bytes: dirtied_bytes(process),
+        }
+    }
+}
+
 /// See [`Usage::written`].
 #[doc(hidden)]
 pub fn dirtied_bytes(process: &Process) -> Option<u64> {

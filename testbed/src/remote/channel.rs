@@ -34,6 +34,18 @@ pub trait Host: Send + Sync {
         )))
     }
 
+    /// Returns whether clients reach the machine through [`Host::tunnel`], or `None` if they do so only without a direct route.
+    #[doc(hidden)]
+    fn needs_tunnel(&self) -> Option<bool> {
+        Some(false)
+    }
+
+    /// Starts the machine's end of a tunnel. Must have a timeout.
+    #[doc(hidden)]
+    async fn tunnel(&self) -> Result<Stream> {
+        Err(Error::Unsupported("this host has no tunnel".into()))
+    }
+
     /// Returns the remote path of the agent's executable.
     fn agent(&self) -> Option<PathBuf> {
         None
@@ -316,7 +328,7 @@ impl Channel {
         response.map(drop)
     }
 
-    fn is_closed(&self) -> bool {
+    pub(super) fn is_closed(&self) -> bool {
         self.closed.load(Ordering::Relaxed) || self.connection_task.is_finished()
     }
 
@@ -537,7 +549,7 @@ async fn handshake_request(
 }
 
 /// Returns the agent's standard error if there is any, since it is more informative than `why`.
-fn prefer_stderr(why: String, stderr: &RemoteStderr) -> String {
+pub(super) fn prefer_stderr(why: String, stderr: &RemoteStderr) -> String {
     let stderr = lock(stderr);
     match stderr.trim() {
         "" => why,

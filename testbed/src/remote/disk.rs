@@ -59,6 +59,9 @@ pub struct DiskRequest {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 enum Method {
+    /// Replaces the disk by one with this bandwidth and latency.
+    MountThrottled(Option<u64>, Duration),
+    Unmount,
     FinishSetup,
     Activity,
     Points,
@@ -148,8 +151,21 @@ impl AgentDisk {
 
     /// Mounts the disk if necessary, and executes the request. Blocks.
     pub fn execute(&self, request: DiskRequest) -> Result<Json> {
-        let disk = self.mounted(request.folder)?;
+        if let Method::MountThrottled(..) | Method::Unmount = request.method {
+            self.unmount();
+            // The next disk counts its keys from the start.
+            lock(&self.responses).clear();
+        }
+        let disk = match request.method {
+            Method::Unmount => return Ok(Json::Null),
+            Method::MountThrottled(bytes_per_s, latency) => self
+                .mounted_with(request.folder, |directory| {
+                    crate::disk::mount_throttled(directory, bytes_per_s, latency)
+                })?,
+            _ => self.mounted(request.folder)?,
+        };
         Ok(match request.method {
+            Method::MountThrottled(..) | Method::Unmount => Json::Null,
             Method::FinishSetup => json!(disk.finish_setup()?),
             Method::Activity => json!(disk.activity()?),
             Method::Points => json!(disk.points()?),
@@ -172,6 +188,14 @@ impl AgentDisk {
     }
 
     fn mounted(&self, directory: PathBuf) -> Result<Arc<dyn Disk>> {
+        self.mounted_with(directory, crate::disk::mount)
+    }
+
+    fn mounted_with(
+        &self,
+        directory: PathBuf,
+        mount: impl FnOnce(&Path) -> Result<Arc<dyn Disk>>,
+    ) -> Result<Arc<dyn Disk>> {
         if let Some(why) = &self.obstacle {
             return Err(Error::Unsupported(why.clone()));
         }
@@ -180,7 +204,7 @@ impl AgentDisk {
             return Ok(disk.clone());
         }
         files::create_dir(&directory)?;
-        let disk = crate::disk::mount(&directory)?;
+        let disk = mount(&directory)?;
         *mounted = Some((directory, disk.clone()));
         Ok(disk)
     }
@@ -210,6 +234,8 @@ pub(super) struct RemoteDisk {
     next_key: AtomicU64,
     /// The last [`Method::SetFilesystem`], which a new agent needs too.
     filesystem: Mutex<Option<Method>>,
+    /// Whether it is unmounted when it is dropped, instead of with its agent.
+    is_temporary: bool,
 }
 
 impl RemoteDisk {
@@ -220,7 +246,25 @@ impl RemoteDisk {
             runtime: Handle::current(),
             next_key: AtomicU64::new(0),
             filesystem: Mutex::default(),
+            is_temporary: false,
         }
+    }
+
+    /// See [`crate::Node::mount_temporary_disk`].
+    pub async fn temporary(
+        directory: PathBuf,
+        channel: Arc<Channel>,
+        bytes_per_s: Option<u64>,
+        latency: Duration,
+    ) -> Result<Self> {
+        let request = DiskRequest {
+            folder: directory.clone(),
+            method: Method::MountThrottled(bytes_per_s, latency),
+        };
+        channel.request_disk(request, TIMEOUT).await?;
+        let mut disk = Self::new(directory, channel);
+        disk.is_temporary = true;
+        Ok(disk)
     }
 
     /// Mounts the disk unless it is already mounted. This is needed again after the agent has been replaced.
@@ -282,6 +326,17 @@ impl RemoteDisk {
             _ => None,
         }
         .ok_or_else(|| self.channel.unexpected_response())
+    }
+}
+
+impl Drop for RemoteDisk {
+    fn drop(&mut self) {
+        if self.is_temporary
+            && !self.channel.is_closed()
+            && let Err(error) = self.call::<()>(Method::Unmount)
+        {
+            tracing::warn!(%error, "cannot unmount a remote disk");
+        }
     }
 }
 

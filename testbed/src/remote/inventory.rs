@@ -1,9 +1,15 @@
-//! The list of remote machines and their logins, read from an inventory file or from the output of `vagrant
-//! ssh-config`.
+//! The list of remote machines and their logins. It is read from YAML here, and from an ssh configuration or a plain list of
+//! hosts in `ssh_config`.
+
+mod blocks;
+mod ssh_config;
+
+pub use blocks::parse_ssh_config;
 
 use crate::{Error, NodeId, Result};
 use serde::Deserialize;
-use std::collections::BTreeSet;
+use ssh_config::Destination;
+use std::fmt;
 use std::net::IpAddr;
 use std::path::{Component, Path, PathBuf};
 use wildmatch::WildMatch;
@@ -39,6 +45,90 @@ impl Login {
             .filter_map(|key| key.file_name())
             .eq(DEFAULT_KEYS)
     }
+}
+
+/// A login, and the route to it.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Machine {
+    pub login: Login,
+    /// Its name in the inventory, which may be an alias of the host.
+    pub name: String,
+    pub proxy: Option<Proxy>,
+    /// Whether clients reach it through ssh. By default, they do if there is no direct route.
+    pub tunnel: Option<bool>,
+}
+
+/// What carries the ssh connection to a machine that cannot be dialled.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Proxy {
+    Jump(Box<Machine>),
+    /// A shell command, as in `ProxyCommand`.
+    Command(String),
+}
+
+impl From<Login> for Machine {
+    fn from(login: Login) -> Self {
+        Self {
+            name: login.host.clone(),
+            login,
+            proxy: None,
+            tunnel: None,
+        }
+    }
+}
+
+impl Machine {
+    fn is_same_host(&self, other: &Self) -> bool {
+        let has_same_route = match (&self.proxy, &other.proxy) {
+            (Some(Proxy::Jump(own)), Some(Proxy::Jump(others))) => own.is_same_host(others),
+            (own, others) => own == others,
+        };
+        has_same_route
+            && (&self.login.host, self.login.port) == (&other.login.host, other.login.port)
+    }
+
+    /// Returns whether `other` is one of this machine's jump hosts.
+    fn passes_through(&self, other: &Self) -> bool {
+        match &self.proxy {
+            Some(Proxy::Jump(jump)) => {
+                (&jump.login.host, jump.login.port) == (&other.login.host, other.login.port)
+                    || jump.passes_through(other)
+            }
+            Some(Proxy::Command(command)) => {
+                let mut words = command.split([' ', '@']);
+                self.name != other.name && words.any(|word| word == other.name)
+            }
+            None => false,
+        }
+    }
+}
+
+/// Formats it as in `db1 (root@192.0.2.1:22) through gate (root@192.0.2.9:22)`.
+impl fmt::Display for Machine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Login {
+            user, host, port, ..
+        } = &self.login;
+        if self.name == *host {
+            write!(f, "{user}@{host}:{port}")?;
+        } else {
+            write!(f, "{} ({user}@{host}:{port})", self.name)?;
+        }
+        match &self.proxy {
+            Some(Proxy::Jump(jump)) => write!(f, " through {jump}"),
+            Some(Proxy::Command(command)) => write!(f, " through `{command}`"),
+            None => Ok(()),
+        }
+    }
+}
+
+/// Returns the name of a jump host in errors.
+fn jump_host_name() -> NodeId {
+    NodeId::new("the jump host")
 }
 
 /// The policy for verifying a machine's host key.
@@ -80,6 +170,9 @@ struct Fields {
     known_hosts: Option<PathBuf>,
     #[serde(alias = "keep-program")]
     keep_program: Option<bool>,
+    /// Jump hosts, as in `ssh -J`.
+    jump: Option<String>,
+    tunnel: Option<bool>,
 }
 
 const DEFAULT_PORT: u16 = 22;
@@ -137,8 +230,37 @@ pub fn read(text: &str, origin: &str, home: &Home) -> Result<Vec<Login>> {
     }
 }
 
+/// Parses a list of machines in any format: an inventory, an ssh configuration, or one host in each line.
+#[doc(hidden)]
+pub fn read_machines(text: &str, origin: &str, home: &Home) -> Result<Vec<Machine>> {
+    let is_yaml = text.lines().any(|line| {
+        line.starts_with(['{', '-']) || line.starts_with("hosts:") || line.starts_with("defaults:")
+    });
+    let machines = if is_yaml {
+        parse_machines(text, origin, home)?
+    } else if ssh_config::is_config(text) {
+        ssh_config::read_config(text, origin, home)?
+    } else if let Some(entries) = ssh_config::plain_list(text) {
+        ssh_config::read_list(&entries, origin, home)?
+    } else {
+        parse_machines(text, origin, home).map_err(|error| {
+            Error::Failed(format!(
+                "{error}\nAn inventory has one host in each line, or is an ssh configuration, or is YAML such as `hosts: [{{host: 192.0.2.11}}]`"
+            ))
+        })?
+    };
+    check_distinct(&machines).map_err(|what| Error::Failed(format!("{origin}: {what}")))?;
+    Ok(machines)
+}
+
 /// Parses an inventory. `origin` names the file in errors.
 pub fn parse(text: &str, origin: &str, home: &Home) -> Result<Vec<Login>> {
+    let machines = parse_machines(text, origin, home)?;
+    check_distinct(&machines).map_err(|what| Error::Failed(format!("{origin}: {what}")))?;
+    Ok(machines.into_iter().map(|machine| machine.login).collect())
+}
+
+fn parse_machines(text: &str, origin: &str, home: &Home) -> Result<Vec<Machine>> {
     let failed = |what: String| Error::Failed(format!("{origin}: {what}"));
     let document: Document =
         text::yaml::parse(text, origin).map_err(|error| Error::Failed(error.to_string()))?;
@@ -147,17 +269,39 @@ pub fn parse(text: &str, origin: &str, home: &Home) -> Result<Vec<Login>> {
             "defaults: host and address can only be set for a single host".into(),
         ));
     }
-    let hosts = document.hosts.into_iter().enumerate();
-    let logins: Vec<Login> = hosts
-        .map(|(at, fields)| {
-            let node = NodeId::numbered(at + 1);
-            let fields = fields.or(&document.defaults);
-            login(node.clone(), fields, home)
-                .map_err(|what| failed(format!("hosts: {node}: {what}")))
-        })
-        .collect::<Result<_>>()?;
-    check_distinct(&logins).map_err(failed)?;
-    Ok(logins)
+    let machines = (1..).zip(document.hosts).map(|(number, fields)| {
+        let node = NodeId::numbered(number);
+        machine(node.clone(), fields.or(&document.defaults), home)
+            .map_err(|what| failed(format!("hosts: {node}: {what}")))
+    });
+    machines.collect()
+}
+
+fn machine(node: NodeId, fields: Fields, home: &Home) -> std::result::Result<Machine, String> {
+    let mut proxy = None;
+    for hop in fields.jump.iter().flat_map(|hops| hops.split(',')) {
+        let destination = Destination::parse(hop.trim())
+            .ok_or_else(|| format!("jump: expected [user@]host[:port], not `{hop}`"))?;
+        // A jump host has the user and the keys of the machine, but not its port.
+        let inherited = Fields {
+            port: None,
+            ..fields.clone()
+        };
+        let jump = login(
+            jump_host_name(),
+            Fields::from(&destination).or(&inherited),
+            home,
+        )?;
+        proxy = Some(Proxy::Jump(Box::new(Machine {
+            proxy,
+            ..jump.into()
+        })));
+    }
+    Ok(Machine {
+        proxy,
+        tunnel: fields.tunnel,
+        ..login(node, fields, home)?.into()
+    })
 }
 
 impl Fields {
@@ -175,6 +319,8 @@ impl Fields {
             host_keys: self.host_keys.or(other.host_keys),
             known_hosts: self.known_hosts.or(other.known_hosts),
             keep_program: self.keep_program.or(other.keep_program),
+            jump: self.jump.or(other.jump),
+            tunnel: self.tunnel.or(other.tunnel),
         }
     }
 }
@@ -216,17 +362,19 @@ fn login(node: NodeId, fields: Fields, home: &Home) -> std::result::Result<Login
 
 /// Fails if the list is empty or has duplicates. Two nodes on one machine would interfere with each other's processes
 /// and links.
-fn check_distinct(logins: &[Login]) -> std::result::Result<(), String> {
-    if logins.is_empty() {
+fn check_distinct(machines: &[Machine]) -> std::result::Result<(), String> {
+    if machines.is_empty() {
         return Err("hosts: the list is empty".into());
     }
-    let mut seen = BTreeSet::new();
-    for login in logins {
-        if !seen.insert((&login.host, login.port)) {
-            return Err(format!(
-                "hosts: {}: {}:{} is listed twice",
-                login.node, login.host, login.port
-            ));
+    for (position, machine) in machines.iter().enumerate() {
+        if machines[..position]
+            .iter()
+            .any(|earlier| earlier.is_same_host(machine))
+        {
+            let Login {
+                node, host, port, ..
+            } = &machine.login;
+            return Err(format!("hosts: {node}: {host}:{port} is listed twice"));
         }
     }
     Ok(())
@@ -244,87 +392,6 @@ pub(crate) fn is_among<'p>(
         .filter_map(|pattern| pattern.strip_prefix('!'))
         .any(is_match)
         && patterns.any(is_match)
-}
-
-/// Parses the output of `vagrant ssh-config`, or a similar ssh configuration with a `Host NAME` block for each machine.
-/// The nodes are the blocks named `n1`, `n2`, ... If there is no `n1`, they are all blocks that name a single machine,
-/// in order.
-pub fn parse_ssh_config(text: &str, origin: &str, home: &Home) -> Result<Vec<Login>> {
-    let mut blocks: Vec<(String, Fields)> = Vec::new();
-    for (number, line) in text.lines().enumerate() {
-        let failed = |what: &str| Error::Failed(format!("{origin}:{}: {what}", number + 1));
-        let line = line.trim();
-        if line.is_empty() || line.starts_with('#') {
-            continue;
-        }
-        let (word, value) = line
-            .split_once([' ', '\t', '='])
-            .ok_or_else(|| failed("expected a keyword and a value"))?;
-        let value = value.trim_start_matches([' ', '\t', '=']).trim_matches('"');
-        if word.eq_ignore_ascii_case("match") {
-            // `Match` conditions are not evaluated, so the block applies to no machine.
-            blocks.push(("!*".to_owned(), Fields::default()));
-            continue;
-        }
-        if word.eq_ignore_ascii_case("host") {
-            blocks.push((value.to_owned(), Fields::default()));
-            continue;
-        }
-        let Some((_, fields)) = blocks.last_mut() else {
-            return Err(failed("expected Host before anything else"));
-        };
-        match word.to_ascii_lowercase().as_str() {
-            "hostname" => fields.host = Some(value.to_owned()),
-            "user" => fields.user = Some(value.to_owned()),
-            "port" => {
-                fields.port = Some(
-                    value
-                        .parse()
-                        .map_err(|_| failed("Port: expected a number"))?,
-                );
-            }
-            "identityfile" => fields.identities.push(value.into()),
-            "stricthostkeychecking" if value == "accept-new" => {
-                fields.host_keys = Some(HostKeys::AcceptNew)
-            }
-            "stricthostkeychecking" if value == "no" => fields.host_keys = Some(HostKeys::Ignore),
-            "userknownhostsfile" if value != "/dev/null" => {
-                fields.known_hosts = Some(value.into());
-            }
-            // Other keywords are ignored.
-            _ => {}
-        }
-    }
-    let named = |at: usize| NodeId::numbered(at).to_string();
-    let nodes: Vec<(String, Fields)> = if blocks.iter().any(|(name, _)| *name == named(1)) {
-        (1..)
-            .map_while(|at| blocks.iter().find(|(name, _)| *name == named(at)).cloned())
-            .collect()
-    } else {
-        // Skip patterns, which do not name a single machine.
-        blocks
-            .iter()
-            .filter(|(name, _)| !name.contains(['*', '?', '!', ' ']))
-            .cloned()
-            .collect()
-    };
-    let mut logins = Vec::new();
-    for (number, (name, mut fields)) in (1..).zip(nodes) {
-        // `HostName` defaults to the block's name.
-        fields.host.get_or_insert_with(|| name.clone());
-        // Blocks with matching patterns provide defaults.
-        let matching_defaults = blocks.iter().filter(|(patterns, _)| {
-            *patterns != name && is_among(&name, patterns.split_whitespace())
-        });
-        let fields = matching_defaults.fold(fields, |fields, (_, matching_defaults)| {
-            fields.or(matching_defaults)
-        });
-        let login = login(NodeId::numbered(number), fields, home)
-            .map_err(|what| Error::Failed(format!("{origin}: {name}: {what}")))?;
-        logins.push(login);
-    }
-    check_distinct(&logins).map_err(|what| Error::Failed(format!("{origin}: {what}")))?;
-    Ok(logins)
 }
 
 #[cfg(test)]
@@ -368,6 +435,23 @@ mod tests {
         assert_eq!((two.user.as_str(), two.sudo, two.port), ("root", false, 22));
         assert_eq!(two.keys, [PathBuf::from("/home/me/key")]);
         assert_eq!(two.host_keys, HostKeys::AcceptNew);
+    }
+
+    #[test]
+    fn a_chain_of_jump_hosts_has_the_user_and_the_key_of_its_machine() {
+        let text = "defaults: {user: debian, key: /key, port: 2222, jump: 'a, admin@[::1]:23'}\nhosts: [{host: b, tunnel: true}]";
+        let machine = read_machines(text, "hosts.yaml", &home())
+            .unwrap()
+            .remove(0);
+        assert_eq!(
+            machine.to_string(),
+            "debian@b:2222 through admin@::1:23 through debian@a:22"
+        );
+        assert_eq!(machine.tunnel, Some(true));
+        assert!(
+            matches!(machine.proxy, Some(Proxy::Jump(jump)) if jump.login.keys == [PathBuf::from("/key")])
+        );
+        assert!(refused("hosts: [{host: a, jump: '-oProxyCommand=x'}]").contains("jump: expected"));
     }
 
     #[test]

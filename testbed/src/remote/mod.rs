@@ -2,7 +2,7 @@
 //!
 //! A [`Host`] defines how one machine's agent is reached and how files are uploaded. The rest is independent of the
 //! transport: [`protocol`] defines the messages, `channel` manages one connection, and `node` and `network` implement
-//! the testbed's traits on top of it.
+//! the testbed's traits on top of it. If the controller cannot reach the nodes' addresses, its clients use `tunnel`.
 
 mod channel;
 mod clocks;
@@ -13,6 +13,8 @@ mod node;
 mod probes;
 pub mod protocol;
 pub mod requirements;
+#[doc(hidden)]
+pub mod tunnel;
 
 pub use channel::{Host, RemoteStderr, Stream};
 pub use clocks::ClockOffset;
@@ -165,7 +167,7 @@ impl Environment for Remote {
     }
 
     fn client_addr(&self, node: &NodeId, port: u16) -> SocketAddr {
-        self.network.route(node, port)
+        self.network.client_address(node, port)
     }
 
     fn client_folder(&self) -> Option<&Path> {
@@ -227,7 +229,26 @@ impl Environment for Remote {
         all.flat_map(|channel| channel.gaps()).collect()
     }
 
+    fn tunnel_round_trip(&self) -> Option<Duration> {
+        self.network.tunnels().map(tunnel::Tunnel::round_trip).max()
+    }
+
+    fn tunnel_breaks(&self) -> Vec<ConnectionOutage> {
+        let reboots = Vec::from_iter(self.gaps().into_iter().filter(|gap| gap.asked_for));
+        // The two connections of a machine notice its reboot at different times.
+        let is_reboot = |outage: &ConnectionOutage| {
+            reboots.iter().any(|reboot| {
+                reboot.node == outage.node
+                    && outage.lost + protocol::MAX_SILENCE >= reboot.lost
+                    && reboot.back.is_none_or(|back| outage.lost <= back)
+            })
+        };
+        let breaks = self.network.tunnels().flat_map(tunnel::Tunnel::breaks);
+        breaks.filter(|outage| !is_reboot(outage)).collect()
+    }
+
     async fn teardown(&self) -> Result<()> {
+        self.network.tunnels().for_each(tunnel::Tunnel::close);
         let failed = leave(&self.channels).await;
         if failed.is_empty() {
             Ok(())

@@ -6,6 +6,7 @@
 use super::channel::{Channel, request_as};
 use super::probes::Probes;
 use super::protocol::{AgentCommand, AgentResponse, Links, Peers};
+use super::tunnel::Tunnel;
 use super::{Member, RULES_TIMEOUT};
 use crate::{Error, Link, LinkCounters, LinkQuality, Network, NodeId, Result};
 use async_trait::async_trait;
@@ -25,6 +26,8 @@ pub(super) struct RemoteNetwork {
     /// The controller's probe socket.
     probes: Probes,
     token: AtomicU64,
+    /// Empty if the controller reaches the nodes directly.
+    tunnels: BTreeMap<NodeId, Tunnel>,
 }
 
 /// A node's endpoint of its links.
@@ -41,11 +44,19 @@ impl RemoteNetwork {
             .iter()
             .map(|member| (member.node.clone(), member.address))
             .collect();
+        let preferences = Vec::from_iter(members.iter().map(|member| member.host.needs_tunnel()));
+        let needs_tunnels = preferences.contains(&Some(true));
+        let may_tunnel = needs_tunnels || !preferences.contains(&Some(false));
         let joining = members.iter().zip(channels).map(|(member, channel)| {
             let mut peers = addresses.clone();
             peers.remove(&member.node);
             async move {
-                peers.insert(NodeId::controller(), own_address(member)?);
+                match own_address(member) {
+                    _ if needs_tunnels => {}
+                    Ok(address) => drop(peers.insert(NodeId::controller(), address)),
+                    Err(error) if !may_tunnel => return Err(error),
+                    Err(_) => {}
+                }
                 let links = Links {
                     own: member.node.clone(),
                     port: 0,
@@ -59,13 +70,27 @@ impl RemoteNetwork {
                 Ok::<_, Error>((member.node.clone(), Endpoint { channel, sink }))
             }
         });
-        let network = Self {
+        let mut network = Self {
             endpoints: try_join_all(joining).await?.into_iter().collect(),
             probes: Probes::open(NodeId::controller(), &addresses, 0).await?,
             // Tokens of an earlier controller must not be mistaken for this one's.
             token: AtomicU64::new(super::unix_ns()),
+            tunnels: BTreeMap::new(),
         };
-        network.check_all_links().await?;
+        network.check_node_links().await?;
+        let is_direct = !needs_tunnels
+            && match network.check_controller_links().await {
+                Err(error) if !may_tunnel => return Err(error),
+                checked => checked.is_ok(),
+            };
+        if !is_direct {
+            // All nodes get one, so that the clients of none are at an advantage.
+            let opening = members.iter().map(|member| async {
+                let tunnel = Tunnel::open(member.node.clone(), member.host.clone()).await?;
+                Ok::<_, Error>((member.node.clone(), tunnel))
+            });
+            network.tunnels = try_join_all(opening).await?.into_iter().collect();
+        }
         Ok(Arc::new(network))
     }
 
@@ -77,23 +102,42 @@ impl RemoteNetwork {
         }
     }
 
-    /// Checks that every link works before the test starts. The controller's probes go first, because they give the
-    /// nodes its address.
-    async fn check_all_links(&self) -> Result<()> {
+    /// Returns the address at which the controller's clients reach a port of a node.
+    pub fn client_address(&self, node: &NodeId, port: u16) -> SocketAddr {
+        match self.tunnels.get(node) {
+            Some(tunnel) => tunnel.local_address(port),
+            None => self.route(node, port),
+        }
+    }
+
+    pub fn tunnels(&self) -> impl Iterator<Item = &Tunnel> {
+        self.tunnels.values()
+    }
+
+    async fn check_node_links(&self) -> Result<()> {
+        let checks = self.endpoints.keys().flat_map(|from| {
+            let peers = self.endpoints.keys().filter(move |to| *to != from);
+            peers.map(|to| self.check_link(from, to))
+        });
+        try_join_all(Vec::from_iter(checks)).await.map(drop)
+    }
+
+    /// The controller's probes go first, because they give the nodes its address.
+    async fn check_controller_links(&self) -> Result<()> {
         let controller = &NodeId::controller();
         try_join_all(
             self.endpoints
                 .keys()
-                .map(|to| self.check_link(controller, to)),
+                .map(|node| self.check_link(controller, node)),
         )
         .await?;
-        let others = self.endpoints.keys().flat_map(|from| {
-            let peers = self.endpoints.keys().filter(move |to| *to != from);
-            peers
-                .chain([controller])
-                .map(|to| self.check_link(from, to))
-        });
-        try_join_all(Vec::from_iter(others)).await.map(drop)
+        try_join_all(
+            self.endpoints
+                .keys()
+                .map(|node| self.check_link(node, controller)),
+        )
+        .await
+        .map(drop)
     }
 
     async fn check_link(&self, from: &NodeId, to: &NodeId) -> Result<()> {
@@ -125,6 +169,11 @@ impl RemoteNetwork {
     ) -> Result<Option<Instant>> {
         let mut changes: BTreeMap<&NodeId, Peers> = BTreeMap::new();
         for link in links {
+            if !self.tunnels.is_empty() && [&link.from, &link.to].contains(&&NodeId::controller()) {
+                return Err(Error::Unsupported(format!(
+                    "{link} is a tunnel, which cannot be cut"
+                )));
+            }
             let peers = changes.entry(filtering_node(link)).or_default();
             if link.to == NodeId::controller() {
                 peers.to.push(link.to.clone())

@@ -93,6 +93,18 @@ impl Node for RemoteNode {
         self.disk.get_or_init(new).mount().await
     }
 
+    async fn mount_temporary_disk(
+        &self,
+        dir: &Path,
+        bytes_per_s: Option<u64>,
+        latency: Duration,
+    ) -> Result<Arc<dyn Disk>> {
+        Ok(Arc::new(
+            RemoteDisk::temporary(dir.to_owned(), self.channel.clone(), bytes_per_s, latency)
+                .await?,
+        ))
+    }
+
     fn disk(&self) -> Option<Arc<dyn Disk>> {
         Some(self.disk.get()?.clone())
     }
@@ -284,6 +296,13 @@ impl Node for RemoteNode {
             server: process.clone(),
         };
         self.channel.request_usage(request, QUICK_TIMEOUT).await
+    }
+
+    async fn activity(&self, server: &Process) -> Result<process::usage::Activity> {
+        let request = UsageRequest::Activity {
+            server: server.clone(),
+        };
+        self.channel.request_usage(request, RESPONSE_TIMEOUT).await
     }
 
     async fn write_counters(

@@ -60,6 +60,7 @@ pub enum AnyRequest {
 #[non_exhaustive]
 pub enum UsageRequest {
     Memory { server: Process },
+    Activity { server: Process },
     WriteCounters { server: Process, directory: PathBuf },
 }
 
@@ -69,6 +70,7 @@ impl UsageRequest {
         use crate::process::{device_writes::WriteCounters, usage};
         match self {
             Self::Memory { server } => usage::memory(&server).into(),
+            Self::Activity { server } => serde_json::json!(usage::Activity::read(&server)),
             Self::WriteCounters { server, directory } => {
                 serde_json::json!(WriteCounters::read(&server, &directory))
             }

@@ -45,21 +45,39 @@ impl BuildTarget {
                     " ({})",
                     candidate.display()
                 )),
-                self.how_to_build()
+                self.how_to_build(program)
             )
         })
     }
 
-    fn how_to_build(&self) -> String {
+    /// Returns the commands that put the builds where [`Self::build`] looks for them.
+    fn how_to_build(&self, program: &Path) -> String {
         let arch = &self.arch;
-        let build = "cargo build --release -p agent -p cluster --target";
-        if arch == std::env::consts::ARCH {
-            // The toolchain that produced the controller's own build can also produce this one.
-            format!("RUSTFLAGS='-C target-feature=+crt-static' {build} {arch}-unknown-linux-gnu")
-        } else {
+        let is_foreign = arch != std::env::consts::ARCH;
+        let target = format!(
+            "{arch}-unknown-linux-{}",
+            if is_foreign { "musl" } else { "gnu" }
+        );
+        let installed_in = program
+            .parent()
+            .filter(|directory| directory.ends_with("bin"))
+            .and_then(Path::parent);
+        let build = match installed_in {
+            Some(prefix) => {
+                let root = text::shell::quoted(&prefix.join(&target).display().to_string());
+                format!(
+                    "cargo install --locked --git \"file://$PWD\" --target {target} --root {root} agent cluster"
+                )
+            }
+            None => format!("cargo build --release -p agent -p cluster --target {target}"),
+        };
+        if is_foreign {
             format!(
-                "rustup target add {arch}-unknown-linux-musl && {build} {arch}-unknown-linux-musl"
+                "in a checkout, with a C cross-compiler for {target} (docs/hosts.md): rustup target add {target} && {build}"
             )
+        } else {
+            // The toolchain that produced the controller's own build can also produce this one.
+            format!("in a checkout: RUSTFLAGS='-C target-feature=+crt-static' {build}")
         }
     }
 }
@@ -84,6 +102,14 @@ mod tests {
                 && error.contains("rustup target add riscv64-unknown-linux-musl"),
             "{error}"
         );
+        let error = needs("riscv64", false)
+            .build(Path::new("/prefix/bin/strata"))
+            .unwrap_err();
+        let expected = [
+            "(/prefix/riscv64-unknown-linux-musl/bin/strata)",
+            "--root /prefix/riscv64-unknown-linux-musl ",
+        ];
+        assert!(expected.iter().all(|part| error.contains(part)), "{error}");
         let dir = root
             .path()
             .join(format!("{here}-unknown-linux-musl/release"));

@@ -6,6 +6,7 @@ use super::upload::Upload;
 use crate::Result;
 use crate::remote::inventory::Login;
 use crate::tree::Tree;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use text::shell;
@@ -75,9 +76,18 @@ impl Shell {
             AGENT_IDLE_TIMEOUT.as_secs(),
             keep_flag(&self.login)
         );
+        self.start_agent(&command)
+    }
+
+    /// Starts the machine's end of a tunnel to its own address.
+    pub fn tunnel(&self, agent: &Path, address: IpAddr) -> Result<ssh2::Channel> {
+        self.start_agent(&format!("{} tunnel {address}", quoted(agent)))
+    }
+
+    fn start_agent(&self, command: &str) -> Result<ssh2::Channel> {
         let failed = |error| self.failed("cannot start the agent", error);
         let mut channel = self.session.channel_session().map_err(failed)?;
-        channel.exec(&self.as_root(&command)).map_err(failed)?;
+        channel.exec(&self.as_root(command)).map_err(failed)?;
         Ok(channel)
     }
 

@@ -1,29 +1,30 @@
 //! Remote machines that are reached over ssh.
 //!
-//! `session` connects and logs in, `pump` relays the traffic to and from an agent, and `preflight` checks a machine
+//! `transport` connects, `session` logs in, `pump` relays the traffic to and from an agent, and `preflight` checks a machine
 //! before anything is changed on it. Requires the feature `ssh`, which links libssh2.
 
 mod builds;
 mod deliver;
+mod install;
 mod known_hosts;
 mod preflight;
 mod pump;
 mod session;
+mod transport;
 mod upload;
 
 use crate::process::lock;
-use crate::remote::inventory::Login;
+use crate::remote::inventory::{Login, Machine};
 use crate::remote::requirements::Requirements;
 use crate::remote::{Host, Member, Remote, RemoteStderr, Stream};
 use crate::tree::Tree;
 use crate::{Error, Result};
 use async_trait::async_trait;
 use builds::BuildTarget;
-use futures::future::{join_all, try_join_all};
+use futures::future::join_all;
 use session::Shell;
 use std::collections::BTreeSet;
-use std::net::{IpAddr, ToSocketAddrs};
-use std::os::unix::net::UnixStream;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -56,7 +57,9 @@ pub struct SshRun {
 /// One machine.
 #[derive(Clone)]
 struct SshHost {
-    login: Login,
+    machine: Machine,
+    /// The address for the other nodes.
+    address: IpAddr,
     plan: SshRun,
     uploads: UploadCache,
     /// Set once the agent has been uploaded.
@@ -84,9 +87,24 @@ pub async fn open_for(
     plan: SshRun,
     required: Requirements,
 ) -> Result<Arc<Remote>> {
-    let checks = logins.iter().map(|login| {
-        let (login, plan, required) = (login.clone(), plan.clone(), required.clone());
-        blocking(move || preflight::check(&login, &plan, &required))
+    open_machines(
+        logins.into_iter().map(Machine::from).collect(),
+        plan,
+        required,
+    )
+    .await
+}
+
+/// Like [`open_for`], for machines that may be behind jump hosts.
+#[doc(hidden)]
+pub async fn open_machines(
+    machines: Vec<Machine>,
+    plan: SshRun,
+    required: Requirements,
+) -> Result<Arc<Remote>> {
+    let checks = machines.iter().map(|machine| {
+        let (machine, plan, required) = (machine.clone(), plan.clone(), required.clone());
+        blocking(move || preflight::check(&machine, &plan, &required))
     });
     let (machine_info, problems) = crate::remote::partition_results(join_all(checks).await);
     if !problems.is_empty() {
@@ -98,21 +116,31 @@ pub async fn open_for(
         .map(|machine_info| machine_info.ssh_port)
         .collect();
     let uploads = UploadCache::default();
-    let addresses = try_join_all(logins.iter().map(address)).await?;
-    let mut members = Vec::new();
-    for ((login, machine_info), address) in logins.into_iter().zip(machine_info).zip(addresses) {
+    let mut members: Vec<Member> = Vec::new();
+    for (mut machine, machine_info) in machines.into_iter().zip(machine_info) {
+        let (node, address) = (
+            machine.login.node.clone(),
+            choose_route(&mut machine, &machine_info)?,
+        );
+        if let Some(other) = members.iter().find(|other| other.address == address) {
+            return Err(Error::Unsupported(format!(
+                "{} and {node} both have the address {address}: set `address` in the inventory to those at which the nodes reach each other",
+                other.node
+            )));
+        }
         let host = SshHost {
-            login,
+            machine,
+            address,
             plan: plan.clone(),
             uploads: uploads.clone(),
             agent: Arc::default(),
             arch: machine_info.arch,
         };
         members.push(Member {
-            node: host.login.node.clone(),
+            dir: host.run_dir().join(node.as_str()),
+            node,
             address,
             spared: spared.iter().copied().collect(),
-            dir: host.run_dir().join(host.login.node.as_str()),
             host: Arc::new(host),
         });
     }
@@ -121,35 +149,59 @@ pub async fn open_for(
 
 /// Cleans up a machine, and returns its agent's report in JSON. Returns `None` if shakedown has left no agent there.
 pub async fn heal(login: Login) -> Result<Option<String>> {
-    blocking(move || Shell::open(&login)?.heal()).await
+    heal_machine(login.into()).await
 }
 
-/// Returns the address at which the other nodes reach a machine.
-async fn address(login: &Login) -> Result<IpAddr> {
-    if let Some(address) = login.address {
-        return Ok(address);
+/// Like [`heal`], for a machine that may be behind jump hosts.
+#[doc(hidden)]
+pub async fn heal_machine(machine: Machine) -> Result<Option<String>> {
+    blocking(move || Shell::open(&machine)?.heal()).await
+}
+
+/// Returns the address at which the other nodes reach a machine. Chooses a tunnel if the controller evidently cannot reach it.
+fn choose_route(machine: &mut Machine, info: &preflight::MachineInfo) -> Result<IpAddr> {
+    let Login {
+        node,
+        host,
+        address: given,
+        ..
+    } = &machine.login;
+    let found = info
+        .own_address
+        .or(info.dialled)
+        .filter(|address| !address.is_loopback());
+    let address = given.or(found).ok_or_else(|| {
+        Error::Unsupported(format!(
+            "{node}: {host} is a loopback address, which the other nodes cannot reach: set the node's `address` in the inventory"
+        ))
+    })?;
+    // An address that the user has given may be on a second network of the controller, as with Vagrant.
+    let is_translated = given.is_none() && info.dialled != Some(address);
+    if machine.proxy.is_some() || is_translated {
+        machine.tunnel.get_or_insert(true);
     }
-    let (host, port, node) = (login.host.clone(), login.port, login.node.clone());
-    blocking(move || {
-        let found = (host.as_str(), port).to_socket_addrs();
-        let first = found.map_err(Error::io(format!("{node}: {host}")))?.next();
-        let first = first.ok_or_else(|| Error::Failed(format!("{node}: {host} has no address")))?;
-        match first.ip() {
-            ip if ip.is_loopback() => Err(Error::Unsupported(format!(
-                "{node}: {host} is a loopback address, which the other nodes cannot reach: set the node's `address` \
-                 in the inventory"
-            ))),
-            ip => Ok(ip),
-        }
+    Ok(address)
+}
+
+/// Returns the standard streams of a remote command.
+fn stream(shell: Shell, channel: ssh2::Channel) -> Result<Stream> {
+    let stderr = RemoteStderr::default();
+    let socket = pump::spawn(shell, channel, stderr.clone())?;
+    let (from, to) = socket
+        .set_nonblocking(true)
+        .and_then(|()| tokio::net::UnixStream::from_std(socket))
+        .map_err(Error::io("create a socket pair"))?
+        .into_split();
+    Ok(Stream {
+        from: Box::new(from),
+        to: Box::new(to),
+        said: stderr,
     })
-    .await
 }
 
 #[async_trait]
 impl Host for SshHost {
     async fn connect(&self) -> Result<Stream> {
-        let (local_end, relay_end) =
-            UnixStream::pair().map_err(Error::io("create a socket pair"))?;
         let attached = self.with_session(|host, shell| {
             let previous_agent = lock(&host.agent).clone();
             let agent = match previous_agent {
@@ -160,22 +212,22 @@ impl Host for SshHost {
             Ok((shell.attach(&agent.remote_path, &host.plan.run)?, shell))
         });
         let (channel, shell) = attached.await?;
-        let remote_stderr = RemoteStderr::default();
-        let stderr = remote_stderr.clone();
-        std::thread::Builder::new()
-            .name(format!("ssh-{}", self.login.node))
-            .spawn(move || pump::run(&shell, channel, relay_end, &stderr))
-            .map_err(Error::io("start the thread of a connection"))?;
-        let (from, to) = local_end
-            .set_nonblocking(true)
-            .and_then(|()| tokio::net::UnixStream::from_std(local_end))
-            .map_err(Error::io("create a socket pair"))?
-            .into_split();
-        Ok(Stream {
-            from: Box::new(from),
-            to: Box::new(to),
-            said: remote_stderr,
-        })
+        stream(shell, channel)
+    }
+
+    fn needs_tunnel(&self) -> Option<bool> {
+        self.machine.tunnel
+    }
+
+    async fn tunnel(&self) -> Result<Stream> {
+        let started = self.with_session(|host, shell| {
+            Ok((
+                shell.tunnel(&host.agent().unwrap_or_default(), host.address)?,
+                shell,
+            ))
+        });
+        let (channel, shell) = started.await?;
+        stream(shell, channel)
     }
 
     fn agent(&self) -> Option<PathBuf> {
@@ -183,8 +235,8 @@ impl Host for SshHost {
     }
 
     async fn deliver_tree(&self, name: &str, sha256: &str, tree: Arc<Tree>) -> Result<PathBuf> {
-        let base_dir = if self.login.keep_program {
-            deliver::bin(&self.login)
+        let base_dir = if self.machine.login.keep_program {
+            deliver::bin(&self.machine.login)
         } else {
             self.run_dir()
         };
@@ -209,7 +261,7 @@ impl Host for SshHost {
             || BuildTarget::for_arch(&self.arch),
             |agent| agent.build_target,
         );
-        let build = build(&self.login, &build_target, program);
+        let build = build(&self.machine.login, &build_target, program);
         self.with_session(|host, shell| host.upload_program(&shell, &build?))
             .await
     }
@@ -217,7 +269,7 @@ impl Host for SshHost {
 
 impl SshHost {
     fn run_dir(&self) -> PathBuf {
-        self.login.dir.join("runs").join(&self.plan.run)
+        self.machine.login.dir.join("runs").join(&self.plan.run)
     }
 
     /// Runs `work` in a new ssh session.
@@ -226,12 +278,12 @@ impl SshHost {
         work: impl FnOnce(&Self, Shell) -> Result<T> + Send + 'static,
     ) -> Result<T> {
         let host = self.clone();
-        blocking(move || work(&host, Shell::open(&host.login)?)).await
+        blocking(move || work(&host, Shell::open(&host.machine)?)).await
     }
 
     /// Uploads a build of the agent that runs on the machine. Blocks.
     fn upload_agent(&self, shell: &Shell) -> Result<Agent> {
-        let (login, program) = (&self.login, &self.plan.agent);
+        let (login, program) = (&self.machine.login, &self.plan.agent);
         let mut build_target = BuildTarget::for_arch(&self.arch);
         let remote_path = self.upload_program(shell, &build(login, &build_target, program)?)?;
         let Some(why) = shell.startup_error(&remote_path)? else {
@@ -265,7 +317,8 @@ impl SshHost {
         let upload = self.uploads.get(program)?;
         let started_at = Instant::now();
         let name = program.file_name().unwrap_or_default().to_string_lossy();
-        let remote_path = deliver::bin(&self.login).join(format!("{:.16}-{name}", upload.sha256));
+        let remote_path =
+            deliver::bin(&self.machine.login).join(format!("{:.16}-{name}", upload.sha256));
         if shell.deliver(&name, &upload, &remote_path)? {
             self.report_upload(&name, upload.packed().len() as u64, started_at);
         }
@@ -275,7 +328,7 @@ impl SshHost {
     fn report_upload(&self, name: &str, bytes: u64, started_at: Instant) {
         (self.plan.told)(&format!(
             "{}: uploaded {name}, {:.1} MiB in {:.1} s",
-            session::host_label(&self.login),
+            session::host_label(&self.machine.login),
             bytes as f64 / f64::from(1 << 20),
             started_at.elapsed().as_secs_f64()
         ));

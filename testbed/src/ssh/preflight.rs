@@ -3,9 +3,10 @@
 use super::builds::BuildTarget;
 use super::session::{Shell, host_label};
 use super::{SshRun, build};
-use crate::remote::inventory::Login;
+use crate::remote::inventory::{Login, Machine};
 use crate::remote::requirements::{Requirements, pattern, set_path};
 use crate::{Error, Result};
+use std::net::IpAddr;
 use std::time::UNIX_EPOCH;
 use text::shell;
 
@@ -20,11 +21,18 @@ pub(super) struct MachineInfo {
     pub ssh_port: u16,
     /// The CPU architecture, as `uname -m` prints it.
     pub arch: String,
+    /// The address at which the login arrived, and the one that was dialled. They differ if the network translates addresses.
+    pub own_address: Option<IpAddr>,
+    pub dialled: Option<IpAddr>,
 }
 
 /// Checks a machine. An error names the machine and the remedy. Blocks.
-pub(super) fn check(login: &Login, plan: &SshRun, required: &Requirements) -> Result<MachineInfo> {
-    let shell = Shell::open(login)?;
+pub(super) fn check(
+    machine: &Machine,
+    plan: &SshRun,
+    required: &Requirements,
+) -> Result<MachineInfo> {
+    let (shell, login) = (Shell::open(machine)?, &machine.login);
     let outcome = shell.run("uname -sm; echo $SSH_CONNECTION")?;
     let mut lines = outcome.output.lines();
     let arch = linux_arch(login, lines.next().unwrap_or_default().trim())?;
@@ -40,12 +48,18 @@ pub(super) fn check(login: &Login, plan: &SshRun, required: &Requirements) -> Re
         build(login, &BuildTarget::for_arch(&arch), program)?;
     }
     // The fields are the client's address and port, and the server's address and port.
-    let port = lines
-        .next()
-        .and_then(|line| line.split(' ').nth(3)?.trim().parse().ok());
+    let connection = Vec::from_iter(lines.next().unwrap_or_default().split_whitespace());
+    let own_address = connection
+        .get(2)
+        .and_then(|address| address.parse::<IpAddr>().ok());
     let machine_info = MachineInfo {
-        ssh_port: port.unwrap_or(login.port),
+        ssh_port: connection
+            .get(3)
+            .and_then(|port| port.parse().ok())
+            .unwrap_or(login.port),
         arch,
+        own_address: own_address.map(|address| address.to_canonical()),
+        dialled: shell.dialled,
     };
     if login.sudo {
         let outcome = shell.run("sudo -n true")?;
@@ -64,13 +78,28 @@ pub(super) fn check(login: &Login, plan: &SshRun, required: &Requirements) -> Re
             ));
         }
     }
-    let outcome = shell.run(&shell.script(&inspection_script(login, required)))?;
-    let inspection = Inspection::parse(&outcome.output).ok_or_else(|| {
-        let outcome = format!("{} {}", outcome.output.trim(), outcome.errors.trim());
-        shell.failed("cannot parse the output of the preflight check", outcome)
-    })?;
+    let mut inspection = inspect(&shell, required)?;
+    let lacks_store =
+        !inspection.missing.is_empty() || (!required.one_of.is_empty() && !inspection.found_one);
+    // Vagrant's machines exist for the tests. On any other, the error has the command instead.
+    if let Some(packages) = &required.packages
+        && lacks_store
+        && plan.name == "vagrant"
+    {
+        (plan.told)(&format!("{}: installing {packages}", host_label(login)));
+        shell.install(packages)?;
+        inspection = inspect(&shell, required)?;
+    }
     validate(login, &inspection, required, now_s())?;
     Ok(machine_info)
+}
+
+fn inspect(shell: &Shell, required: &Requirements) -> Result<Inspection> {
+    let outcome = shell.run(&shell.script(&inspection_script(&shell.login, required)))?;
+    Inspection::parse(&outcome.output).ok_or_else(|| {
+        let outcome = format!("{} {}", outcome.output.trim(), outcome.errors.trim());
+        shell.failed("cannot parse the output of the preflight check", outcome)
+    })
 }
 
 /// Returns a script that prints the machine's properties as `name value` lines.

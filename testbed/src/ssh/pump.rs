@@ -6,6 +6,7 @@
 use super::session::Shell;
 use crate::process::lock;
 use crate::remote::RemoteStderr;
+use crate::{Error, Result};
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use ssh2::{BlockDirections, Channel};
@@ -18,14 +19,18 @@ const POLL_TIMEOUT_MS: u16 = 1_000;
 /// Maximum number of bytes of the command's standard error that are kept.
 const MAX_STDERR_BYTES: usize = 4_000;
 
-/// Relays bytes until either side closes. `program` is this thread's end of the socket pair. `stderr` receives the
+/// Starts a thread that relays between the channel and the returned socket, until either side closes. `stderr` receives the
 /// command's standard error.
-pub(super) fn run(
-    shell: &Shell,
-    mut channel: Channel,
-    mut program: UnixStream,
-    stderr: &RemoteStderr,
-) {
+pub(super) fn spawn(shell: Shell, channel: Channel, stderr: RemoteStderr) -> Result<UnixStream> {
+    let (local_end, relay_end) = UnixStream::pair().map_err(Error::io("create a socket pair"))?;
+    std::thread::Builder::new()
+        .name(format!("ssh-{}", shell.login.node))
+        .spawn(move || run(&shell, channel, relay_end, &stderr))
+        .map_err(Error::io("start the thread of a connection"))?;
+    Ok(local_end)
+}
+
+fn run(shell: &Shell, mut channel: Channel, mut program: UnixStream, stderr: &RemoteStderr) {
     shell.session.set_blocking(false);
     let mut errors = Vec::new();
     let outcome = program

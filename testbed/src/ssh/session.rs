@@ -4,23 +4,19 @@
 //! operations use separate sessions.
 
 use super::known_hosts::KnownKeys;
-use crate::remote::inventory::{HostKeys, Login};
+use crate::remote::inventory::{HostKeys, Login, Machine};
 use crate::{Error, Result};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use nix::sys::socket::{setsockopt, sockopt};
 use ssh2::{ExtendedData, MethodType, Session};
 use std::io::{Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::net::IpAddr;
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::time::Duration;
 
-/// Timeout for establishing the TCP connection.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for a response during the handshake and the login, and between two chunks of a command's output.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
-/// The connection fails if sent data stays unacknowledged for this long.
-const TCP_USER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Host key algorithms in order of preference. Those of the known keys are tried first, since a key of another type
 /// would look like a changed one.
@@ -47,13 +43,16 @@ pub(super) struct Shell {
     pub login: Login,
     pub session: Session,
     /// A second handle to the session's socket, for polling.
-    pub socket: TcpStream,
+    pub socket: OwnedFd,
+    /// The address that was dialled, unless a proxy did so.
+    pub dialled: Option<IpAddr>,
 }
 
 impl Shell {
     /// Connects and logs in. An error names the machine and the remedy. Blocks.
-    pub fn open(login: &Login) -> Result<Self> {
-        let stream = connect(login)?;
+    pub fn open(machine: &Machine) -> Result<Self> {
+        let login = &machine.login;
+        let (stream, dialled) = super::transport::connect(machine)?;
         let socket = stream
             .try_clone()
             .map_err(|error| failed(login, "cannot start an ssh session", error))?;
@@ -82,6 +81,7 @@ impl Shell {
             login: login.clone(),
             session,
             socket,
+            dialled,
         })
     }
 
@@ -170,40 +170,8 @@ pub(super) fn host_label(login: &Login) -> String {
     )
 }
 
-fn failed(login: &Login, what: &str, error: impl std::fmt::Display) -> Error {
+pub(super) fn failed(login: &Login, what: &str, error: impl std::fmt::Display) -> Error {
     Error::Failed(format!("{}: {what}: {error}", host_label(login)))
-}
-
-fn connect(login: &Login) -> Result<TcpStream> {
-    let unreachable = |error: String| {
-        Error::Failed(format!(
-            "{}: can't be reached: {error}; is the machine up, and does ssh listen on that port?",
-            host_label(login)
-        ))
-    };
-    let addresses = (login.host.as_str(), login.port)
-        .to_socket_addrs()
-        .map_err(|error| unreachable(error.to_string()))?;
-    let mut last = "its name resolves to no address".to_owned();
-    for address in addresses {
-        match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
-            Ok(stream) => {
-                let limit = TCP_USER_TIMEOUT.as_millis() as u32;
-                let set = stream.set_nodelay(true).map_err(|error| error.to_string());
-                set.and_then(|()| {
-                    setsockopt(&stream, sockopt::TcpUserTimeout, &limit)
-                        .and_then(|()| setsockopt(&stream, sockopt::KeepAlive, &true))
-                        .and_then(|()| setsockopt(&stream, sockopt::TcpKeepIdle, &5))
-                        .and_then(|()| setsockopt(&stream, sockopt::TcpKeepInterval, &2))
-                        .map_err(|errno| errno.to_string())
-                })
-                .map_err(unreachable)?;
-                return Ok(stream);
-            }
-            Err(error) => last = error.to_string(),
-        }
-    }
-    Err(unreachable(last))
 }
 
 fn check_host_key(login: &Login, key: &[u8], known: &KnownKeys) -> Result<()> {

@@ -150,6 +150,11 @@ pub fn syntax_typo(
         };
         return Some(((line, column), problem));
     }
+    if message.contains("while scanning a block scalar") {
+        let (before, _) = line_at(text, line)?.split_once('>')?;
+        let problem = "an unquoted string cannot start with >; put it in quotes";
+        return Some(((line, before.chars().count() + 1), problem.to_owned()));
+    }
     let is_misread = message.contains("could not find expected ':'")
         || message.contains("mapping values are not allowed");
     is_misread.then(|| colon_without_space(text, line))?

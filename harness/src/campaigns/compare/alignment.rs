@@ -6,7 +6,7 @@
 use super::interleaved::VariantPair;
 use crate::exit::{Failure, Result};
 use crate::run::prepare;
-use crate::spec::{Span, TestSpec};
+use crate::spec::{Adaptable, Span, TestSpec};
 use nemesis::{Kind, ScheduledFault, Target};
 use std::time::Duration;
 
@@ -44,7 +44,21 @@ pub(crate) fn align_variants(
             }));
         }
         left_out.dedup();
-        a.nemesis = kinds.iter().map(Kind::to_string).collect();
+        a.nemesis
+            .retain(|name| prepare::targeted_fault(name).is_some());
+        let has_target = |kind: &Kind| {
+            a.nemesis
+                .iter()
+                .filter_map(|name| prepare::targeted_fault(name))
+                .any(|(named, _)| named == *kind)
+        };
+        let others = Vec::from_iter(
+            kinds
+                .iter()
+                .filter(|kind| !has_target(kind))
+                .map(Kind::to_string),
+        );
+        a.nemesis.extend(others);
         b.nemesis.clone_from(&a.nemesis);
         if !keep_time {
             // Leave time for each kind of fault once, and for a second leader kill.
@@ -80,6 +94,8 @@ pub(crate) fn align_variants(
             ));
         }
         b.workloads.clone_from(&a.workloads);
+        a.make_explicit(Adaptable::Workloads);
+        b.make_explicit(Adaptable::Workloads);
     }
     if a.probe_every == b.probe_every {
         a.probe_every = validated_a.probe_every.max(validated_b.probe_every);
@@ -97,6 +113,13 @@ pub(crate) fn align_variants(
 ///
 /// A run without kills keeps its own schedule. If that is empty, its faults are drawn from the seed as usual.
 pub(crate) fn schedule(spec: &TestSpec, seed: u64) -> Result<Vec<ScheduledFault>> {
+    if spec
+        .nemesis
+        .iter()
+        .any(|name| prepare::targeted_fault(name).is_some())
+    {
+        return Ok(spec.schedule.clone());
+    }
     let mut kinds: Vec<Kind> = spec.nemesis.iter().flat_map(|name| name.parse()).collect();
     if !spec.schedule.is_empty() || !kinds.contains(&Kind::Kill) {
         return Ok(spec.schedule.clone());

@@ -4,7 +4,7 @@ use crate::exit::{At as _, Failure, Result};
 use crate::flags::Profile;
 use crate::run::prepare::{self, ValidatedTest};
 use crate::run::workload;
-use crate::spec::{Background, Setting, Size, Span, TestSpec};
+use crate::spec::{Adaptable, Background, Setting, Size, Span, TestSpec};
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -75,10 +75,14 @@ impl Argument {
                 .map(|(key, value)| (key.trim(), value.trim()));
             match assignment.filter(|(key, value)| !key.is_empty() && !value.is_empty()) {
                 Some(("name", name)) => argument.name = Some(name.to_owned()),
-                Some(("program" | "binary", path)) => argument.program = Some(path.into()),
-                Some((key, value)) => {
-                    drop(argument.settings.insert(key.to_owned(), value.to_owned()))
+                Some(("program" | "binary", path)) => {
+                    argument.program = Some(text::shell::expand_home(path).into())
                 }
+                Some((key, value)) => drop(
+                    argument
+                        .settings
+                        .insert(key.to_owned(), text::shell::expand_home(value)),
+                ),
                 None => {
                     return Err(format!(
                         "expected KEY=VALUE, not {option:?}. Write a comma in a value as \\,"
@@ -281,7 +285,6 @@ fn align(sides: &mut [SideSpec]) -> Result<()> {
     };
     let offered = sides.iter().flat_map(|side| side.spec.workloads.clone());
     let kind = |name: &String| name.split(':').next().map(str::to_owned);
-    // Sorted, they also differ from the default list, to which a description would add its own.
     let workloads = Vec::from_iter(
         offered
             .filter(|name| name != "batches" && is_common(name))
@@ -296,6 +299,7 @@ fn align(sides: &mut [SideSpec]) -> Result<()> {
     let specs = Vec::from_iter(sides.iter().map(|side| side.spec.clone()));
     for spec in sides.iter_mut().map(|side| &mut side.spec) {
         spec.workloads.clone_from(&workloads);
+        spec.make_explicit(Adaptable::Workloads);
         for other in &specs {
             (spec.rate, spec.clients, spec.min_ops) = (
                 spec.rate.min(other.rate),

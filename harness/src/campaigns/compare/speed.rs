@@ -64,7 +64,7 @@ pub(super) struct SpeedTrial<'a> {
 struct CpuUse {
     /// It includes the client programs, and the switch or the proxies.
     harness: f64,
-    /// `None` on other machines.
+    /// `None` if a server could not be inspected.
     servers: Option<f64>,
 }
 
@@ -151,8 +151,17 @@ impl SpeedTrial<'_> {
         let (common, cpu) = self.step(rate, rate.min(sustained) * LONG_STEP_S).await?;
         trial.steps.push(common);
 
-        let is_limited =
-            is_limited_by_harness(&trial.steps, overload_cpu, self.writers(), machine::cpus());
+        // Servers on other machines do not compete with the harness.
+        let local_cpu = CpuUse {
+            servers: if self.cluster.is_remote() {
+                None
+            } else {
+                overload_cpu.servers
+            },
+            ..overload_cpu
+        };
+        let is_limited = self.cluster.has_tunnels()
+            || is_limited_by_harness(&trial.steps, local_cpu, self.writers(), machine::cpus());
         trial.add(Metric::Throughput, reading(sustained, is_limited));
         trial.add(Metric::HarnessCpuShare, overload_cpu.harness_share().into());
         trial.add(Metric::P50, reading(common.p50_s, common.is_saturated));
@@ -251,7 +260,7 @@ impl SpeedTrial<'_> {
             while writes.started.get().is_none() {
                 sleep(Duration::from_millis(5)).await;
             }
-            Ok((Instant::now(), self.cpu_times()?))
+            Ok((Instant::now(), self.cpu_times().await?))
         };
         let (latencies_ms, (counted_from, before)) =
             tokio::try_join!(self.send(&writes), first_usage)?;
@@ -266,7 +275,10 @@ impl SpeedTrial<'_> {
             .map_or(counted_from, |(start, _)| *start)
             .elapsed()
             .as_secs_f64();
-        let (after, counted_s) = (self.cpu_times()?, counted_from.elapsed().as_secs_f64());
+        let (after, counted_s) = (
+            self.cpu_times().await?,
+            counted_from.elapsed().as_secs_f64(),
+        );
         let latency_s = |share| {
             quantile(&latencies_ms, share)
                 .map(|ms| ms / 1e3)
@@ -296,14 +308,18 @@ impl SpeedTrial<'_> {
         ))
     }
 
-    /// Returns the CPU time of the harness, and that of the servers if they are on this machine. They are then its descendants.
-    fn cpu_times(&self) -> Result<(Duration, Option<Duration>)> {
+    /// Returns the CPU time of the harness, and that of the servers.
+    async fn cpu_times(&self) -> Result<(Duration, Option<Duration>)> {
+        let servers = self.cluster.cpu_time(self.checked.system.as_ref()).await;
         let own = stat::identify(testbed::NodeId::numbered(1), std::process::id() as i32)?;
-        let (all, servers) = (
-            usage::cpu_time_and_bytes_read(&own).0,
-            self.cluster.local_cpu_time(self.checked.system.as_ref()),
-        );
-        Ok((all.saturating_sub(servers.unwrap_or_default()), servers))
+        let all = usage::cpu_time_and_bytes_read(&own).0;
+        // Servers on this machine are descendants of the harness.
+        let descendants = if self.cluster.is_remote() {
+            None
+        } else {
+            servers
+        };
+        Ok((all.saturating_sub(descendants.unwrap_or_default()), servers))
     }
 }
 

@@ -25,7 +25,8 @@ pub use crate::compat::campaigns_compare_subject::*;
 const VERSION_PREFIX: &str = "version of ";
 
 /// Spec fields that need not match, because they do not affect the metrics or are compared separately.
-const IGNORED_FIELDS: [&str; 12] = [
+const IGNORED_FIELDS: [&str; 13] = [
+    "explicit",
     "name",
     "seed",
     "env",
@@ -344,6 +345,7 @@ mod tests {
             inventory: Some("hosts.yaml".into()),
             fail_fast: true,
             schedule: Vec::new(),
+            explicit: [crate::spec::Adaptable::Prefill].into(),
             ..TestSpec::default()
         };
         let fields = serde_json::to_value(full).unwrap();

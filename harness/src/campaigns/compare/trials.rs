@@ -239,7 +239,10 @@ impl Trials<'_> {
             remove_data(directory)?;
         }
         for (number, (fault, trial)) in (1..).zip(parts) {
-            faults::measure(trial, *fault, number, &run);
+            match crate::run::tunnel::why_untimed(&run.results) {
+                Some(why) => trial.error = Some(why.to_owned()),
+                None => faults::measure(trial, *fault, number, &run),
+            }
             trial.check = Some(check.clone());
         }
         Ok(Some(()))

@@ -99,6 +99,14 @@ pub(crate) async fn run(
             return Ok(SweepEnd::Early);
         };
         record(store, experiment, measure, measured, start)?;
+        if let Some(remark) = crate::run::tunnel::first_remark()
+            && !experiment.remarks.iter().any(|earlier| earlier == remark)
+        {
+            experiment.remarks.push(remark.to_owned());
+            store
+                .map(|store| store.write_header(experiment))
+                .transpose()?;
+        }
     }
 }
 

@@ -45,7 +45,7 @@ mod variation;
 mod violation;
 
 pub(crate) use finding_files::{FINDING_SCENARIO, FINDING_SPEC, TIMED_SPEC};
-pub(crate) use variation::{base_spec, default_spec, make_faults_explicit};
+pub(crate) use variation::{base_spec, default_spec};
 
 use crate::exit::{Failure, Result};
 use crate::run::prepare::ValidatedTest;

@@ -7,7 +7,7 @@
 use crate::exit::{Failure, Result};
 use crate::run::{prefill, prepare, workload};
 use crate::spec::load::{LoadRule, RECOVERING};
-use crate::spec::{Background, Setting, Size, Span, TestSpec};
+use crate::spec::{Adaptable, Background, Setting, Size, Span, TestSpec};
 use nemesis::Kind;
 use nemesis::explore::Explorer;
 use nemesis::internal::{
@@ -176,15 +176,19 @@ pub(crate) fn base_spec(mut spec: TestSpec) -> Result<TestSpec> {
             "nemesis: an exploration begins with a whole cluster, so it cannot have `{name}`. With `wipe`, it crashes servers while they join"
         )));
     }
-    spec.filesystem = spec.filesystem.or(Some(Filesystem::Ordered));
-    let defaults = TestSpec::default();
-    for (interval, default) in [
-        (&mut spec.probe_every, defaults.probe_every),
-        (&mut spec.status_every, defaults.status_every),
-    ] {
-        if *interval == default {
-            *interval = SAMPLE_INTERVAL;
+    for name in &spec.nemesis {
+        if let Some((kind, _)) = prepare::targeted_fault(name) {
+            return Err(Failure::usage(format!(
+                "nemesis: an exploration chooses the targets itself; write `{kind}` instead of `{name}`"
+            )));
         }
+    }
+    spec.filesystem = spec.filesystem.or(Some(Filesystem::Ordered));
+    if spec.is_automatic(Adaptable::ProbeEvery) {
+        spec.probe_every = SAMPLE_INTERVAL;
+    }
+    if spec.is_automatic(Adaptable::StatusEvery) {
+        spec.status_every = SAMPLE_INTERVAL;
     }
     spec.quiet_period = Span(Duration::ZERO);
     spec.min_ops = spec.min_ops.min(MIN_OPS);
@@ -192,13 +196,6 @@ pub(crate) fn base_spec(mut spec: TestSpec) -> Result<TestSpec> {
     spec.overlap = None;
     spec.validate()?;
     Ok(spec.with_absolute_paths())
-}
-
-/// Makes a spec mean exactly the kinds of fault that it lists. The default list, in its order, means "whichever are possible".
-pub(crate) fn make_faults_explicit(spec: &mut TestSpec) {
-    if spec.nemesis == TestSpec::default().nemesis {
-        spec.nemesis.reverse();
-    }
 }
 
 pub(super) fn round_seed(header: &Exploration, index: usize) -> u64 {
@@ -225,7 +222,7 @@ pub(super) fn draw(
     spec.strict_logs = without.iter().all(|name| name != super::STRICT_LOGS);
     let checked = check(&spec)?;
     let system = checked.system.as_ref();
-    let has_default_faults = spec.nemesis == TestSpec::default().nemesis;
+    let has_default_faults = spec.is_automatic(Adaptable::Nemesis);
     let requested = if has_default_faults {
         OTHER_FAULTS.to_vec()
     } else {
@@ -347,11 +344,11 @@ pub(super) fn draw(
     let faults = drawn.available(&faults, environment)?;
     spec.nemesis
         .retain(|name| faults.iter().any(|fault| fault.name() == name));
-    make_faults_explicit(&mut spec);
+    spec.make_explicit(Adaptable::Nemesis);
     if spec.traffic.is_empty() {
         spec.traffic = draw_traffic(system, without, index == 0, &mut stream);
     }
-    if spec.workloads == TestSpec::default().workloads
+    if spec.is_automatic(Adaptable::Workloads)
         && kind != RoundKind::Disaster
         && let Some(churn) = draw_churn(system, value_size, &mut stream)
     {

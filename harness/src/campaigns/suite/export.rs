@@ -14,6 +14,8 @@ use std::path::{Path, PathBuf};
 
 /// The file that marks a directory as an export, which the next one may replace.
 const README: &str = "README.txt";
+/// What a reader needs of a run, and what `shakedown compare` needs to use it as a baseline.
+const FILES_OF_PASSED_RUN: [&str; 3] = ["report.html", "results.json", "spec.yaml"];
 const TITLE: &str = "An export of a shakedown suite run.";
 
 pub(crate) struct Export {
@@ -70,9 +72,11 @@ impl Export {
             match contents {
                 Contents::Run if needed.contains(relative) => export.copy_run(&path, relative)?,
                 Contents::Run if is_round => {}
-                Contents::Run => {
-                    export.copy_files(&path, relative, |name| name == Path::new("report.html"))?
-                }
+                Contents::Run => export.copy_files(&path, relative, |name| {
+                    FILES_OF_PASSED_RUN
+                        .iter()
+                        .any(|file| name == Path::new(file))
+                })?,
                 _ => export.copy_files(&path, relative, |_| true)?,
             }
             explorations.extend(Store::exists_at(&path).then(|| relative.to_owned()));

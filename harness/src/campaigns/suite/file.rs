@@ -2,13 +2,15 @@
 
 use super::board::{KnownViolation, control_of};
 use super::signature::Signature;
-use super::spec::{ExplorationOptions, Overrides, Seeds, TestCase, TestSuite};
+use super::spec::{ExplorationOptions, Overrides, Resolution, Seeds, TestCase, TestSuite};
 use crate::campaigns::explore::known::file::KnownFindings;
 use crate::campaigns::explore::{self, library};
 use crate::campaigns::vary::{self, Axes};
 use crate::exit::Failure;
+use crate::progress::warn;
 use crate::spec::paths::{resolve, resolve_field, resolve_fields};
 use crate::spec::renamed::{RENAMED, replace_field};
+use crate::spec::resolve::{add_store_defaults, is_resolved};
 use crate::spec::{Span, TestSpec, check_name, scenario};
 use itertools::Itertools;
 use results::metrics::Metric;
@@ -144,16 +146,20 @@ const EXTRAS: [&str; 23] = [
     "source",
 ];
 const MAX_REPEATS: u32 = 10_000;
-/// A larger matrix is almost certainly a mistake.
-const MAX_COMBINATIONS: usize = 1_000;
 
 /// Parses a suite. `origin` is the path of its file, for error messages and relative paths.
-pub fn read(text: &str, origin: &str, overrides: &Overrides) -> Result<TestSuite, Error> {
+pub fn read(
+    text: &str,
+    origin: &str,
+    overrides: &Overrides,
+    resolution: &Resolution,
+) -> Result<TestSuite, Error> {
     let yaml = yaml::Document::new(text, origin)?.with_renamed(RENAMED);
     let file = File {
         document: yaml.read()?,
         yaml,
         overrides,
+        resolution,
         origin: Path::new(origin),
     };
     let mut tests = file.tests()?;
@@ -189,6 +195,7 @@ struct File<'a> {
     yaml: yaml::Document<'a>,
     document: Document,
     overrides: &'a Overrides,
+    resolution: &'a Resolution,
     origin: &'a Path,
 }
 
@@ -305,6 +312,15 @@ impl File<'_> {
         let text = crate::spec::settings(&path)
             .map_err(|error| self.refuse(entry, format!("from: {error}")))?;
         let mut all = resolve_fields(yaml::parse(&text, &path.display().to_string())?, &path);
+        if is_resolved(&all) && !self.resolution.is_earlier {
+            // It has all fields, so their presence does not mean that they were chosen.
+            let spec = TestSpec::read(&path)
+                .map_err(|error| self.refuse(entry, format!("from: {error}")))?;
+            all.retain(|field, _| !spec.is_automatic_field(field.as_str().unwrap_or_default()));
+            if spec.fault_time_scale.is_none() {
+                all.insert("fault_time_scale".into(), Value::Null);
+            }
+        }
         all.retain(|field, _| !matches!(field.as_str(), Some("name" | "seed")));
         merge(&mut all, &fields);
         Ok(all)
@@ -443,16 +459,16 @@ impl File<'_> {
         let seeds = seeds(extras, &self.document).map_err(refuse)?;
         let seeds = self.overrides.repeats.map_or(seeds, Seeds::Derived);
         let expect = expectations(&self.document.expect, &extras.expect).map_err(refuse)?;
-        if extras.vary.count() > MAX_COMBINATIONS {
-            return Err(refuse(format!(
-                "vary: more than {MAX_COMBINATIONS} combinations"
-            )));
-        }
+        extras.vary.check().map_err(refuse)?;
         let mut tests = Vec::new();
         for combination in extras.vary.combinations() {
             let mut spec = resolve_fields(self.document.defaults.clone(), self.origin);
             merge(&mut spec, fields);
+            if let Some(system) = &self.resolution.system {
+                spec.insert("system".into(), system.as_str().into());
+            }
             let mut name_parts = Vec::from_iter([extras.name.clone()]);
+            let mut varied = Vec::new();
             for (name, value) in combination {
                 name_parts.push(name_suffix(name, value));
                 let name = if is_field(name, &spec) {
@@ -463,6 +479,7 @@ impl File<'_> {
                 if !vary::assign(&mut spec, &name, resolve_field(&name, value, self.origin)) {
                     return Err(refuse(format!("vary: {name}: a test has no such field")));
                 }
+                varied.push(name);
             }
             name_parts.retain(|name_suffix| !name_suffix.is_empty());
             let name = name_parts.join("-");
@@ -470,11 +487,14 @@ impl File<'_> {
                 label: format!("test {name}"),
                 path: entry.path.clone(),
             };
+            if !self.resolution.is_earlier {
+                add_store_defaults(&mut spec).map_err(|why| self.refuse(&entry, why))?;
+            }
             if let Some(time) = extras.explore {
                 spec = exploration_fields(&spec, time).map_err(|why| self.refuse(&entry, why))?;
             }
             let mut test = TestCase {
-                spec: self.build_spec(&entry, spec, &name)?,
+                spec: self.build_spec(&entry, spec, &name, &varied)?,
                 seeds: seeds.clone(),
                 expect: expect.clone(),
                 finds: extras.expected_check(),
@@ -538,6 +558,7 @@ impl File<'_> {
         entry: &Entry,
         mut fields: Mapping,
         name: &str,
+        varied: &[String],
     ) -> Result<TestSpec, Error> {
         for field in ["name", "seed"] {
             if fields.contains_key(field) {
@@ -559,9 +580,23 @@ impl File<'_> {
         if let Some(env) = &self.overrides.env {
             spec.env.clone_from(env);
         }
-        let checked = spec
-            .set_all(&self.overrides.settings)
-            .and_then(|()| spec.validate());
+        if self.resolution.inventory.is_some() {
+            spec.inventory.clone_from(&self.resolution.inventory);
+        }
+        // A test is named after its varied values, so those must be the ones that run.
+        let mut assignments = self.overrides.settings.clone();
+        assignments.retain(|assignment| {
+            let key = assignment.split('=').next().unwrap_or_default().trim();
+            let is_varied =
+                !self.resolution.is_earlier && varied.contains(&format!("settings.{key}"));
+            if is_varied {
+                warn(&format!(
+                    "--set {assignment} does not apply to the tests that vary {key}"
+                ));
+            }
+            !is_varied
+        });
+        let checked = spec.set_all(&assignments).and_then(|()| spec.validate());
         checked.map_err(|error| self.refuse(entry, error))?;
         Ok(spec)
     }
@@ -689,5 +724,10 @@ fn expectations(suite_level: &Mapping, test_level: &Mapping) -> Result<Expectati
         }
     }
     let thresholds = thresholds.iter().map(|(name, text)| (*name, text.as_str()));
-    Expectations::parse(thresholds).map_err(|error| format!("expect: {error}"))
+    let expectations =
+        Expectations::parse(thresholds).map_err(|error| format!("expect: {error}"))?;
+    match expectations.why_unattainable() {
+        Some(why) => Err(format!("expect: {why}")),
+        None => Ok(expectations),
+    }
 }

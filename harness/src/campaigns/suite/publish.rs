@@ -57,6 +57,7 @@ impl Copies {
         for (path, name) in self.files() {
             let source = suite_run.path().join(name);
             let bytes = fs::read(&source).harness_at(&source)?;
+            crate::flags::create_parent(path)?;
             replace(path, &bytes)
                 .or_else(|_| fs::write(path, &bytes))
                 .usage_at(path)?;

@@ -109,15 +109,29 @@ pub struct Overrides {
     pub keep_missing: bool,
 }
 
+/// What decides the specs of a suite, besides its file and the [`Overrides`].
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Resolution {
+    pub system: Option<String>,
+    pub inventory: Option<PathBuf>,
+    /// Whether to ignore the defaults of stores, as a suite run did that 0.2.0 or an earlier release has started.
+    pub is_earlier: bool,
+}
+
 impl TestSuite {
     pub fn read(path: &Path, overrides: &Overrides) -> Result<Self> {
+        Self::read_with(path, overrides, &Resolution::default())
+    }
+
+    pub fn read_with(path: &Path, overrides: &Overrides, resolution: &Resolution) -> Result<Self> {
         let text = crate::spec::settings(path)?;
-        Self::parse(&text, &path.display().to_string(), overrides)
+        file::read(&text, &path.display().to_string(), overrides, resolution)
+            .map_err(Failure::usage)
     }
 
     /// Parses a suite. `origin` is the path of its file, for error messages and relative paths.
     pub fn parse(text: &str, origin: &str, overrides: &Overrides) -> Result<Self> {
-        file::read(text, origin, overrides).map_err(Failure::usage)
+        file::read(text, origin, overrides, &Resolution::default()).map_err(Failure::usage)
     }
 
     /// Validates every test as far as possible without starting anything. Returns the test that determines the

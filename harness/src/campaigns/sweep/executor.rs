@@ -137,6 +137,13 @@ impl RunExecutor {
             return Ok(None);
         }
         let (records, failure_reason) = match checked {
+            Ok(ref checked)
+                if checked.results.valid != Validity::Invalid
+                    && let Some(why) = crate::run::tunnel::why_untimed(&checked.results) =>
+            {
+                session.progress().note(why);
+                (vec![None; planned.pieces.len()], why.to_owned())
+            }
             Ok(checked) => {
                 let overhead = started_at.elapsed().saturating_sub(planned.expected);
                 let failure_reason = "the servers could not be started with these settings";

@@ -12,8 +12,9 @@ use itertools::Itertools;
 use results::sweep::{Cell, Interval, Scenario};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use systems::System;
 use systems::internal::{bucket_use, time_unit};
+use systems::{System, Unit};
+use text::units;
 
 #[doc(hidden)]
 pub use crate::compat::campaigns_sweep_grid::*;
@@ -156,6 +157,37 @@ fn retain_part(part: Part, points: &mut Vec<GridPoint>) -> Result<()> {
     }
 }
 
+/// Returns the interval that a cell's own settings give. A store may have others, and its guarantees name only the first.
+fn varied_interval(system: &dyn System, settings: &BTreeMap<String, String>) -> Option<Interval> {
+    let is_varied = |key: &str| {
+        settings
+            .keys()
+            .any(|name| name.strip_prefix("settings.").unwrap_or(name) == key)
+    };
+    let setting = system
+        .intervals()
+        .into_iter()
+        .find(|setting| is_varied(setting.key))?;
+    let value = system
+        .operator()?
+        .setting(setting.key)
+        .filter(|value| Some(value.as_str()) != setting.never)?;
+    match setting.unit {
+        Unit::Entries => value.parse().ok().map(Interval::Entries),
+        Unit::Bytes => units::Unit::Bytes.count(&value).ok().map(Interval::Bytes),
+        Unit::Seconds | Unit::SecondsAndChanges => value
+            .split_whitespace()
+            .next()?
+            .parse()
+            .ok()
+            .map(Interval::Seconds),
+        Unit::SecondsWithUnit => {
+            units::duration(&value).map(|time| Interval::Seconds(time.as_secs_f64()))
+        }
+        _ => None,
+    }
+}
+
 /// Derives the specs of cells from a base.
 pub(crate) struct Builder<'a> {
     pub sweep: &'a SweepSpec,
@@ -237,7 +269,7 @@ impl Builder<'_> {
             number,
             scenario,
             settings: settings.clone(),
-            interval: guarantees.interval,
+            interval: varied_interval(checked.system.as_ref(), settings).or(guarantees.interval),
             durability: guarantees.durability,
             wanted: 0,
         };

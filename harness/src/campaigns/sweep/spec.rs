@@ -219,6 +219,18 @@ impl SweepSpec {
         })
     }
 
+    /// Rejects the axes of a new sweep if they are too many, or were mistyped.
+    pub(crate) fn check_axes(&self) -> Result<()> {
+        self.vary.check().map_err(Failure::usage)?;
+        let mut scenario_axes = self
+            .scenarios
+            .iter()
+            .map(|planned| self.vary.overridden(&planned.vary));
+        scenario_axes
+            .try_for_each(|axes| axes.check())
+            .map_err(Failure::usage)
+    }
+
     /// Validates the sweep's own fields. An error names the field.
     pub fn validate(&self) -> Result<()> {
         let ms = Span::millis;

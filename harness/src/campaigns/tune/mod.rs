@@ -40,6 +40,8 @@ impl Tuner<'_> {
 pub(crate) fn why_no_disks(environment: &str) -> Option<String> {
     match environment {
         "netns" => testbed::disk::unavailable(),
-        other => Some(format!("the environment is {other}, not netns")),
+        // Only a machine's agent can tell.
+        "ssh" | "vagrant" => None,
+        other => Some(format!("the environment is {other}, which has none")),
     }
 }

@@ -49,7 +49,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use systems::{ServerStatus, System};
-use testbed::disk::{self, Disk};
+use testbed::disk::Disk;
 use testbed::{Environment, Node, NodeId, files};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -147,6 +147,14 @@ impl Restarts {
         }
     }
 
+    pub fn has_tunnels(&self) -> bool {
+        self.environment().tunnel_round_trip().is_some()
+    }
+
+    pub fn is_remote(&self) -> bool {
+        self.is_remote
+    }
+
     fn environment(&self) -> &Arc<dyn Environment> {
         self.environment
             .as_ref()
@@ -184,9 +192,19 @@ impl Restarts {
                 self.check_running(system).await?;
             }
         };
-        tokio::select! {
+        let start = Instant::now().into_std();
+        let done = tokio::select! {
             done = work => done,
             failed = exit => failed,
+        };
+        // The time would be the tunnel's.
+        let breaks = self.environment().tunnel_breaks();
+        match breaks
+            .iter()
+            .find(|outage| outage.back.is_none_or(|back| back > start))
+        {
+            Some(outage) => Err(Failure::harness(crate::run::tunnel::describe(outage))),
+            None => done,
         }
     }
 
@@ -265,14 +283,10 @@ impl Restarts {
     }
 
     async fn prepare_disks(&self, cache: PageCache) -> Result<()> {
-        match self.machines() {
-            Some(machines) => machines.prepare(cache).await,
-            None => self
-                .environment()
-                .nodes()
-                .iter()
-                .try_for_each(|node| self.prepare_disk(node.as_ref(), cache)),
-        }
+        let nodes = self.environment().nodes().iter();
+        try_join_all(nodes.map(|node| self.prepare_disk(node, cache)))
+            .await
+            .map(drop)
     }
 
     fn machines(&self) -> Option<remote::Machines<'_>> {
@@ -281,14 +295,34 @@ impl Restarts {
     }
 
     /// Prepares the page cache of a stopped server, and throttles its disk if the restart is cold.
-    fn prepare_disk(&self, node: &dyn Node, cache: PageCache) -> Result<()> {
-        let data = systems::data_dir(node);
-        cache.prepare(&data).harness_at(&data)?;
-        if let Some((bytes_per_s, latency)) = self.throttle.filter(|_| cache == PageCache::Cold) {
-            self.disks
-                .borrow_mut()
-                .push(disk::mount_throttled(&data, bytes_per_s, latency)?);
+    async fn prepare_disk(&self, node: &Arc<dyn Node>, cache: PageCache) -> Result<()> {
+        let data = systems::data_dir(node.as_ref());
+        if self.is_remote {
+            remote::Machines(std::slice::from_ref(node))
+                .prepare(cache)
+                .await?;
+        } else {
+            cache.prepare(&data).harness_at(&data)?;
         }
+        match self.throttle.filter(|_| cache == PageCache::Cold) {
+            Some((bytes_per_s, latency)) => {
+                self.mount_disk(node.as_ref(), bytes_per_s, latency).await
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Gives a stopped server a simulated disk, until `disks` is emptied.
+    async fn mount_disk(
+        &self,
+        node: &dyn Node,
+        bytes_per_s: Option<u64>,
+        latency: Duration,
+    ) -> Result<()> {
+        let disk = node
+            .mount_temporary_disk(&systems::data_dir(node), bytes_per_s, latency)
+            .await?;
+        self.disks.borrow_mut().push(disk);
         Ok(())
     }
 

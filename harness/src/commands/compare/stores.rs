@@ -29,7 +29,7 @@ const MIN_BUDGET_SHARE: f64 = 0.75;
 #[command(next_help_heading = "All sides")]
 pub(super) struct SideFlags {
     /// Comma-separated faults: kill-leader, pause-leader, partition, kill-all, lag, power-loss; or none. Default: all. The speed is always measured
-    #[arg(long, value_name = "FAULTS", value_delimiter = ',', value_parser = fault)]
+    #[arg(long, alias = "nemesis", value_name = "FAULTS", value_delimiter = ',', value_parser = fault)]
     after: Vec<ComparedFault>,
     /// Size of the data; default: 8MiB
     #[arg(long, value_name = "SIZE", value_parser = sizing::state)]
@@ -53,7 +53,7 @@ pub(super) struct SideFlags {
     #[arg(long)]
     env: Option<String>,
     /// For ssh, the file that lists the machines; for vagrant, the directory of the Vagrantfile
-    #[arg(long, value_name = "PATH")]
+    #[arg(long, visible_alias = "hosts", value_name = "PATH")]
     inventory: Option<PathBuf>,
     /// Print what would be measured and how long it takes, and exit
     #[arg(long)]
@@ -87,9 +87,15 @@ impl SideFlags {
 }
 
 fn fault(name: &str) -> std::result::Result<ComparedFault, String> {
+    // `--nemesis` has these names without a target.
+    let name = match name.trim() {
+        "kill" => "kill-leader",
+        "pause" => "pause-leader",
+        other => other,
+    };
     let found = ComparedFault::ALL
         .into_iter()
-        .find(|fault| fault.name() == name.trim());
+        .find(|fault| fault.name() == name);
     found.ok_or_else(|| format!("expected one of {}", ComparedFault::ALL.iter().join(", ")))
 }
 
@@ -127,6 +133,7 @@ pub(super) fn begin(args: &Compare) -> Result<u8> {
     experiment.budget_s = args.time.map(|time| time.0.as_secs_f64());
     let plan = plan(&experiment, rounds, args.sides.plan)?;
     if args.sides.plan {
+        session::preview(&first, args.output)?;
         args.output.print(&experiment, || {
             plan.iter()
                 .for_each(|line| crate::commands::print_escaped(format_args!("{line}")))

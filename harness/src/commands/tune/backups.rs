@@ -149,6 +149,8 @@ pub(super) fn run(args: &TuneArgs, mut base: TestSpec) -> Result<u8> {
         plan: args.plan,
         report: false,
         cell: None,
+        deployment: Default::default(),
+        profile: None,
         recoveries: None,
         precision: None,
         controls: None,

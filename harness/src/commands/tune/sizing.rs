@@ -5,7 +5,7 @@ use crate::campaigns::tune::{setup, why_no_disks};
 use crate::exit::{At as _, Failure, Result};
 use crate::run::prepare::ValidatedTest;
 use crate::run::session;
-use crate::spec::{Background, Size, Span, TestSpec};
+use crate::spec::{Adaptable, Background, Size, Span, TestSpec};
 use clap::Args;
 use itertools::Itertools;
 use results::sweep::Scenario;
@@ -65,7 +65,10 @@ impl SizingArgs {
     }
 
     pub(crate) fn apply(&self, spec: &mut TestSpec) -> Result<()> {
-        spec.prefill = self.state.unwrap_or(spec.prefill);
+        if let Some(size) = self.state {
+            spec.prefill = size;
+            spec.make_explicit(Adaptable::Prefill);
+        }
         if let Some(rate) = self.write_rate {
             spec.background.get_or_insert_with(Background::default).rate = rate;
         }
@@ -151,7 +154,6 @@ pub fn new(args: &TuneArgs, checked: &ValidatedTest, setting: IntervalSetting) -
         let unmet = [
             (!has_restart).then_some("--after kill-all, power-loss or lag"),
             setup::crash_requirement(checked),
-            sizing.is_remote.then_some("servers on this machine"),
         ];
         if let Some(need) = unmet.into_iter().flatten().next() {
             return Err(Failure::usage(format!("{flag} needs {need}")));
@@ -224,6 +226,10 @@ fn check_source(
                 );
             }
         }
+    } else if sizing.is_remote {
+        return refuse(
+            "on other machines, a server could reach the peers that a data directory names; pass a backup file instead",
+        );
     } else if !sizing.is_isolated {
         return refuse("a data directory starts only one server; pass a backup file instead");
     } else if existing.is_some_and(|path| path.starts_with(&resolved)) {
@@ -266,7 +272,7 @@ pub fn value_size(text: &str) -> std::result::Result<Size, String> {
 }
 
 pub fn write_rate(text: &str) -> std::result::Result<u64, String> {
-    let rate = text.strip_suffix("/s").unwrap_or(text).parse().ok();
+    let rate = text::units::parse_rate(text).ok();
     rate.filter(|rate| *rate > 0)
         .ok_or_else(|| "expected writes per second, such as 3000/s".to_owned())
 }

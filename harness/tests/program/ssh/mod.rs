@@ -7,6 +7,7 @@
 mod connectivity;
 mod lab;
 mod stores;
+mod tunnels;
 
 use lab::{Machine, in_exclusive_lab, in_lab, in_virtual_machines, lab};
 use std::path::{Path, PathBuf};

@@ -14,7 +14,7 @@ pub struct Difference {
     pub new: String,
 }
 
-/// Prefix of the circumstances that describe the machine. A difference in these never counts as intended.
+/// Prefix of the circumstances that describe the machine.
 pub const MACHINE: &str = "host: ";
 
 /// The boot IDs of the nodes' machines, which show whether two runs used the same machine. They never count as a
@@ -23,10 +23,12 @@ pub const BOOTS: &str = "host: boots";
 
 /// Returns the reason why the two sides cannot be compared, or `None` if they can.
 pub fn refusal(base: &[&Entry], new: &[&Entry], intended: bool) -> Option<String> {
+    if intended {
+        return None;
+    }
     let found = differences(base, new, |entry| &entry.circumstances);
     let refused: Vec<String> = found
         .iter()
-        .filter(|difference| !intended || difference.name.starts_with(MACHINE))
         .map(
             |Difference { name, base, new }| match name.strip_prefix(MACHINE) {
                 Some(name) => format!("different host: {name} {base} and {new}"),
@@ -63,13 +65,27 @@ pub(super) fn common<'a>(mut runs: impl Iterator<Item = &'a Entry>) -> BTreeMap<
     common
 }
 
-/// Returns the differences that are being compared. With `intended`, they include those of the load.
+/// Returns the differences that are being compared. With `intended`, they include those of the load and the machine.
 pub fn subject(base: &[&Entry], new: &[&Entry], intended: bool) -> Vec<Difference> {
     let mut found = differences(base, new, |entry| &entry.subject);
     if intended {
         found.extend(load(base, new));
+        found.extend(machine(base, new));
     }
     found
+}
+
+/// Returns whether these are sizes of a machine's memory that differ only by what its kernel reserves, which changes from boot to boot.
+fn is_same_memory<'a>(name: &str, values: impl Iterator<Item = &'a String>) -> bool {
+    const MAX_RATIO: f64 = 1.01;
+    if name.strip_prefix(MACHINE) != Some("memory") {
+        return false;
+    }
+    let sizes: Option<Vec<f64>> = values
+        .map(|value| value.strip_suffix(" kB")?.parse().ok())
+        .collect();
+    let range = sizes.and_then(|sizes| sizes.into_iter().minmax().into_option());
+    range.is_some_and(|(min, max)| max <= MAX_RATIO * min)
 }
 
 /// Returns the properties that do not have the same value in all runs of both sides.
@@ -99,6 +115,7 @@ fn differences(
     // Different values within one side also count as a difference.
     values_by_name
         .filter(|(_, base, new)| base != new || base.len() > 1)
+        .filter(|(name, base, new)| !is_same_memory(name, base.iter().chain(new)))
         .map(|(name, base, new)| Difference {
             name: name.clone(),
             base: base.iter().join(" or "),

@@ -218,10 +218,20 @@ pub(super) fn effects(comparison: &Comparison, base: &Side, new: &Side) -> Vec<E
     effects.collect()
 }
 
+/// Returns the first group's reason if no group can be compared.
+fn refusal(comparison: &Comparison) -> Option<String> {
+    let tally = comparison.tally();
+    if tally.regressed + tally.improved + tally.within_noise + tally.not_judged > 0 {
+        return None;
+    }
+    let reason = comparison.groups.first()?.not_comparable.as_ref()?;
+    Some(format!("The runs are not comparable: {reason}."))
+}
+
 pub(super) fn sentence(comparison: &Comparison, context: &Context) -> String {
     let group = match &comparison.groups[..] {
         [group] if group.not_comparable.is_none() => group,
-        _ => return comparison.sentence(),
+        _ => return refusal(comparison).unwrap_or_else(|| comparison.sentence()),
     };
     let (headlines, phrases) = (shared_by(group), phrases(group, context));
     let mut sentences = Vec::new();

@@ -181,8 +181,8 @@ impl Comparison {
 
 /// Compares `new` with `base`.
 ///
-/// With `intended`, differences in load and schedule are part of what is compared instead of a reason to refuse.
-/// Different machines always prevent a comparison, unless the environment is the only other difference.
+/// With `intended`, differences in load, schedule and machine are part of what is compared instead of a reason to refuse.
+/// Without it, different machines prevent a comparison, unless the environment is the only other difference.
 pub fn compare(base: &Side, new: &Side, intended: bool) -> Comparison {
     compare_at(base, new, intended, ALPHA)
 }

@@ -8,7 +8,7 @@
 //! suite runs](super::regression).
 
 use crate::analysis::measure::Results;
-use crate::analysis::metrics::{self, Metric, Unit};
+use crate::analysis::metrics::{self, Better, Metric, Unit};
 use crate::analysis::statistics::censored::Reading;
 use crate::records::measurement::TargetStatus;
 pub use crate::records::suite::ThresholdResult;
@@ -126,6 +126,18 @@ impl Expectations {
             .map(|(name, threshold)| (name.as_str(), threshold.text.as_str()))
     }
 
+    /// Names a threshold that no run would meet, and says what was probably meant.
+    #[doc(hidden)]
+    pub fn why_unattainable(&self) -> Option<String> {
+        self.0.iter().find_map(|(name, expected)| {
+            let why = expected
+                .fixed
+                .as_ref()?
+                .why_unattainable(Metric::by_name(name)?)?;
+            Some(format!("{name}: {why}"))
+        })
+    }
+
     /// Evaluates every fixed threshold against the results of a run.
     pub fn evaluate(&self, results: &Results) -> Vec<ThresholdResult> {
         self.0
@@ -157,6 +169,30 @@ impl Threshold {
                 None => format!("== {text}"),
             },
         })
+    }
+
+    fn why_unattainable(&self, metric: &Metric) -> Option<String> {
+        let amount = self.text.trim_start_matches(['<', '>', '=', ' ']);
+        let is_continuous = matches!(metric.unit, Unit::Time | Unit::Seconds | Unit::PerSecond);
+        if is_continuous && self.allowed == [Equal] && self.bound > 0.0 {
+            let relation = if metric.unit == Unit::PerSecond {
+                ">="
+            } else {
+                "<"
+            };
+            return Some(format!(
+                "no measurement is exactly {amount}; write \"{relation} {amount}\""
+            ));
+        }
+        // The other ratios, for which lower is better, can exceed 1.
+        let is_share = metric.unit == Unit::Ratio && metric.better == Better::Higher;
+        if is_share && self.bound > 1.0 && !self.allowed.contains(&Less) {
+            return Some(format!(
+                "a share cannot exceed 1, which is 100%; write \">= {}%\" for a percentage",
+                amount.trim_end_matches(['%', ' '])
+            ));
+        }
+        None
     }
 
     fn holds(&self, found: Reading) -> bool {

@@ -165,7 +165,7 @@ fn single_runs_are_too_few_and_the_reason_says_how_many_are_enough() {
 }
 
 #[test]
-fn another_host_is_never_comparable_another_load_only_if_intended() {
+fn another_host_or_load_is_only_comparable_if_intended() {
     let mut random = Random::new(25);
     let base = side(&mut random, 5, 1.0);
     let mut new = base.clone();
@@ -180,8 +180,16 @@ fn another_host_is_never_comparable_another_load_only_if_intended() {
     for run in &mut new.runs {
         run.circumstances.insert("host: cores".into(), "64".into());
     }
-    let refused = compare(&base, &new, true).groups[0].not_comparable.clone();
-    assert_eq!(refused.as_deref(), Some("different host: cores 2 and 64"));
+    let refused = compare(&base, &new, false).groups[0].not_comparable.clone();
+    assert!(refused.is_some_and(|why| why.contains("different host: cores 2 and 64")));
+    let intended = &compare(&base, &new, true).groups[0];
+    assert_eq!(intended.not_comparable, None);
+    assert!(
+        intended
+            .subject
+            .iter()
+            .any(|difference| difference.name.ends_with("cores"))
+    );
 }
 
 /// Returns the same runs as if they had run on separate hosts over ssh.
@@ -279,20 +287,18 @@ fn another_environment_with_another_store_or_other_seeds_is_refused() {
         run.subject.insert("program".into(), "another".into());
         run.results.seed += 100;
     }
-    for intended in [false, true] {
-        let group = &compare(&base, &new, intended).groups[0];
-        let refused = group.not_comparable.as_deref().unwrap();
-        assert!(
-            refused.starts_with("different host: environment netns and ssh"),
-            "{refused}"
-        );
-        assert!(
-            refused.ends_with("differ as well: program, seeds"),
-            "{refused}"
-        );
-        let all = |verdict| group.rows.iter().all(|row| row.verdict == verdict);
-        assert!(all(Verdict::NotComparable) && group.environments.is_none());
-    }
+    let group = &compare(&base, &new, false).groups[0];
+    let refused = group.not_comparable.as_deref().unwrap();
+    assert!(
+        refused.starts_with("different host: environment netns and ssh"),
+        "{refused}"
+    );
+    assert!(
+        refused.ends_with("differ as well: program, seeds"),
+        "{refused}"
+    );
+    let all = |verdict| group.rows.iter().all(|row| row.verdict == verdict);
+    assert!(all(Verdict::NotComparable) && group.environments.is_none());
 }
 
 #[test]

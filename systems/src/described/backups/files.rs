@@ -1,13 +1,17 @@
 //! Stores backups on a node, and copies them between nodes.
 
-use crate::Result;
 use crate::backups::Backup;
 use crate::described::NodeContext;
+use crate::{Error, Result};
+use std::fs::File;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Maximum number of bytes that the controller relays at a time between two remote machines.
-const CHUNK_BYTES: u64 = 16 << 20;
+/// Maximum number of bytes that can be written to a remote machine at a time.
+const CHUNK_BYTES: u64 = testbed::remote::protocol::MAX_READ_BYTES;
+/// Timeout for joining the chunks of an uploaded file.
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 fn root(node: &NodeContext) -> PathBuf {
     node.node().dir().join("backups")
@@ -80,6 +84,37 @@ pub async fn copy(
     Ok(copy)
 }
 
+/// Copies a file of the controller to a path on a node, and returns its size.
+pub async fn upload(file: &Path, to: &NodeContext, copy: &Path) -> Result<u64> {
+    let failed = |error| Error::Failed(format!("copy {}: {error}", file.display()));
+    let mut source = File::open(file).map_err(failed)?;
+    if !to.deployment.installation.elsewhere {
+        // Unlike `fs::copy`, this makes a writable copy of a read-only file.
+        return File::create(copy)
+            .and_then(|mut copy| std::io::copy(&mut source, &mut copy))
+            .map_err(failed);
+    }
+    let (chunks, mut bytes) = (recreate(to, root(to).join("chunks")).await?, 0);
+    loop {
+        let mut chunk = Vec::new();
+        if (&mut source)
+            .take(CHUNK_BYTES)
+            .read_to_end(&mut chunk)
+            .map_err(failed)?
+            == 0
+        {
+            break;
+        }
+        to.node()
+            .write(&chunks.join(format!("{bytes:020}")), &chunk)
+            .await?;
+        bytes += chunk.len() as u64;
+    }
+    let script = r#"for chunk in "$1"/*; do cat "$chunk" || exit; done > "$2" && rm -r "$1""#;
+    shell(to, "backup", script, &[&chunks, copy], UPLOAD_TIMEOUT).await?;
+    Ok(bytes)
+}
+
 /// Copies the contents of a directory to another machine, as a tar archive.
 async fn transfer(
     (from, source): (&NodeContext, &Path),
@@ -109,7 +144,7 @@ async fn transfer(
     shell(
         to,
         "backup",
-        r#"cat "$1"/* | tar -C "$2" -xf -"#,
+        r#"for chunk in "$1"/*; do cat "$chunk"; done | tar -C "$2" -xf -"#,
         &[&chunks, copy],
         timeout,
     )

@@ -105,9 +105,8 @@ impl Setting {
     /// Computes the effective default and the text that lists the allowed values. `here` is the value of `{here}` in
     /// the default.
     pub(in crate::described) fn complete(&mut self, name: &str, here: &str) {
-        let is_numeric = self.one_of.is_empty() && self.from.or(self.to).is_some();
         self.unit = match self.means {
-            _ if !is_numeric => None,
+            _ if !self.is_numeric() => None,
             Some(SettingMeaning::IntervalBytes) => Some(Unit::Bytes),
             Some(SettingMeaning::IntervalSeconds) => Some(Unit::Seconds),
             _ => Unit::from_name(name),
@@ -122,12 +121,36 @@ impl Setting {
         self.allowed_text = self.allowed();
     }
 
-    /// Converts a value such as `1.5s` to the plain number that the store expects. Other values are unchanged.
+    fn is_numeric(&self) -> bool {
+        self.one_of.is_empty() && self.from.or(self.to).is_some()
+    }
+
+    /// Converts a value such as `1.5s` or `10k` to the plain number that the store expects. Other values are unchanged.
     fn without_unit(&self, value: &str) -> String {
-        match self.unit.map(|unit| unit.count(value)) {
-            Some(Ok(number)) if value.parse::<u64>().is_err() => number.to_string(),
-            _ => value.to_owned(),
+        if !self.is_numeric() || value.parse::<u64>().is_ok() {
+            return value.to_owned();
         }
+        let number = match self.unit {
+            Some(unit) => unit.count(value).ok(),
+            None => text::units::count(value),
+        };
+        number.map_or_else(|| value.to_owned(), |number| number.to_string())
+    }
+
+    /// Returns a remark if a value has a unit such as MB, which is decimal here and binary in many stores' configurations.
+    #[doc(hidden)]
+    pub fn ambiguous_unit(&self, value: &str) -> Option<String> {
+        let (number, unit) = text::units::number_and_unit(value);
+        let is_size = matches!(self.unit, Some(Unit::Bytes | Unit::Mebibytes));
+        if !is_size || !["kB", "KB", "MB", "GB", "TB"].contains(&unit) {
+            return None;
+        }
+        let binary = format!("{number}{}iB", unit[..1].to_uppercase());
+        let [bytes, binary_bytes] = [value, &binary].map(text::units::size);
+        Some(format!(
+            "{value} is {} bytes; write {binary} for {} bytes",
+            bytes?, binary_bytes?
+        ))
     }
 
     /// Returns the default for a description in the directory `here`.
@@ -193,8 +216,10 @@ impl Setting {
             Ok(())
         } else {
             Err(format!(
-                "{value:?} is not allowed; allowed: {}",
-                self.allowed()
+                "{value:?} is not allowed; allowed: {}{}",
+                self.allowed(),
+                self.ambiguous_unit(value)
+                    .map_or(String::new(), |remark| format!(". {remark}"))
             ))
         }
     }

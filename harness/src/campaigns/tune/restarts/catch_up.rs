@@ -14,7 +14,7 @@ use results::sweep::WaitTime;
 use results::tune::Design;
 use std::time::Duration;
 use systems::System;
-use testbed::{NodeId, files};
+use testbed::NodeId;
 use tokio::time::{Instant, sleep, timeout};
 
 /// Counters in a status may be this old.
@@ -73,12 +73,11 @@ impl Restarts {
             None => Some(self.write_marker(system, &leader, absence).await?),
         };
 
-        self.prepare_disk(follower.as_ref(), PageCache::Cold)?;
-        let logs = servers::require(system)?.processes().logs(follower.id());
-        let logs = Vec::from_iter(
-            logs.into_iter()
-                .map(|log| (files::bytes(&log).unwrap_or(0), log)),
-        );
+        self.prepare_disk(follower, PageCache::Cold).await?;
+        let mut logs = Vec::new();
+        for log in servers::require(system)?.processes().logs(follower.id()) {
+            logs.push((follower.bytes(&log).await.unwrap_or(0), log));
+        }
         let start = Instant::now();
         servers::require(system)?.start(follower.id()).await?;
         let catching_up = async {
@@ -99,15 +98,14 @@ impl Restarts {
         let patterns = system
             .snapshots()
             .map(|snapshots| snapshots.rules().installed);
+        let mut text = String::new();
+        for (offset, log) in &logs {
+            let added = follower.read(log, Some(*offset), MAX_LOG_BYTES).await;
+            text += &String::from_utf8_lossy(&added.unwrap_or_default());
+        }
         let logged = patterns
             .filter(|patterns| !patterns.is_empty())
-            .map(|patterns| {
-                logs.iter().any(|(offset, log)| {
-                    let text = files::read(log, Some(*offset), MAX_LOG_BYTES).unwrap_or_default();
-                    let text = String::from_utf8_lossy(&text);
-                    patterns.iter().any(|pattern| text.contains(pattern))
-                })
-            });
+            .map(|patterns| patterns.iter().any(|pattern| text.contains(pattern)));
 
         Ok((waited, installed.map(|count| count > 0).or(logged)))
     }

@@ -10,7 +10,7 @@ use futures::future::join_all;
 use std::time::Duration;
 use systems::{LogFiles, ServerStatus, System};
 use testbed::process::device_writes::WriteCounters;
-use testbed::process::usage::{cpu_time_and_bytes_read, dirtied_bytes};
+use testbed::process::usage::Activity;
 use testbed::{Node, NodeId};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -115,7 +115,7 @@ impl Restarts {
         let (system, limit) = (checked.system.as_ref(), state_timeout(checked));
         let activity = async || {
             let stored: u64 = self.data_bytes().await.iter().sum();
-            (stored, self.dirtied_bytes(system))
+            (stored, self.dirtied_bytes(system).await)
         };
         let (start, mut before) = (Instant::now(), activity().await);
         while start.elapsed() < limit / 4 {
@@ -148,14 +148,23 @@ impl Restarts {
         statuses.min_by_key(|(_, status)| status.role != "leader")
     }
 
-    /// Returns a count that grows while a local server writes.
-    fn dirtied_bytes(&self, system: &dyn System) -> u64 {
-        if self.is_remote {
-            return 0;
-        }
+    /// Returns the activity of each server, or `None` for one that is not running or does not respond.
+    async fn activities(&self, system: &dyn System) -> Vec<Option<Activity>> {
         let nodes = self.environment().nodes().iter();
-        let servers = nodes.filter_map(|node| servers::process(system, node.id()));
-        servers.filter_map(|server| dirtied_bytes(&server)).sum()
+        join_all(nodes.map(|node| async move {
+            node.activity(&servers::process(system, node.id())?)
+                .await
+                .ok()
+        }))
+        .await
+    }
+
+    /// Returns a count that grows while a server writes.
+    async fn dirtied_bytes(&self, system: &dyn System) -> u64 {
+        let activities = self.activities(system).await.into_iter();
+        activities
+            .filter_map(|activity| activity?.dirtied_bytes)
+            .sum()
     }
 
     /// Flushes the disks of all servers, and returns the counters of their writes if all have them.
@@ -178,24 +187,14 @@ impl Restarts {
     ) -> Option<(Duration, Option<u64>)> {
         let node = self.environment().nodes().first()?;
         let server = servers::process(system, node.id())?;
-        if self.is_remote {
-            return Some((node.processor_time(&server).await.ok()?, None));
-        }
-        Some(cpu_time_and_bytes_read(&server))
+        let activity = node.activity(&server).await.ok()?;
+        Some((activity.cpu_time, activity.read_bytes))
     }
 
-    /// Returns the CPU time of all servers, with their helpers, if they are on this machine.
-    pub fn local_cpu_time(&self, system: &dyn System) -> Option<Duration> {
-        if self.is_remote {
-            return None;
-        }
-        let servers = self
-            .nodes()
-            .into_iter()
-            .map(|node| servers::process(system, &node));
-        servers
-            .map(|server| Some(cpu_time_and_bytes_read(&server?).0))
-            .sum()
+    /// Returns the CPU time of all servers, with their helpers.
+    pub async fn cpu_time(&self, system: &dyn System) -> Option<Duration> {
+        let activities = self.activities(system).await.into_iter();
+        activities.map(|activity| Some(activity?.cpu_time)).sum()
     }
 
     async fn resident_bytes(&self, system: &dyn System, node: &dyn Node) -> u64 {

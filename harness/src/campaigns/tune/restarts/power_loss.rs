@@ -14,7 +14,7 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::Duration;
 use systems::Client;
-use testbed::disk::{self, Disk};
+use testbed::disk::Disk;
 use tokio::time::{Instant, sleep, timeout};
 
 const KEY: Key = Key::Int(workloads::keys::PROBES + 1);
@@ -105,9 +105,7 @@ impl Restarts {
         }
         if crash == Crash::PowerLoss {
             for node in self.environment().nodes() {
-                let disk =
-                    disk::mount_throttled(&systems::data_dir(node.as_ref()), None, Duration::ZERO)?;
-                self.disks.borrow_mut().push(disk);
+                self.mount_disk(node.as_ref(), None, Duration::ZERO).await?;
             }
         }
         self.start_serving(checked).await?;

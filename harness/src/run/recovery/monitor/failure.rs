@@ -107,7 +107,12 @@ impl Monitor<'_> {
             return Some(format!("fault {fault} could not be healed"));
         }
         // Healing that failed at an unreachable machine may have left servers stopped for the rest of the run.
-        let mut gaps = self.ctx.env.gaps().into_iter();
+        let mut gaps = self
+            .ctx
+            .env
+            .gaps()
+            .into_iter()
+            .chain(self.ctx.env.tunnel_breaks());
         if crash_loop.is_none()
             && let Some(gap) = gaps.find(|gap| !gap.asked_for)
         {
