@@ -87,7 +87,13 @@ impl Runs<'_> {
         else {
             return Ok(None);
         };
-        let measured = run.pieces.iter().zip(records).map(|(segment, record)| {
+        // A cell that was skipped is still due, and gets its turn in the next run.
+        let reached = run
+            .pieces
+            .iter()
+            .zip(records)
+            .filter(|(_, record)| !record.is_skipped);
+        let measured = reached.map(|(segment, record)| {
             let mut trial = Trial {
                 is_shared: run.pieces.len() > 1,
                 ..Trial::from_run(&segment.point.cell, &record.repeat)

@@ -40,9 +40,24 @@ pub(crate) struct CellRecord {
     pub operations: Option<u64>,
     pub checkpoints: Option<u64>,
     pub transfers: Option<u64>,
+    /// Whether the run ended before the cell's turn.
+    pub is_skipped: bool,
 }
 
 impl CellRecord {
+    pub fn skipped() -> Self {
+        let repeat = Repeat {
+            valid: Validity::Unknown,
+            reason: "the run ended before the turn of this cell".into(),
+            ..Repeat::default()
+        };
+        Self {
+            repeat,
+            is_skipped: true,
+            ..Self::default()
+        }
+    }
+
     /// `recorded` and `results` cover only the cell's part of the run.
     pub fn new(scenario: Scenario, recorded: &Recorded, results: &Results) -> Self {
         let invoked = recorded
@@ -57,6 +72,7 @@ impl CellRecord {
         let catch_ups = Vec::from_iter(results.faults.iter().flat_map(|fault| &fault.returns));
         Self {
             repeat: results::sweep::repeat(scenario, recorded, results),
+            is_skipped: false,
             operations: Some(operations as u64),
             checkpoints: recorded
                 .samples

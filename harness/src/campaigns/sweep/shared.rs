@@ -155,7 +155,14 @@ impl<'a> SweepRun<'a> {
                 segment.record(checked, supplement)
             }
         };
-        self.pieces.iter().map(segment_record).collect()
+        let mut records = Vec::from_iter(self.pieces.iter().map(segment_record));
+        // The first cell is always recorded, so that a campaign cannot repeat one run for ever.
+        for (segment, record) in self.pieces.iter().zip(&mut records).skip(1) {
+            if !segment.was_reached(&checked.results) {
+                *record = Some(CellRecord::skipped());
+            }
+        }
+        records
     }
 }
 
@@ -173,6 +180,26 @@ impl CellSegment<'_> {
         let mut record = CellRecord::new(self.point.cell.scenario, &part, &measured);
         record.repeat.stretch = Some(interval);
         Some(record)
+    }
+
+    /// Returns whether the run has got as far as this segment. It skips its last faults if the earlier ones take too long.
+    pub fn was_reached(&self, results: &Results) -> bool {
+        let SegmentBounds {
+            changed_by,
+            first,
+            last,
+            ..
+        } = self.bounds;
+        let has_begun = |number: u32| results.faults.iter().any(|fault| fault.id == number);
+        // Settings that could not be applied are a failure of their cells.
+        let has_failed_to_start =
+            changed_by.is_some_and(has_begun) && self.interval(results).is_none();
+        let first_fault = if last >= first {
+            Some(first)
+        } else {
+            changed_by
+        };
+        has_failed_to_start || first_fault.is_none_or(has_begun)
     }
 
     /// Returns its interval of the run, or `None` if its settings were not applied.

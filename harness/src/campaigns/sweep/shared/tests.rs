@@ -116,10 +116,7 @@ fn each_lossless_power_loss_is_a_task_of_a_shared_run() {
     );
 }
 
-#[test]
-fn later_writes_are_not_attributed_to_a_power_loss() {
-    let (sweep, grid) = build(SPEC);
-    let run = choose(&sweep, &losses(&grid), Duration::from_secs(600));
+fn results_of_three_power_losses() -> Results {
     let step = |fault: u32, step: Step, seconds: u64| FaultRecord {
         fault,
         step,
@@ -143,12 +140,33 @@ fn later_writes_are_not_attributed_to_a_power_loss() {
             .chain([(Step::Heal, hit + 1), (Step::Healed, hit + 1)]);
         steps.map(move |(at, seconds)| (fault, at, seconds))
     });
-    let results = results::measure(&Recorded {
+    results::measure(&Recorded {
         faults: steps
             .map(|(fault, at, seconds)| step(fault, at, seconds))
             .collect(),
         ..Recorded::default()
-    });
+    })
+}
+
+#[test]
+fn the_cells_after_the_last_fault_that_began_were_not_reached() {
+    let (sweep, grid) = build(SPEC);
+    let run = choose(&sweep, &losses(&grid), Duration::from_secs(600));
+    let results = results_of_three_power_losses();
+    let reached = run.pieces[..6]
+        .iter()
+        .map(|segment| segment.was_reached(&results));
+    assert_eq!(
+        Vec::from_iter(reached),
+        [true, true, true, false, false, false]
+    );
+}
+
+#[test]
+fn later_writes_are_not_attributed_to_a_power_loss() {
+    let (sweep, grid) = build(SPEC);
+    let run = choose(&sweep, &losses(&grid), Duration::from_secs(600));
+    let results = results_of_three_power_losses();
     let second = &run.pieces[1];
     let interval = second.interval(&results).unwrap();
     assert_eq!((interval.from, interval.to), (2_000_000_000, 5_000_000_000));
