@@ -185,7 +185,35 @@ fn level(lowercase: &str) -> Option<Severity> {
 }
 
 fn is_frame(line: &str) -> bool {
-    line.starts_with([' ', '\t', '#'])
+    line.starts_with([' ', '\t', '#']) && !begins_record(line.trim_start())
+}
+
+/// Returns whether a text begins with a date, a time or a log level. Some servers indent every line of their logs.
+fn begins_record(text: &str) -> bool {
+    const TIMESTAMPS: [&str; 4] = ["0000-00-00", "0000/00/00", "00:00:00", "E0000 00:00"];
+    const FIRST_WORDS: [&str; 11] = [
+        "DEBUG", "INFO", "WARN", "WARNING", "ERROR", "SEVERE", "FATAL", "PANIC", "level", "time",
+        "ts",
+    ];
+    let text = text.trim_start_matches('[');
+    let shape = String::from_iter(
+        text.chars()
+            .take(16)
+            .map(|c| if c.is_ascii_digit() { '0' } else { c }),
+    );
+    let (word, rest) = text.split_at(
+        text.find(|c: char| !c.is_ascii_alphabetic())
+            .unwrap_or(text.len()),
+    );
+    // A frame of Python quotes a line of code, which may begin with `time.sleep(` or `ERROR = `.
+    let is_field = rest.starts_with('=');
+    let is_level = word.starts_with(char::is_uppercase)
+        && rest.starts_with([' ', ']', ':'])
+        && !rest.starts_with(" =");
+    TIMESTAMPS
+        .iter()
+        .any(|timestamp| shape.starts_with(timestamp))
+        || FIRST_WORDS.contains(&word) && (is_field || is_level)
 }
 
 /// Returns whether a crash report begins with this line.
@@ -232,6 +260,27 @@ mod tests {
         ] {
             assert_eq!(severity(line), expected, "{line}");
         }
+    }
+
+    #[test]
+    fn an_indented_record_is_no_frame() {
+        use super::{Severity, cause, severity};
+        for (line, expected) in [
+            (
+                "    2027-01-03T10:00:00.000Z [ERROR] raft: failed to append",
+                Severity::Error,
+            ),
+            ("  10:00:01 WARN slow disk", Severity::Warning),
+            ("\t[FATAL] no space", Severity::Crash),
+            ("  level=error msg=gone", Severity::Error),
+            ("  12: store::error::report", Severity::Normal),
+            ("    ERROR = load(path)", Severity::Normal),
+            ("    time.sleep(error.delay)", Severity::Normal),
+        ] {
+            assert_eq!(severity(line), expected, "{line}");
+        }
+        let log = "==> No TLS certificate\n    10:00:01 [ERROR] failed to append\n    10:00:02 [INFO] stopping";
+        assert_eq!(cause(log), "10:00:01 [ERROR] failed to append");
     }
 
     #[test]

@@ -158,10 +158,12 @@ pub fn with_consequences(kinds: &[String]) -> Vec<String> {
     all
 }
 
-/// Removes from an error what varies between runs: times, directories, and each word with a digit, which becomes `#`.
+/// Removes from an error what varies between runs: times, directories, the thread before its log level, and each word with a digit,
+/// which becomes `#` and loses its sign.
 pub fn mask(error: &str) -> String {
-    let words = error
-        .split_whitespace()
+    let words = Vec::from_iter(error.split_whitespace());
+    let words = without_thread(&words)
+        .iter()
         .map(|word| mask_word(word.rsplit('/').next().unwrap_or(word)));
     let has_no_letter = |word: &String| !word.contains(char::is_alphabetic);
     let is_time = |word: &String| has_no_letter(word) && word.contains("#:#:#");
@@ -174,6 +176,20 @@ pub fn mask(error: &str) -> String {
         .to_owned()
 }
 
+/// Returns the words from the log level on, if a name in brackets precedes that, as in `[SyncThread:1] ERROR`.
+fn without_thread<'w, 't>(words: &'w [&'t str]) -> &'w [&'t str] {
+    const LEVELS: [&str; 4] = ["INFO", "WARN", "ERROR", "FATAL"];
+    const MAX_WORDS_BEFORE_LEVEL: usize = 8;
+    let level = words
+        .iter()
+        .take(MAX_WORDS_BEFORE_LEVEL + 1)
+        .position(|word| LEVELS.contains(word));
+    match level {
+        Some(level) if level > 0 && words[level - 1].ends_with(']') => &words[level..],
+        _ => words,
+    }
+}
+
 fn mask_word(word: &str) -> String {
     let mut masked = String::new();
     for (_, part) in &word
@@ -182,6 +198,13 @@ fn mask_word(word: &str) -> String {
     {
         let part = String::from_iter(part);
         let varies = part.contains(|c: char| c.is_ascii_digit() || c == '#');
+        // The hyphen of `wal-9` joins two parts, and is no sign.
+        if varies
+            && let Some(before) = masked.strip_suffix('-')
+            && !before.ends_with(|c: char| c.is_alphanumeric() || c == '#' || c == '-')
+        {
+            masked.pop();
+        }
         masked += if varies { "#" } else { &part };
     }
     masked
@@ -212,6 +235,18 @@ mod tests {
             (
                 "[71] 2026-01-02T10:11:12.5Z FATAL peer 8e9e05c5 is gone",
                 "FATAL peer # is gone",
+            ),
+            (
+                "10:11:12.345 [QuorumPeer[myid=2](plain=/10.0.0.2:2181)] ERROR Digests differ: -381 and expected=-17",
+                "ERROR Digests differ: # and expected=#",
+            ),
+            (
+                "10:11:12.345 [Commit Processor:1] ERROR Digests differ: 381 and expected=17",
+                "ERROR Digests differ: # and expected=#",
+            ),
+            (
+                "[ERROR] raft: entries 3-9 are missing",
+                "[ERROR] raft: entries #-# are missing",
             ),
             ("# #:#:# walpb: crc mismatch", "walpb: crc mismatch"),
         ] {
