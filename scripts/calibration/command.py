@@ -29,7 +29,7 @@ def shakedown(program: Path, directory: Path, arguments: list[str], hosts: int =
     """Runs a command in a directory, and returns its JSON. With `hosts`, it finds their inventory in hosts.yaml."""
     command = [str(program), *arguments, "--json"]
     if hosts:
-        lab = [str(ROOT / "testbed/agent/tests/lab.sh"), str(hosts), "sh", "-c", WITH_INVENTORY, "sh"]
+        lab = ["env", f"LAB_DISK={directory.resolve() / 'disks'}", str(ROOT / "testbed/agent/tests/lab.sh"), str(hosts), "sh", "-c", WITH_INVENTORY, "sh"]
         command = ["unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "sh", "-c", WITH_SHARED_DIRECTORY, "sh", *lab, *command]
     log = directory / "stderr.log"
     with log.open("a") as errors:

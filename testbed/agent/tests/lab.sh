@@ -9,6 +9,9 @@
 # Creating the file `stop` there powers the machine off, and creating `start` powers it on again. A machine that reboots
 # restarts automatically and keeps its files.
 #
+# The machines' files are in memory. If LAB_DISK is a directory, shakedown's data goes there instead, so that a block device
+# counts what the servers write.
+#
 # If LAB_IMAGE is a directory that vagrant/make-box has filled for the key in its file `key`, the machines are virtual
 # machines instead, emulated without hardware support. They have their own kernels and clocks, but are slow.
 #
@@ -99,8 +102,8 @@ else
     user=vagrant host_keys=accept-new
     install -m 600 "$LAB_IMAGE/key" "$lab/key"
 fi
-printf 'defaults: {user: %s, key: %s/key, known_hosts: %s/known_hosts, host_keys: %s}\nhosts:\n' \
-    "$user" "$lab" "$lab" "$host_keys" > "$lab/hosts.yaml"
+printf 'defaults: {user: %s, key: %s/key, known_hosts: %s/known_hosts, host_keys: %s%s}\nhosts:\n' \
+    "$user" "$lab" "$lab" "$host_keys" "${LAB_DISK:+, dir: /srv/shakedown}" > "$lab/hosts.yaml"
 
 for i in $(seq "$count"); do
     dir=$lab/n$i
@@ -114,6 +117,10 @@ for i in $(seq "$count"); do
     mkdir -p "$dir/upper" "$dir/work" "$dir/root"
     mount -t overlay overlay -o "lowerdir=/,upperdir=$dir/upper,workdir=$dir/work" "$dir/root"
     root=$dir/root
+    if [ "${LAB_DISK:-}" != "" ]; then
+        mkdir -p "$LAB_DISK/n$i" "$root/srv"
+        mount --bind "$LAB_DISK/n$i" "$root/srv"
+    fi
     mkdir -p "$root/etc/ssh" "$root/root/.ssh" "$root/home/plain/.ssh"
     ssh-keygen -q -t ed25519 -N '' -C "n$i" -f "$root/etc/ssh/lab_key"
     cat > "$root/etc/ssh/lab.conf" <<EOF
