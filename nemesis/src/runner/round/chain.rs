@@ -52,6 +52,8 @@ pub(super) struct Chained {
     pub has_survived_error: bool,
     /// The crash or the hold that the caller must heal.
     pub in_force: Option<Injection>,
+    /// The earlier faults whose healing that crash has interrupted. Healing them would start the server again.
+    pub interrupted: Vec<Injection>,
 }
 
 /// A fault that has been injected at a site.
@@ -115,6 +117,8 @@ impl Round<'_, '_> {
                 .filter(|_| hit.action.is_error());
             if chain.stays_down && hit.action.is_crash() {
                 chained.in_force = Some(injection);
+                let has_victim = |fault: &mut Injection| fault.target.nodes.contains(&reached.node);
+                chained.interrupted = interrupted.extract_if(.., has_victim).collect();
                 chained.hits.push(hit);
                 break;
             }

@@ -263,6 +263,23 @@ fn an_installed_snapshot_is_proved_although_a_crash_has_reset_the_counter() {
 }
 
 #[test]
+fn a_server_stays_down_although_its_crash_has_interrupted_the_healing_of_a_kill() {
+    let steps = "[
+        {name: {as: absent, from: followers}},
+        {fault: {kind: kill, target: absent}},
+        {inject: {phase: recovery, on: absent, healing: absent, stay_down: true, hits: [{action: kill, at: after write lock}]}},
+        {wait: {ms: 5000}},
+        {fault: {kind: kill, target: leader}},
+        {wait: {leader: {among: all}}}]";
+    let explorer = Explorer::repeating(crate::scenario::tests::parse(steps));
+    let episode = &search(explorer, SLOW, 1, 1, Duration::from_secs(1))[0];
+    assert_eq!(episode.hits.len(), 1, "{episode:?}");
+    // One server of three cannot elect a leader.
+    let reason = episode.abandoned.as_deref().unwrap_or_default();
+    assert!(reason.contains("elected no leader"), "{episode:?}");
+}
+
+#[test]
 fn a_file_that_no_node_has_synced_is_lost_on_one_node_and_on_all() {
     let steps = "[{load: resume}, {lose-unsynced-files: {as: victim}}]";
     let mut actions = BTreeSet::new();

@@ -269,7 +269,7 @@ impl Play<'_, '_, '_> {
             let why = format!("no server reached `{}`", missed.at);
             self.round.episode.lock().abandoned.get_or_insert(why);
         }
-        if let Some(injection) = chained.in_force {
+        for injection in chained.interrupted.into_iter().chain(chained.in_force) {
             self.needs_scenario();
             let _ = self.keep(Some((injection, Instant::now())), None, Names::default());
         }
