@@ -1,6 +1,7 @@
 //! Tests that no failure passes in silence: a digest that differs or compares nothing, traffic that fails, or a server that had to be repaired.
 
 use crate::disk::{INVALID, VALID};
+use crate::faults::can_inject;
 use crate::runs::cluster_permit;
 use crate::sandbox::Sandbox;
 use crate::systems::store;
@@ -41,6 +42,31 @@ fn assert_reports(fields: &str, expected: i32, words: &str) {
 #[test]
 fn digests_are_compared_without_any_traffic() {
     assert_reports("settings: {state: different}", INVALID, "Digests differ");
+}
+
+#[test]
+fn a_bug_that_needs_no_fault_is_blamed_on_its_traffic_before_any_step_is_repeated() {
+    let Some(sandbox) = sandbox("settings: {state: poisoned}").filter(|_| can_inject("power-loss"))
+    else {
+        return;
+    };
+    sandbox.write(
+        "restart.yaml",
+        "steps: [{name: {as: one}}, {fault: {kind: kill, target: one}}, converge]",
+    );
+    let _permit = cluster_permit();
+    let command = "explore spec.yaml --scenario restart.yaml --only restart --fail-fast --for 3m --jobs 1 --json";
+    let (code, stdout, stderr) = sandbox.run(&Vec::from_iter(command.split(' ')));
+    assert_eq!(code, INVALID, "{stdout}{stderr}");
+    let summary: serde_json::Value = serde_json::from_str(&stdout).unwrap();
+    let finding = &summary["findings"][0];
+    assert_eq!(finding["attempts"][0]["change"], "no faults", "{finding}");
+    assert_eq!(finding["cause"]["conditions"], "no-fault", "{finding}");
+    assert_eq!(
+        finding["cause"]["traffic"],
+        serde_json::json!(["poison"]),
+        "{finding}"
+    );
 }
 
 #[test]

@@ -14,6 +14,7 @@ STATES = {
     "busy": lambda: 1,
     "hangs-once": lambda: 1,
     "different": lambda: NUMBER // 3,
+    "poisoned": lambda: NUMBER // 3 if LOG.with_name("poison").exists() else 0,
     "missing": lambda: None,
     "changing": lambda: {"uptime": time.monotonic()},
     "on-one": lambda: 1 if NUMBER == 1 else None,
@@ -40,6 +41,9 @@ class Mirror(BaseHTTPRequestHandler):
     def do_GET(self):
         if self.path == "/state":
             self.reply({"state": STATES[sys.argv[4]](), "leads": NUMBER == 1})
+        elif self.path.startswith("/touch/"):
+            LOG.with_name(self.path.rpartition("/")[2]).touch()
+            self.reply(None)
         elif self.path.startswith("/lists/"):
             appends = [line.rpartition("/") for line in LOG.read_text().split("\n")[:-1]]
             self.reply([int(value) for path, _, value in appends if path == self.path])

@@ -126,6 +126,8 @@ pub struct Observation {
     /// The points after which the disks have synced for the store.
     pub supplied_syncs: Vec<String>,
     pub has_short_interval: bool,
+    /// How long the load had run when it failed.
+    pub load_ms: u64,
 }
 
 /// How often the steps of a finding have failed.

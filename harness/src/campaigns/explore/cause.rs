@@ -92,6 +92,8 @@ fn injection(action: &str, phase: &str, point: &str) -> NeededInjection {
 pub(super) fn observe(run: &CheckedRun, suspects: &[Episode]) -> Observation {
     let mut seen = signs(&run.results);
     seen.responder = Responder::from_run(&run.recorded);
+    let marks = &run.results.marks;
+    seen.load_ms = marks.load_end.saturating_sub(marks.load_start) / 1_000_000;
     for hit in suspects
         .last()
         .into_iter()

@@ -1,7 +1,8 @@
 //! Reduces a violation to a finding by repeating the suspect episode on fresh clusters, with one condition relaxed each time.
 //!
-//! A round has many faults, so its last episode is only a suspect. It becomes the cause when it fails again alone. Likewise, a
-//! sync is called missing only if a run has passed in which the disk performed that sync and nothing else differed.
+//! A round has many faults, so its last episode is only a suspect. It becomes the cause when it fails again alone, and the same
+//! load passes without faults. Likewise, a sync is called missing only if a run has passed in which the disk performed that sync
+//! and nothing else differed.
 //!
 //! The work is done in turns, one for each [`Stage`], so that a rare bug cannot keep the others from being reproduced.
 
@@ -110,6 +111,14 @@ impl Trials<'_> {
     }
 
     async fn reproduce(&mut self, turn: u32) -> Result<Stage> {
+        if turn == 0
+            && let Some(mut failing) = self.failing_without_faults().await?
+        {
+            // The search can avoid the traffic as soon as this turn has named it.
+            self.apply(LESS_TRAFFIC, &mut failing).await?;
+            self.update_finding(&failing, Controls::default())?;
+            return Ok(Stage::Simplify(failing));
+        }
         if let Some(failing) = self.first_failing(turn).await? {
             if !self.violation.finding.is_reproduced {
                 self.update_finding(&failing, Controls::default())?;
@@ -129,6 +138,21 @@ impl Trials<'_> {
             finding.spec = self.launcher.write_round_spec(&finding.round)?;
         }
         Ok(Stage::Done)
+    }
+
+    /// Runs the load alone. A bug that needs no fault recurs with any episode, and would be blamed on an innocent one.
+    async fn failing_without_faults(&mut self) -> Result<Option<Box<Failing>>> {
+        let replay = self.violation.replay(&self.violation.suspects);
+        if self.violation.finding.is_reproduced
+            || replay.scenario.is_empty()
+            || !self.has_time_for_load_alone()
+        {
+            return Ok(None);
+        }
+        Ok(match self.decide(replay.without_faults()).await? {
+            Trial::Failed(failing) => Some(failing),
+            Trial::Passed | Trial::Undecided => None,
+        })
     }
 
     /// Tries the suspects of one turn, until one fails as the violation did.
@@ -176,7 +200,7 @@ impl Trials<'_> {
 
     /// What identifies the finding comes first, in case the time runs out.
     async fn simplify(&mut self, mut failing: Failing) -> Result<Stage> {
-        // This one short run may save all others.
+        // The first turn may have had no time for this run, which can save all others.
         if !failing.replay.scenario.is_empty() {
             self.adopt(failing.replay.without_faults(), &mut failing)
                 .await?;
@@ -370,6 +394,7 @@ impl Trials<'_> {
         let mut seen = setup.observe(run, episode.as_slice(), &finding);
         seen.kinds.clone_from(&self.seen.kinds);
         seen.errors.clone_from(&self.seen.errors);
+        seen.load_ms = self.seen.load_ms;
         let mut cause = self.proved_cause(&finding, replay);
         cause.responders.extend(
             seen.responder

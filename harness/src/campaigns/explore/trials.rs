@@ -24,7 +24,7 @@ const PASSES_PER_FAILURE: u32 = 4;
 /// The lower limit allows for steps that fail half of the time, and happen to have failed at once.
 pub(super) const MIN_REPETITIONS: u32 = 5;
 pub(super) const MAX_REPETITIONS: u32 = 25;
-/// A run without steps lasts this long for each repetition.
+/// A run without steps lasts this long for each repetition, and at least as long as the violation took to show.
 const LOAD_PER_REPETITION: Duration = Duration::from_secs(1);
 /// Limits of the duration of one run.
 const MIN_TIME: Duration = Duration::from_secs(4);
@@ -108,6 +108,16 @@ impl<'a> Trials<'a> {
             .any(|attempt| attempt.change == change && !attempt.failed && is_conclusive(attempt))
     }
 
+    fn load_time(&self, repetitions: u32) -> Duration {
+        let time_to_failure = Duration::from_millis(self.seen.load_ms).min(MAX_TIME);
+        time_to_failure.max(LOAD_PER_REPETITION * repetitions)
+    }
+
+    /// Returns whether a run without steps leaves half of the turn to the steps.
+    pub fn has_time_for_load_alone(&self) -> bool {
+        Instant::now() + 2 * (self.load_time(MIN_REPETITIONS) + MIN_TIME) <= self.deadline
+    }
+
     /// Repeats a variant until it fails, or has passed too often for that to be luck.
     pub async fn decide(&mut self, variant: Variant) -> Result<Trial> {
         if self.has_passed(&variant.change) {
@@ -130,7 +140,7 @@ impl<'a> Trials<'a> {
         let load_alone = replay
             .scenario
             .is_empty()
-            .then(|| LOAD_PER_REPETITION * repetitions);
+            .then(|| self.load_time(repetitions));
         self.is_cut_short |=
             session.interrupt().happened() || remaining < load_alone.unwrap_or(MIN_TIME);
         if self.is_cut_short {
