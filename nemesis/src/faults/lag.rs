@@ -151,8 +151,7 @@ impl Nemesis for Lag {
     fn limit(&self) -> Duration {
         // The last attempt waits for the compaction and for the follower.
         BLIND_ATTEMPTS.1
-            + compaction::LONG_INTERVAL_TIMEOUT
-            + 2 * compaction::TIMEOUT
+            + 2 * compaction::LONG_INTERVAL_TIMEOUT
             + CATCH_UP_TIMEOUT
             + Duration::from_secs(30)
     }

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 /// Maximum time to wait, for a store with a typical startup time.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
-/// The same for the writes of a long interval.
+/// The same for the writes of a long interval, or of the entries that a store keeps. An emulated machine takes a hundred per second.
 pub(super) const LONG_INTERVAL_TIMEOUT: Duration = Duration::from_secs(180);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -69,7 +69,11 @@ pub(super) async fn by_indexes(
         .monitor()
         .is_some_and(|monitor| monitor.entries_kept().is_some());
     let uses_filler = keeps_entries && filler::is_supported(ctx.system.as_ref());
-    let timeout = if uses_filler { 2 * TIMEOUT } else { TIMEOUT };
+    let timeout = if uses_filler {
+        LONG_INTERVAL_TIMEOUT
+    } else {
+        TIMEOUT
+    };
     let passed = View::until(ctx, timeout, POLL_INTERVAL, |view| {
         let leader = view.leader().filter(|leader| *leader != follower);
         let leader_status = leader.and_then(|leader| view.status(leader));
