@@ -14,10 +14,10 @@ use std::process::Command;
 
 /// Returns whether the program prints its version.
 pub fn is_installed(program: &str) -> bool {
-    let argument = if ["etcdctl", "go"].contains(&program) {
-        "version"
-    } else {
-        "--version"
+    let argument = match program {
+        "etcdctl" | "go" => "version",
+        "ssh" => "-V",
+        _ => "--version",
     };
     let found = Command::new(program).arg(argument).output();
     found.is_ok_and(|output| output.status.success())
