@@ -61,6 +61,7 @@ pub mod model;
 mod names;
 #[cfg(feature = "page")]
 pub mod page;
+mod prefixes;
 mod recorder;
 mod registry;
 pub mod special;

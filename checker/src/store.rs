@@ -114,6 +114,13 @@ pub fn object_type(key: &Key) -> ObjectType {
     }
 }
 
+/// The stream whose watchers also request progress notifications.
+#[doc(hidden)]
+pub const STREAM_WITH_PROGRESS: i64 = STREAMS.start + 1;
+/// The value of a progress notification among the events that a watch returns.
+#[doc(hidden)]
+pub const PROGRESS: &str = "progress";
+
 /// Returns whether a key is in [`STREAMS`].
 pub fn is_stream(key: &Key) -> bool {
     BlockType::of_block(block_of(key)) == BlockType::Streams

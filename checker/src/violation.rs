@@ -93,6 +93,8 @@ anomalies! {
     ReorderedEvent "reordered event",
     RepeatedEvent "repeated or out-of-order event",
     WatchersDisagree "watchers disagree",
+    EventBeforeStart "event before the start of a watch",
+    EarlyProgress "early progress notification",
 }
 
 /// Returns the stable name and the phrase of each anomaly, except those of transactions.

@@ -12,6 +12,13 @@ steps:
         - wait: {ms: 300}
       - - load: resume
         - wait: {ms: 1500} # Another snapshot is written.
+      # A second snapshot is sent before the first has been installed.
+      - - needs: [three-nodes, frequent-snapshots]
+        - name: {as: senders, except: victim, count: all}
+        - fault: {kind: partition, target: victim, as: cut}
+        - wait: {compaction: {on: senders, restart: if-faster}}
+        - heal: cut
+        - wait: {ms: 1000}
   # The next snapshot may repair the disk, and a crash hides damage in memory, so both orders are tried.
   - choose:
       - [{heal: victim}, {wait: {ms: 100}}]

@@ -49,9 +49,6 @@ pub struct Avoided {
     pub injections_in_recovery: Vec<(Action, Point)>,
     pub torn_writes: bool,
     pub kinds: Vec<Kind>,
-    /// The kinds that are only left out at crash points. A store may fail whenever a write is torn, and yet survive the power
-    /// losses of an idle server that a scenario needs.
-    pub kinds_at_points: Vec<Kind>,
     pub tasks: Vec<String>,
     pub scenarios: Vec<String>,
     /// The scenarios that lead to these are left out too.

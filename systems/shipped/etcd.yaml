@@ -305,6 +305,22 @@ operations:
       value: json.kv.key|unbase64
       removed: {json.type: DELETE}
       compacted: json.result.compact_revision
+      future-starts: true
+  # The body has two messages: the first creates the watch, and the second requests a notification.
+  watch-progress:
+    let: {first: "{key}/", end: "{key}0"}
+    post: /v3/watch
+    body: '{{"create_request": {{"key": "{first|base64}", "range_end": "{end|base64}", "start_revision": "{from}"}}}} {{"progress_request": {{}}}}'
+    ok: {status: 200, json.error: null}
+    events:
+      each: json.result.events
+      position: json.kv.mod_revision
+      value: json.kv.key|unbase64
+      removed: {json.type: DELETE}
+      compacted: json.result.compact_revision
+      progress:
+        if: {json.result.watch_id: "-1", json.result.created: null}
+        position: json.result.header.revision
   # A key for each element, in the order of their creation: one request, and no read before the write.
   append:
     let: {element: "{key}/{value}"}

@@ -97,6 +97,10 @@ pub struct Promises {
     pub has_learners: bool,
     /// Whether one server alone is a supported deployment too.
     pub runs_alone: bool,
+    /// Whether a watch may begin in the future.
+    pub watches_future: bool,
+    /// Whether a watch can request progress notifications.
+    pub notifies_progress: bool,
 }
 
 /// How the servers notice that their leader has gone silent.

@@ -44,6 +44,8 @@ pub use exchanges::Exchange;
 pub use guarantees::{Durability, Guarantees, Interval, IntervalSetting, Unit};
 pub use null::Null;
 pub use processes::Processes;
+#[doc(hidden)]
+pub use processes::Restarted;
 pub use registry::{by_name, list};
 pub use releases::Releases;
 pub use snapshots::{SnapshotRules, Snapshots};

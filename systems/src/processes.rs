@@ -7,7 +7,7 @@ use std::fmt::Display;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use testbed::process::exit_status;
 use testbed::{Node, NodeId, Process, ProcessState, Program, Signal};
 
@@ -21,6 +21,17 @@ pub struct Processes {
     servers: Mutex<BTreeMap<NodeId, Server>>,
     /// All log files, including those of servers that have exited.
     logs: Mutex<BTreeMap<NodeId, BTreeSet<PathBuf>>>,
+    /// The restarts that nobody has taken yet.
+    restarts: Mutex<BTreeMap<NodeId, Vec<Restarted>>>,
+}
+
+/// The moment at which a node's log passed from one server process to the next.
+#[doc(hidden)]
+pub struct Restarted {
+    pub at: Instant,
+    pub log: PathBuf,
+    /// Length of the log at that moment, or 0 if it is on another machine.
+    pub log_bytes: u64,
 }
 
 #[derive(Clone)]
@@ -40,6 +51,7 @@ impl Processes {
             system,
             servers: Mutex::default(),
             logs: Mutex::default(),
+            restarts: Mutex::default(),
         }
     }
 
@@ -60,6 +72,13 @@ impl Processes {
     pub fn clear(&self) {
         self.servers.lock().clear();
         self.logs.lock().clear();
+        self.restarts.lock().clear();
+    }
+
+    /// Returns the restarts of a node's server since the last call.
+    #[doc(hidden)]
+    pub fn take_restarts(&self, node: &NodeId) -> Vec<Restarted> {
+        self.restarts.lock().remove(node).unwrap_or_default()
     }
 
     /// Returns all files that the servers of a node have logged to.
@@ -90,6 +109,15 @@ impl Processes {
             )));
         }
         let log_start = length(&program.log);
+        if self.logs(id).contains(&program.log) {
+            let restarted = Restarted {
+                at: Instant::now(),
+                log: program.log.clone(),
+                log_bytes: log_start,
+            };
+            let mut restarts = self.restarts.lock();
+            restarts.entry(id.clone()).or_default().push(restarted);
+        }
         let process = node.spawn_server(program).await?;
         self.adopt(node, process.clone(), program.log.clone());
         if let Some(server) = self.servers.lock().get_mut(id) {

@@ -3,15 +3,18 @@
 //!
 //! [`Op::Publish`] produces an event with its value, and [`Op::Remove`] produces one with the negated value. A response
 //! to [`Op::Watch`] asserts that the stream has no other events up to its last position. A watcher may lag arbitrarily.
+//! An entry with the value [`PROGRESS`] is a progress notification: all events up to its position have been delivered.
 
 use crate::findings::{Case, Findings, examine, who};
 use crate::history::{Operation, elements};
+use crate::prefixes::PrefixChecker;
 use crate::registry::{Create, Definition, Reads};
-use crate::verdict::{Budget, Checker, Validity, Verdict};
+use crate::store::PROGRESS;
+use crate::verdict::{Budget, Checker, OnlineChecker, Validity, Verdict};
 use crate::violation::Anomaly;
 use crate::{History, Key, Op, Ret, Value};
 use std::collections::BTreeMap;
-use std::ops::Bound::Excluded;
+use std::ops::Bound::{Excluded, Included};
 
 pub(super) static DEFINITION: Definition = Definition {
     name: "watch",
@@ -23,13 +26,15 @@ pub(super) static DEFINITION: Definition = Definition {
     create: Create::Plain(|| Box::new(Subscriptions)),
 };
 
-const KINDS: [(&str, &str); 6] = [
+const KINDS: [(&str, &str); 8] = [
     ("repeated", "repeated or out-of-order deliveries"),
     ("diverged", "events that differ between watchers"),
     ("skipped", "responses that skip events"),
     ("lost", "lost events"),
     ("reordered", "reordered events"),
     ("unexpected", "unexpected events"),
+    ("before_start", "events before the start of their watches"),
+    ("early_progress", "early progress notifications"),
 ];
 
 /// Checks the streams of a history, in O(n log n).
@@ -48,6 +53,8 @@ struct Stream<'h> {
     positions: BTreeMap<i64, (i64, OpRef<'h>)>,
     /// Pairs of positions that a watch reported as consecutive, and that watch.
     steps: BTreeMap<(i64, i64), OpRef<'h>>,
+    /// The position of a watcher and the later one of its progress notification, and that watch.
+    notifications: BTreeMap<(i64, i64), OpRef<'h>>,
     compactions: usize,
     /// The reason why the stream cannot be checked.
     uncheckable: Option<String>,
@@ -72,6 +79,10 @@ impl Checker for Subscriptions {
     /// Shrinking calls this on subhistories, which may lack the write of an event.
     fn decide(&self, history: &History, budget: Budget) -> Validity {
         check_streams(history, budget, false).valid
+    }
+
+    fn watch(&self, budget: Budget) -> Option<Box<dyn OnlineChecker>> {
+        Some(Box::new(PrefixChecker::new(*self, budget)))
     }
 }
 
@@ -109,6 +120,7 @@ fn check_streams(history: &History, budget: Budget, is_whole: bool) -> Verdict {
                 return Ok(Verdict::unknown(why));
             }
             stream.skipped(&mut findings);
+            stream.early_progress(&mut findings);
             stream.unexpected(is_whole, &mut findings);
             pending += stream.check_real_time_order(&mut findings);
             events += stream.events.len();
@@ -155,12 +167,20 @@ impl<'h> Stream<'h> {
         watch: OpRef<'h>,
         findings: &mut Findings,
     ) {
+        let began_in_future = self.events.range(last..).next().is_none();
+        let start = last;
         for pair in delivered_events {
             let (at, event) = match *pair {
                 (Key::Int(at), Value::Int(event)) => (at, event),
                 (Key::Int(at), Value::Nil) => {
                     self.compactions += 1;
                     last = last.max(at);
+                    continue;
+                }
+                (Key::Int(at), Value::Text(ref text)) if &**text == PROGRESS => {
+                    if at > last {
+                        self.notifications.entry((last, at)).or_insert(watch);
+                    }
                     continue;
                 }
                 (ref at, ref event) => {
@@ -178,7 +198,15 @@ impl<'h> Stream<'h> {
                     describe_event(event)
                 )
             };
-            if at <= last {
+            if at <= start && began_in_future {
+                findings.add("before_start", || {
+                    let description = format!(
+                        "{}, although it had asked for the events after position {start}",
+                        describe_delivery()
+                    );
+                    Case::new(Anomaly::EventBeforeStart.seen(description), [watch])
+                });
+            } else if at <= last {
                 findings.add("repeated", || {
                     Case::new(
                         Anomaly::RepeatedEvent.seen(format!(
@@ -233,6 +261,23 @@ impl<'h> Stream<'h> {
                         describe_event(event),
                         who(other)));
                     Case::new(violation, [other, watch])
+                });
+            }
+        }
+    }
+
+    fn early_progress(&self, findings: &mut Findings) {
+        for (&(from, to), &watch) in &self.notifications {
+            let mut missing = self.events.range((Excluded(from), Included(to)));
+            if let Some((at, &(event, other))) = missing.next() {
+                findings.add("early_progress", || {
+                    let description = format!(
+                        "{} was notified that it had all events up to position {to}, but it was at {from} and lacked {}, which {} received at {at}",
+                        who(watch),
+                        describe_event(event),
+                        who(other)
+                    );
+                    Case::new(Anomaly::EarlyProgress.seen(description), [other, watch])
                 });
             }
         }

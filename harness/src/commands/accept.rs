@@ -73,7 +73,7 @@ pub fn run(args: &Accept) -> Result<u8> {
         for (entry, is_new) in &accepted {
             let what = if *is_new { "added" } else { "already known as" };
             super::print_escaped(format_args!("{what} {}: {}", entry.name, entry.title));
-            if entry.failure_rate.failed == 0 && !entry.matches.is_identified_by_error() {
+            if entry.failure_rate.failed == 0 && !entry.matches.is_identified_by_signs() {
                 println!("  It has not been reproduced, so it only matches where it was seen. Run `shakedown shrink` first, or widen it by hand.");
             }
         }
@@ -107,10 +107,19 @@ fn findings(directory: &Path) -> Result<Vec<Found>> {
             let is_its_run = |run: &String| path.starts_with(exploration.join(run));
             exploration.starts_with(&path) || is_its_run(&finding.run) || is_its_run(&finding.round)
         };
-        let selected = summary.findings.iter().filter(is_selected);
-        found.extend(
-            selected.map(|finding| (finding.clone(), summary.clone(), exploration.clone())),
-        );
+        let selected = summary.findings.iter().filter(is_selected).cloned();
+        let mut selected = Vec::from_iter(selected.flat_map(|merged| {
+            let mut entries = merged.into_entries();
+            // The runs of the oldest repeats may have been removed.
+            let mut repeats = entries.split_off(1);
+            repeats.retain(|repeat| exploration.join(&repeat.finding.run).exists());
+            entries.into_iter().chain(repeats)
+        }));
+        if !exploration.starts_with(&path) {
+            selected.retain(|merged| is_selected(&merged));
+        }
+        let with_exploration = |finding| (finding, summary.clone(), exploration.clone());
+        found.extend(selected.into_iter().map(with_exploration));
     }
     // A finding that was reproduced has the better cause.
     found.sort_by_key(|(merged, ..)| !merged.finding.is_reproduced);
@@ -148,8 +157,8 @@ fn entry(
     let hash = workloads::seed::derive(0, &identity) % (1 << 24);
     entry.name = (finding.known.clone()).unwrap_or(format!("{}-{hash:06x}", finding.symptom));
     let mut title = entry.matches.title();
-    if !entry.matches.is_identified_by_error() || entry.matches.missing_sync.is_some() {
-        let preposition = if finding.is_reproduced { "by" } else { "after" };
+    if !entry.matches.is_identified_by_signs() || entry.matches.missing_sync.is_some() {
+        let preposition = if finding.has_control() { "by" } else { "after" };
         title += &format!(
             ", {preposition} {}",
             entry.matches.describe().replace('`', "")

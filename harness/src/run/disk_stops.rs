@@ -2,12 +2,13 @@
 //!
 //! A store that cannot write or trust its data is right to stop, and many do so with a panic or a failed assertion. The
 //! checks `crashes` and `log-patterns` allow that. `recovery` and the history checks require the server to restart
-//! without data loss.
+//! without data loss. An error excuses only the process that got it, and not the one that is started in its place.
 
 use super::consequences::{Consequences, DiskEffect};
 use super::recovery::SECOND;
 use super::server_logs::{ServerLogs, complaints};
 use checker::fault_windows::FaultWindow;
+use checker::history::faults::{FaultRecord, Step};
 use std::ops::RangeInclusive;
 use std::path::Path;
 
@@ -45,25 +46,35 @@ pub struct DiskStops {
 }
 
 impl DiskStops {
-    pub fn new(node: &str, faults: &[FaultWindow], logs: &ServerLogs) -> Self {
+    pub fn new(node: &str, records: &[FaultRecord], logs: &ServerLogs) -> Self {
         let mut periods = Vec::new();
+        // For each period, the time until which a disk error in the log extends it, and its latest possible end.
+        let mut limits = Vec::new();
+        let faults = FaultWindow::from_records(records);
         for fault in faults.iter().filter(|fault| fault.hits(node)) {
             let end = match Consequences::from_name(&fault.kind).disk {
                 DiskEffect::Errors => fault.to,
                 DiskEffect::Corruption => None,
                 DiskEffect::None => continue,
             };
-            periods.push(fault.from..=end.map_or(u64::MAX, |end| end + GRACE));
+            let replaced_at = end
+                .and_then(|end| {
+                    logs.next_restart(node, healing_time(fault, records).unwrap_or(end))
+                })
+                .unwrap_or(u64::MAX);
+            let end = end.map_or(u64::MAX, |end| end + GRACE);
+            periods.push(fault.from..=end.min(replaced_at));
+            limits.push((end.saturating_add(MAX_DELAY), replaced_at));
         }
         if !periods.is_empty() {
-            let faults = periods.clone();
             logs.read_all(node, |line| {
-                if let Some(time) = line.time.filter(|_| names_disk_error(&line.text)) {
-                    for (period, fault) in periods.iter_mut().zip(&faults) {
-                        if (*fault.start()..=fault.end().saturating_add(MAX_DELAY)).contains(&time)
-                        {
-                            *period = *period.start()..=(*period.end()).max(time + GRACE);
-                        }
+                let Some(time) = line.time else { return };
+                for (period, (noticed_by, replaced_at)) in periods.iter_mut().zip(&limits) {
+                    if (*period.start()..=*noticed_by).contains(&time)
+                        && names_disk_error(&line.text)
+                    {
+                        let end = (*period.end()).max(time + GRACE);
+                        *period = *period.start()..=end.min(*replaced_at);
                     }
                 }
             });
@@ -97,6 +108,14 @@ impl DiskStops {
         });
         ranges
     }
+}
+
+/// Returns when the disk began to work again. A server that is started after that has got no error.
+fn healing_time(fault: &FaultWindow, records: &[FaultRecord]) -> Option<u64> {
+    let mut steps = records.iter();
+    let intent = steps.find(|record| record.step == Step::Intend && record.time == fault.from)?;
+    let healing = steps.find(|record| record.fault == intent.fault && record.step == Step::Heal)?;
+    Some(healing.time)
 }
 
 /// Returns whether a line that matched a pattern of this category can be part of a deliberate stop. That excludes

@@ -476,8 +476,9 @@ impl<'a> RunState<'a> {
 
     /// Stops the observers and the recorder, compares the replicas, and returns the remarks on the whole run.
     async fn end(mut self) -> Result<Vec<String>> {
+        let has_lost_server = self.has_failed();
         let has_failed =
-            self.has_failed() || self.prepared.spec.fail_fast && *self.violation.borrow();
+            has_lost_server || self.prepared.spec.fail_fast && *self.violation.borrow();
         self.watchers.finish().await?;
         self.stored.marks.end = self.clock.now();
         self.recorder.finish()?;
@@ -510,10 +511,12 @@ impl<'a> RunState<'a> {
         let only_measures = self.prepared.plan.paces_itself()
             && spec.traffic.is_empty()
             && self.prepared.explorer.is_none();
+        // Watchers are the first to notice replicas that number their events differently. Only the digests say that they do.
+        let explains_watches = !has_lost_server && self.prepared.workload.model().contains("watch");
         if let Some(ctx) = &self.nemesis
             && !only_measures
             && spec.compare_replicas
-            && !has_failed
+            && (!has_failed || explains_watches)
         {
             let gaps =
                 replicas::compare_finally(ctx, &self.written, self.directory, self.interrupt)
@@ -609,6 +612,7 @@ fn online_checker_remarks(
     let verdicts = verdicts.unwrap_or_default().into_iter();
     verdicts
         .filter(|verdict| verdict.valid == Validity::Unknown)
+        .filter(|verdict| verdict.unknown_reason() != Some(checker::UnknownReason::TooLittleData))
         .map(|verdict| format!("checking during the run gave up: {}", verdict.reason))
         .collect()
 }

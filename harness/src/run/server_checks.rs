@@ -105,7 +105,7 @@ pub fn check(
     let last_probe = probes.last().map(|probe| probe.done);
     let end = last_probe.max(history.events.last().map(|event| event.time));
     let logs = ServerLogs::new(directory, end.unwrap_or(0));
-    let stops = disk_stops(run, &windows, &logs);
+    let stops = disk_stops(run, faults, &logs);
     let (mut events, unreadable) = match events::read(directory) {
         Ok(events) => (events, None),
         Err(error) => (Vec::new(), Some(Verdict::unknown(error.to_string()))),
@@ -199,14 +199,15 @@ pub async fn await_logged_violation(directory: RunDir, run: Run, clock: Clock) {
         let (inputs, began) = (inputs.clone(), Instant::now());
         let search = testbed::blocking::spawn(move || {
             let (directory, run) = &*inputs;
-            let windows = FaultWindow::from_records(&directory.read_faults().ok()?.items);
+            let faults = directory.read_faults().ok()?.items;
+            let windows = FaultWindow::from_records(&faults);
             let logs = ServerLogs::new(directory, clock.now());
             Some(
                 search_logs(
                     directory,
                     run,
                     &logs,
-                    &disk_stops(run, &windows, &logs),
+                    &disk_stops(run, &faults, &logs),
                     &windows,
                 )
                 .valid,
@@ -221,7 +222,7 @@ pub async fn await_logged_violation(directory: RunDir, run: Run, clock: Clock) {
 
 fn disk_stops<'a>(
     run: &'a Run,
-    faults: &[FaultWindow],
+    faults: &[FaultRecord],
     logs: &ServerLogs,
 ) -> BTreeMap<&'a str, DiskStops> {
     let nodes = run.nodes.iter();
@@ -515,6 +516,32 @@ pub(super) mod tests {
             run_checks(&directory, &[], &[])[LOG_PATTERNS].reason,
             "n2 logged a panic (nodes/n2/strata.log:2): thread 'raft' panicked at term.rs:3:1:"
         );
+    }
+
+    #[test]
+    fn an_io_error_excuses_the_process_that_got_it_but_not_its_successor() {
+        let (old, new) = ("panic: cannot write the WAL\n", "panic: assertion failed\n");
+        for (log, expected) in [
+            (old.to_owned(), Validity::Valid),
+            (format!("{old}{new}"), Validity::Invalid),
+        ] {
+            let root = tempfile::tempdir().unwrap();
+            let directory = run_dir(root.path());
+            fs::write(directory.node("n1").unwrap().join("server.log"), &log).unwrap();
+            // One poll sees the lines of both processes.
+            let offsets = [(1_060u64, log.len(), false), (1_020, old.len(), true)].map(|(ms, bytes, is_restart)| {
+                serde_json::json!({"time": ms * 1_000_000, "node": "n1", "file": "server.log", "bytes": bytes, "is_restart": is_restart})
+            });
+            let offsets = format!("{}\n{}\n", offsets[0], offsets[1]);
+            fs::write(directory.path().join("log-offsets.jsonl"), offsets).unwrap();
+            let faults = [("intend", 1_000u64), ("effective", 1_001), ("heal", 1_010), ("healed", 1_200)].map(|(step, ms)| {
+                let record = serde_json::json!({"fault": 1, "step": step, "time": ms * 1_000_000, "kind": "disk-error", "targets": ["n1"]});
+                serde_json::from_value::<FaultRecord>(record).unwrap()
+            });
+            let verdict = &run_checks(&directory, &faults, &[])[LOG_PATTERNS];
+            assert_eq!(verdict.valid, expected, "{}", verdict.reason);
+            assert!(!verdict.reason.contains("WAL"), "{}", verdict.reason);
+        }
     }
 
     #[test]

@@ -4,7 +4,7 @@
 //! in `log-offsets.jsonl` whenever it has grown, and a line's time is that of the first record that includes it.
 //! `quotation` chooses the line that explains a failure, and `complaints` those that are findings although the server goes on.
 
-pub(super) mod complaints;
+pub(crate) mod complaints;
 mod quotation;
 
 pub use quotation::{Quotations, errors_only_after};
@@ -40,6 +40,9 @@ pub struct Offset {
     node: String,
     file: String,
     bytes: u64,
+    /// Whether a new server process began to write the log at this time. Such a record is exact, but may be out of order.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_restart: bool,
 }
 
 /// Opens the file of offsets for appending.
@@ -60,22 +63,29 @@ pub async fn record_offsets(
     };
     let mut sizes = HashMap::new();
     while !*stop.borrow() {
+        let offset = |time, log: &Path, bytes, is_restart| Offset {
+            time,
+            node: node.id().to_string(),
+            file: file_name(log),
+            bytes,
+            is_restart,
+        };
+        let mut records = Vec::new();
         for log in servers.processes().logs(node.id()) {
             let size = tokio::time::timeout(Duration::from_secs(1), node.bytes(&log)).await;
             if let Ok(Ok(bytes)) = size
                 && sizes.insert(log.clone(), bytes) != Some(bytes)
             {
-                let offset = Offset {
-                    time: clock.now(),
-                    node: node.id().to_string(),
-                    file: file_name(&log),
-                    bytes,
-                };
-                // Without offsets, lines only lack their times. A full disk ends the run elsewhere.
-                if let Err(error) = offsets.append(&offset) {
-                    return tracing::error!(%error, "cannot record log offsets");
-                }
+                records.push(offset(clock.now(), &log, bytes, false));
             }
+        }
+        for restart in servers.processes().take_restarts(node.id()) {
+            let time = clock.time_of(restart.at);
+            records.push(offset(time, &restart.log, restart.log_bytes, true));
+        }
+        // Without offsets, lines only lack their times. A full disk ends the run elsewhere.
+        if let Err(error) = records.iter().try_for_each(|record| offsets.append(record)) {
+            return tracing::error!(%error, "cannot record log offsets");
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -86,6 +96,7 @@ pub struct ServerLogs {
     root: PathBuf,
     /// Times and sizes, by node and file name.
     offsets: BTreeMap<(String, String), Vec<(u64, u64)>>,
+    restarts: Vec<Offset>,
     /// The time of the lines that were written before the load began.
     start: u64,
     /// When the run ended: the time of lines that were written after the last record.
@@ -108,6 +119,8 @@ impl ServerLogs {
         let recorded = read_lines::<Offset>(&directory.path().join(OFFSETS_FILE));
         let mut offsets: BTreeMap<_, Vec<_>> = BTreeMap::new();
         let recorded = recorded.map(|read| read.items).unwrap_or_default();
+        let (restarts, recorded): (Vec<_>, Vec<_>) =
+            recorded.into_iter().partition(|offset| offset.is_restart);
         // The first poll of each node is at about the same time.
         let start = recorded
             .first()
@@ -123,9 +136,16 @@ impl ServerLogs {
         Self {
             root: directory.path().to_owned(),
             offsets,
+            restarts,
             start,
             end,
         }
+    }
+
+    /// Returns when a node's server was first started again after `time`, if that is recorded.
+    pub fn next_restart(&self, node: &str, time: u64) -> Option<u64> {
+        let own = self.restarts.iter().filter(|restart| restart.node == node);
+        own.map(|restart| restart.time).find(|at| *at >= time)
     }
 
     /// Returns the logs in a node's directory. Files in the server's own directories are data.
@@ -157,6 +177,8 @@ impl ServerLogs {
     /// Calls `visit` with each line of a log.
     pub fn read(&self, node: &str, file: &Path, mut visit: impl FnMut(&LogLine)) -> io::Result<()> {
         let sizes = self.offsets.get(&(node.to_owned(), file_name(file)));
+        let is_own = |restart: &&Offset| restart.node == node && restart.file == file_name(file);
+        let restarts = Vec::from_iter(self.restarts.iter().filter(is_own));
         let log = File::open(file)?;
         let length = log.metadata()?.len();
         // Only the end of a huge remote log was downloaded.
@@ -189,7 +211,10 @@ impl ServerLogs {
             line.number += 1;
             line.time = sizes.map(|sizes| {
                 let record = sizes.get(sizes.partition_point(|(_, bytes)| *bytes <= offset));
-                record.map_or(self.end, |(time, _)| *time)
+                let time = record.map_or(self.end, |(time, _)| *time);
+                // A server may be restarted between two polls, and its last words must not be taken for its successor's.
+                let next = restarts.get(restarts.partition_point(|each| each.bytes <= offset));
+                next.map_or(time, |restart| time.min(restart.time))
             });
             line.text.clear();
             line.text
@@ -271,6 +296,7 @@ pub(super) mod tests {
         for (second, line) in lines {
             log += &format!("{line}\n");
             let offset = Offset {
+                is_restart: false,
                 time: second * SECOND,
                 node: "n1".into(),
                 file: "server.log".into(),

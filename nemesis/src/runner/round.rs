@@ -39,14 +39,13 @@ const REPETITIONS_PER_ABANDONMENT: usize = 5;
 
 /// The kinds of fault that a round leaves out.
 struct Omitted {
-    at_points: Vec<Kind>,
-    in_steps: Vec<Kind>,
+    kinds: Vec<Kind>,
     torn_writes: bool,
 }
 
 impl Omitted {
     fn has(&self, action: Action) -> bool {
-        self.at_points.contains(&action.kind())
+        self.kinds.contains(&action.kind())
             || self.torn_writes && action.base() == Action::TornWrite
     }
 }
@@ -113,11 +112,8 @@ impl<'r, 'a> Round<'r, 'a> {
         if actions.len() > state.scheduler.actions.len() {
             state.scheduler.actions.clone_from(&actions);
         }
-        let in_steps = [&state.excluded[..], &avoided.kinds].concat();
-        let at_points = [&in_steps[..], &avoided.kinds_at_points].concat();
         let omitted = Omitted {
-            at_points,
-            in_steps,
+            kinds: [&state.excluded[..], &avoided.kinds].concat(),
             torn_writes: avoided.torn_writes,
         };
         actions.retain(|action| !omitted.has(*action));

@@ -1,6 +1,7 @@
 //! Derives the verdict, the coverage and the merged findings of an exploration from its records.
 
 mod functions;
+mod groups;
 mod identity;
 #[doc(hidden)]
 pub mod kinds;
@@ -9,17 +10,19 @@ mod status;
 mod triggers;
 
 pub use functions::FunctionCoverage;
-pub use identity::has_effect_of;
+pub use groups::MergedFinding;
+pub use identity::{NO_FAULTS, has_effect_of};
 pub use scenarios::{ScenarioCoverage, SituationCoverage};
 pub use status::{FIXED_CHANCE, FindingState, FindingStatus};
 pub use triggers::Trigger;
 
+use self::groups::merge;
 use crate::amounts::pluralize;
 use crate::records::explore::{
     Entry, Exploration, Finding, Injection, Outcome, Round, ScenarioRecord, Site, SiteCoverage,
     StepTime, Store, Tally,
 };
-use crate::records::known::{Cause, FindingHistory, KnownFinding};
+use crate::records::known::{FindingHistory, KnownFinding};
 use crate::records::run_dir::Result;
 use checker::Validity;
 use itertools::Itertools;
@@ -81,22 +84,6 @@ pub struct Summary {
     pub violations: Vec<Finding>,
 }
 
-/// A finding, and the other violations that match it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct MergedFinding {
-    #[serde(flatten)]
-    pub finding: Finding,
-    /// The rounds that found it again.
-    pub also_in: Vec<String>,
-    /// The known finding that comes closest, and how to merge them.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub resembles: Option<String>,
-    /// The causes of those rounds.
-    #[serde(skip)]
-    pub(crate) other_causes: Vec<Cause>,
-}
-
 impl Store {
     /// Summarizes the records so far. The exploration may still be running.
     pub fn summary(&self) -> Result<Summary> {
@@ -131,7 +118,7 @@ impl Summary {
                 Entry::Finding(finding) => {
                     match findings
                         .iter_mut()
-                        .find(|earlier| earlier.round == finding.round)
+                        .find(|earlier| earlier.is_record_of(finding))
                     {
                         Some(earlier) => earlier.clone_from(finding),
                         None => findings.push((**finding).clone()),
@@ -614,48 +601,6 @@ fn position_of(sites: &mut Vec<SiteCoverage>, site: &Site, predecessor: Option<u
             sites.insert(at, SiteCoverage { site, actions });
             at
         })
-}
-
-/// Returns findings that together cover all of these, in the order of their first appearance.
-fn merge(mut findings: Vec<Finding>) -> Vec<MergedFinding> {
-    let order = Vec::from_iter(findings.iter().map(|finding| finding.round.clone()));
-    // The one about which most is known stands for the others.
-    findings.sort_by_key(|finding| {
-        match (finding.is_reproduced, finding.is_reduction_unfinished) {
-            (true, false) => 0,
-            (true, true) => 1,
-            (false, _) => 2,
-        }
-    });
-    let mut merged: Vec<MergedFinding> = Vec::new();
-    for finding in findings {
-        match merged
-            .iter_mut()
-            .find(|first| first.finding.covers(&finding))
-        {
-            Some(first) => {
-                first.finding.found_after_s =
-                    first.finding.found_after_s.min(finding.found_after_s);
-                first.also_in.push(finding.round);
-                first.other_causes.extend(finding.cause);
-            }
-            None => merged.push(MergedFinding {
-                finding,
-                also_in: Vec::new(),
-                resembles: None,
-                other_causes: Vec::new(),
-            }),
-        }
-    }
-    merged.sort_by_key(|each| order.iter().position(|round| each.has_round(round)));
-    merged
-}
-
-impl MergedFinding {
-    #[doc(hidden)]
-    pub fn has_round(&self, round: &String) -> bool {
-        self.finding.round == *round || self.also_in.contains(round)
-    }
 }
 
 #[cfg(test)]

@@ -22,6 +22,12 @@ const MAX_EXTENSION_SHARE: f64 = 0.5;
 const NEAR_MS: f64 = 2_000.0;
 
 impl Story {
+    /// Returns when a client first received a wrong response, if the verdicts name one.
+    #[doc(hidden)]
+    pub fn first_wrong_response_ms(recorded: &Recorded) -> Option<f64> {
+        violation::first_wrong_response_ms(recorded)
+    }
+
     /// Returns the story of the faults numbered `first_fault` and later, or `None` if none of them took effect.
     pub fn new(recorded: &Recorded, first_fault: u32) -> Option<Story> {
         let all_faults = faults::effective(recorded);

@@ -63,6 +63,10 @@ pub struct Exploration {
     /// A sentence for each kind of action and data that the store's description does not allow.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub not_described: Vec<String>,
+    /// The workloads that its rounds draw from.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub workloads: Vec<String>,
     /// The command that continues it.
     pub resume: String,
     /// The coverage of the exploration that it continues.
@@ -225,6 +229,10 @@ pub struct Round {
     /// The kinds of traffic that it has sent.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub traffic: Vec<String>,
+    /// The workloads that it has drawn.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub workloads: Vec<String>,
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub traffic_tallies: Vec<super::traffic::TrafficTally>,
@@ -261,7 +269,7 @@ pub struct Round {
     /// The directory of the round whose last episodes it repeats.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repeats: Option<String>,
-    /// The triggers that it has left out, because they had ended every round before it.
+    /// The triggers that an earlier release has left out, because they had ended every round before it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub avoided: Vec<String>,
     /// What it has left out or supplied because of a finding, by the name of that.
@@ -399,6 +407,10 @@ impl Situation {
 pub struct Finding {
     /// The round that found it, and how long the exploration had lasted when that round was checked.
     pub round: String,
+    /// Which violation of that round it is, counted from 0. A crash is one of its own beside wrong data.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "is_first")]
+    pub position: usize,
     pub found_after_s: f64,
     /// `does-not-recover`, `wrong-data`, `crash`, `wrong-status` or `outage`.
     pub symptom: String,
@@ -501,7 +513,17 @@ pub struct Attempt {
     pub run: String,
 }
 
+fn is_first(position: &usize) -> bool {
+    *position == 0
+}
+
 impl Finding {
+    /// Returns whether both are records of the same violation.
+    #[doc(hidden)]
+    pub fn is_record_of(&self, other: &Self) -> bool {
+        self.round == other.round && self.position == other.position
+    }
+
     /// Returns whether `shakedown shrink` has anything left to try.
     #[doc(hidden)]
     pub fn awaits_reduction(&self) -> bool {

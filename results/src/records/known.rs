@@ -17,6 +17,9 @@ pub struct Cause {
     /// The store's own errors, with `#` for each number.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub errors: Vec<String>,
+    /// The fields in which the digests of the replicas differ, such as `users[].hash`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub differs: Vec<String>,
     /// `kinds` and `errors` in one list, as 0.1.6 wrote them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub messages: Vec<String>,
@@ -114,6 +117,8 @@ pub struct Observation {
     pub has_survived_errors: bool,
     /// Other errors that servers have logged. They need not be related.
     pub logged: Vec<String>,
+    /// The fields in which the digests differ, if nothing else is wrong with the data.
+    pub differs: Vec<String>,
     pub responder: Option<Responder>,
     /// The injections of the episode that has failed.
     pub injections: Vec<NeededInjection>,
@@ -126,7 +131,7 @@ pub struct Observation {
     /// The points after which the disks have synced for the store.
     pub supplied_syncs: Vec<String>,
     pub has_short_interval: bool,
-    /// How long the load had run when it failed.
+    /// How long the load had run when it failed, without its pauses.
     pub load_ms: u64,
 }
 

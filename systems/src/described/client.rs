@@ -1,13 +1,14 @@
-//! A client that performs each operation with the single request that the description defines for it.
+//! A client that performs each operation with the requests that the description defines for it.
 //!
 //! A response is matched against the operation's `ok`, then its `fail`, then the top-level `fail`. If nothing matches,
-//! the outcome is indefinite.
+//! the outcome is indefinite. Only the last request of an operation may change anything, so the operation has definitely failed if
+//! an earlier one does not succeed.
 
-use super::description::Description;
+use super::description::{Description, Extensions};
 use super::node_context::NodeContext;
 use super::operations;
 use super::request::{Connections, Request};
-use super::response::ServerResponse;
+use super::response::{Selector, ServerResponse};
 use super::template::{Placeholder, Resolver};
 use crate::internal::NOT_A_REPLICA;
 use crate::request::{Failure, outcome};
@@ -16,22 +17,36 @@ use async_trait::async_trait;
 use checker::{Op, Outcome, Reason, Value};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// The prefix of the placeholders that select from the response to the previous request of an operation.
+pub(super) const PREVIOUS: &str = "previous.";
 
 pub struct RequestClient {
     description: &'static Description,
+    extensions: Option<Arc<Extensions>>,
     node: NodeContext,
     connections: Connections,
 }
 
 /// Returns whether the description has a request for the operation, or a program that supports it.
 pub fn supports(description: &Description, op: &Op) -> bool {
-    if let Some(client) = &description.client {
-        return client.operations.iter().any(|name| name == op.name());
-    }
     if let Some(maelstrom) = &description.maelstrom {
         return maelstrom.workload.request(op).is_some();
     }
+    is_for_program(description, op) || has_request(description, op)
+}
+
+fn is_for_program(description: &Description, op: &Op) -> bool {
+    let mut names = description
+        .client
+        .iter()
+        .flat_map(|client| &client.operations);
+    names.any(|name| name == op.name())
+}
+
+fn has_request(description: &Description, op: &Op) -> bool {
     let request = operations::name(op).and_then(|name| description.operations.get(name));
     // Nil has no placeholder value, so an operation with nil is supported only if its request does not use it.
     let resolver = placeholder_resolver(op, &|_: &Placeholder| Some("0".into()), Duration::ZERO);
@@ -40,9 +55,51 @@ pub fn supports(description: &Description, op: &Op) -> bool {
 
 /// Returns whether the description supports this read against a server's local replica.
 pub fn supports_own(description: &Description, read: &Op) -> bool {
-    match &description.client {
-        Some(client) => client.own.iter().any(|name| name == read.name()),
-        None => operations::name(read).is_some_and(|name| description.own.contains_key(name)),
+    let mut of_program = description.client.iter().flat_map(|client| &client.own);
+    of_program.any(|name| name == read.name()) || has_local_request(description, read)
+}
+
+fn has_local_request(description: &Description, read: &Op) -> bool {
+    operations::name(read).is_some_and(|name| description.own.contains_key(name))
+}
+
+/// The client of a store that has both requests and a client program.
+pub(super) struct MixedClient {
+    pub requests: RequestClient,
+    pub program: Box<dyn Client>,
+}
+
+impl MixedClient {
+    fn for_operation(&mut self, op: &Op) -> &mut dyn Client {
+        if is_for_program(self.requests.description, op) {
+            self.program.as_mut()
+        } else {
+            &mut self.requests
+        }
+    }
+}
+
+#[async_trait]
+impl Client for MixedClient {
+    async fn invoke(&mut self, op: &Op, deadline: Duration) -> Outcome {
+        self.for_operation(op).invoke(op, deadline).await
+    }
+
+    async fn trace(&mut self, op: &Op, deadline: Duration) -> (Outcome, Vec<String>) {
+        self.for_operation(op).trace(op, deadline).await
+    }
+
+    async fn read_own(&mut self, read: &Op, deadline: Duration) -> Outcome {
+        if has_local_request(self.requests.description, read) {
+            self.requests.read_own(read, deadline).await
+        } else {
+            self.program.read_own(read, deadline).await
+        }
+    }
+
+    fn disconnect(&mut self) {
+        self.requests.disconnect();
+        self.program.disconnect();
     }
 }
 
@@ -50,16 +107,79 @@ impl RequestClient {
     pub fn new(description: &'static Description, node: NodeContext) -> Result<Self> {
         Ok(Self {
             description,
+            extensions: None,
             node,
             connections: Connections::persistent()?,
         })
     }
 
-    /// Performs an operation, and returns its outcome and the response, if any.
+    /// Lets it send the requests that precede the last one of an operation.
+    pub(super) fn with_lookups(self, extensions: Arc<Extensions>) -> Self {
+        let extensions = Some(extensions);
+        Self { extensions, ..self }
+    }
+
+    /// Performs all requests of an operation. `lines` gets each request with the response to the earlier ones.
+    async fn perform_all(
+        &mut self,
+        op: &Op,
+        deadline: Duration,
+        mut lines: Option<&mut Vec<String>>,
+    ) -> (Outcome, Option<ServerResponse>) {
+        let (began, name) = (Instant::now(), operations::name(op).unwrap_or_default());
+        let extensions = self.extensions.clone();
+        let mut previous = None;
+        for lookup in extensions.iter().flat_map(|all| all.lookups(name)) {
+            let remaining = deadline.saturating_sub(began.elapsed());
+            let server = self.node.server(lookup.port);
+            let response = {
+                let resolver = resolver_after(previous.as_ref(), op, &self.node, remaining);
+                let response = lookup
+                    .send(&mut self.connections, server, &resolver, remaining)
+                    .await;
+                if let Some(lines) = &mut lines {
+                    lines.extend(lookup.describe(&resolver));
+                    lines.extend(response.iter().map(ServerResponse::in_short));
+                }
+                match response {
+                    Ok(response) if lookup.is_success(&response, &resolver) => Ok(response),
+                    Ok(response) => Err(Failure::definite(format!(
+                        "refused: {}",
+                        response.in_short()
+                    ))
+                    .outcome(op)),
+                    Err(failure) => Err(failure.outcome(op)),
+                }
+            };
+            match response {
+                Ok(response) => previous = Some(response),
+                Err(Outcome::Info(reason)) => return (Outcome::Fail(reason), None),
+                Err(outcome) => return (outcome, None),
+            }
+        }
+        let requests = &self.description.operations;
+        if let Some((lines, request)) = lines.zip(requests.get(name)) {
+            lines.extend(request.describe(&resolver_after(
+                previous.as_ref(),
+                op,
+                &self.node,
+                deadline,
+            )));
+        }
+        let remaining = match previous {
+            Some(_) => deadline.saturating_sub(began.elapsed()),
+            None => deadline,
+        };
+        self.perform(requests, op, previous.as_ref(), remaining)
+            .await
+    }
+
+    /// Sends the last request of an operation, and returns its outcome and the response, if any.
     async fn perform(
         &mut self,
         requests: &BTreeMap<String, Request>,
         op: &Op,
+        previous: Option<&ServerResponse>,
         deadline: Duration,
     ) -> (Outcome, Option<ServerResponse>) {
         let request = operations::name(op).and_then(|name| requests.get(name));
@@ -71,7 +191,7 @@ impl RequestClient {
             ));
             return (Outcome::Fail(reason), None);
         };
-        let resolver = placeholder_resolver(op, &self.node, deadline);
+        let resolver = resolver_after(previous, op, &self.node, deadline);
         let expects_nil = matches!(op, Op::Cas { from, .. } if *from == Value::Nil);
         if expects_nil && !supports(self.description, op) {
             let reason = "unsupported: a cas that expects a missing key is not sent, since `{from}` would be empty";
@@ -144,21 +264,13 @@ impl RequestClient {
 #[async_trait]
 impl Client for RequestClient {
     async fn invoke(&mut self, op: &Op, deadline: Duration) -> Outcome {
-        self.perform(&self.description.operations, op, deadline)
-            .await
-            .0
+        self.perform_all(op, deadline, None).await.0
     }
 
     async fn trace(&mut self, op: &Op, deadline: Duration) -> (Outcome, Vec<String>) {
         let template = operations::name(op).and_then(|name| self.description.operations.get(name));
-        let request = template.and_then(|template| {
-            template
-                .describe(&placeholder_resolver(op, &self.node, deadline))
-                .ok()
-        });
-        let (outcome, response) = self
-            .perform(&self.description.operations, op, deadline)
-            .await;
+        let mut lines = Vec::new();
+        let (outcome, response) = self.perform_all(op, deadline, Some(&mut lines)).await;
         let hint = template
             .zip(response.as_ref())
             .and_then(|(template, response)| {
@@ -171,12 +283,14 @@ impl Client for RequestClient {
         let response = response.map(|response| response.in_short());
         (
             outcome,
-            request.into_iter().chain(response).chain(hint).collect(),
+            lines.into_iter().chain(response).chain(hint).collect(),
         )
     }
 
     async fn read_own(&mut self, read: &Op, deadline: Duration) -> Outcome {
-        let (outcome, response) = self.perform(&self.description.own, read, deadline).await;
+        let (outcome, response) = self
+            .perform(&self.description.own, read, None, deadline)
+            .await;
         // The `fail` of a local read recognizes a server that holds no replica.
         let request = operations::name(read).and_then(|name| self.description.own.get(name));
         let mut refusals = request.into_iter().flat_map(|request| &request.fail.0);
@@ -198,6 +312,26 @@ impl Client for RequestClient {
         if let Ok(fresh) = Connections::persistent() {
             self.connections = fresh;
         }
+    }
+}
+
+/// Resolves the placeholders of a request that may follow a response. What that lacks is empty.
+fn resolver_after(
+    previous: Option<&ServerResponse>,
+    op: &Op,
+    node: &dyn Resolver,
+    deadline: Duration,
+) -> impl Resolver {
+    let others = placeholder_resolver(op, node, deadline);
+    move |name: &Placeholder| match name.name.strip_prefix(PREVIOUS).zip(previous) {
+        Some((selector, response)) => Some(
+            selector
+                .parse::<Selector>()
+                .ok()?
+                .text(response)
+                .unwrap_or_default(),
+        ),
+        None => others.owned(name),
     }
 }
 

@@ -177,7 +177,12 @@ impl Deployment {
         }
         let node_name = |name: String| {
             let mut nodes = state.env.iter().flat_map(|env| env.nodes());
-            let by_address = || Some(nodes.find(|node| node.addr().to_string() == name)?.id());
+            let host = host(&name);
+            let by_address = || {
+                let node = nodes
+                    .find(|node| node.addr().to_string() == host || node.id().as_str() == host);
+                Some(node?.id())
+            };
             let node = state.names.get(&name).or_else(by_address);
             node.map_or(name, NodeId::to_string)
         };
@@ -192,5 +197,25 @@ impl Deployment {
             state.last_leader = Some(id.clone());
         }
         status
+    }
+}
+
+/// Returns the host of an address, which may have a scheme and a port.
+fn host(address: &str) -> &str {
+    let address = address.split_once("://").map_or(address, |(_, rest)| rest);
+    let address = address.trim_end_matches('/');
+    match address.rsplit_once(':') {
+        Some((host, port)) if port.parse::<u16>().is_ok() => host,
+        _ => address,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_leader_is_recognized_by_any_form_of_its_address() {
+        for address in ["10.0.0.2", "10.0.0.2:4647", "http://10.0.0.2:2380/"] {
+            assert_eq!(super::host(address), "10.0.0.2");
+        }
     }
 }

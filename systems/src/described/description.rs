@@ -68,15 +68,15 @@ pub struct Description {
     pub upkeep: BTreeMap<String, MaintenanceTask>,
     /// A program that was written for Maelstrom. It replaces `server` and `operations`.
     pub maelstrom: Option<Maelstrom>,
-    /// The request for each operation.
-    #[serde(default)]
+    /// The request for each operation. Of a list, this is the last, and [`Extensions`] has all.
+    #[serde(default, deserialize_with = "last_requests")]
     #[schemars(schema_with = "schema::operations")]
     pub operations: BTreeMap<String, Request>,
     /// Reads that a server serves from its local replica. They are used to compare replicas.
     #[serde(default, rename = "local-reads", alias = "own")]
     #[schemars(schema_with = "schema::local_reads")]
     pub own: BTreeMap<String, Request>,
-    /// A program that performs the operations, instead of `operations`.
+    /// A program that performs the operations which have no request under `operations`.
     pub client: Option<ClientProgram>,
     /// The equivalent of each operation as a command for the store's own client, for `shakedown evidence`.
     #[serde(default, rename = "cli-commands", alias = "by-hand")]
@@ -277,6 +277,7 @@ pub struct ClientProgram {
     /// The program and its arguments.
     pub program: Vec<Template>,
     /// The operations that it implements.
+    #[serde(default)]
     pub operations: Vec<String>,
     /// The reads that it can serve from a server's local replica.
     #[serde(default, rename = "local-reads", alias = "own")]
@@ -289,6 +290,16 @@ pub struct ClientProgram {
     /// Whether it timestamps its writes with the `time_us` of each request, which the fault `client-clock` skews.
     #[serde(default, rename = "timestamps", alias = "stamps")]
     pub stamps: bool,
+}
+
+fn last_requests<'de, D: serde::Deserializer<'de>>(
+    deserializer: D,
+) -> std::result::Result<BTreeMap<String, Request>, D::Error> {
+    let all = BTreeMap::<String, OneOrMany<Request>>::deserialize(deserializer)?;
+    // The checks refuse the empty request that stands for an empty list.
+    let last =
+        |(name, mut requests): (_, OneOrMany<_>)| (name, requests.0.pop().unwrap_or_default());
+    Ok(all.into_iter().map(last).collect())
 }
 
 fn comma() -> String {

@@ -177,7 +177,7 @@ impl LinesClient {
         let outcome = match &response {
             Err(failure) => failure.clone().outcome(op),
             Ok(None) if self.programs.stats.responses.load(Ordering::Relaxed) == 0 => {
-                let question = "does it flush its output after each line?";
+                let question = "is the machine overloaded, or does the program not flush its output after each line?";
                 Failure::indefinite(format!("{NO_RESPONSE}; {question}")).outcome(op)
             }
             Ok(None) => Failure::indefinite(NO_RESPONSE).outcome(op),

@@ -100,7 +100,7 @@ const RARE_COLLECTIONS: (&str, &str) = ("GOGC", "400");
 /// The [`System`] adapter for a store that is defined by a [`Description`].
 pub struct Described {
     description: &'static Description,
-    extensions: Extensions,
+    extensions: Arc<Extensions>,
     repertoire: operator::Repertoire,
     catalog: backups::Catalog,
     class_archive: class_archive::ClassArchive,
@@ -228,7 +228,7 @@ impl Described {
         Ok(Self {
             description,
             repertoire: operator::Repertoire::new(description, &extensions),
-            extensions,
+            extensions: Arc::new(extensions),
             catalog: backups::Catalog::default(),
             releases: Releases::new(&named.unwrap_or_default()),
             processes: Processes::new(&description.system),
@@ -479,12 +479,22 @@ impl System for Described {
         let Description {
             client, maelstrom, ..
         } = self.description;
+        let requests = |context| {
+            let client = client::RequestClient::new(self.description, context);
+            client.map(|client| client.with_lookups(Arc::clone(&self.extensions)))
+        };
+        let program =
+            |context| Box::new(lines::LinesClient::new(Arc::clone(&self.clients), context));
+        let has_requests =
+            !self.description.operations.is_empty() || !self.description.own.is_empty();
         let client: Box<dyn Client> = match (client, maelstrom) {
             (_, Some(maelstrom)) => Box::new(MaelstromClient::new(maelstrom.workload, context)),
-            (Some(_), None) => {
-                Box::new(lines::LinesClient::new(Arc::clone(&self.clients), context))
-            }
-            (None, None) => Box::new(client::RequestClient::new(self.description, context)?),
+            (Some(_), None) if has_requests => Box::new(client::MixedClient {
+                requests: requests(context)?,
+                program: program(self.deployment.on(id)?),
+            }),
+            (Some(_), None) => program(context),
+            (None, None) => Box::new(requests(context)?),
         };
         Ok(match self.extensions.backup {
             Some(_) => self.catalog.gate(client),

@@ -34,12 +34,16 @@ pub const KNOWN: [(&str, &[&str]); 21] = [
 /// The only transaction that needs no client program: it appends `{value}` to the lists `{key}` and `{other}`.
 pub(super) const BATCH: (&str, &[&str]) = ("batch", &["other", "value"]);
 
+/// A watch that also requests a progress notification.
+pub(super) const WATCH_PROGRESS: (&str, &[&str]) = ("watch-progress", &["from"]);
+
+/// Returns [`KNOWN`] and the operations that were added after its release.
+pub(super) fn all() -> impl Iterator<Item = (&'static str, &'static [&'static str])> {
+    KNOWN.into_iter().chain([BATCH, WATCH_PROGRESS])
+}
+
 pub(super) fn names() -> Vec<&'static str> {
-    KNOWN
-        .iter()
-        .chain([&BATCH])
-        .map(|(name, _)| *name)
-        .collect()
+    all().map(|(name, _)| name).collect()
 }
 
 /// Returns the two keys and the value, if the operation is a [`BATCH`].
@@ -73,6 +77,9 @@ pub fn name(op: &Op) -> Option<&'static str> {
         (Op::Acquire { .. } | Op::Release { .. }, ObjectType::Semaphore(_)) => return None,
         (Op::Add { .. }, ObjectType::Set) => "add-element",
         (Op::Remove { key, .. }, _) if store::is_stream(key) => "unpublish",
+        (Op::Watch { key, .. }, _) if *key == store::STREAM_WITH_PROGRESS.into() => {
+            WATCH_PROGRESS.0
+        }
         (Op::Remove { .. }, _) => "remove-element",
         (Op::List { .. }, ObjectType::Set) => "elements",
         (op, _) => op.name(),

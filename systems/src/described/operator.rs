@@ -185,6 +185,10 @@ impl Operator for Described {
             replicas.and_then(|count| count.fill(&Settings(&self.deployment.settings.lock())).ok());
         let replicas = replicas.and_then(|count| count.parse::<usize>().ok());
         let is_rescaled = self.repertoire.is_rescaled.load(Ordering::Relaxed);
+        let operations = &self.description.operations;
+        let watch_events = operations
+            .get("watch")
+            .and_then(|watch| watch.events.as_ref());
         Promises {
             min_replicas: replicas.map_or(0, |count| if is_rescaled { 1 } else { count }),
             max_value_bytes: limits.value_size,
@@ -198,6 +202,8 @@ impl Operator for Described {
                 .iter()
                 .any(|members| !members.promote.0.is_empty()),
             runs_alone: cluster.runs_alone,
+            watches_future: watch_events.is_some_and(|events| events.future_starts),
+            notifies_progress: operations.contains_key(super::operations::WATCH_PROGRESS.0),
         }
     }
 

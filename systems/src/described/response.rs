@@ -10,7 +10,8 @@
 //! | `error` | the first word of a Redis error reply |
 //!
 //! A selector that matches nothing yields null. The filters `|unbase64`, `|json` and `|words` decode the selected
-//! value, and `|or-zero` turns null into 0. With `|absent=404`, a response with that status yields null.
+//! value, and `|or-zero` turns null into 0. With `|absent=404`, a response with that status yields null. `|without=Hash,Time`
+//! removes the fields of these names, at any depth.
 
 use super::template::{Placeholder, Resolver, Template, look_up};
 use base64::Engine as _;
@@ -48,6 +49,8 @@ pub struct Selector {
     filters: Vec<Filter>,
     /// The HTTP statuses that mean that there is no value, whatever the body says.
     absent_at: Vec<u16>,
+    /// The names of the fields that are removed from the value.
+    removed_fields: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -69,6 +72,7 @@ enum Filter {
 }
 
 const ABSENT: &str = "absent=";
+const WITHOUT: &str = "without=";
 const FILTERS: [(&str, Filter); 4] = [
     ("unbase64", Filter::Unbase64),
     ("json", Filter::Json),
@@ -76,9 +80,12 @@ const FILTERS: [(&str, Filter); 4] = [
     ("or-zero", Filter::OrZero),
 ];
 
-/// Conditions on a response. Each selector must match one of its patterns, where `None` matches a missing value.
+/// Conditions on a response. They hold if all of one alternative do.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Conditions(Vec<(Selector, Vec<Option<Template>>)>);
+pub struct Conditions(Vec<Vec<Condition>>);
+
+/// A selector that must match one of these patterns, where `None` matches a missing value.
+type Condition = (Selector, Vec<Option<Template>>);
 
 impl ServerResponse {
     pub fn of_text(status: Option<u16>, text: String) -> Self {
@@ -158,7 +165,11 @@ impl Selector {
             }
         };
         let mut filters = self.filters.iter();
-        filters.try_fold(found, |value, filter| filter.apply(value))
+        let mut value = filters.try_fold(found, |value, filter| filter.apply(value))?;
+        if !self.removed_fields.is_empty() {
+            remove_fields(&mut value, &self.removed_fields);
+        }
+        Ok(value)
     }
 
     /// Returns the selected value as a string.
@@ -201,6 +212,19 @@ impl Filter {
                 .filter(|word| !word.is_empty())
                 .collect()),
         }
+    }
+}
+
+fn remove_fields(value: &mut Value, names: &[String]) {
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(|item| remove_fields(item, names)),
+        Value::Object(fields) => {
+            fields.retain(|name, _| !names.contains(name));
+            fields
+                .values_mut()
+                .for_each(|field| remove_fields(field, names));
+        }
+        _ => {}
     }
 }
 
@@ -278,13 +302,17 @@ impl FromStr for Selector {
         let statuses = parts.clone().filter_map(|part| part.strip_prefix(ABSENT));
         let absent_at = Result::from_iter(statuses.map(str::parse))
             .map_err(|_| format!("`{text}`: `{ABSENT}` needs an HTTP status, such as 404"))?;
+        let removed = parts.clone().filter_map(|part| part.strip_prefix(WITHOUT));
+        let removed = removed.flat_map(|names| names.split(','));
+        let removed_fields = removed.map(|name| name.trim().to_owned()).collect();
         let filters = look_up(
-            parts.filter(|part| !part.starts_with(ABSENT)),
+            parts.filter(|part| !part.starts_with(ABSENT) && !part.starts_with(WITHOUT)),
             "filter",
             &FILTERS,
         );
         Ok(Self {
             absent_at,
+            removed_fields,
             expression: text.to_owned(),
             part,
             filters: filters.map_err(|unknown| format!("`{text}`: {unknown}"))?,
@@ -294,12 +322,13 @@ impl FromStr for Selector {
 
 impl Conditions {
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.0.iter().all(Vec::is_empty)
     }
 
     pub fn templates(&self) -> impl Iterator<Item = &Template> {
         self.0
             .iter()
+            .flatten()
             .flat_map(|(_, expected)| expected.iter().flatten())
     }
 
@@ -308,7 +337,7 @@ impl Conditions {
         self.first_unmet(response, resolver).is_none()
     }
 
-    /// Describes the first condition that does not hold.
+    /// Describes the first condition that does not hold, unless an alternative does.
     pub fn unmet(&self, response: &ServerResponse, resolver: &dyn Resolver) -> Option<String> {
         let (selector, expected) = self.first_unmet(response, resolver)?;
         let resolver = with_selectors(response, resolver);
@@ -331,9 +360,9 @@ impl Conditions {
         &self,
         response: &ServerResponse,
         resolver: &dyn Resolver,
-    ) -> Option<&(Selector, Vec<Option<Template>>)> {
+    ) -> Option<&Condition> {
         let resolver = with_selectors(response, resolver);
-        self.0.iter().find(|(selector, expected)| {
+        let is_unmet = |(selector, expected): &&Condition| {
             let Ok(found) = selector.read(response) else {
                 return true;
             };
@@ -345,7 +374,13 @@ impl Conditions {
                     .is_ok_and(|expected| matches(&expected, found)),
                 (Some(_), None) => false,
             })
-        })
+        };
+        let mut first = None;
+        for alternative in &self.0 {
+            let unmet = alternative.iter().find(is_unmet)?;
+            first.get_or_insert(unmet);
+        }
+        first
     }
 }
 
@@ -379,7 +414,7 @@ impl<'de> Deserialize<'de> for Conditions {
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str(
-                    "a map from response selectors to expected values, such as {status: 200}",
+                    "a map from response selectors to expected values, such as {status: 200}, or a list of such maps",
                 )
             }
 
@@ -389,10 +424,24 @@ impl<'de> Deserialize<'de> for Conditions {
                     let Patterns(expected) = map.next_value()?;
                     all.push((selector, expected));
                 }
-                Ok(Conditions(all))
+                Ok(Conditions(vec![all]))
+            }
+
+            fn visit_seq<A: de::SeqAccess<'de>>(self, mut list: A) -> Result<Conditions, A::Error> {
+                let mut alternatives = Vec::new();
+                while let Some(Conditions(each)) = list.next_element()? {
+                    alternatives.extend(each);
+                }
+                // Either would hold for every response.
+                if alternatives.is_empty() || alternatives.iter().any(Vec::is_empty) {
+                    return Err(de::Error::custom(
+                        "a list of alternatives needs a condition in each",
+                    ));
+                }
+                Ok(Conditions(alternatives))
             }
         }
-        deserializer.deserialize_map(ConditionsVisitor)
+        deserializer.deserialize_any(ConditionsVisitor)
     }
 }
 
@@ -432,6 +481,36 @@ mod tests {
         fn value(&self, _name: &Placeholder) -> Option<Cow<'_, str>> {
             None
         }
+    }
+
+    #[test]
+    fn one_of_several_alternatives_is_enough() {
+        let ok: Conditions =
+            serde_yaml::from_str("[{status: 200}, {status: 404, json.error: absent}]").unwrap();
+        for (status, text, holds) in [
+            (200, "", true),
+            (404, r#"{"error": "absent"}"#, true),
+            (404, "{}", false),
+        ] {
+            let response = ServerResponse::of_text(Some(status), text.into());
+            assert_eq!(
+                ok.hold(&response, &NoPlaceholders),
+                holds,
+                "{status} {text}"
+            );
+        }
+        assert!(serde_yaml::from_str::<Conditions>("[{status: 200}, {}]").is_err());
+    }
+
+    #[test]
+    fn fields_are_removed_at_any_depth() {
+        let response = ServerResponse::of_json(
+            json!([{"Name": "a", "Hash": 1, "Meta": {"Time": 2, "Size": 3}}]),
+        );
+        assert_eq!(
+            read(&response, "json|without=Hash,Time"),
+            json!([{"Name": "a", "Meta": {"Size": 3}}])
+        );
     }
 
     fn read(response: &ServerResponse, selector: &str) -> Value {

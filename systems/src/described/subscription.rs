@@ -4,6 +4,7 @@ use super::request::{Connections, Request};
 use super::response::{Conditions, Selector, ServerResponse, plain};
 use super::template::Resolver;
 use crate::request::{Failure, classify};
+use checker::store::PROGRESS;
 use checker::{Key, Op, Ret, Value};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -12,8 +13,10 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::{Instant, timeout, timeout_at};
 
-/// How long a watch waits for its first event.
+/// How long a new subscription to a whole stream waits for its first event.
 const FIRST_EVENT_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long any other watch waits. Its subscription stays open, and the client has other operations to perform meanwhile.
+const EVENT_TIMEOUT: Duration = Duration::from_millis(20);
 /// How long a watch waits for more events after the first.
 const LINGER: Duration = Duration::from_millis(1);
 /// Timeout of a subscription, which is as long as the longest run.
@@ -33,6 +36,22 @@ pub struct Events {
     removed: Option<Conditions>,
     /// Selects the first position that has not been compacted, in a message that reports a compaction.
     compacted: Option<Selector>,
+    /// How a progress notification is recognized. Only the operation `watch-progress` has them.
+    progress: Option<Progress>,
+    /// Whether a watch may begin at a position that the stream has not reached, and then waits for it.
+    #[serde(default, rename = "future-starts")]
+    pub(super) future_starts: bool,
+}
+
+/// A message which promises that all events up to a position have been delivered.
+#[derive(Clone, Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct Progress {
+    /// The conditions under which a message is a progress notification.
+    #[serde(rename = "if")]
+    conditions: Conditions,
+    /// Selects its position.
+    position: Selector,
 }
 
 /// A streaming response that is still open.
@@ -58,6 +77,10 @@ fn number(selector: &Selector, event: &ServerResponse) -> Result<i64, String> {
 }
 
 impl Events {
+    pub(super) fn has_progress(&self) -> bool {
+        self.progress.is_some()
+    }
+
     fn extract(
         &self,
         message: &ServerResponse,
@@ -71,6 +94,12 @@ impl Events {
             .filter(|retained| *retained > 0)
             .map(|retained| (Key::Int((retained - 1) as i64), Value::Nil));
         let mut received = Vec::from_iter(compaction_marker);
+        if let Some(progress) = &self.progress
+            && progress.conditions.hold(message, resolver)
+        {
+            let position = number(&progress.position, message)?;
+            received.push((Key::Int(position), Value::Text(PROGRESS.into())));
+        }
         let events = match self.each.read(message)? {
             Json::Null => Vec::new(),
             Json::Array(events) => events,
@@ -107,6 +136,7 @@ impl Events {
                 Err(Failure::definite(format!("answer: {}", message.in_short())))
             }
         };
+        let mut event_timeout = EVENT_TIMEOUT;
         let mut open = match connections
             .subscription
             .take()
@@ -118,6 +148,9 @@ impl Events {
                     let reply = template.send(connections, server, resolver, limit).await?;
                     return Ok(Ret::Map(events(reply)?.into()));
                 };
+                if matches!(op, Op::Watch { after: 0, .. }) {
+                    event_timeout = FIRST_EVENT_TIMEOUT;
+                }
                 let response = timeout(limit, request.timeout(STREAM_TIMEOUT).send())
                     .await
                     .map_err(|_| Failure::definite("timeout"))?;
@@ -128,7 +161,7 @@ impl Events {
                 }
             }
         };
-        let (mut received, mut end) = (Vec::new(), Instant::now() + FIRST_EVENT_TIMEOUT.min(limit));
+        let (mut received, mut end) = (Vec::new(), Instant::now() + event_timeout.min(limit));
         while let Ok(message) = timeout_at(end, open.message()).await {
             let (message, is_last) = message?;
             received.extend(events(message)?);
@@ -136,8 +169,11 @@ impl Events {
             if is_last || matches!(received.last(), Some((_, Value::Nil))) {
                 return Ok(Ret::Map(received.into()));
             }
+            let last_event = received
+                .iter()
+                .rfind(|(_, value)| matches!(value, Value::Int(_)));
             if let (Some((Key::Int(last), _)), Op::Watch { after, .. }) =
-                (received.last(), &mut open.next_op)
+                (last_event, &mut open.next_op)
             {
                 *after = *last;
                 end = end.min(Instant::now() + LINGER);

@@ -44,6 +44,8 @@ impl Operator for Strata {
             failover: Some(TIMEOUT.max(20 * election.unwrap_or_default())),
             needs_majority: settings.get("ack").is_some_and(|ack| ack == "quorum"),
             is_partial: false,
+            watches_future: false,
+            notifies_progress: false,
             min_replicas: 0,
             ..Promises::default()
         }

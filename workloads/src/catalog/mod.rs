@@ -284,6 +284,18 @@ const WATCH: &[WorkloadOption] = &[
         [0, 100],
         "percentage of published values that are removed again",
     ),
+    option(
+        "future",
+        0,
+        [0, 100],
+        "percentage of watches that wait for a while at a position in the future",
+    ),
+    option(
+        "progress",
+        0,
+        [0, 1],
+        "1 if the watchers request progress notifications",
+    ),
 ];
 const CHURN: &[WorkloadOption] = &[option(
     "max-bytes",
@@ -337,6 +349,10 @@ fn new_transactions(write: Write, settings: &Settings) -> Box<dyn Workload> {
 }
 
 fn new_watch(settings: &Settings) -> Box<dyn Workload> {
-    let [resumes, removes] = ["resumes", "removes"].map(|name| settings.get(name) as u32);
-    Box::new(watch::WatchWorkload { resumes, removes })
+    Box::new(watch::WatchWorkload {
+        resumes: settings.get("resumes") as u32,
+        removes: settings.get("removes") as u32,
+        future: settings.get("future") as u32,
+        progress: settings.get("progress") == 1,
+    })
 }

@@ -2,6 +2,8 @@
 
 use super::outcome;
 use crate::run::evaluation::CheckedRun;
+use crate::run::replicas::{DIGEST_CHECK, FIELDS_DETAIL};
+use crate::run::server_logs::complaints::ALARM;
 use checker::history::faults::Step;
 use checker::{Validity, Verdict};
 use itertools::Itertools;
@@ -10,6 +12,7 @@ use nemesis::scenario::Scenario;
 use results::Results;
 use results::explore::{Cause, Finding, NeededInjection, Observation, Responder, kinds};
 use serde_json::Value;
+use std::collections::BTreeMap;
 
 /// Most bugs show as one of these.
 pub(super) const COMMON_KINDS: [&str; 6] = [
@@ -132,6 +135,7 @@ pub(super) fn observe(run: &CheckedRun, suspects: &[Episode]) -> Observation {
 /// Returns the symptom of a run, its kinds of violation and the errors of its servers.
 pub(crate) fn signs(results: &Results) -> Observation {
     let mut seen = Observation::default();
+    let has_wrong_data = has_wrong_data(results);
     let checks = results.checks.iter();
     let invalid = checks.filter(|(_, verdict)| verdict.valid == Validity::Invalid);
     for (check, verdict) in invalid.sorted_by_key(|(check, _)| outcome::severity(check)) {
@@ -139,6 +143,7 @@ pub(crate) fn signs(results: &Results) -> Observation {
             // These only see the consequences of a worse violation.
             "availability" if !seen.kinds.is_empty() => {}
             "crashes" | "log-patterns" if seen.kinds.iter().any(|kind| kinds::is_crash(kind)) => {}
+            "log-patterns" if has_wrong_data && is_only_alarm(verdict) => {}
             "crashes" | "log-patterns" => add_crash(&mut seen, results),
             "recovery" => add_failures(&mut seen, verdict),
             _ => seen.kinds.push(kind(check, verdict)),
@@ -148,7 +153,70 @@ pub(crate) fn signs(results: &Results) -> Observation {
         .extend(outcome::symptoms(results).first().map(|(worst, _)| *worst));
     seen.kinds = seen.kinds.into_iter().unique().collect();
     seen.errors = seen.errors.into_iter().unique().collect();
+    // Once data are lost or differ, watchers only see that in other ways.
+    let is_damage = |kind: &String| [kinds::LOST_WRITE, kinds::DIVERGED].contains(&kind.as_str());
+    if seen.kinds.iter().any(is_damage) {
+        seen.kinds
+            .retain(|kind| !kinds::OF_WATCHES.contains(&kind.as_str()));
+    }
+    let is_divergence_or_crash = |kind: &String| kind == kinds::DIVERGED || kinds::is_crash(kind);
+    if let Some(digest) = results.checks.get(DIGEST_CHECK)
+        && seen.kinds.iter().all(is_divergence_or_crash)
+    {
+        let fields = detail(digest, FIELDS_DETAIL)
+            .as_array()
+            .into_iter()
+            .flatten();
+        seen.differs = Vec::from_iter(fields.filter_map(Value::as_str).map(kinds::mask_word));
+    }
     seen
+}
+
+fn has_wrong_data(results: &Results) -> bool {
+    let symptoms = outcome::symptoms(results);
+    symptoms.iter().any(|(name, _)| *name == kinds::WRONG_DATA)
+}
+
+/// Returns whether the logs have nothing but the store's own alarms, such as a digest mismatch.
+fn is_only_alarm(log_patterns: &Verdict) -> bool {
+    let found = detail(log_patterns, "found").as_object();
+    found.is_some_and(|found| found.keys().all(|category| category == ALARM))
+}
+
+/// Returns the violations of a run, each as a run with only its own verdicts. A crash with a distinctive error is one, and wrong data
+/// are another. Either may be the only sign of a second bug, and each is recognized by itself.
+pub(super) fn violations(run: CheckedRun) -> Vec<CheckedRun> {
+    let part = |is_crash: bool| {
+        let mut part = CheckedRun {
+            said: Default::default(),
+            folder: run.folder.clone(),
+            recorded: run.recorded.clone(),
+            results: run.results.clone(),
+        };
+        keep_verdicts(&mut part.results.checks, is_crash);
+        keep_verdicts(&mut part.recorded.verdicts, is_crash);
+        part
+    };
+    if has_separate_crash(&run.results) {
+        vec![part(false), part(true)]
+    } else {
+        vec![run]
+    }
+}
+
+fn has_separate_crash(results: &Results) -> bool {
+    has_wrong_data(results)
+        && signs(results)
+            .errors
+            .iter()
+            .any(|error| kinds::is_distinctive(error))
+}
+
+/// Keeps the invalid verdicts about the data, or else all the others. A server that is down also causes outages and stalls.
+fn keep_verdicts(verdicts: &mut BTreeMap<String, Verdict>, is_crash: bool) {
+    verdicts.retain(|check, verdict| {
+        verdict.valid != Validity::Invalid || outcome::is_about_data(check) != is_crash
+    });
 }
 
 fn detail<'v>(verdict: &'v Verdict, name: &str) -> &'v Value {
@@ -282,6 +350,55 @@ mod tests {
                 ..Default::default()
             });
             assert_eq!(messages(&signs(&results)), expected);
+        }
+    }
+
+    #[test]
+    fn a_panic_beside_a_divergence_is_a_second_violation_but_an_alarm_or_a_wrong_event_is_not() {
+        let logged = |category: &str, text: &str| {
+            let found = json!({category: [{"text": text}]});
+            (
+                "log-patterns",
+                Verdict::invalid("logged").with("found", found),
+            )
+        };
+        let event = json!({"anomaly": "watchers-disagree", "description": ""});
+        let event = ("watch", Verdict::invalid("wrong").with("violation", event));
+        for (second, expected) in [
+            (
+                logged("panic", "panic: nil bucket 7"),
+                &[
+                    "replicas-diverged: keys[].lease",
+                    "crash: panic: nil bucket #",
+                ][..],
+            ),
+            (
+                logged(ALARM, "found different hash values"),
+                &["replicas-diverged: keys[].lease"],
+            ),
+            (event, &["replicas-diverged: keys[].lease"]),
+        ] {
+            let digest = Verdict::invalid("differ").with(FIELDS_DETAIL, vec!["keys[].lease"]);
+            let verdicts = [(DIGEST_CHECK, digest), second];
+            let recorded = results::Recorded {
+                verdicts: verdicts
+                    .map(|(check, verdict)| (check.to_owned(), verdict))
+                    .into(),
+                ..Default::default()
+            };
+            let root = tempfile::tempdir().unwrap();
+            let run = CheckedRun {
+                said: Default::default(),
+                folder: results::RunDir::create(root.path(), "round", 1).unwrap(),
+                results: results::measure(&recorded),
+                recorded,
+            };
+            let all = Vec::from_iter(violations(run).iter().map(|part| signs(&part.results)));
+            assert_eq!(
+                Vec::from_iter(all.iter().map(|seen| seen.signs().title())),
+                expected
+            );
+            assert!(all.iter().all(|seen| seen.kinds.len() == 1), "{all:?}");
         }
     }
 }

@@ -1,5 +1,6 @@
 //! What an exploration cannot test because the store's description does not allow it, each with the field that would.
 
+use super::variation::workloads;
 use crate::run::{prefill, workload};
 use crate::spec::TestSpec;
 use systems::System;
@@ -16,9 +17,7 @@ pub(super) fn sentences(spec: &TestSpec, system: &dyn System) -> Vec<String> {
     let admin = |can: fn(&dyn systems::Admin) -> bool| system.admin().is_some_and(can);
     let has_own_reads = system.supports_own(&checker::Op::Read { key: 0.into() })
         || system.supports_own(&checker::Op::List { key: 0.into() });
-    let may_lose = system
-        .storage()
-        .is_some_and(|storage| !storage.permitted_losses().is_empty());
+    let may_lose = workloads::may_lose_writes(system);
     let actions = [
         (
             tasks.is_empty() && names.is_empty(),
@@ -93,5 +92,22 @@ pub(super) fn sentences(spec: &TestSpec, system: &dyn System) -> Vec<String> {
         );
         (!missing.is_empty()).then(|| format!("{title}: {}.", missing.join("; ")))
     };
-    groups.into_iter().filter_map(sentence).collect()
+    let described = groups.into_iter().filter_map(sentence);
+    described.chain(left_out_workloads(spec, system)).collect()
+}
+
+/// Returns a sentence on the workloads that the store supports, if no round draws them or some rounds do not.
+fn left_out_workloads(spec: &TestSpec, system: &dyn System) -> Option<String> {
+    let mut supported = workloads::supported(system);
+    let chosen = workloads::names(spec);
+    supported.retain(|name| !chosen.contains(name));
+    let why = match workloads::why_none_is_drawn(spec, system) {
+        _ if supported.is_empty() => return None,
+        Some(why) => format!("are not drawn, since {why}"),
+        None if workloads::may_lose_writes(system) => {
+            "are only drawn with settings for which `durability` permits no loss".into()
+        }
+        None => return None,
+    };
+    Some(format!("These workloads {why}: {}.", supported.join(", ")))
 }

@@ -13,7 +13,6 @@
 //! | `gaps` | what the description does not let it test |
 //! | `outcome` | the record of a checked round, and the episode that a violation is attributed to |
 //! | `triage` | which violations are known or repeats, and when the others are reduced |
-//! | `fatal` | the triggers that end every round, and are then avoided |
 //! | `cause` | what a violation has shown, and what preceded it |
 //! | `violation` | what is needed to repeat it |
 //! | `known` | the findings that a team has accepted, and how the search avoids and recognizes them |
@@ -27,7 +26,6 @@
 mod activity;
 mod adjacent_points;
 pub(crate) mod cause;
-mod fatal;
 mod finding;
 mod finding_files;
 mod gaps;
@@ -98,6 +96,7 @@ pub(crate) fn header(spec: &TestSpec, system: &dyn System, seed: u64) -> Explora
     header
         .not_described
         .extend(crate::run::record::stock_settings(system));
+    header.workloads = variation::workloads::drawable(spec, system);
     header.min_injections = MIN_INJECTIONS;
     header.version = text::RELEASE.to_owned();
     header.started = jiff::Timestamp::now().to_string();
@@ -155,10 +154,13 @@ fn own_names(spec: &TestSpec) -> Vec<&'static str> {
     let names = system
         .as_ref()
         .and_then(|system| Some(system.operator()?.names()));
+    let watches = system.is_some_and(|system| variation::workloads::can_watch(system.as_ref()));
+    let watch_traffic = watches.then(variation::workloads::watch_traffic_names);
     names
         .into_iter()
         .flatten()
         .chain([nemesis::internal::TRANSFER_TASK])
+        .chain(watch_traffic.into_iter().flatten())
         .unique()
         .collect()
 }

@@ -55,7 +55,7 @@ pub(super) fn severity(check: &str) -> usize {
         .unwrap_or(0)
 }
 
-fn is_about_data(name: &str) -> bool {
+pub(super) fn is_about_data(name: &str) -> bool {
     SYMPTOMS.iter().all(|(_, check)| *check != Some(name))
 }
 

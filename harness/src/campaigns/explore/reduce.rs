@@ -7,7 +7,7 @@
 //! The work is done in turns, one for each [`Stage`], so that a rare bug cannot keep the others from being reproduced.
 
 use super::known::matching;
-use super::replay::{NO_ERROR, NO_INJECTION, NO_POWER_LOSS, NO_TRAFFIC, Replay, Variant};
+use super::replay::{NO_ERROR, NO_INJECTION, NO_POWER_LOSS, Replay, Variant};
 use super::trials::{Failing, MAX_REPETITIONS, MIN_REPETITIONS, Trial, Trials};
 use super::{cause, finding, missing_sync};
 use crate::campaigns::reducer::{Effort, Reducer, Reduction};
@@ -16,6 +16,7 @@ use crate::spec::Setting;
 use itertools::Itertools;
 use nemesis::explore::Site;
 use results::explore::{Cause, FailureRate, Finding, ShortRetention, kinds};
+use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 /// The number of turns that try to reproduce a violation: its last episode, its other links and the episodes before it, and the last one many times.
@@ -41,8 +42,6 @@ const MILDER_STEPS: &[Reduction<Variant>] = &[
     ("no errors", |variant| variant.replay.without_errors()),
     ("milder conditions", |variant| variant.replay.milder()),
 ];
-const LESS_TRAFFIC: &[Reduction<Variant>] =
-    &[("less traffic", |variant| variant.replay.with_less_traffic())];
 const SIMPLER_SETUP: &[Reduction<Variant>] = &[("no network faults", |variant| {
     variant.replay.without_network_faults()
 })];
@@ -65,6 +64,8 @@ pub(super) enum Stage {
 struct Controls {
     has_fewest_injections: bool,
     needs_point: Option<bool>,
+    /// The kinds of traffic without which a run has passed.
+    traffic: Vec<String>,
     missing_sync: Option<missing_sync::Candidate>,
     short_interval: Option<String>,
     retention: Option<ShortRetention>,
@@ -115,8 +116,11 @@ impl Trials<'_> {
             && let Some(mut failing) = self.failing_without_faults().await?
         {
             // The search can avoid the traffic as soon as this turn has named it.
-            self.apply(LESS_TRAFFIC, &mut failing).await?;
-            self.update_finding(&failing, Controls::default())?;
+            let controls = Controls {
+                traffic: self.find_traffic(&mut failing).await?,
+                ..Controls::default()
+            };
+            self.update_finding(&failing, controls)?;
             return Ok(Stage::Simplify(failing));
         }
         if let Some(failing) = self.first_failing(turn).await? {
@@ -143,10 +147,7 @@ impl Trials<'_> {
     /// Runs the load alone. A bug that needs no fault recurs with any episode, and would be blamed on an innocent one.
     async fn failing_without_faults(&mut self) -> Result<Option<Box<Failing>>> {
         let replay = self.violation.replay(&self.violation.suspects);
-        if self.violation.finding.is_reproduced
-            || replay.scenario.is_empty()
-            || !self.has_time_for_load_alone()
-        {
+        if self.violation.finding.is_reproduced || !self.has_time_for_load_alone() {
             return Ok(None);
         }
         Ok(match self.decide(replay.without_faults()).await? {
@@ -221,7 +222,7 @@ impl Trials<'_> {
             has_fewest_injections,
             ..Controls::default()
         };
-        self.apply(LESS_TRAFFIC, &mut failing).await?;
+        controls.traffic = self.find_traffic(&mut failing).await?;
         for task in nemesis::internal::tasks(&failing.replay.scenario)
             .into_iter()
             .unique()
@@ -307,23 +308,43 @@ impl Trials<'_> {
         Ok(matches!(self.decide(anywhere).await?, Trial::Failed(_)).then_some(false))
     }
 
-    /// Drops the drawn settings that the failure does not need, by halving them.
+    /// Drops the kinds of traffic that the failure does not need, and returns those that it does.
+    async fn find_traffic(&mut self, failing: &mut Failing) -> Result<Vec<String>> {
+        let names = failing.replay.traffic.clone();
+        self.find_needed(names, Replay::without_traffic, failing)
+            .await
+    }
+
+    /// Drops the drawn settings that the failure does not need.
     async fn restore_defaults(&mut self, failing: &mut Failing) -> Result<()> {
         // A short snapshot interval stays even if it is not needed, since it brings many points within reach.
-        let names = failing.replay.settings.keys().cloned();
-        let mut groups = vec![Vec::from_iter(
-            names.filter(|name| self.violation.setup.interval != Some(name)),
-        )];
-        while let Some(mut names) = groups.pop() {
-            let is_needed = !names.is_empty()
-                && !self
-                    .adopt(failing.replay.with_defaults_of(&names), failing)
-                    .await?;
-            if is_needed && names.len() > 1 {
-                groups.extend([names.split_off(names.len() / 2), names]);
+        let mut names = Vec::from_iter(failing.replay.settings.keys().cloned());
+        names.retain(|name| self.violation.setup.interval != Some(name));
+        self.find_needed(names, Replay::with_defaults_of, failing)
+            .await
+            .map(drop)
+    }
+
+    /// Leaves out all of these names, then each half of them, and so on. Returns those without which a run has passed.
+    async fn find_needed(
+        &mut self,
+        names: Vec<String>,
+        without: fn(&Replay, &[String]) -> Variant,
+        failing: &mut Failing,
+    ) -> Result<Vec<String>> {
+        let (mut groups, mut needed) = (VecDeque::from([names]), Vec::new());
+        while let Some(mut group) = groups.pop_front().filter(|group| !group.is_empty()) {
+            match self.decide(without(&failing.replay, &group)).await? {
+                Trial::Failed(simpler) => *failing = *simpler,
+                _ if group.len() > 1 => {
+                    let second_half = group.split_off(group.len() / 2);
+                    groups.extend([group, second_half]);
+                }
+                Trial::Passed => needed.extend(group),
+                Trial::Undecided => {}
             }
         }
-        Ok(())
+        Ok(needed)
     }
 
     async fn find_missing_sync(
@@ -394,6 +415,7 @@ impl Trials<'_> {
         let mut seen = setup.observe(run, episode.as_slice(), &finding);
         seen.kinds.clone_from(&self.seen.kinds);
         seen.errors.clone_from(&self.seen.errors);
+        seen.differs.clone_from(&self.seen.differs);
         seen.load_ms = self.seen.load_ms;
         let mut cause = self.proved_cause(&finding, replay);
         cause.responders.extend(
@@ -401,6 +423,7 @@ impl Trials<'_> {
                 .filter(|state| self.seen.responder != Some(*state)),
         );
         seen.responder = self.seen.responder.or(seen.responder);
+        cause.traffic = controls.traffic;
         cause.short_interval = controls.short_interval;
         if let Some(sync) = controls.missing_sync {
             cause.missing_sync = Some(sync.point.to_string());
@@ -411,6 +434,7 @@ impl Trials<'_> {
 
         let earlier = std::mem::take(&mut self.violation.finding);
         finding.round = earlier.round;
+        finding.position = earlier.position;
         finding.found_after_s = earlier.found_after_s;
         finding.attempts = earlier.attempts;
         finding.turns = earlier.turns;
@@ -420,7 +444,7 @@ impl Trials<'_> {
         Ok(())
     }
 
-    /// Returns a cause with only those conditions, tasks and traffic without which a run has passed.
+    /// Returns a cause with only those conditions and tasks without which a run has passed.
     fn proved_cause(&self, finding: &Finding, replay: &Replay) -> Cause {
         let mut finding = finding.clone();
         if self.has_passed(NO_INJECTION) {
@@ -441,9 +465,6 @@ impl Trials<'_> {
             && cause.situation.is_none()
         {
             cause.scenario.take_if(|name| cause::is_chain(name));
-        }
-        if self.has_passed(NO_TRAFFIC) {
-            cause.traffic.clone_from(&replay.traffic);
         }
         let mut tasks = nemesis::internal::tasks(&replay.scenario).into_iter();
         cause.task = tasks.rfind(|task| {

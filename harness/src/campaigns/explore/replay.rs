@@ -1,11 +1,13 @@
 //! The steps that lead to a violation, the specs that repeat them, and their milder variants. No I/O.
 
+use super::variation::workloads;
 use crate::spec::{Setting, Span, TestSpec};
 use itertools::Itertools;
 use nemesis::explore::{Action, Episode, Site};
 use nemesis::internal::WARM_UP;
 use nemesis::scenario::Scenario;
 use nemesis::{Kind, ScheduledFault};
+use results::explore::NO_FAULTS;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use testbed::disk::{Filesystem, Point};
@@ -19,7 +21,6 @@ const MAX_VERIFICATION_MS: u64 = 2_000;
 pub(super) const NO_INJECTION: &str = "no injection at a crash point";
 pub(super) const NO_POWER_LOSS: &str = "kills instead of power losses";
 pub(super) const NO_ERROR: &str = "a kill instead of the I/O error";
-pub(super) const NO_TRAFFIC: &str = "no traffic";
 
 /// A scenario whose choices are filled in, and the file system that it runs on.
 #[derive(Clone, Debug)]
@@ -61,7 +62,7 @@ impl Replay {
             scenario: Scenario::concat(episodes.iter().flat_map(|episode| &episode.scenario)),
             filesystem: round.filesystem,
             added_sync: None,
-            traffic: round.traffic.clone(),
+            traffic: workloads::traffic(round),
             settings: BTreeMap::new(),
             nearest: None,
             duration: Duration::from_millis(episodes.iter().filter_map(duration_ms).sum()),
@@ -142,7 +143,7 @@ impl Replay {
     fn spec_without_faults(&self, round: &TestSpec) -> TestSpec {
         let mut spec = round.clone();
         spec.filesystem = self.filesystem.filter(|_| self.loses_power());
-        spec.traffic.clone_from(&self.traffic);
+        workloads::keep_traffic(&mut spec, &self.traffic);
         for (name, value) in &self.settings {
             spec.settings.insert(name.clone(), Setting(value.clone()));
         }
@@ -209,19 +210,6 @@ impl Replay {
     pub fn with_fewer_side_steps(&self) -> Vec<Variant> {
         let fewer = nemesis::internal::with_fewer_side_steps(&self.scenario).into_iter();
         fewer.map(|steps| self.with_steps(steps)).collect()
-    }
-
-    /// Returns the variant without traffic, and then those with a single kind.
-    pub fn with_less_traffic(&self) -> Vec<Variant> {
-        let none = (!self.traffic.is_empty()).then(|| (NO_TRAFFIC.to_owned(), Vec::new()));
-        let single = self.traffic.iter().filter(|_| self.traffic.len() > 1);
-        let single = single.map(|name| (format!("only the traffic `{name}`"), vec![name.clone()]));
-        let variant = |(change, traffic): (String, _)| {
-            let mut variant = self.variant(&change, self.scenario.clone(), self.filesystem);
-            variant.replay.traffic = traffic;
-            variant
-        };
-        none.into_iter().chain(single).map(variant).collect()
     }
 
     /// Returns its steps as sentences, with the nodes that an episode of it has hit.
@@ -336,15 +324,16 @@ impl Replay {
         (scenario != self.scenario).then(|| self.variant(&change, scenario, self.filesystem))
     }
 
-    /// Returns the variant without these kinds of traffic, if it has them.
-    pub fn without_traffic(&self, names: &[String]) -> Option<Variant> {
-        let change = format!("no traffic `{}`", names.join("`, `"));
-        let mut variant = self.variant(&change, self.scenario.clone(), self.filesystem);
-        variant.replay.traffic.retain(|name| !names.contains(name));
-        names
-            .iter()
-            .all(|name| self.traffic.contains(name))
-            .then_some(variant)
+    /// Returns the variant without these kinds of traffic. It is named by those that remain.
+    pub fn without_traffic(&self, names: &[String]) -> Variant {
+        let mut replay = self.clone();
+        replay.traffic.retain(|name| !names.contains(name));
+        let change = if replay.traffic.is_empty() {
+            "no traffic".to_owned()
+        } else {
+            format!("only the traffic `{}`", replay.traffic.join("`, `"))
+        };
+        Variant { change, replay }
     }
 
     pub fn with_setting(&self, (name, value): &(String, Setting)) -> Variant {
@@ -369,7 +358,7 @@ impl Replay {
     }
 
     pub fn without_faults(&self) -> Variant {
-        let mut variant = self.variant("no faults", Scenario::concat([]), None);
+        let mut variant = self.variant(NO_FAULTS, Scenario::concat([]), None);
         variant.replay.duration = Duration::ZERO;
         variant
     }

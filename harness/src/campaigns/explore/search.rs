@@ -16,7 +16,6 @@ mod reproduce;
 pub(super) use dispatch::{reduce_remaining, run};
 
 use super::activity::Activity;
-use super::fatal::FatalTriggers;
 use super::known::avoidance;
 use super::trials::Trials;
 use super::violation::Violation;
@@ -126,7 +125,6 @@ pub(super) struct Search<'a> {
     /// The new violations that wait for a turn of their reduction.
     pub unreduced: Vec<Violation>,
     pub trade_offs: Vec<TradeOff>,
-    fatal: FatalTriggers,
     /// The snapshot interval, unless the user has set it.
     pub drawn_interval: Option<systems::IntervalSetting>,
     pub short_retention: Option<ShortRetention>,
@@ -158,8 +156,6 @@ struct Begun {
     repeats: Option<String>,
     /// The known finding whose reproducer it runs.
     reproduces: Option<String>,
-    /// The triggers that it leaves out, because they have ended every round.
-    avoided: Vec<String>,
     /// What it leaves out because of each finding.
     avoided_for: BTreeMap<String, Vec<String>>,
 }
@@ -200,7 +196,6 @@ impl<'a> Search<'a> {
             }),
             max_wait: max_wait * spec.fault_time_scale.unwrap_or(1),
             trade_offs,
-            fatal: FatalTriggers::default(),
             drawn_interval: (system.intervals().first().copied())
                 .filter(|interval| !spec.settings.contains_key(interval.key)),
             unidentified: Vec::new(),
@@ -247,7 +242,12 @@ impl<'a> Search<'a> {
     /// Returns whether reductions must wait, because the search needs all its time to start each scenario once. A search that is too
     /// short for that anyway reduces as usual.
     fn postpones_reductions(&self) -> bool {
-        self.began.elapsed() < FIRST_PASS
+        // A bug that keeps ending rounds delays the scenarios more than its controls do.
+        let has_repeats = |merged: &results::explore::MergedFinding| {
+            !merged.repeats.is_empty() && !merged.finding.has_control()
+        };
+        !self.summary.findings.iter().any(has_repeats)
+            && self.began.elapsed() < FIRST_PASS
             && FIRST_PASS < self.limit()
             && is_first_pass_late(&self.explorer)
     }
@@ -307,20 +307,20 @@ impl<'a> Search<'a> {
             self.launcher.binary.clone(),
         );
         let (time, environment) = (self.round_time(), session.environment());
-        let mut avoided = avoidance::for_round(&avoidance::present(&self.summary), index);
-        (self.fatal).leave_out(&mut avoided.faults, &mut avoided.traffic);
+        let avoided = avoidance::for_round(&avoidance::present(&self.summary), index);
         nemesis::internal::avoid(&explorer, avoided.faults);
         let mut without = avoided.traffic;
         without.extend_from_slice(&self.header.without);
-        let mut spec = variation::draw(
-            (&self.spec, &without),
+        let mut spec = variation::draw(&variation::Request {
+            base: &self.spec,
+            without: &without,
             binary,
             environment,
             seed,
             index,
             time,
-            &explorer,
-        )?;
+            explorer: &explorer,
+        })?;
         let interval = self.drawn_interval.filter(|_| avoided.short_interval);
         let longer = interval.and_then(|interval| variation::longer_interval(&spec, &interval));
         spec.settings.extend(longer);
@@ -343,7 +343,6 @@ impl<'a> Search<'a> {
             at: Instant::now(),
             repeats: None,
             reproduces: None,
-            avoided: self.fatal.names(),
             avoided_for: avoided.descriptions,
         })
     }

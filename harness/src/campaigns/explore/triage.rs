@@ -3,14 +3,12 @@
 //! Reductions get a quarter of the time at most, and `shakedown shrink` does the rest later. Each finding has one turn before any has two.
 
 use super::known::matching::{self, Match};
-use super::known::trade_offs;
 use super::reduce::Stage;
 use super::search::Search;
 use super::trials::Trials;
 use super::violation::{Setup, Violation};
 use super::{cause, variation};
 use crate::exit::Result;
-use crate::run::evaluation::CheckedRun;
 use crate::run_store::remove_data;
 use crate::spec::TestSpec;
 use results::RunDir;
@@ -59,35 +57,54 @@ impl Budget {
 /// The order of the turns.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
-    /// The turns of all violations that are merged into its finding.
+    /// The turns of all violations that are merged into its finding. Until it can be avoided, each repeat makes up for one.
     turns_of_finding: u32,
+    /// A finding that has returned costs the search most.
+    is_single: bool,
     /// A reduction is surer to be of use than another try.
     is_unreproduced: bool,
     /// Another violation of the same finding may be easier to reproduce.
     own_turns: u32,
 }
 
-/// Returns the violation whose turn it is, by its index. One that a reproduced finding covers needs none.
+/// Returns whether the reduction of a violation could show something new. That of a repeat which a reproduced finding covers cannot,
+/// unless it has run another task: two bugs may damage the same fields.
+pub(super) fn needs_turn(violation: &Finding, summary: &Summary) -> bool {
+    let mut findings = summary.findings.iter();
+    let Some(first) = findings
+        .find(|merged| merged.has(violation))
+        .map(|merged| &merged.finding)
+    else {
+        return true;
+    };
+    let has_other_task = match (&violation.observation, &first.observation) {
+        (Some(own), Some(others)) => {
+            !first.identity().differs.is_empty() && !own.tasks.is_subset(&others.tasks)
+        }
+        _ => false,
+    };
+    first.is_record_of(violation)
+        || !first.is_reproduced
+        || !first.covers(violation)
+        || has_other_task
+}
+
+/// Returns the violation whose turn it is, by its index.
 fn next_turn(waiting: &[Violation], summary: &Summary) -> Option<(Rank, usize)> {
     let ranked = waiting.iter().enumerate().filter_map(|(index, violation)| {
         let own = &violation.finding;
-        let merged = summary
-            .findings
-            .iter()
-            .find(|merged| merged.has_round(&own.round))?;
-        if merged.finding.is_reproduced && merged.finding.round != own.round {
-            return None;
+        let merged = summary.findings.iter().find(|merged| merged.has(own))?;
+        let mut turns_of_finding: u32 = merged.violations().map(|each| each.turns).sum();
+        if !merged.finding.has_control() {
+            turns_of_finding = turns_of_finding.saturating_sub(merged.repeats.len() as u32);
         }
-        let members = summary
-            .violations
-            .iter()
-            .filter(|each| merged.has_round(&each.round));
         let rank = Rank {
-            turns_of_finding: members.map(|each| each.turns).sum(),
+            turns_of_finding,
+            is_single: merged.repeats.is_empty(),
             is_unreproduced: !own.is_reproduced,
             own_turns: own.turns,
         };
-        Some((rank, index))
+        needs_turn(own, summary).then_some((rank, index))
     });
     ranked.min()
 }
@@ -118,20 +135,16 @@ impl Search<'_> {
         setup
     }
 
-    pub(super) fn record_violation(
-        &mut self,
-        mut violation: Violation,
-        run: &CheckedRun,
-    ) -> Result<()> {
+    pub(super) fn record_violation(&mut self, mut violation: Violation) -> Result<()> {
         let finding = &mut violation.finding;
         finding.found_after_s = self.began.elapsed().as_secs_f64();
-        if let Some(name) = trade_offs::explaining(&self.trade_offs, &run.recorded, &run.results) {
+        if let Some(name) = violation.trade_off.take() {
             finding
                 .cause
                 .insert(Cause::default())
                 .scenario
                 .clone_from(&finding.scenario);
-            return self.record_known(violation.finding, name);
+            return self.record_known(violation, name);
         }
         // It counts as new until it is identified, in case this process is killed.
         self.append(Entry::Finding(Box::new(finding.clone())))?;
@@ -141,7 +154,7 @@ impl Search<'_> {
     /// Records a violation as known or as new, or queues the control that decides it.
     pub(super) fn identify(&mut self, violation: Violation) -> Result<()> {
         match matching::find(&violation, &self.summary.exploration.known) {
-            Match::Certain(entry) => self.record_known(violation.finding, entry.name.clone()),
+            Match::Certain(entry) => self.record_known(violation, entry.name.clone()),
             Match::NeedsControl(entry) => {
                 self.unidentified.push((violation, entry.clone()));
                 Ok(())
@@ -150,13 +163,22 @@ impl Search<'_> {
         }
     }
 
-    fn record_known(&mut self, mut finding: Finding, name: String) -> Result<()> {
+    /// Removes the servers' data of a violation that needs no evidence.
+    fn discard_data(&self, violation: &Violation) -> Result<()> {
+        if violation.shares_run {
+            return Ok(());
+        }
+        remove_data(&self.launcher.store.path().join(&violation.finding.round))
+    }
+
+    fn record_known(&mut self, violation: Violation, name: String) -> Result<()> {
+        self.discard_data(&violation)?;
+        let mut finding = violation.finding;
         let note = format!(
             "known after {:.0} s, as {name}: {}",
             finding.found_after_s, finding.reason
         );
         self.launcher.session.progress().note(&note);
-        remove_data(&self.launcher.store.path().join(&finding.round))?;
         finding.known = Some(name);
         self.append(Entry::Finding(Box::new(finding)))
     }
@@ -164,11 +186,8 @@ impl Search<'_> {
     /// Announces a violation that matches no known finding, and queues its reduction.
     fn record_new(&mut self, violation: Violation) -> Result<()> {
         let finding = &violation.finding;
-        let is_repeat = self
-            .summary
-            .findings
-            .iter()
-            .any(|other| other.also_in.contains(&finding.round));
+        let mut findings = self.summary.findings.iter();
+        let is_repeat = findings.any(|merged| merged.has(finding) && !merged.repeats.is_empty());
         self.launcher.session.progress().note(&format!(
             "violation{} after {:.0} s{}: {}",
             if is_repeat { " again" } else { "" },
@@ -178,7 +197,7 @@ impl Search<'_> {
             finding.reason
         ));
         if is_repeat {
-            remove_data(&self.launcher.store.path().join(&finding.round))?;
+            self.discard_data(&violation)?;
         }
         self.unreduced
             .extend(self.header.reduces.then_some(violation));
@@ -190,7 +209,7 @@ impl Search<'_> {
         let mut violation = trials.violation;
         *violation.finding.share_s.get_or_insert_default() += share.as_secs_f64();
         self.append(Entry::Finding(Box::new(violation.finding.clone())))?;
-        for (other, run) in trials.others {
+        for other in trials.others {
             // A repeat would be tried in its turn, and could meet the first failure again without end.
             if self
                 .summary
@@ -198,9 +217,9 @@ impl Search<'_> {
                 .iter()
                 .any(|earlier| earlier.known.is_none() && looks_like(earlier, &other.finding))
             {
-                remove_data(run.folder.path())?;
+                self.discard_data(&other)?;
             } else {
-                self.record_violation(other, &run)?;
+                self.record_violation(other)?;
             }
         }
         Ok(violation)
@@ -215,7 +234,7 @@ impl Search<'_> {
     ) -> Result<()> {
         let mut violation = self.record_trials(trials, share)?;
         if is_confirmed {
-            return self.record_known(violation.finding, entry.name);
+            return self.record_known(violation, entry.name);
         }
         violation.refuted.push(entry.name);
         self.identify(violation)
@@ -224,7 +243,7 @@ impl Search<'_> {
     pub(super) fn record_turn(&mut self, trials: Trials<'_>, share: Duration) -> Result<()> {
         let violation = self.record_trials(trials, share)?;
         if let Match::Certain(entry) = matching::find(&violation, &self.summary.exploration.known) {
-            return self.record_known(violation.finding, entry.name.clone());
+            return self.record_known(violation, entry.name.clone());
         }
         if !matches!(violation.stage, Stage::Done) {
             self.unreduced.push(violation);

@@ -13,7 +13,7 @@ use crate::run_store::remove_data;
 use checker::Validity;
 use nemesis::explore::{Episode, Explorer};
 use nemesis::internal::Avoided;
-use results::explore::{Attempt, Observation};
+use results::explore::{Attempt, Observation, kinds};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use systems::internal::TradeOff;
@@ -24,6 +24,8 @@ const PASSES_PER_FAILURE: u32 = 4;
 /// The lower limit allows for steps that fail half of the time, and happen to have failed at once.
 pub(super) const MIN_REPETITIONS: u32 = 5;
 pub(super) const MAX_REPETITIONS: u32 = 25;
+/// A violation that took less than this to show may have been lucky, so the load alone gets up to twice as long.
+const SHORT_LOAD: Duration = Duration::from_secs(20);
 /// A run without steps lasts this long for each repetition, and at least as long as the violation took to show.
 const LOAD_PER_REPETITION: Duration = Duration::from_secs(1);
 /// Limits of the duration of one run.
@@ -70,8 +72,8 @@ pub(super) struct Trials<'a> {
     pub violation: Violation,
     /// How the violation has shown, in all runs so far.
     pub seen: Observation,
-    /// The different failures that they have met, each with its run.
-    pub others: Vec<(Violation, CheckedRun)>,
+    /// The different failures that they have met.
+    pub others: Vec<Violation>,
     trade_offs: Vec<TradeOff>,
     deadline: Instant,
     /// Whether the deadline or an interrupt has prevented or ended a run.
@@ -110,7 +112,8 @@ impl<'a> Trials<'a> {
 
     fn load_time(&self, repetitions: u32) -> Duration {
         let time_to_failure = Duration::from_millis(self.seen.load_ms).min(MAX_TIME);
-        time_to_failure.max(LOAD_PER_REPETITION * repetitions)
+        let with_margin = SHORT_LOAD.min(2 * time_to_failure).max(time_to_failure);
+        with_margin.max(LOAD_PER_REPETITION * repetitions)
     }
 
     /// Returns whether a run without steps leaves half of the turn to the steps.
@@ -205,35 +208,49 @@ impl<'a> Trials<'a> {
                 Trial::Undecided
             });
         }
-        let shown = cause::signs(&run.results);
+        let mut violations = cause::violations(run);
         // Otherwise a finding that includes a stale read could be reduced to the steps of a documented one.
-        let is_trade_off =
-            trade_offs::explaining(&self.trade_offs, &run.recorded, &run.results).is_some();
-        if !is_trade_off && self.seen.recurs_in(&shown) {
-            for (all, own) in [
-                (&mut self.seen.kinds, shown.kinds),
-                (&mut self.seen.errors, shown.errors),
-            ] {
-                let new = Vec::from_iter(own.into_iter().filter(|each| !all.contains(each)));
-                all.extend(new);
+        let is_same = |run: &CheckedRun| {
+            trade_offs::explaining(&self.trade_offs, &run.recorded, &run.results).is_none()
+                && self.seen.recurs_in(&cause::signs(&run.results))
+        };
+        let same = violations.iter().position(is_same);
+        for position in (0..violations.len()).filter(|position| Some(*position) != same) {
+            // Lateness is only proved by a round, which is repeated alone if the machine was busy.
+            if !overload::is_only_late(&violations[position].results) {
+                self.others.push(Violation::new(
+                    self.launcher,
+                    (&violations, position),
+                    self.violation.setup.for_replay(&replay),
+                    Vec::from_iter(episode.clone()),
+                    &self.trade_offs,
+                )?);
             }
-            let repetitions = attempt.repetitions;
-            return Ok(Trial::Failed(Box::new(Failing {
-                replay,
-                run,
-                episode,
-                repetitions,
-            })));
         }
-        attempt.other_failure = Some(shown.signs().title());
-        // Lateness is only proved by a round, which is repeated alone if the machine was busy.
-        if !overload::is_only_late(&run.results) {
-            let setup = self.violation.setup.for_replay(&replay);
-            let other = Violation::new(self.launcher, &run, setup, Vec::from_iter(episode))?;
-            self.others.push((other, run));
+        let Some(run) = same.map(|position| violations.swap_remove(position)) else {
+            attempt.other_failure = Some(cause::signs(&violations[0].results).signs().title());
+            // It has ended early, and might have gone on to fail in the same way.
+            return Ok(Trial::Undecided);
+        };
+        let shown = cause::signs(&run.results);
+        for (all, own) in [
+            (&mut self.seen.kinds, shown.kinds),
+            (&mut self.seen.errors, shown.errors),
+            (&mut self.seen.differs, shown.differs),
+        ] {
+            let new = Vec::from_iter(own.into_iter().filter(|each| !all.contains(each)));
+            all.extend(new);
         }
-        // It has ended early, and might have gone on to fail in the same way.
-        Ok(Trial::Undecided)
+        // The fields only identify a divergence that has no other sign.
+        if self.seen.kinds != [kinds::DIVERGED] {
+            self.seen.differs.clear();
+        }
+        Ok(Trial::Failed(Box::new(Failing {
+            replay,
+            run,
+            episode,
+            repetitions: attempt.repetitions,
+        })))
     }
 
     async fn run(

@@ -3,23 +3,31 @@
 //!
 //! Each round leaves out some of what is possible, because features mask each other's bugs (Groce et al., "Swarm Testing",
 //! ISSTA 2012). Nothing that the user has set is changed.
+//!
+//! [`STEPS`] lists what is drawn, in order. `kinds` has the special rounds, `intervals` the snapshot intervals, and `workloads` the
+//! workloads and the traffic.
+
+mod intervals;
+mod kinds;
+pub(super) mod workloads;
+
+pub(super) use intervals::longer_interval;
 
 use crate::exit::{Failure, Result};
-use crate::run::{prefill, prepare, workload};
+use crate::run::prepare::ValidatedTest;
+use crate::run::{prefill, prepare};
 use crate::spec::load::{LoadRule, RECOVERING};
 use crate::spec::{Adaptable, Background, Setting, Size, Span, TestSpec};
+use kinds::{RoundKind, Writes};
 use nemesis::Kind;
 use nemesis::explore::Explorer;
-use nemesis::internal::{
-    RoundNeeds, is_known_to_be_available, mark_as_resized, needs_only_backups, plan_round,
-    wants_backups, wants_even_nodes,
-};
+use nemesis::internal::{is_known_to_be_available, mark_as_resized, plan_round};
 use nemesis::stream::Stream;
 use results::explore::Exploration;
 use std::path::PathBuf;
 use std::time::Duration;
+use systems::System;
 use systems::internal::promises;
-use systems::{IntervalSetting, System, Unit};
 use testbed::disk::Filesystem;
 
 /// The other faults, if the spec names none. Faults that damage data or need an archive must be requested explicitly.
@@ -34,14 +42,7 @@ const OTHER_FAULTS: [Kind; 9] = [
     Kind::Hold,
     Kind::Wipe,
 ];
-/// Time between two snapshots, in tenths of a second. Rounds cycle through these values: short intervals reach the
-/// crash points of a snapshot sooner, and long ones keep the next snapshot from repairing the damage.
-const INTERVAL_TENTHS: [u64; 5] = [3, 8, 5, 12, 2];
-/// Some stores never finish a snapshot or its transfer at intervals up to this. One that stalls is tried with the second.
-const SHORT_AND_LONGER_TENTHS: (u64, u64) = (5, 12);
-/// The interval of the rounds with rare snapshots, in which no snapshot repairs a damaged log. It outlasts any round.
-const RARE_INTERVAL_TENTHS: u64 = 6_000;
-/// Rounds cycle through these too: their largest values, and whether the load goes on during recoveries.
+/// Rounds cycle through these: their largest values, and whether the load goes on during recoveries.
 const LOADS: [(ValueSize, bool); 6] = [
     (ValueSize::Large, false),
     (ValueSize::AtLimit, false),
@@ -64,14 +65,6 @@ const OPTIONS: [Options; 7] = [
 /// The average number of settings that [`Options::Few`] draws.
 const FEW_OPTIONS: u64 = 2;
 const BACKGROUND_KEYS: u64 = 200;
-/// The rounds that are not ordinary: the index of the first, and the number of rounds after which it repeats.
-const SPECIAL_ROUNDS: [(RoundKind, usize, usize); 5] = [
-    (RoundKind::Enlarged, 2, 6),
-    (RoundKind::Bulk, 10, 18),
-    (RoundKind::Disaster, 13, 18),
-    (RoundKind::SingleServer, 15, 12),
-    (RoundKind::Heavy, 17, 12),
-];
 /// A heavy round writes at this multiple of the rate, and from this many clients.
 const HEAVY_RATE_FACTOR: u64 = 5;
 const HEAVY_CLIENTS: usize = 16;
@@ -87,33 +80,6 @@ const MAX_VALUE_BYTES: u64 = 4 << 20;
 const SAMPLE_INTERVAL: Span = Span(Duration::from_millis(250));
 /// Minimum number of operations in a valid round. It is low because the last round may be very short.
 const MIN_OPS: u64 = 10;
-
-/// What sets a round apart, besides its settings.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum RoundKind {
-    Ordinary,
-    /// It has one node more, and so an even size.
-    Enlarged,
-    SingleServer,
-    /// It has many small writes.
-    Heavy,
-    /// It has large writes, also during recoveries. Its episodes take several times as long.
-    Bulk,
-    /// It takes backups and restores them. It has the default options, which the description's `backup` was written for.
-    Disaster,
-}
-
-impl RoundKind {
-    fn scheduled(index: usize) -> Self {
-        let is_due = |(_, first, period): &(Self, usize, usize)| {
-            index >= *first && (index - first).is_multiple_of(*period)
-        };
-        SPECIAL_ROUNDS
-            .into_iter()
-            .find(is_due)
-            .map_or(Self::Ordinary, |(kind, ..)| kind)
-    }
-}
 
 /// How many of the settings with values under `draw` a round draws.
 #[derive(Clone, Copy)]
@@ -203,167 +169,236 @@ pub(super) fn round_seed(header: &Exploration, index: usize) -> u64 {
         "round {index} {}",
         header.part.as_deref().unwrap_or_default()
     );
-    workloads::seed::derive(header.seed, &name) % 1_000_000_000
+    ::workloads::seed::derive(header.seed, &name) % 1_000_000_000
 }
 
-/// Draws the spec of the round with this index, with what the explorer's next scenarios need. It lasts up to `time`.
-pub(super) fn draw(
-    (base, without): (&TestSpec, &[String]),
-    binary: Option<PathBuf>,
-    environment: &str,
-    seed: u64,
-    index: usize,
-    time: Duration,
-    explorer: &Explorer,
-) -> Result<TestSpec> {
-    let check = |spec: &TestSpec| prepare::check_explorable(spec.clone(), binary.clone());
-    let (mut spec, mut stream) = (base.clone(), Stream::derive(seed, "explore/variation"));
+/// The round whose spec is drawn.
+pub(super) struct Request<'a> {
+    pub base: &'a TestSpec,
+    /// The names of what it must leave out.
+    pub without: &'a [String],
+    pub binary: Option<PathBuf>,
+    pub environment: &'a str,
+    pub seed: u64,
+    pub index: usize,
+    /// Its maximum duration.
+    pub time: Duration,
+    /// It gets what the explorer's next scenarios need.
+    pub explorer: &'a Explorer,
+}
+
+/// The spec of a round while it is drawn.
+struct Draft<'a> {
+    request: &'a Request<'a>,
+    spec: TestSpec,
+    stream: Stream,
+    /// The store with the user's settings, and later with the drawn ones.
+    checked: ValidatedTest,
+    special: Option<&'static RoundKind>,
+    /// The other faults that the round may have.
+    faults: Vec<Kind>,
+    has_rare_snapshots: bool,
+}
+
+/// One step of a draw.
+enum Step {
+    Draw(fn(&mut Draft<'_>)),
+    /// Asks the store what it allows, which may fail.
+    Check(fn(&mut Draft<'_>) -> Result<()>),
+}
+
+/// The steps of a draw. Each may depend on the ones before it.
+const STEPS: [Step; 9] = [
+    Step::Check(|draft| draft.find_faults()),
+    Step::Draw(|draft| draft.choose_kind()),
+    Step::Draw(|draft| draft.draw_faults()),
+    Step::Draw(|draft| draft.draw_load()),
+    Step::Draw(|draft| draft.draw_intervals()),
+    Step::Draw(|draft| draft.draw_options()),
+    Step::Check(|draft| draft.apply_settings()),
+    Step::Draw(|draft| draft.draw_traffic()),
+    Step::Draw(|draft| draft.draw_workloads()),
+];
+
+/// Draws the spec of a round.
+pub(super) fn draw(request: &Request<'_>) -> Result<TestSpec> {
+    let mut spec = request.base.clone();
     spec.name = "round".into();
-    spec.strict_logs = without.iter().all(|name| name != super::STRICT_LOGS);
-    let checked = check(&spec)?;
-    let system = checked.system.as_ref();
-    let has_default_faults = spec.is_automatic(Adaptable::Nemesis);
-    let requested = if has_default_faults {
-        OTHER_FAULTS.to_vec()
-    } else {
-        Vec::from_iter(spec.nemesis.iter().filter_map(|name| name.parse().ok()))
-    };
-    let mut faults = checked.available(&requested, environment)?;
-    // Only a round can find out whether the kernels of other machines have netem.
-    if has_default_faults
-        && !is_local(environment)
-        && !is_known_to_be_available(explorer, Kind::SlowLink)
-    {
-        faults.retain(|kind| *kind != Kind::SlowLink);
-    }
-
-    let scheduled = if needs_only_backups(explorer) {
-        RoundKind::Disaster
-    } else {
-        RoundKind::scheduled(index)
-    };
-    let is_possible = match scheduled {
-        RoundKind::Enlarged => {
-            can_enlarge(&spec, system, environment) && wants_even_nodes(explorer)
-        }
-        RoundKind::SingleServer => promises(system).runs_alone && can_resize(&spec, environment),
-        // The check fails if a program for the backups is missing.
-        RoundKind::Disaster => {
-            has_default_faults
-                && system.backups().is_some()
-                && wants_backups(explorer)
-                && check(&with_disaster(&spec)).is_ok()
-        }
-        RoundKind::Ordinary | RoundKind::Heavy | RoundKind::Bulk => true,
-    };
-    let kind = if is_possible {
-        scheduled
-    } else {
-        RoundKind::Ordinary
-    };
-    match kind {
-        RoundKind::Enlarged => spec.nodes += 1,
-        RoundKind::SingleServer => spec.nodes = 1,
-        RoundKind::Disaster => {
-            spec = with_disaster(&spec);
-            faults = vec![Kind::LoseEverything];
-        }
-        RoundKind::Ordinary | RoundKind::Heavy | RoundKind::Bulk => {}
-    }
-    if spec.nodes != base.nodes {
-        mark_as_resized(explorer);
-    }
-
-    let can_vary = (system.intervals().first())
-        .is_some_and(|interval| !spec.settings.contains_key(interval.key));
-    let (value_size, writes_during_recoveries) = LOADS[index % LOADS.len()];
-    let is_quiet = spec.nodes >= 3 && !writes_during_recoveries;
-    let RoundNeeds {
-        has_rare_snapshots,
-        kinds: mut needed,
-        ..
-    } = plan_round(explorer, can_vary, is_quiet, &faults);
-    match kind {
-        RoundKind::Enlarged => needed.extend([Kind::Members]),
-        RoundKind::Disaster => needed.extend([Kind::LoseEverything]),
-        _ => {}
-    }
-    // Few scenarios need rare snapshots or a special round, and they would get far more than their share.
-    let is_short = has_rare_snapshots || kind != RoundKind::Ordinary;
-    spec.time = Span(if is_short { time / 2 } else { time });
-
-    // Without crash points, these faults are all that the search has.
-    let has_no_points = index > 0 && explorer.coverage().1 == 0;
-    spec.nemesis = faults
+    spec.strict_logs = request
+        .without
         .iter()
-        .filter(|fault| stream.coin() || has_no_points || needed.contains(fault))
-        .map(Kind::to_string)
-        .collect();
-
-    if spec.background.is_none() && prefill::takes_texts(system) {
-        let wants_large_values = has_rare_snapshots || value_size != ValueSize::Small;
-        spec.background = draw_background(
-            kind,
-            spec.rate.max(1),
-            max_value_bytes(system),
-            wants_large_values,
-            &mut stream,
-        );
-    }
-    // Some bugs need writes during a recovery. But those writes can force a snapshot transfer, which masks other bugs.
-    if is_quiet {
-        let rule = LoadRule {
-            servers: RECOVERING.into(),
-            during: None,
-            rate: Some(0),
-            read_percent: None,
-        };
-        spec.load.insert(0, rule);
-    }
-    let tenths = if has_rare_snapshots {
-        RARE_INTERVAL_TENTHS
-    } else {
-        INTERVAL_TENTHS[index % INTERVAL_TENTHS.len()]
+        .all(|name| name != super::STRICT_LOGS);
+    let mut draft = Draft {
+        request,
+        stream: Stream::derive(request.seed, "explore/variation"),
+        checked: request.check(spec.clone())?,
+        spec,
+        special: None,
+        faults: Vec::new(),
+        has_rare_snapshots: false,
     };
-    draw_intervals(&mut spec, system, tenths, &mut stream);
-    if kind != RoundKind::Disaster {
-        draw_options(
-            &mut spec,
-            system,
-            OPTIONS[index % OPTIONS.len()],
-            &mut stream,
-        );
+    for step in STEPS {
+        match step {
+            Step::Draw(draw) => draw(&mut draft),
+            Step::Check(check) => check(&mut draft)?,
+        }
     }
-
-    // The drawn settings decide what else the store allows.
-    let drawn = check(&TestSpec {
-        nemesis: Vec::new(),
-        ..spec.clone()
-    })?;
-    let system = drawn.system.as_ref();
-    let faults = drawn.available(&faults, environment)?;
-    spec.nemesis
-        .retain(|name| faults.iter().any(|fault| fault.name() == name));
-    spec.make_explicit(Adaptable::Nemesis);
-    if spec.traffic.is_empty() {
-        spec.traffic = draw_traffic(system, without, index == 0, &mut stream);
-    }
-    if spec.is_automatic(Adaptable::Workloads)
-        && kind != RoundKind::Disaster
-        && let Some(churn) = draw_churn(system, value_size, &mut stream)
-    {
-        spec.workloads = drawn.spec.workloads;
-        spec.workloads.push(churn);
-    }
-    Ok(spec)
+    Ok(draft.spec)
 }
 
-/// Returns a spec whose only other fault is the loss of all disks. To save time, it verifies few of its backups.
-fn with_disaster(spec: &TestSpec) -> TestSpec {
-    let mut spec = spec.clone();
-    spec.nemesis = vec![Kind::LoseEverything.to_string()];
-    set_unless_given(&mut spec, "backup.verify", "last".into());
-    spec
+impl Request<'_> {
+    fn check(&self, spec: TestSpec) -> Result<ValidatedTest> {
+        prepare::check_explorable(spec, self.binary.clone())
+    }
+
+    fn is_local(&self) -> bool {
+        testbed::environments::by_name(self.environment).is_some_and(|known| !known.elsewhere)
+    }
+}
+
+impl Draft<'_> {
+    fn system(&self) -> &dyn System {
+        self.checked.system.as_ref()
+    }
+
+    fn kind(&self) -> &'static RoundKind {
+        self.special.unwrap_or(&kinds::ORDINARY)
+    }
+
+    fn load(&self) -> (ValueSize, bool) {
+        LOADS[self.request.index % LOADS.len()]
+    }
+
+    /// Returns whether the load pauses during recoveries. Some bugs need writes then. But those writes can force a snapshot transfer,
+    /// which masks other bugs.
+    fn is_quiet(&self) -> bool {
+        let (_, writes_during_recoveries) = self.load();
+        self.spec.nodes >= 3 && !writes_during_recoveries
+    }
+
+    fn find_faults(&mut self) -> Result<()> {
+        let (request, has_default_faults) =
+            (self.request, self.spec.is_automatic(Adaptable::Nemesis));
+        let requested = if has_default_faults {
+            OTHER_FAULTS.to_vec()
+        } else {
+            Vec::from_iter(
+                self.spec
+                    .nemesis
+                    .iter()
+                    .filter_map(|name| name.parse().ok()),
+            )
+        };
+        self.faults = self.checked.available(&requested, request.environment)?;
+        // Only a round can find out whether the kernels of other machines have netem.
+        let may_lack_netem =
+            !request.is_local() && !is_known_to_be_available(request.explorer, Kind::SlowLink);
+        if has_default_faults && may_lack_netem {
+            self.faults.retain(|kind| *kind != Kind::SlowLink);
+        }
+        Ok(())
+    }
+
+    fn choose_kind(&mut self) {
+        self.special = RoundKind::due(self);
+        (self.kind().apply)(&mut self.spec);
+        if self.kind().restores() {
+            self.faults = vec![Kind::LoseEverything];
+        }
+        if self.spec.nodes != self.request.base.nodes {
+            mark_as_resized(self.request.explorer);
+        }
+    }
+
+    /// Draws the other faults. The scenarios that are due decide which are needed, and whether snapshots are rare.
+    fn draw_faults(&mut self) {
+        let Request {
+            explorer,
+            index,
+            time,
+            ..
+        } = *self.request;
+        let intervals = self.system().intervals();
+        let can_vary = (intervals.first())
+            .is_some_and(|interval| !self.spec.settings.contains_key(interval.key));
+        let mut needs = plan_round(explorer, can_vary, self.is_quiet(), &self.faults);
+        needs.kinds.extend(self.kind().fault);
+        self.has_rare_snapshots = needs.has_rare_snapshots;
+        // Few scenarios need rare snapshots or a special round, and they would get far more than their share.
+        let is_short = self.has_rare_snapshots || self.special.is_some();
+        self.spec.time = Span(if is_short { time / 2 } else { time });
+
+        // Without crash points, these faults are all that the search has.
+        let has_no_points = index > 0 && explorer.coverage().1 == 0;
+        let faults = self.faults.iter();
+        let drawn = faults
+            .filter(|fault| self.stream.coin() || has_no_points || needs.kinds.contains(fault));
+        self.spec.nemesis = drawn.map(Kind::to_string).collect();
+    }
+
+    fn draw_load(&mut self) {
+        if self.spec.background.is_none() && prefill::takes_texts(self.system()) {
+            let wants_large_values = self.has_rare_snapshots || self.load().0 != ValueSize::Small;
+            self.spec.background = draw_background(
+                self.kind().writes,
+                self.spec.rate.max(1),
+                max_value_bytes(self.system()),
+                wants_large_values,
+                &mut self.stream,
+            );
+        }
+        if self.is_quiet() {
+            let rule = LoadRule {
+                servers: RECOVERING.into(),
+                during: None,
+                rate: Some(0),
+                read_percent: None,
+            };
+            self.spec.load.insert(0, rule);
+        }
+    }
+
+    fn draw_intervals(&mut self) {
+        intervals::draw(
+            &mut self.spec,
+            self.checked.system.as_ref(),
+            self.request.index,
+            self.has_rare_snapshots,
+            &mut self.stream,
+        );
+    }
+
+    fn draw_options(&mut self) {
+        if self.kind().restores() {
+            return;
+        }
+        let options = self.system().small_sizes();
+        let percent = OPTIONS[self.request.index % OPTIONS.len()].percent(options.len());
+        let optional_settings = self.system().recovery_settings().into_iter();
+        let optional_settings = optional_settings.map(|setting| (setting, percent / 2));
+        let size_settings = options.into_iter().map(|setting| (setting, percent));
+        for ((key, choices), percent) in optional_settings.chain(size_settings) {
+            let is_drawn = self.stream.below(100) < percent;
+            if is_drawn && let Some(value) = self.stream.pick(&choices) {
+                set_unless_given(&mut self.spec, key, value.clone());
+            }
+        }
+    }
+
+    /// Loads the store with the drawn settings, which decide what else it allows.
+    fn apply_settings(&mut self) -> Result<()> {
+        self.checked = self.request.check(TestSpec {
+            nemesis: Vec::new(),
+            ..self.spec.clone()
+        })?;
+        let faults = self
+            .checked
+            .available(&self.faults, self.request.environment)?;
+        let is_available = |name: &String| faults.iter().any(|fault| fault.name() == name);
+        self.spec.nemesis.retain(is_available);
+        self.spec.make_explicit(Adaptable::Nemesis);
+        Ok(())
+    }
 }
 
 /// Returns the size of the largest value that a round may write, if the store states a limit.
@@ -374,15 +409,15 @@ fn max_value_bytes(system: &dyn System) -> Option<u64> {
 
 /// Draws the writes that a round has besides those of its workloads, which run at `rate`.
 fn draw_background(
-    kind: RoundKind,
+    writes: Writes,
     rate: u64,
     max_bytes: Option<u64>,
     wants_large_values: bool,
     stream: &mut Stream,
 ) -> Option<Background> {
     let limited = |bytes: u64| Size(bytes.min(max_bytes.unwrap_or(u64::MAX)).max(1));
-    match kind {
-        RoundKind::Bulk if max_bytes.is_some() => {
+    match writes {
+        Writes::Bulk if max_bytes.is_some() => {
             let value = limited(BULK_VALUE_BYTES);
             Some(Background {
                 rate: (BULK_BYTES_PER_SECOND / value.0).min(rate),
@@ -391,7 +426,7 @@ fn draw_background(
                 keys: BULK_KEYS,
             })
         }
-        RoundKind::Heavy => Some(Background {
+        Writes::Heavy => Some(Background {
             rate: rate * HEAVY_RATE_FACTOR,
             clients: HEAVY_CLIENTS,
             value: limited(HEAVY_VALUE_BYTES),
@@ -408,124 +443,10 @@ fn draw_background(
     }
 }
 
-/// Sets the store's main snapshot interval to this many tenths of a second, and each other one in a third of the rounds.
-fn draw_intervals(spec: &mut TestSpec, system: &dyn System, tenths: u64, stream: &mut Stream) {
-    let writes = writes_per_second(spec);
-    for (position, interval) in system.intervals().iter().enumerate() {
-        if position == 0 || stream.below(3) == 0 {
-            set_unless_given(spec, interval.key, interval_value(interval, writes, tenths));
-        }
-    }
-}
-
-fn draw_options(spec: &mut TestSpec, system: &dyn System, share: Options, stream: &mut Stream) {
-    let options = system.small_sizes();
-    let percent = share.percent(options.len());
-    let optional_settings = system.recovery_settings().into_iter();
-    let optional_settings = optional_settings.map(|setting| (setting, percent / 2));
-    let size_settings = options.into_iter().map(|setting| (setting, percent));
-    for ((key, choices), percent) in optional_settings.chain(size_settings) {
-        let is_drawn = stream.below(100) < percent;
-        if is_drawn && let Some(value) = stream.pick(&choices) {
-            set_unless_given(spec, key, value.clone());
-        }
-    }
-}
-
-/// Draws about half of the kinds of traffic, or takes all that the user has not excluded.
-fn draw_traffic(
-    system: &dyn System,
-    without: &[String],
-    takes_all: bool,
-    stream: &mut Stream,
-) -> Vec<String> {
-    let is_excluded = |name: &str| {
-        without
-            .iter()
-            .any(|other| other == name || other == super::ALL_TRAFFIC)
-    };
-    systems::internal::traffic(system)
-        .into_iter()
-        .map(|traffic| traffic.name.to_owned())
-        .filter(|name| (stream.coin() || takes_all) && !is_excluded(name))
-        .collect()
-}
-
-/// Draws the workload that overwrites and deletes values, if the store can be checked with it.
-fn draw_churn(system: &dyn System, size: ValueSize, stream: &mut Stream) -> Option<String> {
-    // The checks of permitted losses tell the writes of a key apart by their values, which a deletion lacks.
-    let may_lose = system
-        .storage()
-        .is_some_and(|storage| !storage.permitted_losses().is_empty());
-    if may_lose || !workload::can_delete(system) {
-        return None;
-    }
-    let limit = max_value_bytes(system).unwrap_or(0);
-    let max_bytes = match size {
-        ValueSize::Small => 0,
-        ValueSize::Large => limit >> stream.below(10),
-        ValueSize::AtLimit => limit,
-    };
-    Some(format!("churn:max-bytes={max_bytes}"))
-}
-
-/// Returns whether the cluster can get another node, and whether its size then matters to a scenario.
-fn can_enlarge(spec: &TestSpec, system: &dyn System, environment: &str) -> bool {
-    let is_useful = promises(system).needs_majority
-        || system.admin().is_some_and(|admin| admin.changes_members());
-    is_useful && can_resize(spec, environment)
-}
-
-fn can_resize(spec: &TestSpec, environment: &str) -> bool {
-    // The description of an image may list its nodes.
-    let described = systems::registry::described(&spec.system).ok().flatten();
-    let is_image = described.is_some_and(|description| description.image_name().is_some());
-    [3, 5, 7].contains(&spec.nodes) && is_local(environment) && !is_image
-}
-
-fn is_local(environment: &str) -> bool {
-    testbed::environments::by_name(environment).is_some_and(|known| !known.elsewhere)
-}
-
 fn set_unless_given(spec: &mut TestSpec, key: &str, value: String) {
     spec.settings
         .entry(key.to_owned())
         .or_insert(Setting(value));
-}
-
-fn writes_per_second(spec: &TestSpec) -> u64 {
-    // About half of the workload's operations write.
-    spec.rate / 2 + spec.background.as_ref().map_or(0, |writes| writes.rate)
-}
-
-/// Returns the name of the snapshot interval and a longer value for it, if a round has drawn one of the shortest.
-pub(super) fn longer_interval(
-    round: &TestSpec,
-    interval: &IntervalSetting,
-) -> Option<(String, Setting)> {
-    let value = |tenths| interval_value(interval, writes_per_second(round), tenths);
-    let (drawn, (short, longer)) = (
-        &round.settings.get(interval.key)?.0,
-        SHORT_AND_LONGER_TENTHS,
-    );
-    let is_short = (1..=short).any(|tenths| value(tenths) == *drawn) && value(longer) != *drawn;
-    is_short.then(|| (interval.key.to_owned(), Setting(value(longer))))
-}
-
-/// Returns a value of the setting that triggers a snapshot after `tenths` tenths of a second.
-fn interval_value(interval: &IntervalSetting, writes_per_second: u64, tenths: u64) -> String {
-    /// Approximate size of one write's log entry, in bytes.
-    const ENTRY_BYTES: u64 = 400;
-    let entries = writes_per_second * tenths / 10;
-    let target = match interval.unit {
-        Unit::Entries => entries,
-        Unit::Bytes => entries * ENTRY_BYTES,
-        Unit::Percent => tenths * 2,
-        Unit::Seconds | Unit::SecondsWithUnit | Unit::SecondsAndChanges => tenths.div_ceil(10),
-    };
-    interval
-        .unit
-        .text(target.clamp(interval.from, interval.to.max(interval.from)))
 }
 
 #[cfg(test)]
@@ -533,78 +454,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_shortest_intervals_have_a_longer_one() {
-        let (key, unit, to, never) = ("interval", Unit::Entries, 1_000_000, None);
-        for (from, drawn, expected) in [
-            (2, 15, Some("60")),
-            (2, 40, None),
-            (2, 30_000, None),
-            (100, 100, None),
-        ] {
-            let mut round = TestSpec {
-                rate: 100,
-                ..TestSpec::default()
-            };
-            round.set(&format!("interval={drawn}")).unwrap();
-            let longer = longer_interval(
-                &round,
-                &IntervalSetting {
-                    key,
-                    unit,
-                    from,
-                    to,
-                    never,
-                },
-            );
-            assert_eq!(
-                longer.map(|(_, value)| value.0).as_deref(),
-                expected,
-                "{drawn}"
-            );
-        }
-    }
-
-    #[test]
-    fn an_interval_is_low_but_within_the_range_of_its_setting() {
-        let value = |unit, from| {
-            let (key, to, never) = ("interval", 1_000_000, None);
-            interval_value(
-                &IntervalSetting {
-                    key,
-                    unit,
-                    from,
-                    to,
-                    never,
-                },
-                200,
-                3,
-            )
-        };
-        assert_eq!(
-            [value(Unit::Entries, 1), value(Unit::Entries, 100)],
-            ["60", "100"]
-        );
-        assert_eq!(
-            [value(Unit::SecondsWithUnit, 1), value(Unit::Bytes, 1)],
-            ["1s", "24000"]
-        );
-    }
-
-    #[test]
     fn a_setting_of_the_user_is_kept() {
         let mut spec = TestSpec::default();
         spec.set("interval=7").unwrap();
         set_unless_given(&mut spec, "interval", "60".into());
         assert_eq!(spec.system_settings()["interval"], "7");
-    }
-
-    #[test]
-    fn no_kind_of_round_takes_the_turn_of_another() {
-        for (kind, first, period) in SPECIAL_ROUNDS {
-            for index in (first..200).step_by(period) {
-                assert_eq!(RoundKind::scheduled(index), kind, "{index}");
-            }
-        }
-        assert_eq!(RoundKind::scheduled(0), RoundKind::Ordinary);
     }
 }

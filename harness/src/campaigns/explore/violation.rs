@@ -1,8 +1,10 @@
 //! A violation, with all that is needed to repeat it.
 
+use super::known::trade_offs;
 use super::reduce::Stage;
 use super::replay::Replay;
 use super::search::Launcher;
+use super::variation::workloads;
 use super::{cause, finding};
 use crate::exit::Result;
 use crate::run::evaluation::CheckedRun;
@@ -10,6 +12,7 @@ use crate::spec::{Setting, TestSpec};
 use nemesis::explore::Episode;
 use results::explore::{FailureRate, Finding, Observation, ShortRetention};
 use std::collections::BTreeMap;
+use systems::internal::TradeOff;
 use testbed::disk::Point;
 
 /// How the run that has failed was set up. Its repetitions begin with the same.
@@ -35,6 +38,10 @@ pub(super) struct Violation {
     pub suspects: Vec<Episode>,
     /// The known finding whose reproducer it is from.
     pub reproduces: Option<String>,
+    /// The documented trade-off that explains it.
+    pub trade_off: Option<String>,
+    /// Whether its run has another violation, for which the servers' data must stay.
+    pub shares_run: bool,
     /// The known findings whose controls have not confirmed a match.
     pub refuted: Vec<String>,
     pub stage: Stage,
@@ -48,7 +55,11 @@ impl Setup {
         finding: &Finding,
     ) -> Observation {
         let mut seen = cause::observe(run, suspects);
-        seen.traffic.clone_from(&self.spec.traffic);
+        seen.traffic = workloads::traffic(&self.spec);
+        // The load of a round rests between its steps.
+        let operations = run.recorded.history.events.len() as u64 / 2;
+        let busy_ms = (operations * 1_000).checked_div(self.spec.rate);
+        seen.load_ms = seen.load_ms.min(busy_ms.unwrap_or(u64::MAX));
         seen.supplied_syncs
             .extend(self.syncs.iter().map(Point::to_string));
         seen.has_short_interval = self.longer_interval.is_some();
@@ -61,7 +72,7 @@ impl Setup {
     pub fn for_replay(&self, replay: &Replay) -> Self {
         let mut setup = self.clone();
         setup.spec.filesystem = replay.filesystem;
-        setup.spec.traffic.clone_from(&replay.traffic);
+        workloads::keep_traffic(&mut setup.spec, &replay.traffic);
         setup.settings.clone_from(&replay.settings);
         setup.syncs.extend(replay.added_sync.clone());
         setup
@@ -69,16 +80,20 @@ impl Setup {
 }
 
 impl Violation {
-    /// Describes the violation of a run, and writes the files that repeat it.
+    /// Describes one of the [violations](cause::violations) of a run, and writes the files that repeat it.
     pub fn new(
         launcher: &Launcher<'_>,
-        run: &CheckedRun,
+        (all, position): (&[CheckedRun], usize),
         setup: Setup,
         suspects: Vec<Episode>,
+        trade_offs: &[TradeOff],
     ) -> Result<Self> {
+        let run = &all[position];
         let mut violation = Self {
             setup,
             suspects,
+            trade_off: trade_offs::explaining(trade_offs, &run.recorded, &run.results),
+            shares_run: all.len() > 1,
             ..Self::default()
         };
         let Self {
@@ -89,6 +104,7 @@ impl Violation {
         let mut finding = finding::describe(&replay, run, last.first(), false);
         finding.run = launcher.relative(run.folder.path());
         finding.round.clone_from(&finding.run);
+        finding.position = position;
         // Only a reduction shows which of the faults matter.
         finding.conditions = "unknown".into();
         finding.retention.clone_from(&setup.retention);

@@ -92,6 +92,7 @@ pub fn run(args: &Try) -> Result<u8> {
             environment,
             ops,
             store: Store::default(),
+            keys_in_doubt: Vec::new(),
             report: Report {
                 json: args.output.json,
                 lines: Vec::new(),
@@ -160,6 +161,8 @@ struct Trial {
     ops: Vec<Op>,
     /// The reference store. It receives the same operations and gives the expected results.
     store: Store,
+    /// The keys of the writes that did not have the expected outcome.
+    keys_in_doubt: Vec<checker::Key>,
     report: Report,
 }
 
@@ -195,6 +198,9 @@ impl Trial {
             let expected = self.store.apply(&op);
             let (outcome, lines) = client.trace(&op, self.deadline()).await;
             let mismatch = compare(&op, &outcome, &expected);
+            if mismatch.is_some() && !op.is_read_only() {
+                self.keys_in_doubt.extend(op.key().cloned());
+            }
             self.report.operation(&op, &outcome, &lines, mismatch);
         }
         self.read_from_others(&node).await?;
@@ -417,8 +423,15 @@ impl Trial {
             let (outcome, lines) = client.trace(op, self.deadline()).await;
             let is_excused = self.may_lose_at_kill() && matches!(outcome, Outcome::Ok(_));
             let mismatch = compare(op, &outcome, &expected).filter(|_| !is_excused);
-            let mismatch =
-                mismatch.map(|mismatch| format!("{mismatch}: the {event} lost the data"));
+            let mismatch = mismatch.map(|mismatch| {
+                if op.key().is_some_and(|key| self.keys_in_doubt.contains(key)) {
+                    format!("{mismatch}, but a write of this key had already gone wrong")
+                } else if matches!(outcome, Outcome::Ok(_)) {
+                    format!("{mismatch}: the {event} lost the data")
+                } else {
+                    mismatch
+                }
+            });
             self.report.operation(op, &outcome, &lines, mismatch);
         }
         Ok(())

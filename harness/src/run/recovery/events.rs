@@ -47,6 +47,10 @@ pub enum EventKind {
         parts: BTreeMap<String, bool>,
     },
     DigestDiffered(Finding),
+    /// The first field that differed in each part of those digests, such as `users[].hash`.
+    DigestFields {
+        fields: Vec<String>,
+    },
     DigestsUnknown {
         error: String,
     },

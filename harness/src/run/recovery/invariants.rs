@@ -261,6 +261,12 @@ impl Server {
         } else {
             load_timeout
         };
+        // Some stores report the last entry of their log even if a newer snapshot has replaced it. The next entry ends that.
+        let is_idle = (began.applied, began.last_index) == (sample.applied, last);
+        let may_end_in_snapshot = !log_begins_later && first.is_none() && is_idle;
+        if may_end_in_snapshot {
+            return None;
+        }
         if is_loading {
             self.gap = None;
             return None;
@@ -411,6 +417,11 @@ mod tests {
             first_finding(|_, _| log(90, 1, 50)).unwrap(),
             "n1 has applied index 90, but its log ends at index 50"
         );
+        let after_snapshot = |_: &str, _| json!({"applied": 705, "last_index": 439});
+        assert_eq!(first_finding(after_snapshot), None);
+        let appending_behind =
+            |_: &str, tick: u64| json!({"applied": 705, "last_index": 439 + tick});
+        assert!(first_finding(appending_behind).is_some());
         let loading = |_: &str, tick| log(if tick < 100 { 1 } else { 600 }, 500, 600);
         assert_eq!(first_finding(loading), None);
         let last_index_trails = |_: &str, tick| log(tick + 5, 1, tick);

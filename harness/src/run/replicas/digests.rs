@@ -13,6 +13,8 @@ use systems::internal::Digest;
 pub const DIGEST_CHECK: &str = "digest";
 /// The key in the details of a verdict whose digests were all null.
 const EMPTY_DETAIL: &str = "empty";
+/// The key in the details of an invalid verdict that lists the fields which differ.
+pub const FIELDS_DETAIL: &str = "fields";
 /// Maximum length of a value in a message.
 const MAX_SHOWN_CHARS: usize = 80;
 
@@ -71,6 +73,30 @@ pub(super) fn difference(
             ),
         ))
     })
+}
+
+/// Returns the first field that differs in each part, among these digests or from the former ones. The result is empty for a digest
+/// of a single value, whose name says nothing about the difference.
+pub(super) fn differing_fields(digests: &Digests, former: Option<&Digests>) -> Vec<String> {
+    let parts = Vec::from_iter(digests.values().take(1).flat_map(Digest::keys));
+    let mut fields = Vec::new();
+    for part in &parts {
+        let all = digests
+            .values()
+            .chain(former.into_iter().flat_map(Digests::values));
+        let mut pairs = all.map(|digest| &digest[*part]).tuple_windows();
+        if let Some((one, other)) = pairs.find(|(one, other)| one != other) {
+            fields.push(first_difference(part, one, other).0);
+        }
+    }
+    if parts.len() == 1
+        && fields
+            .iter()
+            .all(|field| !field[parts[0].len()..].contains('.'))
+    {
+        return Vec::new();
+    }
+    fields
 }
 
 /// Returns the path at which two values first differ, and what each has there. Lists show an item that the other lacks.
@@ -165,8 +191,10 @@ pub fn check_digests(events: &[Event], faults: &[Fault]) -> Option<Verdict> {
         Verdict::unknown(format!("it compared nothing, since every server returned null for {parts}. Check the `value` of each part")).with(EMPTY_DETAIL, true)
     };
     let (mut agreed, mut verdict) = (0, None);
+    let mut fields = Vec::new();
     for event in events {
         match &event.kind {
+            EventKind::DigestFields { fields: differing } => fields.clone_from(differing),
             EventKind::DigestDiffered(finding) => {
                 let after = suspect::fault_before(faults, finding)
                     .map(|fault| format!(". The last fault before was {fault}"));
@@ -176,10 +204,11 @@ pub fn check_digests(events: &[Event], faults: &[Fault]) -> Option<Verdict> {
                         node, description, ..
                     },
                 ) = (seconds(finding.first_bad), finding);
-                return Some(Verdict::invalid(format!(
-                    "Digests differ at {time}: {node} {description}{}",
+                let verdict = Verdict::invalid(format!(
+                    "Digests differ from {time} on: {node} {description}{}",
                     after.unwrap_or_default()
-                )));
+                ));
+                return Some(verdict.with(FIELDS_DETAIL, fields));
             }
             EventKind::DigestsAgreed { .. } => {
                 agreed += 1;
@@ -232,6 +261,22 @@ mod tests {
                 .unwrap()
                 .contains("before the idle cluster was restarted")
         );
+    }
+
+    #[test]
+    fn the_fields_of_a_difference_are_listed_unless_the_digest_is_a_single_value() {
+        let pools = |hash| json!([{"Name": "all", "Hash": hash}]);
+        let mut all = digests([pools("a"), pools(""), pools("a")]);
+        assert_eq!(differing_fields(&all, None), ["state[].Hash"]);
+        for (digest, revision) in all.values_mut().zip([7, 7, 8]) {
+            digest.extend([
+                ("revision".into(), json!(revision)),
+                ("users".into(), json!(1)),
+            ]);
+        }
+        assert_eq!(differing_fields(&all, None), ["revision", "state[].Hash"]);
+        let hashes = digests([json!(1), json!(2), json!(1)]);
+        assert!(differing_fields(&hashes, None).is_empty());
     }
 
     #[test]

@@ -4,8 +4,8 @@
 //! same for as long as a server may take to start. A digest must also stay the same while the servers are restarted.
 
 use super::digests::{
-    Digests, compared_parts, difference, first_difference, missing_replica, outlier,
-    parts_with_values,
+    Digests, compared_parts, difference, differing_fields, first_difference, missing_replica,
+    outlier, parts_with_values,
 };
 use super::live::{LiveComparison, Reading};
 use super::written::{Object, Written};
@@ -43,8 +43,8 @@ pub struct IdleComparison {
 enum Pass {
     Same,
     Copies(Object, Reading),
-    /// A server's digest differs, as the clause says.
-    Digest(String, String),
+    /// A server's digest differs, as the clause says. The list has the fields that differ.
+    Digest(String, String, Vec<String>),
     /// Too few servers hold a replica. It has one of the others, and a clause about that.
     MissingReplica(String, String),
     Unreadable(String),
@@ -127,13 +127,14 @@ impl IdleComparison {
                     format!("still differs from the other servers {idle}. {difference}");
                 EventKind::ReplicaDiverged(finding(node, "diverged", description, last_good))
             }
-            Pass::Digest(node, how) if same_since.elapsed() >= timeout => {
-                EventKind::DigestDiffered(finding(
-                    node,
-                    "digest",
-                    format!("{how}, {idle}"),
-                    agreed_at.unwrap_or(0),
-                ))
+            Pass::Digest(node, how, fields) if same_since.elapsed() >= timeout => {
+                let description = format!("{how}, and that is unchanged {idle}");
+                let finding = finding(node, "digest", description, agreed_at.unwrap_or(0));
+                let events = vec![
+                    EventKind::DigestFields { fields },
+                    EventKind::DigestDiffered(finding),
+                ];
+                return (events, true);
             }
             Pass::MissingReplica(node, how) if same_since.elapsed() >= timeout => {
                 EventKind::ReplicaDiverged(finding(
@@ -204,7 +205,7 @@ impl IdleComparison {
             }
             Ok((_, digests)) => {
                 if let Some((node, how)) = difference(&digests, former, promises.is_partial) {
-                    return Pass::Digest(node, how);
+                    return Pass::Digest(node, how, differing_fields(&digests, former));
                 }
                 for (part, _) in parts_with_values(&digests).filter(|(_, has_value)| *has_value) {
                     let holds = digests
@@ -213,7 +214,7 @@ impl IdleComparison {
                     if let Some((node, how)) =
                         missing_replica(holds.collect(), promises.min_replicas)
                     {
-                        return Pass::Digest(node, how);
+                        return Pass::Digest(node, how, Vec::new());
                     }
                 }
                 self.agreed = Some((digests, self.ctx.clock.now()));
@@ -259,6 +260,10 @@ pub async fn compare_finally(
     };
     let mut comparison = IdleComparison::new(ctx.clone(), written, false);
     let earlier = events::read(directory)?;
+    let has_differed = |event: &Event| matches!(event.kind, EventKind::DigestDiffered(_));
+    if earlier.iter().any(has_differed) {
+        return Ok(Vec::new());
+    }
     let removed = Vec::from_iter(earlier.iter().filter_map(|event| match &event.kind {
         EventKind::Exempt(corrupted) => Some(NodeId::new(corrupted.node.clone())),
         _ => None,

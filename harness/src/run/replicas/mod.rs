@@ -10,7 +10,7 @@ mod live;
 mod verdict;
 mod written;
 
-pub use digests::{DIGEST_CHECK, check_digests, compared_parts, is_empty_digest};
+pub use digests::{DIGEST_CHECK, FIELDS_DETAIL, check_digests, compared_parts, is_empty_digest};
 pub use idle::{IdleComparison, compare_finally};
 pub use live::{Comparison, LiveComparison};
 pub use verdict::{check, final_finding};

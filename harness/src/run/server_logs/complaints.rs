@@ -12,7 +12,7 @@ use systems::internal::BackgroundWork;
 /// The categories of the patterns, as they follow "n1 logged a".
 pub const CAUGHT: &str = "caught programming error";
 pub const PERSISTENT: &str = "persistent failure";
-const ALARM: &str = "failed self-check";
+pub const ALARM: &str = "failed self-check";
 
 const PROGRAMMING_ERRORS: [&str; 10] = [
     "java.lang.NullPointerException",

@@ -68,6 +68,10 @@ pub(super) struct Play<'p, 'r, 'a> {
     /// Whether a server was started again.
     has_restarted: bool,
     has_lost_power: bool,
+    /// The servers that have been wiped.
+    wiped: Vec<NodeId>,
+    /// How many installed snapshots of each server the round has counted.
+    counted_installations: BTreeMap<NodeId, u64>,
     /// Whether no step since the last `converge` may have changed the data.
     is_unchanged: bool,
     /// Whether there has been a fault since the servers were last verified.
@@ -129,6 +133,8 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             tasks_at_stop: Vec::new(),
             has_restarted: false,
             has_lost_power: false,
+            wiped: Vec::new(),
+            counted_installations: BTreeMap::new(),
             is_unchanged: false,
             needs_verification: false,
             is_chain_over: false,

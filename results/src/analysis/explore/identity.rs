@@ -5,10 +5,14 @@
 
 use super::Trigger;
 use super::kinds::{self, SYMPTOMS};
-use crate::records::explore::Finding;
+use crate::records::explore::{Attempt, Finding};
 use crate::records::known::{Cause, KnownFinding, Observation};
 use itertools::Itertools;
 use std::fmt;
+
+/// The name of the attempt that runs the load alone.
+#[doc(hidden)]
+pub const NO_FAULTS: &str = "no faults";
 
 /// Why an identity does not match a violation. It is displayed as the edit that would make an entry match.
 #[derive(Clone, Debug, PartialEq)]
@@ -16,6 +20,7 @@ pub(super) enum Difference {
     Symptom(String),
     Kind(String),
     Error(String),
+    Field(String),
     /// The violation has not had what this field needs.
     Need(&'static str),
 }
@@ -26,6 +31,7 @@ impl fmt::Display for Difference {
             Self::Symptom(symptom) => write!(f, "set its `symptom` to `{symptom}`"),
             Self::Kind(kind) => write!(f, "add `{kind}` to its `kinds`"),
             Self::Error(error) => write!(f, "add `{error}` to its `errors`"),
+            Self::Field(field) => write!(f, "add `{field}` to its `differs`"),
             Self::Need(field) => write!(f, "remove its `{field}`"),
         }
     }
@@ -84,8 +90,18 @@ impl Cause {
             differences.push(Difference::Symptom(seen.symptom.clone()));
         }
         if !self.kinds.is_empty() {
-            let others = seen.kinds.iter().filter(|kind| !self.kinds.contains(kind));
+            let others = seen.kinds.iter().filter(|kind| !self.shows_as(kind));
             differences.extend(others.cloned().map(Difference::Kind));
+        }
+        if !self.differs.is_empty() {
+            let others = seen
+                .differs
+                .iter()
+                .filter(|field| !self.differs.contains(field));
+            differences.extend(others.cloned().map(Difference::Field));
+            if seen.differs.is_empty() {
+                differences.push(Difference::Need("differs"));
+            }
         }
         if !self.errors.is_empty() {
             let is_listed =
@@ -101,6 +117,18 @@ impl Cause {
             }
         }
         differences
+    }
+
+    fn shows_as(&self, kind: &String) -> bool {
+        let needs_power_loss = self.missing_sync.is_some() || self.needed_power_loss().is_some();
+        let destroys_data = self.symptom == kinds::WRONG_DATA && needs_power_loss;
+        self.kinds.contains(kind)
+            || destroys_data && kinds::AFTERMATH_OF_LOSS.contains(&kind.as_str())
+    }
+
+    /// Returns whether a violation has had everything that it needs.
+    pub(super) fn has_needs_in(&self, seen: &Observation) -> bool {
+        self.unmet_needs(seen).is_empty()
     }
 
     fn unmet_needs(&self, seen: &Observation) -> Vec<Difference> {
@@ -171,6 +199,18 @@ impl Cause {
         !self.errors.is_empty() && is_distinctive && apply_to_all_kinds
     }
 
+    /// Returns whether what went wrong tells it from other bugs, so that it is recognized wherever it appears.
+    #[doc(hidden)]
+    pub fn is_identified_by_signs(&self) -> bool {
+        self.is_identified_by_error() || self.has_specific_damage()
+    }
+
+    /// Returns whether it names the fields in which the digests differ, or nothing but anomalies of watches.
+    fn has_specific_damage(&self) -> bool {
+        let is_of_watch = |kind: &String| kinds::OF_WATCHES.contains(&kind.as_str());
+        !self.differs.is_empty() || !self.kinds.is_empty() && self.kinds.iter().all(is_of_watch)
+    }
+
     /// Adds what `messages` stands for.
     fn read_messages(&mut self) {
         for message in &self.messages {
@@ -199,6 +239,7 @@ impl Cause {
         if all.missing_sync.is_some() && all.kinds.iter().any(is_misread) {
             all.kinds.push(kinds::LOST_WRITE.into());
         }
+        let has_specific_damage = all.has_specific_damage();
         let mut identity = Self {
             symptom: all.symptom,
             kinds: kinds::with_consequences(&all.kinds),
@@ -213,7 +254,13 @@ impl Cause {
             Some(Trigger::MissingSync(_)) => identity.missing_sync = all.missing_sync,
             Some(Trigger::ShortInterval(_)) => identity.short_interval = all.short_interval,
             _ if identity.is_identified_by_error() => {}
-            Some(Trigger::Injection { .. } | Trigger::InjectionInRecovery { .. }) => {
+            // A task or a kind of traffic may damage any field, and only a control names one.
+            _ if has_specific_damage && (all.task.is_some() || !all.traffic.is_empty()) => {
+                identity.task = all.task;
+                identity.traffic = all.traffic;
+            }
+            _ if has_specific_damage => identity.differs = all.differs,
+            Some(Trigger::Injection { .. }) => {
                 identity.injection = all.injection;
                 identity.also_at = all.also_at;
             }
@@ -236,6 +283,7 @@ impl Cause {
             let mut identity = cause.identity();
             identity.kinds.sort();
             identity.errors.sort();
+            identity.differs.sort();
             identity.also_at.clear();
             identity
         });
@@ -247,7 +295,7 @@ impl Cause {
         (self.messages.iter()).filter(|message| other.messages.contains(message))
     }
 
-    /// Returns its first kind and its first error, as in `crash-loop: bad record #`.
+    /// Returns its first kind with its first error or the fields that differ, as in `crash-loop: bad record #`.
     #[doc(hidden)]
     pub fn title(&self) -> String {
         match (
@@ -255,6 +303,7 @@ impl Cause {
             self.errors.first(),
         ) {
             (kind, Some(error)) if kinds::is_crash(kind) => format!("{kind}: {error}"),
+            (kind, _) if !self.differs.is_empty() => format!("{kind}: {}", self.differs.join(", ")),
             (kind, _) => kind.clone(),
         }
     }
@@ -271,13 +320,19 @@ impl Observation {
             symptom: self.symptom.clone(),
             kinds: self.kinds.clone(),
             errors: self.errors.clone(),
+            differs: self.differs.clone(),
             ..Cause::default()
         }
     }
 
     /// Returns whether a repetition has failed in the same way. Either may have shown only the consequences of what the other has.
     pub fn recurs_in(&self, other: &Self) -> bool {
-        let explains = |one: &Self, another| one.signs().identity().looks_like(another);
+        let explains = |one: &Self, another| {
+            let mut signs = one.signs();
+            // One bug may leave other fields wrong each time.
+            signs.differs.clear();
+            signs.identity().looks_like(another)
+        };
         // The stale read of a deposed leader is no consequence of a lost write.
         let is_alike = explains(self, other) || self.responder.is_none() && explains(other, self);
         self.symptom == other.symptom && is_alike
@@ -331,6 +386,17 @@ impl Finding {
             _ => self.needs_point == Some(false),
         };
         self.symptom == other.symptom && is_at_same_place
+    }
+
+    /// Returns whether its steps are known to cause it: they have failed again, and the same load has passed without them. Until then,
+    /// no trigger is named or avoided.
+    #[doc(hidden)]
+    pub fn has_control(&self) -> bool {
+        let is_control = |attempt: &Attempt| {
+            attempt.change == NO_FAULTS && !attempt.failed && !attempt.is_undecided
+        };
+        let needs_none = self.conditions == "no-fault" || !self.is_reduction_unfinished;
+        self.is_reproduced && (needs_none || self.attempts.iter().any(is_control))
     }
 
     /// Returns whether either matches the other.

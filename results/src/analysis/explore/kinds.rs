@@ -27,6 +27,22 @@ const CONTRADICTED_READ: &str = "contradicted-read";
 /// A check that names no anomaly has the kind `NAME-violation`.
 const OF_CHECK: &str = "-violation";
 
+/// The kinds that follow by chance once a power loss has destroyed a server's data.
+pub const AFTERMATH_OF_LOSS: [&str; 4] = [OUTAGE, "log-gap", "term-regressed", "two-leaders"];
+
+/// The anomalies of watches. Each has few possible causes, unless the replicas differ, in which case any of them may follow.
+pub const OF_WATCHES: [&str; 9] = [
+    "duplicate-event",
+    "early-progress",
+    "event-before-start",
+    "lost-event",
+    "reordered-event",
+    "repeated-event",
+    "skipped-event",
+    "unexpected-event",
+    "watchers-disagree",
+];
+
 /// The kinds that are seen on the servers. Those in a history are the checker's anomalies.
 const OF_SERVERS: [&str; 18] = [
     CRASH,
@@ -190,7 +206,8 @@ fn without_thread<'w, 't>(words: &'w [&'t str]) -> &'w [&'t str] {
     }
 }
 
-fn mask_word(word: &str) -> String {
+/// Replaces each part of a word that has a digit by `#`.
+pub fn mask_word(word: &str) -> String {
     let mut masked = String::new();
     for (_, part) in &word
         .chars()

@@ -14,6 +14,9 @@ pub const FIXED_CHANCE: f64 = 0.02;
 /// Maximum number of new findings that a history keeps.
 const MAX_REMEMBERED: usize = 200;
 
+/// What a finding needs, until a control has shown that.
+const UNKNOWN_TRIGGER: &str = "not known yet";
+
 /// The states of a finding, the worst first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -255,7 +258,7 @@ impl<'a> Tracked<'a> {
             _ => history.fixed.as_ref(),
         };
         let trigger = match known.avoid.triggers().first() {
-            Some(first) if known.matches.is_identified_by_error() => format!("for example {first}"),
+            Some(first) if known.matches.is_identified_by_signs() => format!("for example {first}"),
             _ => cause.unwrap_or(&known.matches).describe(),
         };
         let reproducer = self.reproductions.last().map(|(round, _)| &round.run);
@@ -299,6 +302,7 @@ pub(super) fn new_finding(
         ..FindingHistory::default()
     });
     let trigger = match (&finding.cause, &finding.site) {
+        (Some(_), _) if !finding.has_control() => UNKNOWN_TRIGGER.into(),
         (Some(cause), _) => cause.describe(),
         (None, Some(site)) => format!("`{}`", site.point),
         (None, None) => String::new(),
@@ -316,7 +320,9 @@ pub(super) fn new_finding(
         && (!finding.is_reduction_unfinished || finding.needs_point.is_some());
     let identity = finding.identity();
     let status = FindingStatus {
-        name: if identity.is_identified_by_error() && identity.missing_sync.is_none() {
+        name: if identity.is_identified_by_signs() && identity.missing_sync.is_none()
+            || trigger == UNKNOWN_TRIGGER
+        {
             identity.title()
         } else {
             format!("{}, {}", finding.symptom, trigger.replace('`', ""))
@@ -324,7 +330,7 @@ pub(super) fn new_finding(
         title: finding.reason.clone(),
         symptom: finding.symptom.clone(),
         since: history.first_seen.clone(),
-        trigger: if is_proved {
+        trigger: if is_proved || trigger == UNKNOWN_TRIGGER {
             trigger
         } else {
             format!("perhaps {trigger}")

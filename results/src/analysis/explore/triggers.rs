@@ -1,6 +1,6 @@
 //! What a search must leave out so that it does not meet a bug again.
 
-use super::{MergedFinding, has_effect_of};
+use super::has_effect_of;
 use crate::records::known::{Avoid, Cause, KnownFinding, NeededInjection};
 use itertools::Itertools;
 use std::fmt;
@@ -13,11 +13,8 @@ pub enum Trigger<'a> {
     Injection {
         action: &'a str,
         point: &'a str,
-    },
-    /// The same, except in the steady phase.
-    InjectionInRecovery {
-        action: &'a str,
-        point: &'a str,
+        /// Whether the point counts in the steady phase too. See [`Cause::needs_injection`].
+        in_steady: bool,
     },
     Task(&'a str),
     Traffic(&'a str),
@@ -32,9 +29,13 @@ impl fmt::Display for Trigger<'_> {
         match self {
             Self::MissingSync(point) => write!(f, "no sync `{point}`"),
             Self::ShortInterval(name) => write!(f, "a very low `{name}`"),
-            Self::Injection { action, point } => write!(f, "{action} at `{point}`"),
-            Self::InjectionInRecovery { action, point } => {
-                write!(f, "{action} at `{point}` during a recovery")
+            Self::Injection {
+                action,
+                point,
+                in_steady,
+            } => {
+                let when = if *in_steady { "" } else { " during a recovery" };
+                write!(f, "{action} at `{point}`{when}")
             }
             Self::Task(name) => write!(f, "the task `{name}`"),
             Self::Traffic(name) => write!(f, "the traffic `{name}`"),
@@ -46,9 +47,7 @@ impl fmt::Display for Trigger<'_> {
 }
 
 impl Cause {
-    /// Returns the triggers of its most specific need, whose absence hides the fewest other bugs.
-    #[doc(hidden)]
-    pub fn triggers(&self) -> Vec<Trigger<'_>> {
+    fn injections(&self) -> Vec<Trigger<'_>> {
         let mut injections = Vec::new();
         if let Some(NeededInjection {
             action,
@@ -56,12 +55,21 @@ impl Cause {
             point,
         }) = &self.injection
         {
-            injections.push(Trigger::Injection { action, point });
-            injections.extend(self.also_at.iter().map(|point| match phase.as_str() {
-                "recovery" => Trigger::InjectionInRecovery { action, point },
-                _ => Trigger::Injection { action, point },
-            }));
+            let injection = |point, in_steady| Trigger::Injection {
+                action,
+                point,
+                in_steady,
+            };
+            injections.push(injection(point, true));
+            let adjacent = self.also_at.iter();
+            injections.extend(adjacent.map(|point| injection(point, phase != "recovery")));
         }
+        injections
+    }
+
+    /// Returns the triggers of its most specific need, whose absence hides the fewest other bugs.
+    #[doc(hidden)]
+    pub fn triggers(&self) -> Vec<Trigger<'_>> {
         let faults = self
             .faults
             .iter()
@@ -70,7 +78,7 @@ impl Cause {
         let needs = [
             Vec::from_iter(self.missing_sync.as_deref().map(Trigger::MissingSync)),
             Vec::from_iter(self.short_interval.as_deref().map(Trigger::ShortInterval)),
-            injections,
+            self.injections(),
             Vec::from_iter(self.task.as_deref().map(Trigger::Task)),
             self.traffic
                 .iter()
@@ -90,12 +98,10 @@ impl Cause {
     /// write to the log, so they do not count in the steady phase.
     #[doc(hidden)]
     pub fn needs_injection(&self, action: &str, phase: &str, point: &str) -> bool {
-        let Some(needed) = &self.injection else {
-            return false;
-        };
-        let is_other_code = needed.phase == "recovery" && phase == "steady";
-        let is_adjacent = !is_other_code && self.also_at.iter().any(|other| other == point);
-        (point == needed.point || is_adjacent) && has_effect_of(action, &needed.action)
+        self.injections().into_iter().any(|trigger| {
+            matches!(trigger, Trigger::Injection { action: needed, point: at, in_steady }
+                if at == point && has_effect_of(action, needed) && (in_steady || phase != "steady"))
+        })
     }
 
     pub(super) fn needed_power_loss(&self) -> Option<&'static str> {
@@ -111,11 +117,11 @@ impl Avoid {
     pub fn triggers(&self) -> Vec<Trigger<'_>> {
         let mut triggers = Vec::new();
         for (action, points) in &self.injections {
-            triggers.extend(
-                points
-                    .iter()
-                    .map(|point| Trigger::Injection { action, point }),
-            );
+            triggers.extend(points.iter().map(|point| Trigger::Injection {
+                action,
+                point,
+                in_steady: true,
+            }));
         }
         triggers.extend(self.faults.iter().map(|name| Trigger::Fault(name)));
         triggers.extend(self.tasks.iter().map(|name| Trigger::Task(name)));
@@ -128,8 +134,7 @@ impl Avoid {
     pub fn add(&mut self, cause: &Cause) {
         for trigger in cause.triggers() {
             let (list, name) = match trigger {
-                Trigger::Injection { action, point }
-                | Trigger::InjectionInRecovery { action, point } => (
+                Trigger::Injection { action, point, .. } => (
                     self.injections.entry(action.into()).or_default(),
                     Some(point),
                 ),
@@ -151,8 +156,8 @@ impl KnownFinding {
     #[doc(hidden)]
     pub fn triggers(&self) -> Vec<Trigger<'_>> {
         let mut needed = self.matches.triggers();
-        // An error is recognized wherever it appears, so its conditions need not be given up as a whole.
-        if self.matches.is_identified_by_error() && self.matches.faults.is_empty() {
+        // It is recognized wherever it appears, so its conditions need not be given up as a whole.
+        if self.matches.is_identified_by_signs() && self.matches.faults.is_empty() {
             needed.retain(|trigger| !matches!(trigger, Trigger::Fault(_)));
         }
         needed
@@ -160,22 +165,5 @@ impl KnownFinding {
             .chain(self.avoid.triggers())
             .unique()
             .collect()
-    }
-}
-
-impl MergedFinding {
-    /// Returns its entry for a file of known findings, without the names and dates.
-    #[doc(hidden)]
-    pub fn entry(&self) -> KnownFinding {
-        let mut entry = KnownFinding {
-            matches: self.finding.identity(),
-            ..KnownFinding::default()
-        };
-        if entry.triggers().is_empty() {
-            for cause in self.finding.cause.iter().chain(&self.other_causes) {
-                entry.avoid.add(cause);
-            }
-        }
-        entry
     }
 }

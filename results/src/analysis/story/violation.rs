@@ -35,6 +35,42 @@ pub(super) fn find(recorded: &Recorded) -> Option<Violation> {
         .or_else(|| invalid.iter().find_map(any_moment))
 }
 
+/// Returns when a client first received a response that one of the verdicts objects to. A lost write is wrong from the first read
+/// that lacks it.
+pub(super) fn first_wrong_response_ms(recorded: &Recorded) -> Option<f64> {
+    let verdicts = recorded.verdicts.values();
+    let invalid = verdicts.filter(|verdict| verdict.valid == Validity::Invalid);
+    let responses = invalid.flat_map(|verdict| {
+        [
+            offending_event(recorded, verdict),
+            first_read_without_lost_write(recorded, verdict),
+        ]
+    });
+    responses
+        .flatten()
+        .map(|event| ms(event.time))
+        .reduce(f64::min)
+}
+
+fn first_read_without_lost_write<'r>(
+    recorded: &'r Recorded,
+    verdict: &Verdict,
+) -> Option<&'r Event> {
+    let first = verdict.details.get("first_lost")?.get(0)?;
+    let acknowledgement = event(recorded, first["index"].as_u64()?)?;
+    let Op::Append { key, value } = &acknowledgement.op else {
+        return None;
+    };
+    let events = recorded.history.events.iter();
+    let later = events.skip_while(|event| event.index <= acknowledgement.index);
+    let read = Op::List { key: key.clone() };
+    let invocations = later.filter(|event| event.phase == Phase::Invoke && event.op == read);
+    let mut responses = invocations.filter_map(|invocation| event(recorded, invocation.index));
+    responses.find(
+        |response| matches!(&response.phase, Phase::Ok(Ret::List(list)) if !list.contains(value)),
+    )
+}
+
 fn lost_write(recorded: &Recorded, verdict: &Verdict) -> Option<Violation> {
     let first = verdict.details.get("first_lost")?.get(0)?;
     let acknowledgement = event(recorded, first["index"].as_u64()?)?;

@@ -57,8 +57,8 @@ pub(super) fn section(
 pub(super) fn title(finding: &Finding) -> String {
     let identity = finding.identity();
     match &finding.site {
-        _ if identity.is_identified_by_error() => identity.title(),
-        Some(site) if finding.is_reproduced && finding.needs_point != Some(false) => {
+        _ if identity.is_identified_by_signs() => identity.title(),
+        Some(site) if finding.has_control() && finding.needs_point != Some(false) => {
             format!("{} {}", finding.symptom, site.point)
         }
         _ => finding.symptom.clone(),
@@ -111,7 +111,7 @@ fn describe(section: Section, merged: &MergedFinding) -> Section {
 fn facts(merged: &MergedFinding) -> Vec<(&'static str, String)> {
     let finding = &merged.finding;
     // The last faults before a violation need not have caused it.
-    let confirmed = |fact: Option<String>| fact.filter(|_| finding.is_reproduced);
+    let confirmed = |fact: Option<String>| if finding.has_control() { fact } else { None };
     let reproduced = match (finding.is_reproduced, finding.attempts.is_empty()) {
         (true, _) if finding.is_reduction_unfinished => {
             "yes, on a fresh cluster; the time ran out before all attempts were made"
@@ -134,7 +134,21 @@ fn facts(merged: &MergedFinding) -> Vec<(&'static str, String)> {
         pluralize(merged.also_in.len() + 1, "round"),
         finding.found_after_s
     );
+    let unproved = merged
+        .repeats
+        .iter()
+        .filter(|repeat| !finding.covers(repeat));
+    let found = match unproved.count() {
+        0 => found,
+        count => format!("{found}; {count} of them only look the same, and may have another cause"),
+    };
+    let differs = finding.observation.iter().flat_map(|seen| &seen.differs);
+    let differs = Vec::from_iter(differs.map(String::as_str)).join(", ");
     let facts = [
+        (
+            "fields that differ",
+            (!differs.is_empty()).then_some(differs),
+        ),
         ("first new error", finding.first_error.clone()),
         ("resembles", merged.resembles.clone()),
         ("scenario", finding.scenario.clone()),
@@ -167,7 +181,7 @@ fn facts(merged: &MergedFinding) -> Vec<(&'static str, String)> {
         ),
         (
             "cause",
-            (!finding.is_reproduced).then(|| UNKNOWN_CAUSE.to_owned()),
+            (!finding.has_control()).then(|| UNKNOWN_CAUSE.to_owned()),
         ),
         ("missing sync", finding.missing_sync.clone()),
         (
@@ -258,7 +272,7 @@ fn lists(finding: &Finding) -> Vec<(&'static str, Vec<String>)> {
         (ATTEMPTS, finding.attempts.iter().map(attempt).collect()),
     ];
     // The files and operations at a point would suggest that the point matters.
-    let is_shown = |name| finding.is_reproduced || [STEPS, SITUATIONS, ATTEMPTS].contains(&name);
+    let is_shown = |name| finding.has_control() || [STEPS, SITUATIONS, ATTEMPTS].contains(&name);
     Vec::from_iter(
         lists
             .into_iter()

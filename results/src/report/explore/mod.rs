@@ -99,12 +99,21 @@ pub fn page(summary: &Summary, document: &Document) -> String {
 fn list_of_findings(summary: &Summary, directory: &Path) -> Option<Section> {
     summary.statuses.first()?;
     let position = |status: &FindingStatus| {
-        (summary.findings.iter()).position(|merged| merged.finding.run == status.run)
+        let mut findings = summary.findings.iter().map(|merged| &merged.finding);
+        // One run may show two findings.
+        let mut in_run = findings
+            .clone()
+            .positions(|finding| finding.run == status.run);
+        findings
+            .position(|finding| finding.run == status.run && finding.symptom == status.symptom)
+            .or(in_run.next())
     };
     let mut statuses = summary.statuses.clone();
     for status in &mut statuses {
         if let (Some(index), FindingState::New) = (position(status), status.state) {
-            status.title = summary.findings[index].finding.identity().title();
+            let finding = &summary.findings[index].finding;
+            let signs = finding.observation.as_ref().map(|seen| seen.signs());
+            status.title = signs.unwrap_or_else(|| finding.identity()).title();
         }
     }
     let report = |status: &FindingStatus| match position(status) {
@@ -256,7 +265,14 @@ fn facts(summary: &Summary) -> Facts {
         )
         .with_any("machine", time::machine_use(summary))
         .with_any("other faults", unless_empty(other_faults.join(", ")))
-        .with_any("snapshots installed", summary.snapshots_installed)
+        .with_any(
+            "snapshots installed",
+            // A crash resets a server's counter, and only the catch-ups of scenarios are observed.
+            summary.snapshots_installed.map(|count| match count {
+                0 => "none observed".to_owned(),
+                count => format!("at least {count}"),
+            }),
+        )
 }
 
 /// The sites of one phase at which something can be injected.
@@ -324,10 +340,22 @@ fn coverage(summary: &Summary) -> Section {
         })
         .meaning("Combinations of a point and an action that applies there")
         .number("survived", |phase| phase.sum(|tally| tally.survived))
-        .number("failed", |phase| match phase.sum(|tally| tally.failed) {
-            0 => Text::from("0"),
-            failed => bad(failed),
+        .number("before a failure", |phase| phase.sum(|tally| tally.failed))
+        .meaning("Injections of the episodes that failed. Most of them are innocent")
+        .number("causes", |phase| {
+            let findings = summary.findings.iter().map(|merged| &merged.finding);
+            let located =
+                findings.filter(|each| each.has_control() && each.needs_point != Some(false));
+            match located
+                .flat_map(|each| &each.site)
+                .filter(|site| site.phase == phase.name)
+                .count()
+            {
+                0 => Text::from("0"),
+                causes => bad(causes),
+            }
         })
+        .meaning("Findings that an injection in this phase has reproduced")
         .number("undecided", |phase| phase.sum(Tally::undecided))
         .stacked();
     Section::new("coverage", "Coverage")
@@ -372,7 +400,11 @@ fn rounds(summary: &Summary, directory: &Path) -> Section {
         .text("drawn settings", |(_, round)| {
             let traffic = (!round.traffic.is_empty())
                 .then(|| format!(" traffic={}", round.traffic.join(",")));
-            assigned(&round.settings, " ") + &traffic.unwrap_or_default()
+            let workloads = (!round.workloads.is_empty())
+                .then(|| format!(" workloads={}", round.workloads.join(",")));
+            assigned(&round.settings, " ")
+                + &traffic.unwrap_or_default()
+                + &workloads.unwrap_or_default()
         })
         .text("reason", |(_, round)| &round.reason)
         .stacked();

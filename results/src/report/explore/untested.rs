@@ -39,6 +39,15 @@ fn for_lack_of_time(summary: &Summary) -> Vec<String> {
             "These scenarios never started, so give the search more time: {names}."
         ));
     }
+    let was_drawn = |name: &&String| {
+        let mut rounds = summary.rounds.iter();
+        rounds.any(|round| round.workloads.contains(name))
+    };
+    let workloads = summary.exploration.workloads.iter();
+    let names = workloads.filter(|name| !was_drawn(name)).join(", ");
+    if !names.is_empty() {
+        lines.push(format!("No round has drawn these workloads: {names}."));
+    }
     let actions = summary.sites.iter().flat_map(|site| site.actions.keys());
     let untried = Vec::from_iter(
         BTreeSet::from_iter(actions.map(String::as_str))
@@ -140,7 +149,7 @@ fn not_reached(summary: &Summary) -> Vec<String> {
             Some("Catch-ups and snapshot transfers need at least 3 nodes.")
         }
         Some(0) if has_caught_up => Some(
-            "No follower installed a snapshot in its catch-up, so no complete snapshot transfer was tested.",
+            "No follower was seen to install a snapshot in its catch-up, so a complete snapshot transfer may not have been tested.",
         ),
         None if has_caught_up => Some(
             "No count of installed snapshots is available, so the catch-ups may have used only the log.",

@@ -2,8 +2,9 @@
 //! used.
 
 use super::{Addresses, Description, EmptyResolver, Extensions, ListScope, Request, Template};
+use crate::described::client::PREVIOUS;
 use crate::described::object_storage;
-use crate::described::operations::{self, BATCH, CLIENT_LOCAL_READS, KNOWN, LOCAL_READS};
+use crate::described::operations::{self, CLIENT_LOCAL_READS, KNOWN, LOCAL_READS, WATCH_PROGRESS};
 use crate::described::response::Selector;
 use crate::described::template::{Check, Placeholder};
 use crate::described::{durability, nodes, steps};
@@ -140,6 +141,7 @@ impl Description {
     pub(super) fn check_extensions(&self, extensions: &Extensions) -> Checked {
         self.check_nodes(&extensions.nodes)?;
         self.check_operator(extensions)?;
+        self.check_lookups(extensions)?;
         if let Some(when) = &extensions.logs.when {
             at_path("logs", when.check(&self.settings))?;
         }
@@ -204,6 +206,38 @@ impl Description {
         backup.map_or(Ok(()), |backup| {
             backup.check(&self.settings).map_err(into_owned_path)
         })
+    }
+
+    /// Checks the requests of each operation that precede its last one.
+    fn check_lookups(&self, extensions: &Extensions) -> Checked {
+        for (name, own) in operations::all() {
+            let (path, lookups) = (&format!("operations.{name}"), extensions.lookups(name));
+            let known = self.node_names(&[&OPERATION, own]);
+            let requests = lookups.iter().chain(self.operations.get(name));
+            for (position, request) in requests.enumerate() {
+                let known = |name: &Placeholder| match name.name.strip_prefix(PREVIOUS) {
+                    Some(_) if position == 0 => Err(format!(
+                        "`{{{}}}` needs a request before this one",
+                        name.name
+                    )),
+                    Some(selector) => selector.parse::<Selector>().map(drop),
+                    None => known(name),
+                };
+                check_requests(path, [request], &known)?;
+            }
+            let is_more_than_read = |request: &Request| {
+                !request.command.is_empty()
+                    || !request.client.is_empty()
+                    || request.events.is_some()
+                    || request.value.is_some()
+            };
+            if lookups.iter().any(is_more_than_read) {
+                let problem = "the requests before the last one are network requests without `value`. \
+                               The next one selects from their response, as in `{previous.json.version}`";
+                return refuse(path, problem);
+            }
+        }
+        Ok(())
     }
 
     fn check_operator(&self, extensions: &Extensions) -> Checked {
@@ -327,9 +361,17 @@ impl Description {
         let Some(client) = &self.client else {
             return Ok(());
         };
-        if !self.operations.is_empty() {
-            let problem = "set either `client` or `operations`, not both";
-            return refuse("client", problem);
+        if let Some(name) = client
+            .operations
+            .iter()
+            .find(|name| self.operations.contains_key(*name))
+        {
+            let problem =
+                format!("`{name}` also has a request under `operations`; remove one of them");
+            return refuse("client.operations", problem);
+        }
+        if client.operations.is_empty() && self.operations.is_empty() {
+            return refuse("client", "list the program's `operations`");
         }
         let in_list = self.names(&[&STATIC, &CLUSTER, &PEER]);
         let lists = self.server.lists.iter();
@@ -363,19 +405,30 @@ impl Description {
         }
         for (name, request) in &self.operations {
             let path = &format!("operations.{name}");
-            let Some((_, own)) = KNOWN
-                .iter()
-                .chain([&BATCH])
-                .find(|(known, _)| known == name)
-            else {
+            let Some((_, own)) = operations::all().find(|(known, _)| known == name) else {
                 let known = suggestion(name, &operations::names());
                 return refuse(path, format!("no such operation{known}"));
             };
-            if request.events.is_some() != (name == "watch") {
+            let wants_progress = name == WATCH_PROGRESS.0;
+            if request.events.is_some() != (name == "watch" || wants_progress) {
                 let problem = "`watch` needs `events`, which no other operation accepts";
                 return refuse(path, problem);
             }
-            check_requests(path, [request], &self.node_names(&[&OPERATION, own]))?;
+            if request
+                .events
+                .iter()
+                .any(|events| events.has_progress() != wants_progress)
+            {
+                let problem =
+                    "`watch-progress` needs `events.progress`, which `watch` does not accept";
+                return refuse(path, problem);
+            }
+            let known = self.node_names(&[&OPERATION, own]);
+            let known = |name: &Placeholder| match name.name.strip_prefix(PREVIOUS) {
+                Some(selector) => selector.parse::<Selector>().map(drop),
+                None => known(name),
+            };
+            check_requests(path, [request], &known)?;
         }
         Ok(())
     }
@@ -383,10 +436,10 @@ impl Description {
     fn check_local_reads(&self) -> Checked {
         for (name, request) in &self.own {
             let path = &format!("local-reads.{name}");
-            if self.client.is_some() {
+            if self.client.iter().any(|client| client.own.contains(name)) {
                 return refuse(
                     path,
-                    "a client program must list its reads in `client.local-reads`",
+                    "`client.local-reads` lists this read too; remove one of them",
                 );
             }
             if !LOCAL_READS.contains(&name.as_str()) {

@@ -71,6 +71,9 @@ pub struct Extensions {
     /// An operator's tasks, such as a compaction or a change of the replica count, by name.
     #[serde(alias = "upkeep")]
     pub(crate) maintenance: BTreeMap<String, maintenance::Task>,
+    /// All requests of each operation.
+    #[schemars(skip)]
+    pub(crate) operations: BTreeMap<String, OneOrMany<Request>>,
     /// Further requests that an exploration sends, by name. Their results are not checked.
     pub(crate) traffic: BTreeMap<String, maintenance::Traffic>,
     /// Requests whose `value` must be the same on all replicas of an idle cluster, and after its restart, by name.
@@ -186,6 +189,13 @@ impl Extensions {
             }
         }
         Ok(extensions)
+    }
+
+    /// Returns the requests that precede the last one of an operation.
+    pub(crate) fn lookups(&self, operation: &str) -> &[Request] {
+        let requests = self.operations.get(operation);
+        let split = requests.and_then(|requests| requests.0.split_last());
+        split.map_or(&[], |(_, lookups)| lookups)
     }
 
     /// Returns whether a server that has lost its data rejoins by simply restarting.

@@ -71,8 +71,8 @@ fn closed_map(fields: impl IntoIterator<Item = (String, Value)>) -> Schema {
     json_schema!({"type": "object", "properties": Map::from_iter(fields), "additionalProperties": false})
 }
 
-fn requests(generator: &mut SchemaGenerator, operations: &[&str]) -> Schema {
-    let request = generator.subschema_for::<Request>().to_value();
+fn requests<T: JsonSchema>(generator: &mut SchemaGenerator, operations: &[&str]) -> Schema {
+    let request = generator.subschema_for::<T>().to_value();
     closed_map(
         operations
             .iter()
@@ -81,11 +81,11 @@ fn requests(generator: &mut SchemaGenerator, operations: &[&str]) -> Schema {
 }
 
 pub(super) fn operations(generator: &mut SchemaGenerator) -> Schema {
-    requests(generator, &names())
+    requests::<OneOrMany<Request>>(generator, &names())
 }
 
 pub(super) fn local_reads(generator: &mut SchemaGenerator) -> Schema {
-    requests(generator, &LOCAL_READS)
+    requests::<Request>(generator, &LOCAL_READS)
 }
 
 /// Returns the schema of `reports`. Every variant of [`StatusField`] needs a doc comment to appear in it.
@@ -139,11 +139,14 @@ impl JsonSchema for Conditions {
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
         let pattern = generator.subschema_for::<Option<Template>>();
-        json_schema!({
+        let all = json!({
             "type": "object",
             "additionalProperties": {"anyOf": [pattern, {"type": "array", "items": pattern}]},
+        });
+        json_schema!({
+            "anyOf": [all, {"type": "array", "items": all, "minItems": 1}],
             "description": "Maps selectors (`status`, `text`, `error`, `json.PATH`, `field.NAME`, `metric.NAME`) to the \
-                            expected value, to a list of alternatives, or to null for a missing value.",
+                            expected value, to a list of alternatives, or to null for a missing value. Of a list of such maps, one must hold.",
         })
     }
 }

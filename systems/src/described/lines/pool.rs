@@ -166,8 +166,8 @@ impl ClientPool {
                 .as_ref()
                 .map(|log| format!("; its errors are in {}", log.display()));
             why.push(format!(
-                "the client program was started {silent_starts} times and never responded; does it flush its output after \
-                 each line?{}",
+                "the client program was started {silent_starts} times and never responded; is the machine overloaded, or does the \
+                 program not flush its output after each line?{}",
                 log.unwrap_or_default()
             ));
         }

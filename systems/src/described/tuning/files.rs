@@ -11,7 +11,9 @@ use std::time::{Duration, SystemTime};
 /// Placeholders for the log index in a file name, each with its radix.
 const INDEX_PLACEHOLDERS: [(&str, u32); 2] = [("{index}", 10), ("{index|hex}", 16)];
 
-/// A file that matches a pattern.
+const TEMPORARY: &str = ".tmp";
+
+/// A file that matches a pattern, or a directory with the size of all its files.
 pub(super) struct MatchedFile {
     /// The log index in its name.
     pub index: Option<u64>,
@@ -51,8 +53,8 @@ impl TryFrom<String> for FilePattern {
             || !components.all(|part| matches!(part, Component::Normal(_)))
         {
             return Err(format!(
-                "{text:?} must be a path below the data directory; only its file name may contain `*` and one `{{index}}` or \
-                 `{{index|hex}}`"
+                "{text:?} must be a path below the data directory; only its last part may contain `*` and one `{{index}}` or \
+                 `{{index|hex}}`. If a snapshot is a directory, end the path there"
             ));
         }
         Ok(Self {
@@ -72,12 +74,13 @@ impl FilePattern {
     pub fn find(&self, data: &Path) -> Vec<MatchedFile> {
         let entries = fs::read_dir(data.join(&self.directory));
         let matching = entries.into_iter().flatten().flatten().filter_map(|entry| {
-            let metadata = entry.metadata().ok()?;
-            self.matched(
-                entry.file_name().to_str()?,
-                metadata.len(),
-                metadata.modified().ok()?,
-            )
+            let (metadata, name) = (entry.metadata().ok()?, entry.file_name());
+            let mut matched =
+                self.matched(name.to_str()?, metadata.len(), metadata.modified().ok()?)?;
+            if metadata.is_dir() {
+                matched.bytes = testbed::files::bytes(&entry.path()).ok()?;
+            }
+            Some(matched)
         });
         matching.collect()
     }
@@ -92,25 +95,41 @@ impl FilePattern {
         let argv = [
             "sh",
             "-c",
-            r#"cd "$0" && stat -c '%s %Y %n' -- *; true"#,
+            r#"cd "$0" && { stat -c '%s %Y %n' -- *; for each in */; do [ -d "$each" ] && find "./$each" -type f -exec stat -c "%s 0 $each" {} +; done; }; true"#,
             &directory,
         ];
         let listing = node
             .output_on_host(&argv.map(str::to_owned), "stat")
             .await?;
-        let matching = listing.lines().filter_map(|line| {
+        Ok(self.matched_in_listing(&listing))
+    }
+
+    /// Reads lines of size, time and name. A name that ends in `/` stands for one of the files in that directory.
+    fn matched_in_listing(&self, listing: &str) -> Vec<MatchedFile> {
+        let entries = Vec::from_iter(listing.lines().filter_map(|line| {
             let mut fields = line.splitn(3, ' ');
-            let (bytes, seconds) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
-            self.matched(
-                fields.next()?,
-                bytes,
-                SystemTime::UNIX_EPOCH + Duration::from_secs(seconds),
-            )
+            let bytes: u64 = fields.next()?.parse().ok()?;
+            Some((bytes, fields.next()?.parse().ok()?, fields.next()?))
+        }));
+        let matching = entries.iter().filter(|(.., name)| !name.ends_with('/'));
+        let matching = matching.filter_map(|(own_bytes, seconds, name)| {
+            let inside = entries
+                .iter()
+                .filter(|(.., other)| other.strip_suffix('/') == Some(name));
+            let bytes = inside
+                .map(|(bytes, ..)| *bytes)
+                .reduce(|sum, bytes| sum + bytes);
+            let modified = SystemTime::UNIX_EPOCH + Duration::from_secs(*seconds);
+            self.matched(name, bytes.unwrap_or(*own_bytes), modified)
         });
-        Ok(matching.collect())
+        matching.collect()
     }
 
     fn matched(&self, name: &str, bytes: u64, modified: SystemTime) -> Option<MatchedFile> {
+        // A pattern that ends in `*` would also match a snapshot that is still being written.
+        if name.ends_with(TEMPORARY) && !self.name.ends_with(TEMPORARY) {
+            return None;
+        }
         let parts = captures(&self.name, name)?;
         let index = match self.index {
             Some((part, radix)) => Some(u64::from_str_radix(parts[part], radix).ok()?),
@@ -134,4 +153,29 @@ fn captures<'a>(pattern: &str, name: &'a str) -> Option<Vec<&'a str>> {
         let (captured, after) = name.split_at_checked(end)?;
         Some([vec![captured], captures(rest, after)?].concat())
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_snapshot_that_is_a_directory_has_the_size_of_its_files_once_it_is_complete() {
+        let root = tempfile::tempdir().unwrap();
+        for directory in ["2-705-17", "2-900-18.tmp"] {
+            let directory = root.path().join("snapshots").join(directory);
+            fs::create_dir_all(&directory).unwrap();
+            fs::write(directory.join("state.bin"), [0; 9_000]).unwrap();
+            fs::write(directory.join("meta.json"), [0; 50]).unwrap();
+        }
+        let pattern = FilePattern::try_from("snapshots/*-{index}-*".to_owned()).unwrap();
+        let listing = "4096 7 2-705-17\n4096 8 2-900-18.tmp\n9000 0 2-705-17/\n50 0 2-705-17/\n1 0 2-900-18.tmp/";
+        for found in [
+            pattern.find(root.path()),
+            pattern.matched_in_listing(listing),
+        ] {
+            let found = Vec::from_iter(found.iter().map(|each| (each.index, each.bytes)));
+            assert_eq!(found, [(Some(705), 9_050)]);
+        }
+    }
 }

@@ -2,6 +2,8 @@
 //!
 //! A missing sync is supplied by the disk, and an injection is not made. Both are so specific that the reproducer tests them
 //! enough. A task, a scenario or all power losses may hide other bugs, so each such trigger returns for one round in turn.
+//! A trigger is avoided only after a control has passed without it. If a bug keeps returning at other points, what all of its
+//! violations had in common is avoided too, so that one shallow bug does not end every round.
 //! An error that the servers only log needs no avoiding: once it is reported, its line is ignored.
 
 use super::super::cause;
@@ -9,7 +11,9 @@ use itertools::Itertools;
 use nemesis::Kind;
 use nemesis::explore::{Action, Explorer};
 use nemesis::internal::Avoided;
-use results::explore::{Finding, KnownFinding, Summary, Trigger, has_effect_of, kinds};
+use results::explore::{
+    Avoid, Finding, KnownFinding, Observation, Summary, Trigger, has_effect_of, kinds,
+};
 use std::collections::BTreeMap;
 use testbed::disk::Point;
 
@@ -18,6 +22,15 @@ const EXPOSURE_PERIOD: usize = 8;
 /// A known finding is no longer avoided once its reproducer has passed so often that a build with the bug would do so with at
 /// most this probability. It takes more to call it fixed.
 const DOUBTED_CHANCE: f64 = 0.1;
+
+/// The number of violations of one finding from which what they have in common is avoided.
+const MIN_RETURNS: usize = 3;
+/// Actions at crash points, and the faults that are left out for them. The one that hides least comes first.
+const FAULTS_OF_ACTIONS: [(&str, &[&str]); 3] = [
+    ("torn-write", &["torn-write"]),
+    ("eio", &["disk-error", "disk-full"]),
+    ("power-loss", &["power-loss"]),
+];
 
 /// What a round leaves out.
 #[derive(Default)]
@@ -29,7 +42,7 @@ pub(in super::super) struct LeftOut {
     pub descriptions: BTreeMap<String, Vec<String>>,
 }
 
-/// Returns the findings that the build is believed to have: known ones, and new ones that have been reproduced.
+/// Returns the findings that the build is believed to have: known ones, and new ones whose steps are known to cause them.
 pub(in super::super) fn present(summary: &Summary) -> Vec<KnownFinding> {
     let mut present = Vec::new();
     for known in summary
@@ -39,27 +52,22 @@ pub(in super::super) fn present(summary: &Summary) -> Vec<KnownFinding> {
         .filter(|known| is_present(known, summary))
     {
         let mut entry = known.clone();
-        // Where a bug has shown in this search, it would only show again. The next search begins with the entry alone.
-        for matched in summary
-            .violations
-            .iter()
-            .filter(|each| each.known.as_ref() == Some(&known.name))
-        {
-            if known.matches.is_identified_by_error() && known.matches.missing_sync.is_none() {
-                matched
-                    .cause
-                    .iter()
-                    .for_each(|cause| entry.avoid.add(cause));
-            } else if known.is_trade_off || !known.matches.responders.is_empty() {
-                entry.avoid.scenarios.extend(matched.scenario.clone());
-            }
+        let violations = summary.violations.iter();
+        let matched =
+            Vec::from_iter(violations.filter(|each| each.known.as_ref() == Some(&known.name)));
+        // The next search begins with the entry alone.
+        if known.is_trade_off || !known.matches.responders.is_empty() {
+            let scenarios = matched.iter().flat_map(|each| each.scenario.clone());
+            entry.avoid.scenarios.extend(scenarios);
+        } else {
+            avoid_common_trigger(&mut entry, &matched);
         }
         present.push(entry);
     }
     for merged in summary
         .findings
         .iter()
-        .filter(|merged| merged.finding.is_reproduced && !is_only_logged(&merged.finding))
+        .filter(|merged| merged.finding.has_control() && !is_only_logged(&merged.finding))
     {
         let mut entry = merged.entry();
         entry.name = format!("the new finding `{}`", entry.matches.title());
@@ -67,9 +75,42 @@ pub(in super::super) fn present(summary: &Summary) -> Vec<KnownFinding> {
         entry.avoid.scenarios.clear();
         entry.matches.scenario = None;
         entry.matches.situation = None;
+        avoid_common_trigger(&mut entry, &Vec::from_iter(merged.violations()));
         present.push(entry);
     }
     present
+}
+
+/// Adds the narrowest trigger that all violations of a finding have had, if its points are too narrow to keep it from returning.
+fn avoid_common_trigger(entry: &mut KnownFinding, violations: &[&Finding]) {
+    let is_narrow = |trigger: &Trigger<'_>| matches!(trigger, Trigger::Injection { .. });
+    let seen = Vec::from_iter(violations.iter().flat_map(|each| &each.observation));
+    if seen.len() >= MIN_RETURNS && entry.triggers().iter().all(is_narrow) {
+        add_common_trigger(&mut entry.avoid, &seen);
+    }
+}
+
+fn add_common_trigger(avoid: &mut Avoid, seen: &[&Observation]) {
+    let mut tasks = seen[0].tasks.iter();
+    let task = tasks.find(|task| seen.iter().all(|each| each.tasks.contains(*task)));
+    let mut scenarios = seen[0]
+        .scenarios
+        .iter()
+        .filter(|name| !cause::is_chain(name));
+    let scenario = scenarios.find(|name| seen.iter().all(|each| each.scenarios.contains(*name)));
+    let had = |seen: &Observation, needed: &str| {
+        let mut actions = seen.injections.iter().map(|hit| &hit.action);
+        actions.any(|action| has_effect_of(action, needed))
+    };
+    let mut faults = FAULTS_OF_ACTIONS.into_iter();
+    let faults = faults.find(|(action, _)| seen.iter().all(|each| had(each, action)));
+    if let Some(task) = task {
+        avoid.tasks.insert(task.clone());
+    } else if let Some(scenario) = scenario {
+        avoid.scenarios.insert(scenario.clone());
+    } else if let Some((_, faults)) = faults {
+        avoid.faults.extend(faults.iter().map(ToString::to_string));
+    }
 }
 
 /// Returns the errors of a violation that the servers have survived, if they tell it from others.
@@ -144,12 +185,7 @@ pub(in super::super) fn disarmed_point(sync: &Point) -> Option<Point> {
 /// Returns what the round with this index leaves out.
 pub(in super::super) fn for_round(present: &[KnownFinding], index: usize) -> LeftOut {
     let is_broad = |trigger: &Trigger<'_>| {
-        !matches!(
-            trigger,
-            Trigger::MissingSync(_)
-                | Trigger::Injection { .. }
-                | Trigger::InjectionInRecovery { .. }
-        )
+        !matches!(trigger, Trigger::MissingSync(_) | Trigger::Injection { .. })
     };
     let broad = Vec::from_iter(
         present
@@ -164,11 +200,14 @@ pub(in super::super) fn for_round(present: &[KnownFinding], index: usize) -> Lef
     }
     let mut left_out = LeftOut::default();
     for entry in present {
-        for trigger in entry
-            .triggers()
-            .iter()
-            .filter(|trigger| Some(*trigger) != exposed)
-        {
+        let mut triggers = entry.triggers();
+        // A bug that needs several kinds of traffic is avoided by leaving out any one of them.
+        if let traffic @ [_, _, ..] = &entry.matches.traffic[..] {
+            let dropped = &traffic[index % traffic.len()];
+            triggers
+                .retain(|trigger| !matches!(trigger, Trigger::Traffic(name) if name != dropped));
+        }
+        for trigger in triggers.iter().filter(|trigger| Some(*trigger) != exposed) {
             if let Some(description) = left_out.add(*trigger) {
                 left_out
                     .descriptions
@@ -197,18 +236,20 @@ impl LeftOut {
                 self.faults.syncs.push(point);
                 return Some(description);
             }
-            Trigger::Injection { action, point } => {
-                return Some(add_injection(
-                    &mut self.faults.injections,
-                    action,
-                    &point.parse().ok()?,
-                ));
-            }
-            Trigger::InjectionInRecovery { action, point } => {
-                let injections = &mut self.faults.injections_in_recovery;
-                return Some(
-                    add_injection(injections, action, &point.parse().ok()?) + " during a recovery",
-                );
+            Trigger::Injection {
+                action,
+                point,
+                in_steady,
+            } => {
+                let (injections, when) = if in_steady {
+                    (&mut self.faults.injections, "")
+                } else {
+                    (
+                        &mut self.faults.injections_in_recovery,
+                        " during a recovery",
+                    )
+                };
+                return Some(add_injection(injections, action, &point.parse().ok()?) + when);
             }
             Trigger::ShortInterval(_) => self.short_interval = true,
             Trigger::Fault("torn-write") => self.faults.torn_writes = true,
@@ -275,6 +316,51 @@ mod tests {
         );
         assert!(new(json!({"conditions": "lost-data"}), false).is_empty());
         assert!(new(json!({"scenario": "s"}), true).is_empty());
+    }
+
+    #[test]
+    fn a_reproduced_finding_is_not_avoided_before_the_load_alone_has_passed() {
+        let with_attempts = |attempts| {
+            let cause = json!({"task": "backup"});
+            avoided(
+                &[],
+                json!({"cause": cause, "is_reproduced": true, "is_reduction_unfinished": true, "attempts": attempts}),
+            )
+        };
+        let control = |is_undecided| json!([{"change": "no faults", "failed": false, "is_undecided": is_undecided, "repetitions": 0, "run": ""}]);
+        assert!(with_attempts(json!([])).is_empty() && with_attempts(control(true)).is_empty());
+        assert_eq!(with_attempts(control(false)), ["the task `backup`"]);
+    }
+
+    #[test]
+    fn what_three_violations_of_a_finding_have_in_common_is_avoided() {
+        let avoided = |actions: &[&str], is_reproduced: bool| {
+            let entries = Vec::from_iter(actions.iter().enumerate().map(|(round, action)| {
+                let hit = json!({"action": action, "phase": "steady", "point": format!("before sync log-{round}")});
+                let seen = json!({"kinds": ["crash"], "errors": ["bad record #"], "injections": [hit]});
+                let cause = json!({"kinds": ["crash"], "errors": ["bad record #"], "injection": hit});
+                let finding = json!({"round": round.to_string(), "cause": cause, "observation": seen, "is_reproduced": is_reproduced && round == 0});
+                Entry::Finding(from_value(finding).unwrap())
+            }));
+            let faults = for_round(
+                &present(&Summary::new(&Exploration::default(), &entries)),
+                0,
+            )
+            .faults;
+            (faults.torn_writes, faults.kinds)
+        };
+        let torn = ["torn-write"; 3];
+        assert_eq!(avoided(&torn, true), (true, vec![]));
+        assert_eq!(avoided(&torn[..2], true), (false, vec![]));
+        assert_eq!(avoided(&torn, false), (false, vec![]));
+        assert_eq!(
+            avoided(&["torn-write", "power-loss", "torn-write"], true),
+            (false, vec![Kind::PowerLoss])
+        );
+        assert_eq!(
+            avoided(&["torn-write", "kill", "torn-write"], true),
+            (false, vec![])
+        );
     }
 
     #[test]

@@ -6,7 +6,7 @@
 use super::super::replay::{NO_POWER_LOSS, Replay, Variant};
 use super::super::violation::{Setup, Violation};
 use nemesis::Kind;
-use results::explore::{Cause, KnownFinding, Observation, Trigger, kinds};
+use results::explore::{Cause, KnownFinding, Trigger};
 
 #[derive(Debug, PartialEq)]
 pub(in super::super) enum Match<'k> {
@@ -25,10 +25,7 @@ pub(in super::super) fn find<'k>(violation: &Violation, known: &'k [KnownFinding
         .iter()
         .find(|entry| violation.reproduces.as_ref() == Some(&entry.name));
     if let Some(entry) = own
-        && entry.matches.looks_like(&without_aftermath(
-            &entry.matches,
-            &without_known_crash(entry, seen, known),
-        ))
+        && entry.matches.looks_like(seen)
     {
         return Match::Certain(entry);
     }
@@ -44,40 +41,6 @@ pub(in super::super) fn find<'k>(violation: &Violation, known: &'k [KnownFinding
         }
     }
     best
-}
-
-/// Removes a crash whose error another entry has. One bug can both lose data and prevent a start, and then has two entries.
-fn without_known_crash(
-    own: &KnownFinding,
-    seen: &Observation,
-    known: &[KnownFinding],
-) -> Observation {
-    let mut crash = seen.clone();
-    crash.symptom = kinds::CRASH.into();
-    crash.kinds.retain(|kind| kinds::is_crash(kind));
-    let has_crash = |entry: &KnownFinding| {
-        entry.name != own.name
-            && entry.matches.is_identified_by_error()
-            && entry.matches.matches(&crash)
-    };
-    let mut rest = seen.clone();
-    if !crash.kinds.is_empty() && crash.kinds != seen.kinds && known.iter().any(has_crash) {
-        rest.kinds.retain(|kind| !kinds::is_crash(kind));
-        rest.errors.clear();
-    }
-    rest
-}
-
-/// Removes the kinds that follow by chance when a reproducer destroys a server's state. The search reports these as new, but in a
-/// reproducer they would fail one night after the other. Other wrong data and any crash remain.
-pub(in super::super) fn without_aftermath(known: &Cause, seen: &Observation) -> Observation {
-    const AFTERMATH: [&str; 4] = [kinds::OUTAGE, "log-gap", "term-regressed", "two-leaders"];
-    let mut seen = seen.clone();
-    if known.symptom == kinds::WRONG_DATA && seen.faults.contains("power-loss") {
-        seen.kinds
-            .retain(|kind| known.kinds.contains(kind) || !AFTERMATH.contains(&kind.as_str()));
-    }
-    seen
 }
 
 /// A user who lists `faults` has accepted whatever follows them. A scenario cannot be taken out of its own steps.
@@ -108,7 +71,13 @@ pub(in super::super) fn control(known: &Cause, replay: &Replay, setup: &Setup) -
         }
         Trigger::ShortInterval(_) => Some(replay.with_setting(setup.longer_interval.as_ref()?)),
         Trigger::Task(name) => replay.without_task(name),
-        Trigger::Traffic(_) => replay.without_traffic(&known.traffic),
+        Trigger::Traffic(_) => {
+            let has_all = known
+                .traffic
+                .iter()
+                .all(|name| replay.traffic.contains(name));
+            has_all.then(|| replay.without_traffic(&known.traffic))
+        }
         Trigger::Injection { .. } => {
             let without = replay.without_hits(
                 &format!("without the {}", known.describe()),
@@ -154,50 +123,19 @@ mod tests {
     }
 
     #[test]
-    fn only_the_status_after_a_known_loss_of_data_is_aftermath() {
-        for (symptom, fault, kind, is_aftermath) in [
-            ("wrong-data", "power-loss", "log-gap", true),
+    fn only_the_status_after_a_known_loss_of_data_is_its_aftermath() {
+        for (symptom, conditions, kind, is_aftermath) in [
+            ("wrong-data", "lost-data", "log-gap", true),
             ("wrong-data", "kill", "log-gap", false),
-            ("crash", "power-loss", "log-gap", false),
-            ("wrong-data", "power-loss", "crash", false),
-            ("wrong-data", "power-loss", "duplicate-append", false),
+            ("crash", "lost-data", "log-gap", false),
+            ("wrong-data", "lost-data", "crash", false),
+            ("wrong-data", "lost-data", "duplicate-append", false),
         ] {
-            let known = from_value(json!({"symptom": symptom})).unwrap();
-            let seen = from_value(json!({"kinds": [kind], "faults": [fault]})).unwrap();
-            assert_eq!(
-                without_aftermath(&known, &seen).kinds.is_empty(),
-                is_aftermath
-            );
-        }
-    }
-
-    #[test]
-    fn a_reproducer_may_also_meet_the_crash_of_another_entry_but_nothing_else() {
-        let entry = |name, matches| {
-            from_value(
-                json!({"name": name, "title": "", "issue": "", "system": "", "matches": matches}),
-            )
-            .unwrap()
-        };
-        let known = [
-            entry("loss", json!({"kinds": ["lost-write"], "task": "move"})),
-            entry(
-                "gap",
-                json!({"symptom": "does-not-recover", "kinds": ["crash-loop"], "errors": ["the log has a gap"]}),
-            ),
-        ];
-        for (kind, error, expected) in [
-            ("lost-write", "the log has a gap", Match::Certain(&known[0])),
-            ("lost-write", "bad checksum", Match::None),
-            ("duplicate-append", "the log has a gap", Match::None),
-        ] {
-            let mut violation = Violation::default();
-            violation.finding.observation = from_value(
-                json!({"symptom": "wrong-data", "kinds": [kind, "crash-loop"], "errors": [error]}),
-            )
-            .unwrap();
-            violation.reproduces = Some("loss".into());
-            assert_eq!(find(&violation, &known), expected);
+            let known =
+                json!({"symptom": symptom, "kinds": ["lost-write"], "conditions": conditions});
+            let known: Cause = from_value(known).unwrap();
+            let seen = from_value(json!({"symptom": "wrong-status", "kinds": [kind]})).unwrap();
+            assert_eq!(known.looks_like(&seen), is_aftermath, "{known:?} {kind}");
         }
     }
 }

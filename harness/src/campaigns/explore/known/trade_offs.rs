@@ -57,6 +57,7 @@ pub(in super::super) fn explains_first_violation(
         PermittedAnomaly::FailoverLoss => failover::has_happened(
             &recorded.samples,
             story.violation.as_ref(),
+            Story::first_wrong_response_ms(recorded),
             trade_off.afterwards,
         ),
     }

@@ -114,7 +114,7 @@ fn check_breadth(cause: &Cause) -> Result<(), String> {
     let none_among = |words: &[String], common: &[&str]| {
         !words.is_empty() && words.iter().all(|word| !common.contains(&word.as_str()))
     };
-    if cause.is_identified_by_error()
+    if cause.is_identified_by_signs()
         || none_among(&cause.faults, &COMMON_FAULTS)
         || none_among(&cause.kinds, &COMMON_KINDS)
     {

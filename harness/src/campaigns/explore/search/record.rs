@@ -2,9 +2,9 @@
 
 use super::{Begun, Ended, Search, repeat};
 use crate::campaigns::explore::activity::Usage;
-use crate::campaigns::explore::known::matching::without_aftermath;
+use crate::campaigns::explore::variation::workloads;
 use crate::campaigns::explore::violation::Violation;
-use crate::campaigns::explore::{cause, fatal, outcome, retention};
+use crate::campaigns::explore::{cause, outcome, retention, triage};
 use crate::exit::{Failure, Result};
 use crate::run::evaluation::CheckedRun;
 use crate::run::recovery::events;
@@ -12,7 +12,7 @@ use crate::run::server_logs::{ServerLogs, errors_only_after};
 use crate::run::{replicas, traffic};
 use crate::run_store::remove_data;
 use checker::Validity;
-use nemesis::explore::{Episode, RoundLog};
+use nemesis::explore::RoundLog;
 use results::explore::{Entry, EpisodeRecord, Outcome, Reproduction, Round};
 use std::time::Duration;
 
@@ -34,15 +34,10 @@ impl Search<'_> {
             .unreduced
             .iter()
             .chain(self.unidentified.iter().map(|(violation, _)| violation));
-        let is_covered = |round: &String| {
-            self.summary
-                .findings
-                .iter()
-                .any(|merged| merged.finding.is_reproduced && merged.also_in.contains(round))
-        };
         let waiting = waiting
-            .map(|each| &each.finding.round)
-            .filter(|round| !is_covered(round));
+            .map(|each| &each.finding)
+            .filter(|finding| triage::needs_turn(finding, &self.summary))
+            .map(|finding| &finding.round);
         let waiting = waiting.chain(&self.in_trials).map(String::as_str);
         let waiting = waiting.chain(self.summary.statuses.iter().map(|status| &*status.run));
         let waiting = waiting.chain(self.summary.rounds_to_repeat().map(|round| &*round.run));
@@ -138,7 +133,8 @@ impl Search<'_> {
             .retain(|name, _| !self.header.settings.contains_key(name));
         let mut suspects = Vec::from_iter(suspects.iter().map(|at| log.episodes[*at].clone()));
         round.repeats = begun.repeats;
-        round.traffic.clone_from(&begun.spec.traffic);
+        round.traffic = workloads::traffic(&begun.spec);
+        round.workloads = workloads::names(&begun.spec);
         round.traffic_tallies = traffic::read(&checked.folder)?;
         round.digest_parts = replicas::compared_parts(&events::read(&checked.folder)?);
         if let Some(first) = checked.recorded.faults.first() {
@@ -147,7 +143,6 @@ impl Search<'_> {
                 first.time,
             );
         }
-        round.avoided = begun.avoided;
         round.avoided_for = begun.avoided_for;
         if let Some(reason) = outcome::overload(&checked, usage.exposure) {
             outcome::excuse(&mut round, reason);
@@ -176,9 +171,6 @@ impl Search<'_> {
                 nemesis::internal::retract(&self.explorer, hit);
             }
         }
-        if !is_replay {
-            self.tally_triggers(&round, &log);
-        }
         let has_passed = |episode: &&EpisodeRecord| {
             episode.outcome == Outcome::Survived && episode.abandoned.is_none()
         };
@@ -187,21 +179,20 @@ impl Search<'_> {
             passes => passes,
         };
         round.reproduces = reproduction(begun.reproduces, passes as u32);
-        if round.valid == Some(Validity::Invalid)
-            && self.shows_only_aftermath(&round, &checked, &suspects)
-        {
-            round.valid = Some(Validity::Unknown);
-        }
         if round.valid == Some(Validity::Invalid) {
-            let syncs = nemesis::internal::added_syncs(&begun.explorer);
-            let mut violation = Violation::new(
-                self.launcher,
-                &checked,
-                self.setup(begun.spec, syncs),
-                suspects,
-            )?;
-            violation.reproduces = round.reproduces.as_ref().map(|run| run.name.clone());
-            self.record_violation(violation, &checked)?;
+            let setup = self.setup(begun.spec, nemesis::internal::added_syncs(&begun.explorer));
+            let violations = cause::violations(checked);
+            for position in 0..violations.len() {
+                let mut violation = Violation::new(
+                    self.launcher,
+                    (&violations, position),
+                    setup.clone(),
+                    suspects.clone(),
+                    &self.trade_offs,
+                )?;
+                violation.reproduces = round.reproduces.as_ref().map(|run| run.name.clone());
+                self.record_violation(violation)?;
+            }
             return self.append(Entry::Round(round));
         }
         if round.valid == Some(Validity::Unknown) && !is_stopped && round.reproduces.is_none() {
@@ -214,38 +205,6 @@ impl Search<'_> {
         }
         self.append(Entry::Round(round))?;
         remove_data(checked.folder.path())
-    }
-
-    /// Returns whether a reproducer has ended before it could show its own bug or another.
-    fn shows_only_aftermath(
-        &self,
-        round: &Round,
-        checked: &CheckedRun,
-        suspects: &[Episode],
-    ) -> bool {
-        let mut known = self.summary.exploration.known.iter();
-        let own = known.find(|entry| round.reproduces.iter().any(|run| run.name == entry.name));
-        own.is_some_and(|entry| {
-            without_aftermath(&entry.matches, &cause::observe(checked, suspects))
-                .kinds
-                .is_empty()
-        })
-    }
-
-    /// Counts what a round has survived and what has ended it, and announces a trigger that is avoided from now on.
-    fn tally_triggers(&mut self, round: &Round, log: &RoundLog) {
-        let with_outcome = |outcome| {
-            let episodes = log.episodes.iter().zip(&round.episodes);
-            let episodes = episodes.filter(move |(_, record)| record.outcome == outcome);
-            episodes.map(|(episode, _)| fatal::triggers(episode, &round.traffic))
-        };
-        let survived = Vec::from_iter(with_outcome(Outcome::Survived));
-        let failed = with_outcome(Outcome::Failed).next();
-        if let Some(trigger) = self.fatal.record_round(&survived, failed.as_ref()) {
-            let note =
-                format!("{trigger} has ended every round that had it, and is avoided from now on");
-            self.launcher.session.progress().note(&note);
-        }
     }
 
     /// Records the sites, the functions and the scenarios, if they have changed.

@@ -100,7 +100,6 @@ impl Search<'_> {
             at: Instant::now(),
             repeats: None,
             reproduces: None,
-            avoided: Vec::new(),
         })
     }
 }

@@ -77,6 +77,13 @@ fn description(case: &Case) -> Result<Value, String> {
     if ["image", "root"].iter().any(has) {
         return Err("the script cannot start container images".into());
     }
+    let mut operations = description["operations"].as_object().into_iter().flatten();
+    if operations.any(|(_, requests)| requests.is_array()) {
+        return Err("the script sends only one request for each operation".into());
+    }
+    if store.client.is_some() && !store.operations.is_empty() {
+        return Err("the script uses either `operations` or a client program, not both".into());
+    }
     let is_prepared_java = !store.server.jar.is_empty() && !store.server.prepare.is_empty();
     if store.uses_shared_dir() || is_prepared_java {
         return Err(CANNOT_START.into());

@@ -98,7 +98,7 @@ def is_done(ask, answer, names):
         return re.fullmatch(".*".join(map(re.escape, fill(wanted, {**names, **places}).split("*"))), found, re.S)
     if "ok" not in ask:
         return "error" not in answer and answer.get("status", 200) // 100 == 2
-    return all(any(matches(one, plain(at(place, answer))) for one in listed(wanted)) for place, wanted in ask["ok"].items())
+    return any(all(any(matches(one, plain(at(place, answer))) for one in listed(wanted)) for place, wanted in ok.items()) for ok in listed(ask["ok"]))
 
 
 def redis_reply(stream):

@@ -196,7 +196,7 @@ async fn compare_digests(context: &Context) -> anyhow::Result<Vec<String>> {
     let (events, _) = IdleComparison::new(context.clone(), Written::default(), false)
         .compare(Default::default())
         .await;
-    match events.into_iter().next() {
+    match events.into_iter().last() {
         Some(EventKind::DigestDiffered(finding)) => {
             anyhow::bail!(
                 "{} {}. Select only what all servers share",

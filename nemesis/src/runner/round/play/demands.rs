@@ -125,7 +125,14 @@ impl Play<'_, '_, '_> {
         let cuts = Vec::from_iter(faults().flat_map(|fault| fault.target.cuts.iter().cloned()));
         let mut running = self.round.run.ctx.node_ids();
         running.retain(|node| !self.is_silenced(node));
-        isolated_group(&running, &cuts).filter(|group| 2 * group.len() > self.order.len())
+        // A server that was wiped in this episode may not be a voting member again yet.
+        let voters = |group: &[NodeId]| {
+            group
+                .iter()
+                .filter(|node| !self.wiped.contains(node))
+                .count()
+        };
+        isolated_group(&running, &cuts).filter(|group| 2 * voters(group) > self.order.len())
     }
 
     /// Fails if one of these servers has acknowledged a write while most members are dead, although the store denies that.

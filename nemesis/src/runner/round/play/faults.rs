@@ -48,7 +48,7 @@ pub(super) struct Restarting {
 impl Play<'_, '_, '_> {
     pub(super) async fn fault(&mut self, step: &mut step::Fault) -> Played<Acted> {
         let round = self.round;
-        if round.omitted.in_steps.contains(&step.kind) {
+        if round.omitted.kinds.contains(&step.kind) {
             if step.kind != Kind::PowerLoss {
                 return Ok(Acted::No);
             }
@@ -150,6 +150,9 @@ impl Play<'_, '_, '_> {
             )));
         };
         self.has_lost_power |= injection.fault.kind == Kind::PowerLoss;
+        if injection.fault.kind == Kind::Wipe {
+            self.wiped.extend_from_slice(&injection.target.nodes);
+        }
         self.evidence
             .record_fault(&injection, self.round.run.ctx.clock.now());
         self.active.push(Active {
@@ -269,7 +272,7 @@ impl Play<'_, '_, '_> {
         } else if fault.kind.stops_servers() && fault.kind != Kind::Pause {
             fault.duration_ms = 0;
         }
-        Some(fault).filter(|fault| !round.omitted.in_steps.contains(&fault.kind))
+        Some(fault).filter(|fault| !round.omitted.kinds.contains(&fault.kind))
     }
 
     pub(super) async fn run_scheduled(&mut self, fault: ScheduledFault) -> Played {

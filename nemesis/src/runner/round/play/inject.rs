@@ -228,7 +228,7 @@ impl Play<'_, '_, '_> {
     ) -> Played<Acted> {
         let round = self.round;
         let is_skipped = !self.servers(&step.unless).await?.is_empty()
-            || round.omitted.at_points.contains(&Kind::PowerLoss)
+            || round.omitted.kinds.contains(&Kind::PowerLoss)
             || !round.run.unhealed.lock().is_empty()
             || !self.active.is_empty();
         if is_skipped {
@@ -309,6 +309,14 @@ impl Play<'_, '_, '_> {
         actions
     }
 
+    /// Adds to the round's count those of a server's installations in this episode that it does not have yet.
+    pub(super) fn record_installations(&mut self, node: &NodeId, installed: u64) {
+        let counted = self.counted_installations.entry(node.clone()).or_default();
+        let log = &mut self.round.explorer.round().log;
+        *log.snapshots_installed.get_or_insert(0) += installed.saturating_sub(*counted);
+        *counted = installed.max(*counted);
+    }
+
     /// Counts the snapshots that a server has installed since the episode began, and adapts the next absence to that.
     async fn count_snapshots(&mut self, node: &NodeId, phase: Phase, was_hit: bool) {
         let installed = self.installed_snapshots(node).await;
@@ -316,11 +324,10 @@ impl Play<'_, '_, '_> {
             None => self.logged_snapshots(node).await,
             counted => counted,
         };
-        let state = &mut *self.round.explorer.state();
         if let Some(installed) = known {
-            let log = &mut self.round.explorer.round().log;
-            *log.snapshots_installed.get_or_insert(0) += installed;
+            self.record_installations(node, installed);
         }
+        let state = &mut *self.round.explorer.state();
         // An injection may have reset the counter, in which case a count of zero proves nothing.
         if phase == Phase::CatchUp && (installed != Some(0) || !was_hit) {
             let needed_snapshot = installed.map(|count| count > 0);

@@ -133,6 +133,9 @@ impl Play<'_, '_, '_> {
                     counted => counted,
                 };
                 let installed = installed.filter(|count| *count > 0);
+                if let Some(count) = installed {
+                    self.record_installations(&node, count);
+                }
                 installed.map(|count| format!("{node} installed {}", counted(count, "snapshot")))
             }
             Proof::Deposed(server) => {

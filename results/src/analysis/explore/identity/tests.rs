@@ -89,7 +89,8 @@ fn a_crash_of_the_earlier_release_is_known_by_its_error_and_hides_no_loss() {
             entry.triggers(),
             [Trigger::Injection {
                 action: "kill",
-                point: "b"
+                point: "b",
+                in_steady: true,
             }]
         );
     }

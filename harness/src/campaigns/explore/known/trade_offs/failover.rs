@@ -42,24 +42,32 @@ pub(super) fn has_only_its_anomalies(results: &Results) -> bool {
 
 /// Returns whether the leader has changed at a time when that can have caused a violation. A lost write was acknowledged before
 /// the change, or at most `afterwards` after it. Any other wrong result comes after the change. If the verdicts give no time,
-/// any change counts.
+/// any change counts. In no case may a client have received a wrong response before the change.
 pub(super) fn has_happened(
     samples: &[Sample],
     violation: Option<&Violation>,
+    first_wrong_response_ms: Option<f64>,
     afterwards: Duration,
 ) -> bool {
     let leaders = samples.iter().filter(|sample| sample.role == "leader");
     let mut changes = leaders
         .tuple_windows()
-        .filter(|(old, new)| old.node != new.node);
+        .filter(|(old, new)| old.node != new.node)
+        .filter(|(old, _)| first_wrong_response_ms.is_none_or(|ms| may_precede(old, ms)));
     let Some(violation) = violation else {
         return changes.next().is_some();
     };
     let time = Duration::from_nanos((violation.time_ms * 1e6) as u64);
     changes.any(|(old, new)| match violation.kind {
         ViolationKind::LostWrite => time <= Duration::from_nanos(new.time) + afterwards,
-        _ => Duration::from_nanos(old.time) <= time + MAX_SAMPLING_DELAY,
+        _ => may_precede(old, violation.time_ms),
     })
+}
+
+/// Returns whether a leader that was last seen in this sample may have been replaced by this time.
+fn may_precede(last_sample: &Sample, time_ms: f64) -> bool {
+    Duration::from_nanos(last_sample.time)
+        <= Duration::from_nanos((time_ms * 1e6) as u64) + MAX_SAMPLING_DELAY
 }
 
 #[cfg(test)]
@@ -119,13 +127,25 @@ mod tests {
             let mut violation = Violation::default();
             (violation.kind, violation.time_ms) = (kind, f64::from(seconds) * 1e3);
             assert_eq!(
-                has_happened(&samples, Some(&violation), afterwards),
+                has_happened(&samples, Some(&violation), None, afterwards),
                 expected,
                 "{violation:?}"
             );
-            assert!(!has_happened(&samples[..2], Some(&violation), afterwards));
+            assert!(!has_happened(
+                &samples[..2],
+                Some(&violation),
+                None,
+                afterwards
+            ));
         }
-        assert!(has_happened(&samples, None, afterwards));
-        assert!(!has_happened(&samples[..2], None, afterwards));
+        assert!(has_happened(&samples, None, None, afterwards));
+        assert!(!has_happened(&samples[..2], None, None, afterwards));
+
+        let mut lost = Violation::default();
+        (lost.kind, lost.time_ms) = (LostWrite, 5e3);
+        for (first_missed_ms, expected) in [(6e3, false), (31e3, true)] {
+            let is_excused = has_happened(&samples, Some(&lost), Some(first_missed_ms), afterwards);
+            assert_eq!(is_excused, expected);
+        }
     }
 }
