@@ -9,6 +9,7 @@
 use super::known::matching;
 use super::replay::{NO_ERROR, NO_INJECTION, NO_POWER_LOSS, Replay, Variant};
 use super::trials::{Failing, MAX_REPETITIONS, MIN_REPETITIONS, Trial, Trials};
+use super::variation::workloads::watch_traffic_names;
 use super::{cause, finding, missing_sync};
 use crate::campaigns::reducer::{Effort, Reducer, Reduction};
 use crate::exit::Result;
@@ -310,8 +311,17 @@ impl Trials<'_> {
 
     /// Drops the kinds of traffic that the failure does not need, and returns those that it does.
     async fn find_traffic(&mut self, failing: &mut Failing) -> Result<Vec<String>> {
-        let names = failing.replay.traffic.clone();
-        self.find_needed(names, Replay::without_traffic, failing)
+        // A bug rarely needs both, and what went wrong says which it more likely does without.
+        let names = failing.replay.traffic.iter().cloned();
+        let (of_watch, described): (Vec<_>, Vec<_>) =
+            names.partition(|name| watch_traffic_names().contains(&name.as_str()));
+        let is_of_watch = |kind: &String| kinds::OF_WATCHES.contains(&kind.as_str());
+        let groups = if self.seen.kinds.iter().any(is_of_watch) {
+            vec![described, of_watch]
+        } else {
+            vec![of_watch, described]
+        };
+        self.find_needed(groups, Replay::without_traffic, failing)
             .await
     }
 
@@ -320,20 +330,21 @@ impl Trials<'_> {
         // A short snapshot interval stays even if it is not needed, since it brings many points within reach.
         let mut names = Vec::from_iter(failing.replay.settings.keys().cloned());
         names.retain(|name| self.violation.setup.interval != Some(name));
-        self.find_needed(names, Replay::with_defaults_of, failing)
+        self.find_needed(vec![names], Replay::with_defaults_of, failing)
             .await
             .map(drop)
     }
 
-    /// Leaves out all of these names, then each half of them, and so on. Returns those without which a run has passed.
+    /// Leaves out each group of names, then each half of it, and so on. Returns those without which a run has passed.
     async fn find_needed(
         &mut self,
-        names: Vec<String>,
+        mut groups: Vec<Vec<String>>,
         without: fn(&Replay, &[String]) -> Variant,
         failing: &mut Failing,
     ) -> Result<Vec<String>> {
-        let (mut groups, mut needed) = (VecDeque::from([names]), Vec::new());
-        while let Some(mut group) = groups.pop_front().filter(|group| !group.is_empty()) {
+        groups.retain(|group| !group.is_empty());
+        let (mut groups, mut needed) = (VecDeque::from(groups), Vec::new());
+        while let Some(mut group) = groups.pop_front() {
             match self.decide(without(&failing.replay, &group)).await? {
                 Trial::Failed(simpler) => *failing = *simpler,
                 _ if group.len() > 1 => {

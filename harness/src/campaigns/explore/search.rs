@@ -31,7 +31,9 @@ use crate::spec::{Span, TestSpec};
 use nemesis::explore::{Action, Explorer, Site};
 use nemesis::internal::{FIRST_PASS, is_first_pass_late};
 use results::amounts::pluralize;
-use results::explore::{Entry, Exploration, KnownFinding, ShortRetention, Store, Summary, Tally};
+use results::explore::{
+    Entry, Exploration, Finding, KnownFinding, ShortRetention, Store, Summary, Tally,
+};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -124,6 +126,8 @@ pub(super) struct Search<'a> {
     pub documented_settings: Vec<systems::SettingDoc>,
     /// The new violations that wait for a turn of their reduction.
     pub unreduced: Vec<Violation>,
+    /// The violations whose trials are running.
+    pub being_tried: Vec<Finding>,
     pub trade_offs: Vec<TradeOff>,
     /// The snapshot interval, unless the user has set it.
     pub drawn_interval: Option<systems::IntervalSetting>,
@@ -217,6 +221,7 @@ impl<'a> Search<'a> {
             errors: ConsecutiveErrors::default(),
             overhead: None,
             unreduced: Vec::new(),
+            being_tried: Vec::new(),
             launcher,
             header,
             entries,
@@ -243,10 +248,7 @@ impl<'a> Search<'a> {
     /// short for that anyway reduces as usual.
     fn postpones_reductions(&self) -> bool {
         // A bug that keeps ending rounds delays the scenarios more than its controls do.
-        let has_repeats = |merged: &results::explore::MergedFinding| {
-            !merged.repeats.is_empty() && !merged.finding.has_control()
-        };
-        !self.summary.findings.iter().any(has_repeats)
+        !self.is_next_turn_urgent()
             && self.began.elapsed() < FIRST_PASS
             && FIRST_PASS < self.limit()
             && is_first_pass_late(&self.explorer)
@@ -275,6 +277,7 @@ impl<'a> Search<'a> {
             violation.finding.round.clone(),
             violation.finding.run.clone(),
         ]);
+        self.being_tried.push(violation.finding.clone());
         Trials::new(self.launcher, violation, self.trade_offs.clone(), deadline)
     }
 

@@ -67,6 +67,12 @@ struct Rank {
     own_turns: u32,
 }
 
+impl Rank {
+    fn is_urgent(&self) -> bool {
+        self.turns_of_finding == 0 && !self.is_single
+    }
+}
+
 /// Returns whether the reduction of a violation could show something new. That of a repeat which a reproduced finding covers cannot,
 /// unless it has run another task: two bugs may damage the same fields.
 pub(super) fn needs_turn(violation: &Finding, summary: &Summary) -> bool {
@@ -89,11 +95,18 @@ pub(super) fn needs_turn(violation: &Finding, summary: &Summary) -> bool {
         || has_other_task
 }
 
-/// Returns the violation whose turn it is, by its index.
-fn next_turn(waiting: &[Violation], summary: &Summary) -> Option<(Rank, usize)> {
+/// Returns the violation whose turn it is, by its index. A finding has one turn at a time.
+fn next_turn(
+    waiting: &[Violation],
+    being_tried: &[Finding],
+    summary: &Summary,
+) -> Option<(Rank, usize)> {
     let ranked = waiting.iter().enumerate().filter_map(|(index, violation)| {
         let own = &violation.finding;
         let merged = summary.findings.iter().find(|merged| merged.has(own))?;
+        if being_tried.iter().any(|other| merged.has(other)) {
+            return None;
+        }
         let mut turns_of_finding: u32 = merged.violations().map(|each| each.turns).sum();
         if !merged.finding.has_control() {
             turns_of_finding = turns_of_finding.saturating_sub(merged.repeats.len() as u32);
@@ -207,6 +220,8 @@ impl Search<'_> {
     /// Records the finding of some trials with its share of the time, and the other failures that they have met.
     fn record_trials(&mut self, trials: Trials<'_>, share: Duration) -> Result<Violation> {
         let mut violation = trials.violation;
+        self.being_tried
+            .retain(|each| !each.is_record_of(&violation.finding));
         *violation.finding.share_s.get_or_insert_default() += share.as_secs_f64();
         self.append(Entry::Finding(Box::new(violation.finding.clone())))?;
         for other in trials.others {
@@ -253,12 +268,18 @@ impl Search<'_> {
 
     /// Returns the index of the violation whose turn it is.
     pub(super) fn next_turn(&self) -> Option<usize> {
-        next_turn(&self.unreduced, &self.summary).map(|(_, index)| index)
+        next_turn(&self.unreduced, &self.being_tried, &self.summary).map(|(_, index)| index)
     }
 
-    /// Returns the same with the deadline of that turn, if the time of the search allows one.
+    /// Returns whether that is the turn of a finding which has returned, and cannot be avoided yet.
+    pub(super) fn is_next_turn_urgent(&self) -> bool {
+        let next = next_turn(&self.unreduced, &self.being_tried, &self.summary);
+        next.is_some_and(|(rank, _)| rank.is_urgent())
+    }
+
+    /// Returns the violation whose turn it is with the deadline of that turn, if the time of the search allows one.
     pub(super) fn next_to_reduce(&self, jobs: usize, has_answer: bool) -> Option<(usize, Instant)> {
-        let (rank, index) = next_turn(&self.unreduced, &self.summary)?;
+        let (rank, index) = next_turn(&self.unreduced, &self.being_tried, &self.summary)?;
         let shares = self
             .summary
             .violations
@@ -336,7 +357,8 @@ mod tests {
                 .iter()
                 .map(|each| Entry::Finding(Box::new(each.finding.clone()))),
         );
-        next_turn(&waiting, &Summary::new(&Default::default(), &entries)).map(|(_, index)| index)
+        next_turn(&waiting, &[], &Summary::new(&Default::default(), &entries))
+            .map(|(_, index)| index)
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! the scenario at which each has appeared says little about its cause. Two groups are separate if controls show two causes: a
 //! run has passed without something that one of them needs, and the other has failed without that.
 
+use super::kinds;
 use crate::records::explore::Finding;
 use crate::records::known::{Cause, KnownFinding, Observation};
 use itertools::Itertools;
@@ -98,7 +99,13 @@ fn look_alike(one: &Observation, other: &Observation) -> bool {
         Vec::from_iter(fields.filter_map(|field| Some(field.split(['.', '[']).next()?.to_owned())))
     };
     let (own, others) = (parts(one), parts(other));
-    let share_part = own == others || own.iter().any(|part| others.contains(part));
+    let has_diverged = |seen: &Observation| seen.kinds.iter().any(|kind| kind == kinds::DIVERGED);
+    // A round that a wrong response has ended only compares the copies of its keys, and not the digests.
+    let share_part = if own.is_empty() != others.is_empty() {
+        has_diverged(one) && has_diverged(other)
+    } else {
+        own == others || own.iter().any(|part| others.contains(part))
+    };
     one.recurs_in(other) && share_part && one.responder.is_some() == other.responder.is_some()
 }
 

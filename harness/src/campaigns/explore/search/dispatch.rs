@@ -168,6 +168,7 @@ impl<'a> Dispatcher<'a> {
             running,
             max_jobs: self.limit.limit(),
             waiting: waiting.map(|(job, _)| job).collect(),
+            has_urgent_reduction: search.is_next_turn_urgent(),
             has_findings: !search.summary.findings.is_empty(),
             has_slow_round: self
                 .activity

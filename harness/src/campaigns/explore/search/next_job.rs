@@ -38,6 +38,8 @@ pub(super) struct Status {
     /// The jobs besides rounds that have something to do.
     pub waiting: Vec<Job>,
     pub has_findings: bool,
+    /// Whether the next reduction is that of a finding which keeps ending rounds.
+    pub has_urgent_reduction: bool,
     /// Whether a round has been in one step for long, as it is while it proves a stall.
     pub has_slow_round: bool,
     /// The number of rounds that wait for their repeat.
@@ -79,8 +81,16 @@ impl Status {
             Job::Repeat if is_searching => !self.postpones_repeats(),
             // Once there is a finding, no repeat can change the verdict of a search that is over.
             Job::Repeat => !(self.has_findings && self.is_identified()),
-            Job::Reduction => self.is_identified() && !self.running.contains(&Job::Reduction),
+            Job::Reduction => self.is_identified() && self.allows_reduction(),
         }
+    }
+
+    /// Returns whether another reduction may run. A second one is better than rounds that end in a known way.
+    fn allows_reduction(&self) -> bool {
+        let running = self.running.iter().filter(|job| **job == Job::Reduction);
+        let is_urgent = self.has_urgent_reduction && self.stage == Stage::Searching;
+        let max = if is_urgent { self.max_jobs / 2 } else { 1 };
+        running.count() < max.max(1)
     }
 
     /// Returns whether the machine would be idle for too long until it is free for a repeat. The slow round may also end with
@@ -162,6 +172,20 @@ mod tests {
                 max_jobs: 2,
                 has_slow_round: true,
                 open_repeats,
+                ..Status::default()
+            };
+            assert_eq!(status.next(), expected);
+        }
+    }
+
+    #[test]
+    fn findings_that_keep_ending_rounds_get_up_to_half_of_the_jobs() {
+        for (running, expected) in [(1, Start(Reduction)), (2, Start(Round))] {
+            let status = Status {
+                running: vec![Reduction; running],
+                waiting: vec![Reduction],
+                max_jobs: 4,
+                has_urgent_reduction: true,
                 ..Status::default()
             };
             assert_eq!(status.next(), expected);

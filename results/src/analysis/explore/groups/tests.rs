@@ -105,6 +105,8 @@ fn other_kinds_and_the_stale_read_of_a_deposed_leader_stay_apart() {
         rounds(&[&lost, &deposed, &digest, &event]),
         ["a", "b", "c", "d"]
     );
+    let copies = seen("e", json!({"kinds": ["stale-read", "replicas-diverged"]}));
+    assert_eq!(rounds(&[&copies, &digest]), ["ec"]);
 }
 
 #[test]
