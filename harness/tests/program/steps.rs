@@ -235,3 +235,34 @@ fn slow_every_step_of_etcd_is_named_when_it_fails() {
 fn slow_every_step_of_etcd_is_named_when_it_hangs() {
     break_etcd(HANGS);
 }
+
+#[test]
+fn an_operation_of_two_requests_is_checked_beside_those_of_a_client_program() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let sandbox = Sandbox::new();
+    let system = crate::systems::store("versions.yaml");
+    let load = "nodes: 1, rate: 400, clients: 4, prefill: 0B, min_ops: 50, time: 3s, quiet_period: 0s, nemesis: []";
+    let workloads = r#"["register:cas=6", churn]"#;
+    sandbox.write(
+        "spec.yaml",
+        &format!("{{system: '{system}', {load}, workloads: {workloads}}}"),
+    );
+    let _permit = cluster_permit();
+    let (code, stdout, stderr) = sandbox.run(&["test", "spec.yaml", "--json"]);
+    assert_eq!(code, 0, "{stdout}{stderr}");
+    let results: serde_json::Value = serde_json::from_str(&stdout).unwrap();
+    let counts = &results["checks"]["stats"]["details"]["by_f"];
+    for (operation, outcome) in [
+        ("cas", "ok"),
+        ("cas", "fail"),
+        ("delete", "ok"),
+        ("read", "ok"),
+    ] {
+        assert!(
+            counts[operation][outcome].as_u64() > Some(0),
+            "{operation} {outcome}: {counts}"
+        );
+    }
+}

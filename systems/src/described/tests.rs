@@ -19,6 +19,18 @@ fn a_description_error_has_its_location_and_the_allowed_values() {
             "`{kei}` is not defined here; did you mean `key`?",
         ),
         (
+            "operations: {cas: [{get: '/{previous.json.id}'}, {put: /}]}",
+            "`{previous.json.id}` needs a request before this one",
+        ),
+        (
+            "operations: {cas: [{get: /, value: json}, {put: /}]}",
+            "as in `{previous.json.version}`",
+        ),
+        (
+            "operations: {read: {get: /}}\nclient: {program: [a], operations: [read]}",
+            "`read` also has a request under `operations`",
+        ),
+        (
             "operations: {read: {value: json}}",
             "no request is given; use one of get, post",
         ),

@@ -31,6 +31,11 @@ fn each_kind_of_violation_is_named() {
     for (kind, rest) in [
         ("repeated", "watch 0 ok [[5,1],[7,2]]; watch 7 ok [[7,2]]"),
         ("repeated", "watch 0 ok [[5,1],[7,2],[8,2]]"),
+        ("before_start", "watch 900 ok [[5,1]]"),
+        (
+            "early_progress",
+            r#"watch 0 ok [[5,1],[7,"progress"]]; watch 5 ok [[7,2]]"#,
+        ),
         ("diverged", "watch 0 ok [[5,1]]; watch 0 ok [[5,2]]"),
         ("skipped", "watch 0 ok [[5,1]]; watch 0 ok [[4,null],[7,2]]"),
         ("lost", "watch 0 ok [[7,2]]"),
@@ -62,6 +67,14 @@ fn compacted_late_or_indefinite_events_are_not_violations() {
         (
             Validity::Valid,
             "publish 1 info; publish 2; watch 0 ok [[7,2]]",
+        ),
+        (
+            Validity::Valid,
+            r#"publish 1; publish 2; watch 0 ok [[5,1],[6,"progress"],[7,2],[9,"progress"]]"#,
+        ),
+        (
+            Validity::Valid,
+            r#"publish 1; watch 900 ok [[5,"progress"]]; publish 2; watch 6 ok [[7,2]]; watch 0 ok [[5,1]]"#,
         ),
         (
             Validity::Valid,
@@ -116,4 +129,34 @@ fn a_correct_store_is_valid_until_a_response_drops_an_event() {
         let verdict = Subscriptions.check(&history, Budget::default());
         assert_eq!(verdict.details["skipped"], 1, "seed {seed}");
     }
+}
+
+#[test]
+fn a_violation_is_reported_while_the_history_is_recorded() {
+    let mut online = Subscriptions.watch(Budget::default()).unwrap();
+    let (key, second) = (checker::Key::Int(1), 1_000_000_000);
+    let publish = checker::Op::Publish {
+        key: key.clone(),
+        value: 1,
+    };
+    let watch = checker::Op::Watch { key, after: 0 };
+    let twice = Ret::Map([5, 6].map(|at| (at.into(), 1.into())).into());
+    let events = [
+        (Phase::Invoke, &publish),
+        (Phase::Ok(Ret::Done), &publish),
+        (Phase::Invoke, &watch),
+        (Phase::Ok(twice), &watch),
+    ];
+    for (index, (phase, op)) in (0..).zip(events) {
+        assert!(online.early().is_none());
+        let (time, process, op) = (index * second, checker::ProcessId(0), op.clone());
+        online.observe(&checker::Event {
+            index,
+            time,
+            process,
+            phase,
+            op,
+        });
+    }
+    assert_eq!(online.early().unwrap().valid, Validity::Invalid);
 }

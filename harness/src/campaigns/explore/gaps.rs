@@ -3,6 +3,7 @@
 use super::variation::workloads;
 use crate::run::{prefill, workload};
 use crate::spec::TestSpec;
+use std::collections::BTreeMap;
 use systems::System;
 use systems::internal;
 
@@ -96,18 +97,23 @@ pub(super) fn sentences(spec: &TestSpec, system: &dyn System) -> Vec<String> {
     described.chain(left_out_workloads(spec, system)).collect()
 }
 
-/// Returns a sentence on the workloads that the store supports, if no round draws them or some rounds do not.
-fn left_out_workloads(spec: &TestSpec, system: &dyn System) -> Option<String> {
-    let mut supported = workloads::supported(system);
-    let chosen = workloads::names(spec);
+/// Returns sentences on the workloads that the store supports, if no round draws them or some rounds do not.
+fn left_out_workloads(spec: &TestSpec, system: &dyn System) -> Vec<String> {
+    let (mut supported, chosen) = (workloads::supported(system), workloads::names(spec));
     supported.retain(|name| !chosen.contains(name));
-    let why = match workloads::why_none_is_drawn(spec, system) {
-        _ if supported.is_empty() => return None,
-        Some(why) => format!("are not drawn, since {why}"),
-        None if workloads::may_lose_writes(system) => {
-            "are only drawn with settings for which `durability` permits no loss".into()
-        }
-        None => return None,
+    let mut by_reason: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for name in supported {
+        let why = match workloads::why_not_drawn(&name, spec, system) {
+            Some(why) => format!("are not drawn, since {why}"),
+            None if workloads::may_lose_writes(system) => {
+                "are only drawn with settings for which `durability` permits no loss".into()
+            }
+            None => continue,
+        };
+        by_reason.entry(why).or_default().push(name);
+    }
+    let sentence = |(why, names): (String, Vec<String>)| {
+        format!("These workloads {why}: {}.", names.join(", "))
     };
-    Some(format!("These workloads {why}: {}.", supported.join(", ")))
+    by_reason.into_iter().map(sentence).collect()
 }

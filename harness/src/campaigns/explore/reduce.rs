@@ -370,10 +370,10 @@ impl Trials<'_> {
         );
         for candidate in missing_sync::candidates(&described) {
             let is_supplied = self.violation.setup.syncs.contains(&candidate.point);
+            let variant = failing.replay.with_sync(candidate.point.clone());
             if !is_supplied
-                && let Trial::Passed = self
-                    .decide(failing.replay.with_sync(candidate.point.clone()))
-                    .await?
+                && !self.has_failed(&variant.change)
+                && let Trial::Passed = self.decide(variant).await?
             {
                 return Ok(Some(candidate));
             }

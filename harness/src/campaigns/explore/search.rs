@@ -141,6 +141,8 @@ pub(super) struct Search<'a> {
     rounds_begun: usize,
     /// The indexes of the rounds that an overload has stopped before their first episode. Their draws get a second chance.
     lost_draws: Vec<usize>,
+    /// The workloads of each round that has begun.
+    drawn_workloads: Vec<String>,
     /// The injections before it was resumed.
     injections_before: usize,
     /// The recent rounds in a row that have tried no new action.
@@ -215,6 +217,12 @@ impl<'a> Search<'a> {
                 .iter()
                 .filter(|round| round.reproduces.is_none() && round.repeats.is_none())
                 .count(),
+            drawn_workloads: Vec::from_iter(
+                summary
+                    .rounds
+                    .iter()
+                    .flat_map(|round| round.workloads.clone()),
+            ),
             injections_before: summary.injections,
             fruitless_rounds: 0,
             lost_draws: Vec::new(),
@@ -317,6 +325,7 @@ impl<'a> Search<'a> {
         let mut spec = variation::draw(&variation::Request {
             base: &self.spec,
             without: &without,
+            earlier_workloads: &self.drawn_workloads,
             binary,
             environment,
             seed,
@@ -324,6 +333,8 @@ impl<'a> Search<'a> {
             time,
             explorer: &explorer,
         })?;
+        self.drawn_workloads
+            .extend(variation::workloads::names(&spec));
         let interval = self.drawn_interval.filter(|_| avoided.short_interval);
         let longer = interval.and_then(|interval| variation::longer_interval(&spec, &interval));
         spec.settings.extend(longer);

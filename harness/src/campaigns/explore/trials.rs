@@ -110,6 +110,12 @@ impl<'a> Trials<'a> {
             .any(|attempt| attempt.change == change && !attempt.failed && is_conclusive(attempt))
     }
 
+    /// Returns whether the variant with this change has failed in an earlier turn.
+    pub fn has_failed(&self, change: &str) -> bool {
+        let mut attempts = self.violation.finding.attempts.iter();
+        attempts.any(|attempt| attempt.change == change && attempt.failed)
+    }
+
     fn load_time(&self, repetitions: u32) -> Duration {
         let time_to_failure = Duration::from_millis(self.seen.load_ms).min(MAX_TIME);
         let with_margin = SHORT_LOAD.min(2 * time_to_failure).max(time_to_failure);

@@ -177,6 +177,8 @@ pub(super) struct Request<'a> {
     pub base: &'a TestSpec,
     /// The names of what it must leave out.
     pub without: &'a [String],
+    /// The workloads of each earlier round.
+    pub earlier_workloads: &'a [String],
     pub binary: Option<PathBuf>,
     pub environment: &'a str,
     pub seed: u64,

@@ -8,13 +8,14 @@ use crate::campaigns::explore::ALL_TRAFFIC;
 use crate::run::workload::{can_delete, check_served, defaults_for};
 use crate::spec::{Adaptable, TestSpec};
 use systems::System;
-use systems::internal::{promises, trade_offs};
+use systems::internal::{PermittedAnomaly, TradeOff, promises, trade_offs};
 
 const WATCH: &str = "watch";
 const CHURN: &str = "churn";
-/// The chances of a round to have `watch`, and to have another workload. Only `watch` tests a part of the store that others do not.
+/// The chance of a round to have `watch`, which tests a part of the store that no other workload does.
 const WATCH_PERCENT: u64 = 40;
-const OTHER_PERCENT: u64 = 30;
+/// The chance of any other round to have one of the other workloads.
+const OTHER_PERCENT: u64 = 50;
 /// The chance of a round with `watch` to have each of its kinds of traffic.
 const WATCH_TRAFFIC_PERCENT: u64 = 75;
 
@@ -87,14 +88,19 @@ pub(in super::super) fn supported(system: &dyn System) -> Vec<String> {
     )
 }
 
-/// Returns why no other workload is drawn, if that is so.
-pub(in super::super) fn why_none_is_drawn(
+/// Returns why a workload that the store supports is not drawn, if that is so.
+pub(in super::super) fn why_not_drawn(
+    workload: &str,
     spec: &TestSpec,
     system: &dyn System,
 ) -> Option<&'static str> {
+    // A watcher may lag, so a stale read is nothing that it could report.
+    let would_report = |trade_off: &TradeOff| {
+        workload != WATCH || trade_off.anomaly != PermittedAnomaly::StaleRead
+    };
     if !spec.is_automatic(Adaptable::Workloads) {
         Some("the workloads were chosen")
-    } else if !trade_offs(system).is_empty() {
+    } else if trade_offs(system).iter().any(would_report) {
         Some("they would report the store's `trade-offs` as findings")
     } else if !supports(system, "register:cas=0") && !supports(system, "ledger") {
         Some("they may need a stricter order than the store promises")
@@ -105,10 +111,9 @@ pub(in super::super) fn why_none_is_drawn(
 
 /// Returns the workloads that rounds draw from.
 pub(in super::super) fn drawable(spec: &TestSpec, system: &dyn System) -> Vec<String> {
-    match why_none_is_drawn(spec, system) {
-        Some(_) => Vec::new(),
-        None => supported(system),
-    }
+    let mut names = supported(system);
+    names.retain(|name| why_not_drawn(name, spec, system).is_none());
+    names
 }
 
 fn name(workload: &str) -> &str {
@@ -188,8 +193,12 @@ impl Draft<'_> {
             drawn.push(self.draw_watch(system));
         } else {
             drawn.extend(self.draw_churn(system));
-            if index > 0 && lot >= 100 - OTHER_PERCENT {
-                drawn.extend(self.stream.pick(&others).cloned());
+            if index > 0 && self.stream.below(100) < OTHER_PERCENT {
+                let earlier = self.request.earlier_workloads;
+                self.stream.shuffle(&mut others);
+                let rounds_with =
+                    |name: &String| earlier.iter().filter(|each| *each == name).count();
+                drawn.extend(others.into_iter().min_by_key(rounds_with));
             }
         }
         if drawn != self.checked.spec.workloads {
