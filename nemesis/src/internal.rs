@@ -190,6 +190,11 @@ pub fn mark_as_resized(explorer: &Explorer) {
     explorer.round().is_resized = true;
 }
 
+/// Declares that the clients of an explorer's round watch a stream.
+pub fn mark_as_watched(explorer: &Explorer) {
+    explorer.round().has_watchers = true;
+}
+
 /// Returns the variants of a scenario that lack one task, or one fault beside a task or a hold.
 pub fn with_fewer_side_steps(scenario: &Scenario) -> Vec<crate::scenario::Variant> {
     scenario.with_fewer_side_steps()

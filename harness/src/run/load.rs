@@ -523,6 +523,12 @@ impl<'a> RunState<'a> {
                     .await?;
             self.stored.run.not_exercised.extend(gaps);
         }
+        if let Some(ctx) = &self.nemesis
+            && !has_lost_server
+            && !self.interrupt.happened()
+        {
+            replicas::describe_divergence(ctx, self.directory).await?;
+        }
         if let Some(online) = self.online {
             let verdicts = testbed::blocking::spawn(|| online.finish()).await;
             self.remarks.extend(online_checker_remarks(verdicts));

@@ -170,6 +170,7 @@ pub fn check(
             .into_iter()
             .filter_map(|(name, verdict)| Some((name.to_owned(), verdict?))),
     );
+    replicas::add_differing_fields(&mut verdicts, &events);
     if let Some(crashes) = verdicts.get_mut(CRASHES) {
         add_errors(crashes, faults, &quotations);
     }

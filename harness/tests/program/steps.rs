@@ -253,7 +253,7 @@ fn an_operation_of_two_requests_is_checked_beside_those_of_a_client_program() {
     let (code, stdout, stderr) = sandbox.run(&["test", "spec.yaml", "--json"]);
     assert_eq!(code, 0, "{stdout}{stderr}");
     let results: serde_json::Value = serde_json::from_str(&stdout).unwrap();
-    let counts = &results["checks"]["stats"]["details"]["by_f"];
+    let counts = &results["checks"]["stats"]["by_f"];
     for (operation, outcome) in [
         ("cas", "ok"),
         ("cas", "fail"),

@@ -207,6 +207,8 @@ pub(crate) struct RoundState {
     pub snapshots: SnapshotRate,
     /// Whether its load pauses during recoveries, and so may rest whenever no step needs it.
     pub is_quiet: bool,
+    /// Whether the search has drawn a workload that watches.
+    pub has_watchers: bool,
     /// Whether it has another number of nodes than the other rounds.
     pub is_resized: bool,
     pub log: RoundLog,

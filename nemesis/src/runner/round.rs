@@ -249,6 +249,7 @@ impl<'r, 'a> Round<'r, 'a> {
         if !state.is_repeating {
             let other_faults = Vec::from_iter(plan.faults.iter().map(|fault| fault.kind));
             conditions = conditions.in_round(self.explorer.round().snapshots, &other_faults);
+            conditions.has_watchers &= self.explorer.round().has_watchers;
         }
         let avoided = &self.explorer.round().avoided;
         (state.scheduler).next(&conditions, avoided, &mut self.stream.lock())

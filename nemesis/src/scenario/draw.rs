@@ -47,6 +47,7 @@ pub(crate) struct Conditions {
     pub may_roll_back: bool,
     pub bucket: Option<BucketUse>,
     pub has_backups: bool,
+    pub has_watchers: bool,
 }
 
 impl Conditions {
@@ -99,6 +100,10 @@ impl Conditions {
             options,
             bucket: systems::internal::bucket_use(system),
             has_backups: system.backups().is_some(),
+            has_watchers: system.supports(&checker::Op::Watch {
+                key: checker::store::STREAMS.start.into(),
+                after: 0,
+            }),
             may_roll_back: true,
         }
     }
@@ -126,6 +131,7 @@ impl Conditions {
             }],
             changeable: vec![Default::default()],
             has_backups: true,
+            has_watchers: true,
             options: Vec::new(),
             bucket: Some(BucketUse {
                 writers: Writers::Fenced,
@@ -142,6 +148,7 @@ impl Conditions {
         best.restart = self.restart;
         best.has_bounded_loss = self.may_lose_writes;
         best.bucket.clone_from(&self.bucket);
+        best.has_watchers = self.has_watchers;
         // The bucket takes their place.
         best.has_backups = self.has_backups || self.bucket.is_none();
         best.tasks[0].target = Some(systems::internal::TaskTarget::Any);
@@ -288,6 +295,7 @@ impl Conditions {
             }
             (Need::Bucket, _) if self.bucket.is_none() => "the store has no `bucket`",
             (Need::Backups, _) if !self.has_backups => "the description has no `backup`",
+            (Need::Watchers, _) if !self.has_watchers => "the store has no operation `watch`",
             (Need::ReversibleTask, _) if !self.tasks.iter().any(|task| task.has_undo) => {
                 "no task has an `undo`"
             }

@@ -89,6 +89,8 @@ pub(crate) enum Need {
     ReversibleTask,
     /// The round takes backups.
     Backups,
+    /// The clients of the round watch a stream.
+    Watchers,
 }
 
 /// One name or a list of names, of servers or of faults.

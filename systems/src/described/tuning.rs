@@ -544,7 +544,7 @@ mod tests {
             ),
             ("{key-count: {redis: [DBSIZE]}}", "with a `value`"),
             ("{log-files: ../a}", "below the data directory"),
-            ("{log-files: '*/a'}", "only its file name"),
+            ("{log-files: '*/a'}", "only its last part"),
             (
                 "{batch: {size: 0, each: [a], request: {redis: [A]}}}",
                 "`size`",

@@ -291,6 +291,12 @@ const WATCH: &[WorkloadOption] = &[
         "percentage of watches that wait for a while at a position in the future",
     ),
     option(
+        "steady",
+        0,
+        [0, 100],
+        "percentage of watchers that never resubscribe at another position",
+    ),
+    option(
         "progress",
         0,
         [0, 1],
@@ -353,6 +359,7 @@ fn new_watch(settings: &Settings) -> Box<dyn Workload> {
         resumes: settings.get("resumes") as u32,
         removes: settings.get("removes") as u32,
         future: settings.get("future") as u32,
+        steady: settings.get("steady") as u32,
         progress: settings.get("progress") == 1,
     })
 }

@@ -19,7 +19,7 @@ const MAX_RECENT_POSITIONS: usize = 256;
 /// A watch in the future begins up to 2 to this power positions ahead. Some are soon reached, and others never.
 const MAX_FUTURE_BITS: u32 = 24;
 /// The number of watches after which a watcher returns from the future. That outlasts most partitions.
-const WATCHES_IN_FUTURE: u32 = 60;
+const WATCHES_IN_FUTURE: u32 = 300;
 /// The first value that the final phase publishes, far above any value of the main phase.
 const FIRST_FINAL_VALUE: i64 = 1_000_000_000_000;
 
@@ -31,6 +31,8 @@ pub(crate) struct WatchWorkload {
     pub removes: u32,
     /// Percentage of watches that resubscribe at a position in the future.
     pub future: u32,
+    /// Percentage of watchers that never resubscribe at another position.
+    pub steady: u32,
     /// Whether the watchers request progress notifications.
     pub progress: bool,
 }
@@ -134,6 +136,11 @@ impl WatchGenerator {
     /// Returns the position after which the next watch of this thread begins.
     fn next_start(&mut self, thread: u64) -> i64 {
         let watcher = self.watchers.entry(thread).or_default();
+        let first_watcher = self.threads.div_ceil(2);
+        let watchers = self.threads - first_watcher;
+        if 100 * (thread - first_watcher) < u64::from(self.workload.steady) * watchers {
+            return watcher.position;
+        }
         watcher.future.take_if(|(_, remaining)| *remaining == 0);
         if let Some((position, remaining)) = &mut watcher.future {
             *remaining -= 1;

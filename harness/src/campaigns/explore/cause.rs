@@ -2,7 +2,7 @@
 
 use super::outcome;
 use crate::run::evaluation::CheckedRun;
-use crate::run::replicas::{DIGEST_CHECK, FIELDS_DETAIL};
+use crate::run::replicas::{self, DIGEST_CHECK, FIELDS_DETAIL};
 use crate::run::server_logs::complaints::ALARM;
 use checker::history::faults::Step;
 use checker::{Validity, Verdict};
@@ -22,6 +22,15 @@ pub(super) const COMMON_KINDS: [&str; 6] = [
     kinds::DIVERGED,
     kinds::CRASH,
     kinds::CRASH_LOOP,
+];
+
+/// What clients and backups see if they read from a replica that differs.
+const READS_OF_WRONG_REPLICA: [&str; 5] = [
+    kinds::STALE_READ,
+    kinds::NOT_LINEARIZABLE,
+    "stale-list-read",
+    "contradicted-read",
+    "backups-violation",
 ];
 
 /// Returns the cause of a finding as far as its record tells it.
@@ -159,15 +168,17 @@ pub(crate) fn signs(results: &Results) -> Observation {
         seen.kinds
             .retain(|kind| !kinds::OF_WATCHES.contains(&kind.as_str()));
     }
-    let is_divergence_or_crash = |kind: &String| kind == kinds::DIVERGED || kinds::is_crash(kind);
-    if let Some(digest) = results.checks.get(DIGEST_CHECK)
-        && seen.kinds.iter().all(is_divergence_or_crash)
-    {
-        let fields = detail(digest, FIELDS_DETAIL)
-            .as_array()
-            .into_iter()
-            .flatten();
-        seen.differs = Vec::from_iter(fields.filter_map(Value::as_str).map(kinds::mask_word));
+    let about_replicas = [DIGEST_CHECK, replicas::CHECK].map(|check| results.checks.get(check));
+    let mut fields = about_replicas.into_iter().flatten();
+    let fields = fields.find_map(|verdict| detail(verdict, FIELDS_DETAIL).as_array());
+    let fields = fields.into_iter().flatten().filter_map(Value::as_str);
+    let fields = Vec::from_iter(fields.map(kinds::mask_word));
+    let is_of_divergence = |kind: &String| READS_OF_WRONG_REPLICA.contains(&kind.as_str());
+    let is_explained =
+        |kind: &String| kind == kinds::DIVERGED || kinds::is_crash(kind) || is_of_divergence(kind);
+    if !fields.is_empty() && seen.kinds.iter().all(is_explained) {
+        seen.kinds.retain(|kind| !is_of_divergence(kind));
+        seen.differs = fields;
     }
     seen
 }
@@ -364,6 +375,22 @@ mod tests {
         };
         let event = json!({"anomaly": "watchers-disagree", "description": ""});
         let event = ("watch", Verdict::invalid("wrong").with("violation", event));
+        let read = |anomaly: &str| {
+            let violation = json!({"anomaly": anomaly, "description": ""});
+            (
+                "ledger",
+                Verdict::invalid("wrong").with("violation", violation),
+            )
+        };
+        let digest = Verdict::invalid("differ").with(FIELDS_DETAIL, vec!["revision"]);
+        let verdicts = [(DIGEST_CHECK, digest), read("lost-write")];
+        let lost = signs(&results::measure(&results::Recorded {
+            verdicts: verdicts
+                .map(|(check, verdict)| (check.to_owned(), verdict))
+                .into(),
+            ..Default::default()
+        }));
+        assert!(lost.kinds.contains(&"lost-write".into()) && lost.differs.is_empty());
         for (second, expected) in [
             (
                 logged("panic", "panic: nil bucket 7"),
@@ -377,6 +404,7 @@ mod tests {
                 &["replicas-diverged: keys[].lease"],
             ),
             (event, &["replicas-diverged: keys[].lease"]),
+            (read("stale-read"), &["replicas-diverged: keys[].lease"]),
         ] {
             let digest = Verdict::invalid("differ").with(FIELDS_DETAIL, vec!["keys[].lease"]);
             let verdicts = [(DIGEST_CHECK, digest), second];

@@ -16,7 +16,7 @@ use crate::exit::Result;
 use crate::spec::Setting;
 use itertools::Itertools;
 use nemesis::explore::Site;
-use results::explore::{Cause, FailureRate, Finding, ShortRetention, kinds};
+use results::explore::{Cause, FailureRate, Finding, Observation, ShortRetention, kinds};
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
@@ -116,6 +116,12 @@ impl Trials<'_> {
         if turn == 0
             && let Some(mut failing) = self.failing_without_faults().await?
         {
+            // The round may have shown more, which another bug may have caused.
+            let load_ms = self.seen.load_ms;
+            self.seen = Observation {
+                load_ms,
+                ..cause::signs(&failing.run.results)
+            };
             // The search can avoid the traffic as soon as this turn has named it.
             let controls = Controls {
                 traffic: self.find_traffic(&mut failing).await?,
@@ -124,8 +130,10 @@ impl Trials<'_> {
             self.update_finding(&failing, controls)?;
             return Ok(Stage::Simplify(failing));
         }
-        if let Some(failing) = self.first_failing(turn).await? {
+        if let Some(mut failing) = self.first_failing(turn).await? {
             if !self.violation.finding.is_reproduced {
+                // A task tells two bugs with the same damage apart, and its control is short.
+                self.drop_needless_tasks(&mut failing).await?;
                 self.update_finding(&failing, Controls::default())?;
             }
             return Ok(Stage::Simplify(failing));
@@ -224,14 +232,7 @@ impl Trials<'_> {
             ..Controls::default()
         };
         controls.traffic = self.find_traffic(&mut failing).await?;
-        for task in nemesis::internal::tasks(&failing.replay.scenario)
-            .into_iter()
-            .unique()
-        {
-            if let Some(variant) = failing.replay.without_task(&task) {
-                self.adopt(variant, &mut failing).await?;
-            }
-        }
+        self.drop_needless_tasks(&mut failing).await?;
         self.apply(MILDER_STEPS, &mut failing).await?;
         controls.missing_sync = self.find_missing_sync(&failing).await?;
         controls.needs_point = self.needs_point(&failing.replay).await?;
@@ -263,6 +264,16 @@ impl Trials<'_> {
         } else {
             Stage::Delimit(Box::new(failing.replay))
         })
+    }
+
+    async fn drop_needless_tasks(&mut self, failing: &mut Failing) -> Result<()> {
+        let tasks = nemesis::internal::tasks(&failing.replay.scenario);
+        for task in tasks.into_iter().unique() {
+            if let Some(variant) = failing.replay.without_task(&task) {
+                self.adopt(variant, failing).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Applies each reduction once. Returns whether all that is smaller than the result has passed.

@@ -362,10 +362,16 @@ mod tests {
     }
 
     #[test]
-    fn each_finding_has_one_turn_before_any_has_two() {
+    fn each_finding_has_one_turn_before_any_has_two_unless_it_keeps_returning() {
+        let returning = [
+            ("bad index", 1, false),
+            ("bad index", 0, false),
+            ("bad term", 0, false),
+        ];
+        assert_eq!(next(&returning), Some(1));
         assert_eq!(
             next(&[
-                ("bad index", 1, false),
+                ("bad index", 1, true),
                 ("bad index", 0, false),
                 ("bad term", 0, false)
             ]),

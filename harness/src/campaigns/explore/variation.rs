@@ -210,7 +210,7 @@ enum Step {
 }
 
 /// The steps of a draw. Each may depend on the ones before it.
-const STEPS: [Step; 9] = [
+const STEPS: [Step; 10] = [
     Step::Check(|draft| draft.find_faults()),
     Step::Draw(|draft| draft.choose_kind()),
     Step::Draw(|draft| draft.draw_faults()),
@@ -220,6 +220,7 @@ const STEPS: [Step; 9] = [
     Step::Check(|draft| draft.apply_settings()),
     Step::Draw(|draft| draft.draw_traffic()),
     Step::Draw(|draft| draft.draw_workloads()),
+    Step::Draw(|draft| draft.announce_watchers()),
 ];
 
 /// Draws the spec of a round.

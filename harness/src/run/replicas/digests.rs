@@ -174,6 +174,23 @@ pub fn compared_parts(events: &[Event]) -> BTreeMap<String, bool> {
     compared
 }
 
+/// Adds the fields in which the digests differed to the invalid verdicts about the replicas.
+pub fn add_differing_fields(verdicts: &mut BTreeMap<String, Verdict>, events: &[Event]) {
+    let fields = events.iter().find_map(|event| match &event.kind {
+        EventKind::DigestFields { fields } => Some(fields),
+        _ => None,
+    });
+    for check in [DIGEST_CHECK, super::CHECK] {
+        if let Some((verdict, fields)) = verdicts.get_mut(check).zip(fields)
+            && verdict.valid == checker::Validity::Invalid
+        {
+            verdict
+                .details
+                .insert(FIELDS_DETAIL.into(), fields.clone().into());
+        }
+    }
+}
+
 /// Returns whether a verdict is unknown only because all parts were null.
 pub fn is_empty_digest(verdict: &Verdict) -> bool {
     verdict.details.contains_key(EMPTY_DETAIL)
@@ -191,10 +208,8 @@ pub fn check_digests(events: &[Event], faults: &[Fault]) -> Option<Verdict> {
         Verdict::unknown(format!("it compared nothing, since every server returned null for {parts}. Check the `value` of each part")).with(EMPTY_DETAIL, true)
     };
     let (mut agreed, mut verdict) = (0, None);
-    let mut fields = Vec::new();
     for event in events {
         match &event.kind {
-            EventKind::DigestFields { fields: differing } => fields.clone_from(differing),
             EventKind::DigestDiffered(finding) => {
                 let after = suspect::fault_before(faults, finding)
                     .map(|fault| format!(". The last fault before was {fault}"));
@@ -204,11 +219,10 @@ pub fn check_digests(events: &[Event], faults: &[Fault]) -> Option<Verdict> {
                         node, description, ..
                     },
                 ) = (seconds(finding.first_bad), finding);
-                let verdict = Verdict::invalid(format!(
+                return Some(Verdict::invalid(format!(
                     "Digests differ from {time} on: {node} {description}{}",
                     after.unwrap_or_default()
-                ));
-                return Some(verdict.with(FIELDS_DETAIL, fields));
+                )));
             }
             EventKind::DigestsAgreed { .. } => {
                 agreed += 1;

@@ -239,6 +239,37 @@ impl IdleComparison {
     }
 }
 
+/// Records the fields in which the digests differ, if the copies of some key have already been proved to. That only describes the
+/// divergence, so it need not be waited out.
+pub async fn describe_divergence(ctx: &Context, directory: &results::RunDir) -> Result<()> {
+    let earlier = events::read(directory)?;
+    let has_event =
+        |is_wanted: fn(&EventKind) -> bool| earlier.iter().any(|event| is_wanted(&event.kind));
+    let has_diverged = has_event(|kind| matches!(kind, EventKind::ReplicaDiverged(_)))
+        || super::final_finding(directory).is_some();
+    let is_described = has_event(|kind| matches!(kind, EventKind::DigestFields { .. }));
+    if !has_diverged || is_described || !internal::has_digest(ctx.system.as_ref()) {
+        return Ok(());
+    }
+    let mut comparison = IdleComparison::new(ctx.clone(), Written::default(), false);
+    comparison.nodes = comparison.reader.node_ids();
+    let settled = async {
+        loop {
+            let first = comparison.digests().await.ok();
+            sleep(PAUSE).await;
+            if first.is_some() && first == comparison.digests().await.ok() {
+                return first;
+            }
+        }
+    };
+    if let Ok(Some(digests)) = tokio::time::timeout(2 * SHORT_TIMEOUT, settled).await {
+        let fields = differing_fields(&digests, None);
+        let (time, kind) = (ctx.clock.now(), EventKind::DigestFields { fields });
+        events::create(directory)?.append(&Event { time, kind })?;
+    }
+    Ok(())
+}
+
 /// Compares the digests after the last write of a run, and counts the replicas of a store that has only some. Returns a remark on each
 /// part of the digest that has never had a value.
 pub async fn compare_finally(

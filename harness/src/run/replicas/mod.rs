@@ -10,8 +10,11 @@ mod live;
 mod verdict;
 mod written;
 
-pub use digests::{DIGEST_CHECK, FIELDS_DETAIL, check_digests, compared_parts, is_empty_digest};
-pub use idle::{IdleComparison, compare_finally};
+pub use digests::{
+    DIGEST_CHECK, FIELDS_DETAIL, add_differing_fields, check_digests, compared_parts,
+    is_empty_digest,
+};
+pub use idle::{IdleComparison, compare_finally, describe_divergence};
 pub use live::{Comparison, LiveComparison};
 pub use verdict::{check, final_finding};
 pub use written::{Object, WriteTracker, Written};

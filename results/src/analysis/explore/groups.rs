@@ -4,6 +4,7 @@
 //! the scenario at which each has appeared says little about its cause. Two groups are separate if controls show two causes: a
 //! run has passed without something that one of them needs, and the other has failed without that.
 
+use super::identity::part_of;
 use super::kinds;
 use crate::records::explore::Finding;
 use crate::records::known::{Cause, KnownFinding, Observation};
@@ -95,8 +96,7 @@ fn proved_needs(finding: &Finding) -> Cause {
 /// Returns whether the same thing went wrong in two violations.
 fn look_alike(one: &Observation, other: &Observation) -> bool {
     let parts = |seen: &Observation| {
-        let fields = seen.differs.iter();
-        Vec::from_iter(fields.filter_map(|field| Some(field.split(['.', '[']).next()?.to_owned())))
+        Vec::from_iter(seen.differs.iter().map(|field| part_of(field).to_owned()))
     };
     let (own, others) = (parts(one), parts(other));
     let has_diverged = |seen: &Observation| seen.kinds.iter().any(|kind| kind == kinds::DIVERGED);
@@ -106,7 +106,17 @@ fn look_alike(one: &Observation, other: &Observation) -> bool {
     } else {
         own == others || own.iter().any(|part| others.contains(part))
     };
-    one.recurs_in(other) && share_part && one.responder.is_some() == other.responder.is_some()
+    // A write that all replicas have lost is another thing than one that some of them have missed.
+    let has_lost = |seen: &Observation| seen.kinds.iter().any(|kind| kind == kinds::LOST_WRITE);
+    let is_same_damage =
+        has_diverged(one) == has_diverged(other) || has_lost(one) && has_lost(other);
+    // A divergence shows in whatever else happens to read from the wrong replica.
+    let is_same_kind = one.recurs_in(other)
+        || has_diverged(one) && has_diverged(other) && has_lost(one) == has_lost(other);
+    is_same_kind
+        && is_same_damage
+        && share_part
+        && one.responder.is_some() == other.responder.is_some()
 }
 
 impl MergedFinding {
@@ -154,7 +164,19 @@ impl MergedFinding {
         if !entry.matches.differs.is_empty() {
             let observations = self.violations().flat_map(|each| &each.observation);
             let fields = observations.flat_map(|seen| seen.differs.iter().cloned());
-            entry.matches.differs = fields.unique().collect();
+            let fields = Vec::from_iter(fields.unique());
+            // A bug that has damaged several fields of a part is not about any of them.
+            let widened = fields.iter().map(|field| {
+                let of_part = fields
+                    .iter()
+                    .filter(|other| part_of(other) == part_of(field));
+                if of_part.count() > 1 {
+                    part_of(field)
+                } else {
+                    field
+                }
+            });
+            entry.matches.differs = widened.unique().map(str::to_owned).collect();
         }
         if entry.triggers().is_empty() {
             let controlled = self.violations().filter(|each| each.has_control());

@@ -94,10 +94,10 @@ impl Cause {
             differences.extend(others.cloned().map(Difference::Kind));
         }
         if !self.differs.is_empty() {
-            let others = seen
-                .differs
-                .iter()
-                .filter(|field| !self.differs.contains(field));
+            let others = seen.differs.iter().filter(|field| {
+                !self.differs.contains(field)
+                    && !self.differs.iter().any(|own| own == part_of(field))
+            });
             differences.extend(others.cloned().map(Difference::Field));
             if seen.differs.is_empty() {
                 differences.push(Difference::Need("differs"));
@@ -307,6 +307,11 @@ impl Cause {
             (kind, _) => kind.clone(),
         }
     }
+}
+
+/// Returns the part of a digest that has this field.
+pub(super) fn part_of(field: &str) -> &str {
+    field.split(['.', '[']).next().unwrap_or_default()
 }
 
 fn has_crash(kinds: &[String]) -> bool {

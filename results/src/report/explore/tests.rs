@@ -104,7 +104,7 @@ fn catch_ups_without_a_snapshot_are_pointed_out() {
         summary.snapshots_installed = Some(installed);
         let text = terminal(&summary);
         assert_eq!(
-            text.contains("No follower installed a snapshot"),
+            text.contains("No follower was seen to install a snapshot"),
             is_reported
         );
     }

@@ -48,7 +48,19 @@ fn copy(name: &str, into: &Path) -> PathBuf {
 }
 
 fn open(directory: &Path, server: u64) -> Recovered {
-    let disk = Arc::new(RealDisk::open_exclusive(directory).unwrap());
+    // While another test starts a program, its child holds the lock of a directory that this one has just closed.
+    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(10);
+    let disk = loop {
+        match RealDisk::open_exclusive(directory) {
+            Err(error)
+                if error.kind() == std::io::ErrorKind::ResourceBusy
+                    && std::time::Instant::now() < deadline =>
+            {
+                std::thread::sleep(std::time::Duration::from_millis(10));
+            }
+            opened => break Arc::new(opened.unwrap()),
+        }
+    };
     let segments = Segments {
         archive: true,
         ..Segments::with_size(1 << 20)

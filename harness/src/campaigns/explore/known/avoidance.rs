@@ -2,17 +2,16 @@
 //!
 //! A missing sync is supplied by the disk, and an injection is not made. Both are so specific that the reproducer tests them
 //! enough. A task, a scenario or all power losses may hide other bugs, so each such trigger returns for one round in turn.
-//! A trigger is avoided only after a control has passed without it. If a bug keeps returning at other points, what all of its
+//! A trigger is avoided only after a control has passed without it. If a bug keeps returning at other points, what several of its
 //! violations had in common is avoided too, so that one shallow bug does not end every round.
 //! An error that the servers only log needs no avoiding: once it is reported, its line is ignored.
 
-use super::super::cause;
 use itertools::Itertools;
 use nemesis::Kind;
 use nemesis::explore::{Action, Explorer};
 use nemesis::internal::Avoided;
 use results::explore::{
-    Avoid, Finding, KnownFinding, Observation, Summary, Trigger, has_effect_of, kinds,
+    Finding, KnownFinding, Observation, Summary, Trigger, has_effect_of, kinds,
 };
 use std::collections::BTreeMap;
 use testbed::disk::Point;
@@ -23,8 +22,11 @@ const EXPOSURE_PERIOD: usize = 8;
 /// most this probability. It takes more to call it fixed.
 const DOUBTED_CHANCE: f64 = 0.1;
 
-/// The number of violations of one finding from which what they have in common is avoided.
-const MIN_RETURNS: usize = 3;
+/// The number of violations of one finding from which their task or scenario is avoided, and from which their kind of fault is.
+const MIN_IN_SAME_STEPS: usize = 2;
+const MIN_WITH_SAME_FAULT: usize = 3;
+/// This scenario is the search for crash points itself, and is never left out.
+const MAIN_CHAIN: &str = "steady";
 /// Actions at crash points, and the faults that are left out for them. The one that hides least comes first.
 const FAULTS_OF_ACTIONS: [(&str, &[&str]); 3] = [
     ("torn-write", &["torn-write"]),
@@ -60,7 +62,7 @@ pub(in super::super) fn present(summary: &Summary) -> Vec<KnownFinding> {
             let scenarios = matched.iter().flat_map(|each| each.scenario.clone());
             entry.avoid.scenarios.extend(scenarios);
         } else {
-            avoid_common_trigger(&mut entry, &matched);
+            avoid_common_triggers(&mut entry, &matched);
         }
         present.push(entry);
     }
@@ -75,41 +77,71 @@ pub(in super::super) fn present(summary: &Summary) -> Vec<KnownFinding> {
         entry.avoid.scenarios.clear();
         entry.matches.scenario = None;
         entry.matches.situation = None;
-        avoid_common_trigger(&mut entry, &Vec::from_iter(merged.violations()));
+        avoid_common_triggers(&mut entry, &Vec::from_iter(merged.violations()));
         present.push(entry);
     }
     present
 }
 
-/// Adds the narrowest trigger that all violations of a finding have had, if its points are too narrow to keep it from returning.
-fn avoid_common_trigger(entry: &mut KnownFinding, violations: &[&Finding]) {
+/// Adds the narrowest triggers that several violations of a finding have had, if its points are too narrow to keep it from returning.
+fn avoid_common_triggers(entry: &mut KnownFinding, violations: &[&Finding]) {
     let is_narrow = |trigger: &Trigger<'_>| matches!(trigger, Trigger::Injection { .. });
-    let seen = Vec::from_iter(violations.iter().flat_map(|each| &each.observation));
-    if seen.len() >= MIN_RETURNS && entry.triggers().iter().all(is_narrow) {
-        add_common_trigger(&mut entry.avoid, &seen);
-    }
-}
-
-fn add_common_trigger(avoid: &mut Avoid, seen: &[&Observation]) {
-    let mut tasks = seen[0].tasks.iter();
-    let task = tasks.find(|task| seen.iter().all(|each| each.tasks.contains(*task)));
-    let mut scenarios = seen[0]
-        .scenarios
+    if !entry
+        .matches
+        .triggers()
         .iter()
-        .filter(|name| !cause::is_chain(name));
-    let scenario = scenarios.find(|name| seen.iter().all(|each| each.scenarios.contains(*name)));
-    let had = |seen: &Observation, needed: &str| {
-        let mut actions = seen.injections.iter().map(|hit| &hit.action);
-        actions.any(|action| has_effect_of(action, needed))
+        .all(|trigger| is_narrow(trigger) || matches!(trigger, Trigger::Fault(_)))
+    {
+        return;
+    }
+    let mut unexplained = Vec::from_iter(
+        violations
+            .iter()
+            .filter_map(|each| Some((*each, each.observation.as_ref()?))),
+    );
+    // Returns whether enough of the remaining violations have had something. If so, it explains those.
+    let mut explains = |min: usize, has: &dyn Fn(&Finding, &Observation) -> bool| {
+        let is_common = unexplained
+            .iter()
+            .filter(|(finding, seen)| has(finding, seen))
+            .count()
+            >= min;
+        unexplained.retain(|(finding, seen)| !(is_common && has(finding, seen)));
+        is_common
     };
-    let mut faults = FAULTS_OF_ACTIONS.into_iter();
-    let faults = faults.find(|(action, _)| seen.iter().all(|each| had(each, action)));
-    if let Some(task) = task {
-        avoid.tasks.insert(task.clone());
-    } else if let Some(scenario) = scenario {
-        avoid.scenarios.insert(scenario.clone());
-    } else if let Some((_, faults)) = faults {
-        avoid.faults.extend(faults.iter().map(ToString::to_string));
+    // A chain runs every task, so only a control can name one.
+    let causes = violations.iter().flat_map(|each| &each.cause);
+    for task in causes.flat_map(|cause| &cause.task) {
+        if explains(MIN_IN_SAME_STEPS, &|_, seen| seen.tasks.contains(task)) {
+            entry.avoid.tasks.insert(task.clone());
+        }
+    }
+    let scenarios = violations.iter().flat_map(|each| &each.scenario);
+    let scenarios = Vec::from_iter(scenarios.filter(|name| *name != MAIN_CHAIN));
+    // A fault that follows the bug through many scenarios is its trigger, and not those.
+    for (needed, faults) in FAULTS_OF_ACTIONS {
+        let has_action = |finding: &Finding, _: &Observation| {
+            finding
+                .action
+                .iter()
+                .any(|action| has_effect_of(action, needed))
+        };
+        let is_of_all = violations
+            .iter()
+            .all(|each| each.action.is_none() || has_action(each, &Observation::default()));
+        if is_of_all && explains(MIN_WITH_SAME_FAULT, &has_action) {
+            entry
+                .avoid
+                .faults
+                .extend(faults.iter().map(ToString::to_string));
+        }
+    }
+    for name in scenarios {
+        if explains(MIN_IN_SAME_STEPS, &|finding, _| {
+            finding.scenario.as_ref() == Some(name)
+        }) {
+            entry.avoid.scenarios.insert(name.clone());
+        }
     }
 }
 
@@ -262,7 +294,7 @@ impl LeftOut {
             Trigger::Traffic(name) => self.traffic.push(name.into()),
             Trigger::Task(name) => self.faults.tasks.push(name.into()),
             Trigger::Situation(name) => self.faults.situations.push(name.into()),
-            Trigger::Scenario(name) if cause::is_chain(name) => return None,
+            Trigger::Scenario(MAIN_CHAIN) => return None,
             Trigger::Scenario(name) => self.faults.scenarios.push(name.into()),
         }
         Some(trigger.to_string())
@@ -339,7 +371,7 @@ mod tests {
                 let hit = json!({"action": action, "phase": "steady", "point": format!("before sync log-{round}")});
                 let seen = json!({"kinds": ["crash"], "errors": ["bad record #"], "injections": [hit]});
                 let cause = json!({"kinds": ["crash"], "errors": ["bad record #"], "injection": hit});
-                let finding = json!({"round": round.to_string(), "cause": cause, "observation": seen, "is_reproduced": is_reproduced && round == 0});
+                let finding = json!({"round": round.to_string(), "action": action, "cause": cause, "observation": seen, "is_reproduced": is_reproduced && round == 0});
                 Entry::Finding(from_value(finding).unwrap())
             }));
             let faults = for_round(
@@ -361,6 +393,18 @@ mod tests {
             avoided(&["torn-write", "kill", "torn-write"], true),
             (false, vec![])
         );
+    }
+
+    #[test]
+    fn a_scenario_in_which_a_finding_has_appeared_twice_is_avoided_except_the_main_chain() {
+        let scenarios = ["race", "steady", "election", "race", "steady"];
+        let entries = Vec::from_iter(scenarios.iter().enumerate().map(|(round, scenario)| {
+            let signs = json!({"kinds": ["replicas-diverged"], "differs": ["revision"]});
+            let finding = json!({"round": round.to_string(), "scenario": scenario, "cause": signs, "observation": signs, "is_reproduced": round == 0});
+            Entry::Finding(from_value(finding).unwrap())
+        }));
+        let present = present(&Summary::new(&Exploration::default(), &entries));
+        assert_eq!(for_round(&present, 0).faults.scenarios, ["race"]);
     }
 
     #[test]

@@ -19,6 +19,9 @@ const OTHER_PERCENT: u64 = 50;
 /// The chance of a round with `watch` to have each of its kinds of traffic.
 const WATCH_TRAFFIC_PERCENT: u64 = 75;
 
+/// The share of the watchers that keep one subscription for as long as they can. With ten clients, each of three servers has one.
+const STEADY_PERCENT: u64 = 60;
+
 /// An option of `watch`, with its name as a kind of traffic.
 struct WatchTraffic {
     name: &'static str,
@@ -206,8 +209,14 @@ impl Draft<'_> {
         }
     }
 
+    pub(super) fn announce_watchers(&self) {
+        if names(&self.spec).iter().any(|name| name == WATCH) {
+            nemesis::internal::mark_as_watched(self.request.explorer);
+        }
+    }
+
     fn draw_watch(&mut self, system: &dyn System) -> String {
-        let mut workload = WATCH.to_owned();
+        let mut workload = format!("{WATCH}:steady={STEADY_PERCENT}");
         for traffic in &WATCH_TRAFFIC {
             let is_drawn = self.stream.below(100) < WATCH_TRAFFIC_PERCENT
                 && (traffic.is_supported)(system)

@@ -58,8 +58,11 @@ fn a_divergence_is_told_by_its_fields_and_not_by_its_point() {
         ["ab", "c"]
     );
 
+    let narrow = merge(vec![a.clone()]).remove(0).entry();
+    assert_eq!(narrow.matches.differs, ["pools[].Hash"]);
+    assert!(!narrow.matches.matches(b.observation.as_ref().unwrap()));
     let entry = merge(vec![a, b]).remove(0).entry();
-    assert_eq!(entry.matches.differs, ["pools[].Hash", "pools[].Name"]);
+    assert_eq!(entry.matches.differs, ["pools"]);
     assert_eq!(entry.matches.injection, None);
     for (seen, is_matched) in [
         (json!({"differs": ["pools[].Hash"]}), true),
@@ -107,6 +110,7 @@ fn other_kinds_and_the_stale_read_of_a_deposed_leader_stay_apart() {
     );
     let copies = seen("e", json!({"kinds": ["stale-read", "replicas-diverged"]}));
     assert_eq!(rounds(&[&copies, &digest]), ["ec"]);
+    assert_eq!(rounds(&[&lost, &copies]), ["a", "e"]);
 }
 
 #[test]
