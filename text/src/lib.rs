@@ -35,4 +35,11 @@ mod tests {
         );
         assert!(include_str!("../../CHANGELOG.md").contains(&format!("\n## {RELEASE}\n")));
     }
+
+    #[test]
+    fn binstall_asks_for_the_release_that_is_tagged() {
+        let manifest = include_str!("../../harness/Cargo.toml");
+        assert!(manifest.contains(&format!("/download/v{RELEASE}/shakedown-{RELEASE}-")));
+        assert!(manifest.contains(&format!("bin-dir = \"shakedown-{RELEASE}-")));
+    }
 }

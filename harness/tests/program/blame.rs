@@ -60,7 +60,7 @@ fn settings_of_a_scheduled_fault_are_refused_before_the_run() {
 #[test]
 fn an_old_run_with_overlapping_faults_is_repeated_as_it_was_executed() {
     let sandbox = Sandbox::new();
-    let stored = include_str!("fixtures/second/run/20261222T121828Z-5/spec.yaml");
+    let stored = include_str!("fixtures/8ebd162/run/20261222T121828Z-5/spec.yaml");
     let mut stored: serde_yaml::Value = serde_yaml::from_str(stored).unwrap();
     let fault = "{kind: kill, target: one, start_ms: 1000, duration_ms: 2000, pause_ms: 0}";
     stored["spec"]["schedule"] = serde_yaml::from_str(&format!("[{fault}, {fault}]")).unwrap();

@@ -1,7 +1,9 @@
 //! Tests that the output of earlier versions can still be read, with the same verdicts and metrics except where those
 //! were wrong.
 
-use crate::fixtures::{self, CUT_SHORT, OTHER_RUN, RUN, SUITE, SUITE_RUN, SWEEP, fourth, third};
+use crate::fixtures::{
+    self, CUT_SHORT, OTHER_RUN, RUN, SUITE, SUITE_RUN, SWEEP, of_7a924fa, of_d0c0bd62,
+};
 use crate::sandbox::Sandbox;
 use serde_json::Value;
 use std::fs;
@@ -160,7 +162,7 @@ fn the_report_of_an_old_sweep_is_regenerated() {
 #[test]
 fn every_kind_of_directory_of_8ebd162_is_read_and_resumed() {
     let sandbox = Sandbox::new();
-    fixtures::copy_second_to(&sandbox.dir.path().join("runs"));
+    fixtures::copy_8ebd162_to(&sandbox.dir.path().join("runs"));
     let run = "run/20261222T121828Z-5";
     let before = results(&sandbox, run);
     // The run has too few operations, so its verdict is unknown.
@@ -204,7 +206,7 @@ fn every_kind_of_directory_of_8ebd162_is_read_and_resumed() {
 
 fn third_sandbox() -> Sandbox {
     let sandbox = Sandbox::new();
-    fixtures::copy_third_to(&sandbox.dir.path().join("runs"));
+    fixtures::copy_7a924fa_to(&sandbox.dir.path().join("runs"));
     sandbox
 }
 
@@ -286,9 +288,10 @@ fn assert_metrics_preserved(before: &Value, after: &Value, path: &str) {
 #[test]
 fn runs_of_7a924fa_keep_their_metrics_and_a_stop_at_a_full_disk_is_excused() {
     let sandbox = third_sandbox();
-    for (run, old_verdict, log_patterns_excused) in
-        [(third::RUN, "valid", 0), (third::DISK_FULL, "invalid", 1)]
-    {
+    for (run, old_verdict, log_patterns_excused) in [
+        (of_7a924fa::RUN, "valid", 0),
+        (of_7a924fa::DISK_FULL, "invalid", 1),
+    ] {
         let (before, directory) = (results(&sandbox, run), format!("runs/{run}"));
         assert_eq!(before["valid"], old_verdict);
         assert_eq!(before["checks"]["log-patterns"]["valid"], old_verdict);
@@ -340,10 +343,10 @@ fn runs_of_7a924fa_keep_their_metrics_and_a_stop_at_a_full_disk_is_excused() {
 fn a_sweep_and_a_tuning_of_7a924fa_keep_their_findings() {
     let sandbox = third_sandbox();
     let (sweep, tuning) = (
-        results(&sandbox, third::SWEEP),
-        results(&sandbox, third::TUNING),
+        results(&sandbox, of_7a924fa::SWEEP),
+        results(&sandbox, of_7a924fa::TUNING),
     );
-    for directory in [third::SWEEP, third::TUNING] {
+    for directory in [of_7a924fa::SWEEP, of_7a924fa::TUNING] {
         fs::remove_file(
             sandbox
                 .dir
@@ -355,9 +358,9 @@ fn a_sweep_and_a_tuning_of_7a924fa_keep_their_findings() {
         .unwrap();
     }
 
-    let directory = format!("runs/{}", third::SWEEP);
+    let directory = format!("runs/{}", of_7a924fa::SWEEP);
     succeed(&sandbox, &["sweep", &directory, "--report"]);
-    let regenerated = results(&sandbox, third::SWEEP);
+    let regenerated = results(&sandbox, of_7a924fa::SWEEP);
     assert_preserved(&sweep, &regenerated, "sweep");
     // The remarks were reworded, but they must still be about the same things.
     let remarks = regenerated["findings"]["remarks"].to_string();
@@ -376,16 +379,21 @@ fn a_sweep_and_a_tuning_of_7a924fa_keep_their_findings() {
     succeed(&sandbox, &["sweep", &directory, "-q"]);
     assert_preserved(
         &sweep["findings"],
-        &results(&sandbox, third::SWEEP)["findings"],
+        &results(&sandbox, of_7a924fa::SWEEP)["findings"],
         "findings",
     );
 
     // No trial fits into this time.
     succeed(
         &sandbox,
-        &["tune", &format!("runs/{}", third::TUNING), "--for", "1s"],
+        &[
+            "tune",
+            &format!("runs/{}", of_7a924fa::TUNING),
+            "--for",
+            "1s",
+        ],
     );
-    let after = results(&sandbox, third::TUNING);
+    let after = results(&sandbox, of_7a924fa::TUNING);
     for part in ["outcome", "answer", "effects", "trials"] {
         assert_preserved(&tuning[part], &after[part], part);
     }
@@ -398,8 +406,8 @@ fn a_suite_and_a_comparison_of_7a924fa_are_resumed() {
         fs::read_to_string(sandbox.dir.path().join("runs").join(directory).join(file)).unwrap()
     };
     let journals = [
-        (third::KILLED_SUITE, "suite.jsonl"),
-        (third::KILLED_COMPARISON, "rounds.jsonl"),
+        (of_7a924fa::KILLED_SUITE, "suite.jsonl"),
+        (of_7a924fa::KILLED_COMPARISON, "rounds.jsonl"),
     ];
     let before = journals.map(|(directory, file)| read(directory, file));
 
@@ -410,14 +418,17 @@ fn a_suite_and_a_comparison_of_7a924fa_are_resumed() {
     );
     succeed(&sandbox, &["suite", "small.yaml", "--resume", "-q"]);
     assert_eq!(
-        results(&sandbox, third::KILLED_SUITE)["outcome"],
-        results(&sandbox, third::FINISHED_SUITE)["outcome"]
+        results(&sandbox, of_7a924fa::KILLED_SUITE)["outcome"],
+        results(&sandbox, of_7a924fa::FINISHED_SUITE)["outcome"]
     );
     assert_eq!(read("suites/small", "history.jsonl").lines().count(), 4);
 
     let stdout = succeed(
         &sandbox,
-        &["compare", &format!("runs/{}", third::KILLED_COMPARISON)],
+        &[
+            "compare",
+            &format!("runs/{}", of_7a924fa::KILLED_COMPARISON),
+        ],
     );
     assert!(stdout.contains("2 and 2 runs"), "{stdout}");
 
@@ -457,22 +468,25 @@ fn directories_of_7a924fa_are_served_with_their_stored_verdicts() {
         .trim_start_matches("http://")
         .trim_end_matches('/');
 
-    let (run, suite) = (third::RUN, third::FINISHED_SUITE);
+    let (run, suite) = (of_7a924fa::RUN, of_7a924fa::FINISHED_SUITE);
     for (path, expected) in [
         (format!("/run/{run}"), "7 checks passed through 1 fault"),
-        (format!("/run/{}", third::DISK_FULL), "INVALID"),
-        (format!("/collection/{}", third::SWEEP), "1 run"),
-        (format!("/collection/{}", third::TUNING), "1 run"),
+        (format!("/run/{}", of_7a924fa::DISK_FULL), "INVALID"),
+        (format!("/collection/{}", of_7a924fa::SWEEP), "1 run"),
+        (format!("/collection/{}", of_7a924fa::TUNING), "1 run"),
         (
             format!("/collection/{suite}"),
             "other/20261225T213911Z-658088820",
         ),
         (
-            format!("/collection/{}", third::KILLED_SUITE),
+            format!("/collection/{}", of_7a924fa::KILLED_SUITE),
             "other, seed 658088820",
         ),
         (
-            format!("/run/{}/a/20261225T213916Z-9", third::KILLED_COMPARISON),
+            format!(
+                "/run/{}/a/20261225T213916Z-9",
+                of_7a924fa::KILLED_COMPARISON
+            ),
             "VALID",
         ),
         (format!("/compare?base={run}&new={run}"), "throughput.ok"),
@@ -496,11 +510,15 @@ fn directories_of_7a924fa_are_served_with_their_stored_verdicts() {
 #[test]
 fn an_exploration_of_d0c0bd62_keeps_its_coverage_and_its_finding_still_has_a_plan() {
     let sandbox = Sandbox::new();
-    fixtures::copy_fourth_to(&sandbox.dir.path().join("runs"));
-    let before = results(&sandbox, fourth::EXPLORATION);
-    let directory = format!("runs/{}", fourth::EXPLORATION);
+    fixtures::copy_d0c0bd62_to(&sandbox.dir.path().join("runs"));
+    let before = results(&sandbox, of_d0c0bd62::EXPLORATION);
+    let directory = format!("runs/{}", of_d0c0bd62::EXPLORATION);
     succeed(&sandbox, &["report", &directory]);
-    assert_preserved(&before, &results(&sandbox, fourth::EXPLORATION), "results");
+    assert_preserved(
+        &before,
+        &results(&sandbox, of_d0c0bd62::EXPLORATION),
+        "results",
+    );
 
     let spec = before["findings"][0]["spec"].as_str().unwrap();
     let plan = succeed(
@@ -513,13 +531,13 @@ fn an_exploration_of_d0c0bd62_keeps_its_coverage_and_its_finding_still_has_a_pla
 #[test]
 fn the_backup_records_of_d0c0bd62_give_the_same_verdict_and_losses() {
     let sandbox = Sandbox::new();
-    fixtures::copy_fourth_to(&sandbox.dir.path().join("runs"));
-    let before = results(&sandbox, fourth::BACKUPS);
+    fixtures::copy_d0c0bd62_to(&sandbox.dir.path().join("runs"));
+    let before = results(&sandbox, of_d0c0bd62::BACKUPS);
     succeed(
         &sandbox,
-        &["analyze", &format!("runs/{}", fourth::BACKUPS), "-q"],
+        &["analyze", &format!("runs/{}", of_d0c0bd62::BACKUPS), "-q"],
     );
-    let after = results(&sandbox, fourth::BACKUPS);
+    let after = results(&sandbox, of_d0c0bd62::BACKUPS);
     assert_eq!(
         before["checks"]["backups"]["backups"]["losses"][0]["fault"],
         1

@@ -3,7 +3,7 @@
 use crate::disk::VALID;
 use crate::earlier::assert_preserved;
 use crate::faults::can_inject;
-use crate::fixtures::{self, Project, seventh};
+use crate::fixtures::{self, Project, of_54903f12};
 use crate::runs::cluster_permit;
 use crate::tools::has;
 use serde_json::Value;
@@ -11,7 +11,7 @@ use serde_json::Value;
 const UNKNOWN: i32 = 2;
 
 fn project() -> Project {
-    Project::new(fixtures::copy_seventh_to)
+    Project::new(fixtures::copy_54903f12_to)
 }
 
 #[test]
@@ -19,18 +19,23 @@ fn a_dead_follower_is_no_longer_an_outage() {
     let project = project();
     let outages = |results: Value| results["availability"]["service"]["outages"]["count"].clone();
     assert_eq!(
-        outages(project.json(&format!("{}/results.json", seventh::RUN))),
+        outages(project.json(&format!("{}/results.json", of_54903f12::RUN))),
         5
     );
-    assert_eq!(outages(project.analyze(seventh::RUN, VALID, &[])), 0);
+    assert_eq!(outages(project.analyze(of_54903f12::RUN, VALID, &[])), 0);
 }
 
 #[test]
 fn campaigns_are_reported_with_the_same_results() {
     let project = project();
     for (command, directory, flags, file) in [
-        ("sweep", seventh::SWEEP, "--report", "results.json"),
-        ("compare", seventh::COMPARISON, "--resume", "compare.json"),
+        ("sweep", of_54903f12::SWEEP, "--report", "results.json"),
+        (
+            "compare",
+            of_54903f12::COMPARISON,
+            "--resume",
+            "compare.json",
+        ),
     ] {
         let (before, after) = project.regenerate(
             &format!("{directory}/{file}"),
@@ -43,9 +48,9 @@ fn campaigns_are_reported_with_the_same_results() {
 
 #[test]
 fn a_tuning_keeps_its_answer_but_its_latency_meets_no_limit() {
-    let (project, file) = (project(), format!("{}/results.json", seventh::TUNING));
+    let (project, file) = (project(), format!("{}/results.json", of_54903f12::TUNING));
     // No trial fits into this time.
-    let resume = format!("tune {} --resume --for 1s", seventh::TUNING);
+    let resume = format!("tune {} --resume --for 1s", of_54903f12::TUNING);
     let (before, after) = project.regenerate(&file, &resume, VALID);
     for part in ["outcome", "answer", "effects", "trials"] {
         assert_preserved(&before[part], &after[part], part);

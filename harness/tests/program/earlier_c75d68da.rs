@@ -4,29 +4,34 @@
 use crate::disk::{INVALID, VALID};
 use crate::earlier::assert_preserved;
 use crate::faults::can_inject;
-use crate::fixtures::{self, Project, sixth};
+use crate::fixtures::{self, Project, of_c75d68da};
 use crate::runs::cluster_permit;
 use crate::tools::has;
 use serde_json::Value;
 
 fn project() -> Project {
-    Project::new(fixtures::copy_sixth_to)
+    Project::new(fixtures::copy_c75d68da_to)
 }
 
 #[test]
 fn runs_keep_their_verdicts_and_metrics() {
     let project = project();
-    project.analyze(sixth::RUN, VALID, &[]);
-    project.analyze(sixth::FINDING, INVALID, &[]);
+    project.analyze(of_c75d68da::RUN, VALID, &[]);
+    project.analyze(of_c75d68da::FINDING, INVALID, &[]);
 }
 
 #[test]
 fn campaigns_are_reported_with_the_same_results() {
     let project = project();
     for (command, directory, flags, file) in [
-        ("report", sixth::EXPLORATION, "", "results.json"),
-        ("sweep", sixth::SWEEP, " --report", "results.json"),
-        ("compare", sixth::COMPARISON, " --resume", "compare.json"),
+        ("report", of_c75d68da::EXPLORATION, "", "results.json"),
+        ("sweep", of_c75d68da::SWEEP, " --report", "results.json"),
+        (
+            "compare",
+            of_c75d68da::COMPARISON,
+            " --resume",
+            "compare.json",
+        ),
     ] {
         let command = format!("{command} {directory}{flags}");
         let (before, after) = project.regenerate(&format!("{directory}/{file}"), &command, 0);
@@ -40,8 +45,8 @@ fn an_exploration_is_resumed_with_its_finding() {
         return;
     }
     let (_permit, project) = (cluster_permit(), project());
-    let file = format!("{}/results.json", sixth::EXPLORATION);
-    let resume = format!("explore {} --resume --for 1s", sixth::EXPLORATION);
+    let file = format!("{}/results.json", of_c75d68da::EXPLORATION);
+    let resume = format!("explore {} --resume --for 1s", of_c75d68da::EXPLORATION);
     let (before, after) = project.regenerate(&file, &resume, INVALID);
     for part in ["findings", "rounds"] {
         assert_preserved(&before[part][0], &after[part][0], part);
@@ -60,9 +65,9 @@ fn a_suite_continues_its_history() {
 
 #[test]
 fn a_tuning_is_resumed_with_the_same_answer() {
-    let file = format!("{}/results.json", sixth::TUNING);
+    let file = format!("{}/results.json", of_c75d68da::TUNING);
     // No trial fits into this time.
-    let resume = format!("tune {} --resume --for 1s", sixth::TUNING);
+    let resume = format!("tune {} --resume --for 1s", of_c75d68da::TUNING);
     let (before, after) = project().regenerate(&file, &resume, 0);
     for part in ["outcome", "answer", "effects", "trials"] {
         assert_preserved(&before[part], &after[part], part);

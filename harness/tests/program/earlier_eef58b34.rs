@@ -4,7 +4,7 @@
 use crate::disk::{INVALID, VALID};
 use crate::earlier::assert_preserved;
 use crate::faults::can_inject;
-use crate::fixtures::{self, Project, fifth};
+use crate::fixtures::{self, Project, of_eef58b34};
 use crate::runs::cluster_permit;
 use crate::tools::has;
 use flate2::read::GzDecoder;
@@ -12,13 +12,13 @@ use serde_json::Value;
 use std::fs::{self, File};
 
 fn project() -> Project {
-    Project::new(fixtures::copy_fifth_to)
+    Project::new(fixtures::copy_eef58b34_to)
 }
 
 /// Unpacks the evidence pack, and returns the directory of its finding.
 fn unpack_evidence(project: &Project) -> &'static str {
     let root = project.0.dir.path();
-    let pack = GzDecoder::new(File::open(root.join(fifth::EVIDENCE)).unwrap());
+    let pack = GzDecoder::new(File::open(root.join(of_eef58b34::EVIDENCE)).unwrap());
     tar::Archive::new(pack).unpack(root).unwrap();
     "evidence-explore-3/finding-1"
 }
@@ -32,7 +32,7 @@ fn can_run_findings() -> bool {
 fn a_declared_loss_is_still_permitted_and_measured() {
     // A declared loss is now checked period by period, which changes how many operations the checkers see.
     let ignored = [("ledger", "unacknowledged"), ("linearizable", "judged")];
-    let results = project().analyze(fifth::DECLARED_LOSS, VALID, &ignored);
+    let results = project().analyze(of_eef58b34::DECLARED_LOSS, VALID, &ignored);
     assert!(results["rpo"]["lost"].as_u64().unwrap() > 0);
     assert_eq!(results["checks"]["durability"]["valid"], "valid");
 }
@@ -41,9 +41,12 @@ fn a_declared_loss_is_still_permitted_and_measured() {
 fn the_run_of_a_scenario_keeps_its_results_and_has_a_plan_without_the_scenario_file() {
     let project = project();
     fs::remove_dir_all(project.0.dir.path().join("scenarios")).unwrap();
-    let results = project.analyze(fifth::SCENARIO_RUN, VALID, &[]);
+    let results = project.analyze(of_eef58b34::SCENARIO_RUN, VALID, &[]);
     assert_eq!(results["checks"]["scenario"]["valid"], "valid");
-    let plan = project.run(&format!("test {}/spec.yaml --plan", fifth::SCENARIO_RUN), 0);
+    let plan = project.run(
+        &format!("test {}/spec.yaml --plan", of_eef58b34::SCENARIO_RUN),
+        0,
+    );
     assert!(plan.contains("heal: victim"), "{plan}");
 }
 
@@ -68,8 +71,9 @@ fn scenario_files_have_plans() {
 #[test]
 fn an_exploration_keeps_its_coverage_and_its_reduced_finding() {
     let project = project();
-    let file = format!("{}/results.json", fifth::EXPLORATION);
-    let (before, after) = project.regenerate(&file, &format!("report {}", fifth::EXPLORATION), 0);
+    let file = format!("{}/results.json", of_eef58b34::EXPLORATION);
+    let (before, after) =
+        project.regenerate(&file, &format!("report {}", of_eef58b34::EXPLORATION), 0);
     assert_preserved(&before, &after, "results");
     assert_eq!(after["findings"][0]["conditions"], "lost-data");
 }
@@ -80,8 +84,8 @@ fn an_exploration_is_resumed() {
         return;
     }
     let (_permit, project) = (cluster_permit(), project());
-    let file = format!("{}/results.json", fifth::EXPLORATION);
-    let resume = format!("explore {} --resume --for 1s", fifth::EXPLORATION);
+    let file = format!("{}/results.json", of_eef58b34::EXPLORATION);
+    let resume = format!("explore {} --resume --for 1s", of_eef58b34::EXPLORATION);
     let (before, after) = project.regenerate(&file, &resume, INVALID);
     for part in ["findings", "rounds"] {
         assert_preserved(&before[part][0], &after[part][0], part);
@@ -91,13 +95,13 @@ fn an_exploration_is_resumed() {
 #[test]
 fn a_finding_is_still_invalid_has_plans_and_is_packed() {
     let project = project();
-    project.run(&format!("evidence {}", fifth::EXPLORATION), 0);
-    project.analyze(fifth::FINDING, INVALID, &[]);
+    project.run(&format!("evidence {}", of_eef58b34::EXPLORATION), 0);
+    project.analyze(of_eef58b34::FINDING, INVALID, &[]);
     if !can_run_findings() {
         return;
     }
     for spec in ["finding.yaml", "finding-timed.yaml"] {
-        let plan = project.run(&format!("test {}/{spec} --plan", fifth::FINDING), 0);
+        let plan = project.run(&format!("test {}/{spec} --plan", of_eef58b34::FINDING), 0);
         assert!(plan.contains("before sync wal/*.log"), "{spec}: {plan}");
     }
 }
@@ -108,7 +112,10 @@ fn a_finding_fails_again() {
         return;
     }
     let _permit = cluster_permit();
-    project().run(&format!("test {}/finding.yaml", fifth::FINDING), INVALID);
+    project().run(
+        &format!("test {}/finding.yaml", of_eef58b34::FINDING),
+        INVALID,
+    );
 }
 
 #[test]
@@ -142,7 +149,7 @@ fn a_killed_suite_is_resumed_and_compared_with_a_finished_one() {
     assert!(after.starts_with(&before), "{after}");
     assert_eq!((before.lines().count(), after.lines().count()), (3, 4));
 
-    let suites = [fifth::FINISHED_SUITE, fifth::KILLED_SUITE];
+    let suites = [of_eef58b34::FINISHED_SUITE, of_eef58b34::KILLED_SUITE];
     let [finished, resumed] = suites.map(|suite| project.json(&format!("{suite}/results.json")));
     assert_eq!(resumed["outcome"], finished["outcome"]);
     let comparison = project.run(&format!("compare {}", suites.join(" ")), 0);
@@ -155,32 +162,37 @@ fn a_killed_suite_is_resumed_and_compared_with_a_finished_one() {
 #[test]
 fn a_sweep_is_reported_and_resumed_with_the_same_results() {
     let project = project();
-    let file = format!("{}/results.json", fifth::SWEEP);
-    let (before, after) = project.regenerate(&file, &format!("sweep {} --report", fifth::SWEEP), 0);
+    let file = format!("{}/results.json", of_eef58b34::SWEEP);
+    let (before, after) =
+        project.regenerate(&file, &format!("sweep {} --report", of_eef58b34::SWEEP), 0);
     assert_preserved(&before, &after, "sweep");
 
     // A sweep refuses to resume with another version of strata, so forget which one started it. It has no runs left.
-    let header_file = format!("{}/sweep.json", fifth::SWEEP);
+    let header_file = format!("{}/sweep.json", of_eef58b34::SWEEP);
     let mut header = project.json(&header_file);
     header["program"] = Value::Null;
     project.0.write(&header_file, &header.to_string());
-    let (_, resumed) = project.regenerate(&file, &format!("sweep {} --resume -q", fifth::SWEEP), 0);
+    let (_, resumed) = project.regenerate(
+        &file,
+        &format!("sweep {} --resume -q", of_eef58b34::SWEEP),
+        0,
+    );
     assert_preserved(&before["findings"], &resumed["findings"], "findings");
 }
 
 #[test]
 fn a_comparison_is_resumed_with_the_same_results() {
-    let file = format!("{}/compare.json", fifth::COMPARISON);
-    let resume = format!("compare {} --resume", fifth::COMPARISON);
+    let file = format!("{}/compare.json", of_eef58b34::COMPARISON);
+    let resume = format!("compare {} --resume", of_eef58b34::COMPARISON);
     let (before, after) = project().regenerate(&file, &resume, 0);
     assert_preserved(&before, &after, "comparison");
 }
 
 #[test]
 fn a_tuning_is_resumed_with_the_same_answer() {
-    let file = format!("{}/results.json", fifth::TUNING);
+    let file = format!("{}/results.json", of_eef58b34::TUNING);
     // No trial fits into this time.
-    let resume = format!("tune {} --resume --for 1s", fifth::TUNING);
+    let resume = format!("tune {} --resume --for 1s", of_eef58b34::TUNING);
     let (before, after) = project().regenerate(&file, &resume, 0);
     for part in ["outcome", "answer", "effects", "trials"] {
         assert_preserved(&before[part], &after[part], part);

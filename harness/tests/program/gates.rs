@@ -1,19 +1,19 @@
 //! Tests that a command neither passes what it has not judged, nor ignores what it was asked.
 
 use crate::disk::{INVALID, VALID};
-use crate::fixtures::{self, Project, sixth};
+use crate::fixtures::{self, Project, of_c75d68da};
 
 const UNKNOWN: i32 = 2;
 const USAGE: i32 = 254;
 
 fn project() -> Project {
-    Project::new(fixtures::copy_sixth_to)
+    Project::new(fixtures::copy_c75d68da_to)
 }
 
 #[test]
 fn a_comparison_fails_for_a_violation_and_is_unknown_if_it_judged_nothing() {
     let project = project();
-    let (valid, invalid) = (sixth::RUN, sixth::FINDING);
+    let (valid, invalid) = (of_c75d68da::RUN, of_c75d68da::FINDING);
     project.run(
         &format!("compare {valid} {invalid} --fail-on-regression"),
         INVALID,
@@ -45,7 +45,7 @@ fn each_repeat_of_a_test_keeps_its_page() {
 fn a_tuning_is_not_resumed_with_another_fault() {
     let project = project();
     project.run(
-        &format!("tune {} --resume --for 1s --after lag", sixth::TUNING),
+        &format!("tune {} --resume --for 1s --after lag", of_c75d68da::TUNING),
         USAGE,
     );
 }

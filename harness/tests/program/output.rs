@@ -5,7 +5,7 @@
 #[path = "../../../checker/tests/notation/mod.rs"]
 mod notation;
 
-use crate::fixtures::{self, third};
+use crate::fixtures::{self, of_7a924fa};
 use crate::sandbox::Sandbox;
 use clap::CommandFactory;
 use harness::cli::Cli;
@@ -213,11 +213,11 @@ fn golden_histories() {
 #[test]
 fn stored_runs() {
     let mut transcript = Transcript::new();
-    fixtures::copy_third_to(&transcript.path("runs"));
+    fixtures::copy_7a924fa_to(&transcript.path("runs"));
     fixtures::copy_to(&transcript.path("runs"));
     for (run, expected) in [
-        (third::RUN, VALID),
-        (third::DISK_FULL, VALID),
+        (of_7a924fa::RUN, VALID),
+        (of_7a924fa::DISK_FULL, VALID),
         (fixtures::RUN, VALID),
         (fixtures::CUT_SHORT, UNKNOWN),
     ] {
@@ -229,14 +229,14 @@ fn stored_runs() {
 #[test]
 fn stale_read_during_a_fault() {
     let mut transcript = Transcript::new();
-    fixtures::copy_third_to(&transcript.path("runs"));
-    let run = transcript.path("runs").join(third::RUN);
+    fixtures::copy_7a924fa_to(&transcript.path("runs"));
+    let run = transcript.path("runs").join(of_7a924fa::RUN);
     // While n1 is down, let n2 return the previous value.
     let read = r#""time":1709099947,"process":1,"type":"ok","f":"read","key":0,"value":"#;
     let history = fs::read_to_string(run.join("history.jsonl")).unwrap();
     let history = history.replace(&format!("{read}13"), &format!("{read}12"));
     fs::write(run.join("history.jsonl"), history).unwrap();
-    transcript.run(&format!("analyze runs/{} -q", third::RUN), INVALID);
+    transcript.run(&format!("analyze runs/{} -q", of_7a924fa::RUN), INVALID);
 
     let headline = "Stale read on n2: key 0 returned 12 at 1.71 s, although 13 had been acknowledged at 1.56 s. \
                     Fault 1 (kill on n1) was in force.";
@@ -252,14 +252,14 @@ fn stale_read_during_a_fault() {
 fn stored_campaigns() {
     let mut transcript = Transcript::new();
     fixtures::copy_to(&transcript.path("runs"));
-    fixtures::copy_second_to(&transcript.path("second"));
-    fixtures::copy_third_to(&transcript.path("runs"));
+    fixtures::copy_8ebd162_to(&transcript.path("second"));
+    fixtures::copy_7a924fa_to(&transcript.path("runs"));
     let sides = "second/compare-20261222T121902Z-9";
     for command in [
         format!("sweep runs/{} --report --rto 2s", fixtures::SWEEP),
-        format!("sweep runs/{} --report", third::SWEEP),
+        format!("sweep runs/{} --report", of_7a924fa::SWEEP),
         // No trial fits into this time.
-        format!("tune runs/{} --for 1s -q", third::TUNING),
+        format!("tune runs/{} --for 1s -q", of_7a924fa::TUNING),
         format!(
             "compare runs/{} runs/{}",
             fixtures::RUN,
@@ -272,8 +272,8 @@ fn stored_campaigns() {
     // No command prints the summary of a stored suite run, so call the formatter directly.
     for suite in [
         fixtures::SUITE_RUN,
-        third::FINISHED_SUITE,
-        third::KILLED_SUITE,
+        of_7a924fa::FINISHED_SUITE,
+        of_7a924fa::KILLED_SUITE,
     ] {
         let path = transcript.path("runs").join(suite).join("results.json");
         let summary = serde_json::from_slice(&fs::read(path).unwrap()).unwrap();

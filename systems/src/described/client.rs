@@ -309,7 +309,9 @@ impl Client for RequestClient {
 
     fn disconnect(&mut self) {
         // Building a client should not fail after it has succeeded once. If it does, the old connection is kept.
-        if let Ok(fresh) = Connections::persistent() {
+        if let Ok(mut fresh) = Connections::persistent() {
+            // A subscription has a connection of its own. It must outlast the requests that time out during a partition.
+            fresh.subscription = self.connections.subscription.take();
             self.connections = fresh;
         }
     }

@@ -10,6 +10,7 @@ use super::known::matching;
 use super::replay::{NO_ERROR, NO_INJECTION, NO_POWER_LOSS, Replay, Variant};
 use super::trials::{Failing, MAX_REPETITIONS, MIN_REPETITIONS, Trial, Trials};
 use super::variation::workloads::watch_traffic_names;
+use super::violation::Violation;
 use super::{cause, finding, missing_sync};
 use crate::campaigns::reducer::{Effort, Reducer, Reduction};
 use crate::exit::Result;
@@ -155,11 +156,19 @@ impl Trials<'_> {
 
     /// Runs the load alone. A bug that needs no fault recurs with any episode, and would be blamed on an innocent one.
     async fn failing_without_faults(&mut self) -> Result<Option<Box<Failing>>> {
-        let replay = self.violation.replay(&self.violation.suspects);
         if self.violation.finding.is_reproduced || !self.has_time_for_load_alone() {
             return Ok(None);
         }
-        Ok(match self.decide(replay.without_faults()).await? {
+        let load_alone =
+            |violation: &Violation| violation.replay(&violation.suspects).without_faults();
+        let mut trial = self.decide(load_alone(&self.violation)).await?;
+        // Another bug that needs no fault would end all further attempts too.
+        let [unrelated, _] = self.traffic_by_relevance(&load_alone(&self.violation).replay);
+        if !self.others.is_empty() && !unrelated.is_empty() && matches!(trial, Trial::Undecided) {
+            self.violation.setup.leave_out(&unrelated);
+            trial = self.decide(load_alone(&self.violation)).await?;
+        }
+        Ok(match trial {
             Trial::Failed(failing) => Some(failing),
             Trial::Passed | Trial::Undecided => None,
         })
@@ -322,18 +331,23 @@ impl Trials<'_> {
 
     /// Drops the kinds of traffic that the failure does not need, and returns those that it does.
     async fn find_traffic(&mut self, failing: &mut Failing) -> Result<Vec<String>> {
-        // A bug rarely needs both, and what went wrong says which it more likely does without.
-        let names = failing.replay.traffic.iter().cloned();
-        let (of_watch, described): (Vec<_>, Vec<_>) =
+        let groups = self.traffic_by_relevance(&failing.replay);
+        self.find_needed(groups.into(), Replay::without_traffic, failing)
+            .await
+    }
+
+    /// Divides the traffic into that of watches and that of the description. A bug rarely needs both, and the one that it less likely
+    /// needs comes first.
+    fn traffic_by_relevance(&self, replay: &Replay) -> [Vec<String>; 2] {
+        let names = replay.traffic.iter().cloned();
+        let (of_watch, described) =
             names.partition(|name| watch_traffic_names().contains(&name.as_str()));
         let is_of_watch = |kind: &String| kinds::OF_WATCHES.contains(&kind.as_str());
-        let groups = if self.seen.kinds.iter().any(is_of_watch) {
-            vec![described, of_watch]
+        if self.seen.kinds.iter().any(is_of_watch) {
+            [described, of_watch]
         } else {
-            vec![of_watch, described]
-        };
-        self.find_needed(groups, Replay::without_traffic, failing)
-            .await
+            [of_watch, described]
+        }
     }
 
     /// Drops the drawn settings that the failure does not need.

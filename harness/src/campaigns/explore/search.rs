@@ -289,6 +289,16 @@ impl<'a> Search<'a> {
         Trials::new(self.launcher, violation, self.trade_offs.clone(), deadline)
     }
 
+    /// Begins the next turn of a waiting violation. Its first runs leave out the traffic with which other findings would end them.
+    fn begin_turn(&mut self, index: usize, deadline: Instant) -> Trials<'a> {
+        let mut violation = self.unreduced.remove(index);
+        if violation.finding.turns == 0 {
+            let avoided = avoidance::for_round(&avoidance::present(&self.summary), 0);
+            violation.setup.leave_out(&avoided.traffic);
+        }
+        self.begin_trials(violation, deadline)
+    }
+
     /// Returns the known sites, in the order of the store's operations.
     fn sites(&self) -> Vec<Site> {
         let sites = self.summary.sites.iter();

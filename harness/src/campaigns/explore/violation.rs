@@ -68,6 +68,13 @@ impl Setup {
         seen
     }
 
+    /// Removes these kinds of traffic from all further runs.
+    pub fn leave_out(&mut self, traffic: &[String]) {
+        let mut kept = workloads::traffic(&self.spec);
+        kept.retain(|name| !traffic.contains(name));
+        workloads::keep_traffic(&mut self.spec, &kept);
+    }
+
     /// Returns the setup of a run of this replay.
     pub fn for_replay(&self, replay: &Replay) -> Self {
         let mut setup = self.clone();

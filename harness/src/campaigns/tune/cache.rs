@@ -135,8 +135,8 @@ mod tests {
 
     #[test]
     fn an_entry_that_d0c0bd62_has_cached_is_fetched() {
-        let sample =
-            Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/program/fixtures/fourth/tune-cache");
+        let sample = Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("tests/program/fixtures/d0c0bd62/tune-cache");
         let root = tempfile::tempdir().unwrap();
         let (directory, state) = (root.path().join("cache"), root.path().join("state"));
         mirror::sync(&sample, &directory).unwrap();

@@ -95,7 +95,7 @@ fn no_page_is_wider_than_a_phone() {
             "987654321",
         ),
     );
-    crate::fixtures::copy_second_to(&site.runs());
+    crate::fixtures::copy_8ebd162_to(&site.runs());
     browser.size(390);
     for path in [
         "/".to_owned(),

@@ -293,7 +293,7 @@ fn runs_of_an_earlier_version_are_shown_and_compared() {
 fn suite_runs_show_their_verdicts_and_no_link_is_dead_after_gc() {
     let site = Site::new();
     assert!(site.get("/nights").body.contains("None yet"));
-    fixtures::copy_second_to(&site.runs());
+    fixtures::copy_8ebd162_to(&site.runs());
     let suite_run = "suites/small/20261222T134047Z";
     let missed = format!("{suite_run}/kills/20261222T134052Z-347347280");
     let passed = "calm/20261222T134047Z-699549094";

@@ -140,7 +140,9 @@ impl MergedFinding {
             && own_needs.triggers() == needs.triggers();
         // The finding itself is known at least as well.
         let are_located = knowledge(other) <= Knowledge::Simplified && seen.differs.is_empty();
-        own.covers(other) || follows_from_divergence || !are_located && look_alike(own_seen, seen)
+        // The fields say more than that a lost write could explain them.
+        let covers = own.covers(other) && own_seen.kinds.iter().any(|kind| kind == kinds::DIVERGED);
+        covers || follows_from_divergence || !are_located && look_alike(own_seen, seen)
     }
 
     /// Returns its violations, beginning with the one that stands for it.

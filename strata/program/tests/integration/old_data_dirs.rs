@@ -48,7 +48,7 @@ fn copy(name: &str, into: &Path) -> PathBuf {
 }
 
 fn open(directory: &Path, server: u64) -> Recovered {
-    // While another test starts a program, its child holds the lock of a directory that this one has just closed.
+    // The tests of other modules start programs too, whose processes may briefly hold the lock of a directory that was just closed.
     let deadline = std::time::Instant::now() + std::time::Duration::from_secs(10);
     let disk = loop {
         match RealDisk::open_exclusive(directory) {
@@ -76,7 +76,7 @@ fn open(directory: &Path, server: u64) -> Recovered {
 #[test]
 fn increments_archive_and_log_give_the_state_that_was_acknowledged() {
     let _turn = serialize_tests();
-    for name in ["alone1", "second/alone1"] {
+    for name in ["alone1", "8ebd162/alone1"] {
         assert_opens(name);
     }
 }
@@ -136,7 +136,7 @@ fn assert_opens(name: &str) {
 #[test]
 fn a_cluster_continues_from_old_directories_and_has_an_id() {
     let _turn = serialize_tests();
-    for release in ["", "second/"] {
+    for release in ["", "8ebd162/"] {
         assert_continues(release);
     }
 }
@@ -163,8 +163,8 @@ fn assert_continues(release: &str) {
 fn shards_continue_from_an_old_directory_and_an_old_archive() {
     let _turn = serialize_tests();
     let dir = tempfile::tempdir().unwrap();
-    let retained = copy("second/shards1", dir.path());
-    let archive = copy("second/archive", dir.path());
+    let retained = copy("8ebd162/shards1", dir.path());
+    let archive = copy("8ebd162/archive", dir.path());
     let restored = dir.path().join("restored");
     let status = strata(&["restore", "--from"])
         .arg(archive)
@@ -191,7 +191,7 @@ fn shards_continue_from_an_old_directory_and_an_old_archive() {
 fn merged_log_objects_and_a_named_restore_point_are_restored() {
     let _turn = serialize_tests();
     let dir = tempfile::tempdir().unwrap();
-    let archive = copy("third/archive", dir.path());
+    let archive = copy("7a924fa/archive", dir.path());
     // A restore contacts the archived addresses to check that the cluster is down, so replace the original port with
     // one that this test owns.
     let cluster = "1605eb4cf30ffc3f";

@@ -70,9 +70,8 @@ pub(in super::super) async fn reduce_remaining(
     search.header.reduces = true;
     search.unreduced = search.stored_violations()?;
     while let Some(index) = search.next_turn() {
-        let violation = search.unreduced.remove(index);
         let began = Instant::now();
-        let mut trials = search.begin_trials(violation, deadline);
+        let mut trials = search.begin_turn(index, deadline);
         trials.take_turn(&search.sites()).await?;
         search.record_turn(trials, began.elapsed())?;
         // Their reductions decide these.
@@ -218,8 +217,7 @@ impl<'a> Dispatcher<'a> {
                 if let Some((index, deadline)) =
                     search.next_to_reduce(self.limit.limit(), self.has_answer)
                 {
-                    let violation = search.unreduced.remove(index);
-                    let mut trials = search.begin_trials(violation, deadline);
+                    let mut trials = search.begin_turn(index, deadline);
                     let sites = search.sites();
                     let work = async move {
                         let result = trials.take_turn(&sites).await;

@@ -125,7 +125,8 @@ fn name(workload: &str) -> &str {
 
 /// Returns the names of a round's workloads, without their options.
 pub(in super::super) fn names(spec: &TestSpec) -> Vec<String> {
-    Vec::from_iter(spec.workloads.iter().map(|each| name(each).to_owned()))
+    let all = spec.workloads.iter().flat_map(|joined| joined.split('+'));
+    Vec::from_iter(all.map(|each| name(each.trim()).to_owned()))
 }
 
 /// Returns the kinds of traffic that a round has: those of the description, and those of `watch`.
