@@ -299,6 +299,15 @@ impl<'a> Search<'a> {
         self.begin_trials(violation, deadline)
     }
 
+    fn broad_triggers(&self) -> Vec<String> {
+        let present = avoidance::present(&self.summary);
+        Vec::from_iter(
+            avoidance::broad_triggers(&present)
+                .iter()
+                .map(ToString::to_string),
+        )
+    }
+
     /// Returns the known sites, in the order of the store's operations.
     fn sites(&self) -> Vec<Site> {
         let sites = self.summary.sites.iter();

@@ -109,9 +109,16 @@ fn avoid_common_triggers(entry: &mut KnownFinding, violations: &[&Finding]) {
         unexplained.retain(|(finding, seen)| !(is_common && has(finding, seen)));
         is_common
     };
-    // A chain runs every task, so only a control can name one.
+    // A chain runs every task, so a task must have been named by a control, or have been the only one before two violations.
     let causes = violations.iter().flat_map(|each| &each.cause);
-    for task in causes.flat_map(|cause| &cause.task) {
+    let observations = violations.iter().flat_map(|each| &each.observation);
+    let sole_tasks = observations
+        .filter(|seen| seen.tasks.len() == 1)
+        .flat_map(|seen| &seen.tasks);
+    for task in causes
+        .flat_map(|cause| &cause.task)
+        .chain(sole_tasks.duplicates())
+    {
         if explains(MIN_IN_SAME_STEPS, &|_, seen| seen.tasks.contains(task)) {
             entry.avoid.tasks.insert(task.clone());
         }
@@ -214,18 +221,18 @@ pub(in super::super) fn disarmed_point(sync: &Point) -> Option<Point> {
     .ok()
 }
 
+/// Returns the triggers that are more than a single point, and whose absence may hide other bugs.
+pub(in super::super) fn broad_triggers(present: &[KnownFinding]) -> Vec<Trigger<'_>> {
+    let is_narrow = |trigger: &Trigger<'_>| {
+        matches!(trigger, Trigger::MissingSync(_) | Trigger::Injection { .. })
+    };
+    let all = present.iter().flat_map(KnownFinding::triggers);
+    Vec::from_iter(all.filter(|trigger| !is_narrow(trigger)).unique())
+}
+
 /// Returns what the round with this index leaves out.
 pub(in super::super) fn for_round(present: &[KnownFinding], index: usize) -> LeftOut {
-    let is_broad = |trigger: &Trigger<'_>| {
-        !matches!(trigger, Trigger::MissingSync(_) | Trigger::Injection { .. })
-    };
-    let broad = Vec::from_iter(
-        present
-            .iter()
-            .flat_map(KnownFinding::triggers)
-            .filter(is_broad)
-            .unique(),
-    );
+    let broad = broad_triggers(present);
     let mut exposed = None;
     if (index + 1).is_multiple_of(EXPOSURE_PERIOD) {
         exposed = broad.iter().cycle().nth(index / EXPOSURE_PERIOD);

@@ -100,6 +100,8 @@ struct Dispatcher<'a> {
     reproducers: Vec<KnownFinding>,
     /// When the reproducer that is running must stop.
     reproducer_deadline: Instant,
+    /// The broad triggers that the running rounds leave out.
+    avoided: Vec<String>,
     has_answer: bool,
     /// The first error. The search ends with it.
     failure: Option<Failure>,
@@ -121,6 +123,7 @@ impl<'a> Dispatcher<'a> {
             jobs_begun: 0,
             reproducers: search.due_reproducers(),
             reproducer_deadline: Instant::now(),
+            avoided: search.broad_triggers(),
             has_answer: false,
             failure: None,
             search,
@@ -272,7 +275,23 @@ impl<'a> Dispatcher<'a> {
         self.jobs.remove(&number);
         let recorded = self.search.finish_job(ended, self.activity.end(number));
         self.note_failure(recorded);
+        self.end_outdated_rounds();
         true
+    }
+
+    /// Ends the running rounds after their episodes if there is something new to avoid. They would most likely meet it again.
+    fn end_outdated_rounds(&mut self) {
+        let earlier = std::mem::replace(&mut self.avoided, self.search.broad_triggers());
+        if self.avoided.iter().all(|trigger| earlier.contains(trigger)) {
+            return;
+        }
+        let rounds = self
+            .jobs
+            .values()
+            .filter(|running| running.job == Job::Round);
+        for (explorer, _) in rounds.flat_map(|running| &running.round) {
+            explorer.end_round();
+        }
     }
 
     fn note_failure(&mut self, result: Result<()>) {
