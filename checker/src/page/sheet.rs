@@ -59,7 +59,7 @@ th,td{padding:4px 10px;text-align:left;white-space:nowrap;border-bottom:1px soli
 th{color:var(--muted);font-weight:600;font-size:12.5px}
 tr.group th{border-bottom:0;padding-bottom:0;text-align:center;font-weight:500}
 .n{text-align:right}
-td.prose{white-space:normal;width:100%;min-width:240px}.even td,.even th{white-space:normal;width:1%;min-width:140px;vertical-align:top}
+td.prose{white-space:normal;width:100%;min-width:240px}td.part{width:auto;min-width:150px;overflow-wrap:anywhere}.even td,.even th{white-space:normal;width:1%;min-width:140px;vertical-align:top}
 @media (max-width:760px){.stacked thead{display:none}.stacked tr{display:flex;flex-wrap:wrap;gap:0 14px;padding:6px 0;border-bottom:1px solid var(--grid)}.stacked td{border:0;padding:0;white-space:normal}.stacked td:not([data-name]){width:100%}.stacked td[data-name]::before{content:attr(data-name);margin-right:4px;color:var(--muted)}}
 tr.faint td{color:var(--muted)}
 tbody tr:hover td{background:var(--quiet)}

@@ -353,6 +353,13 @@ impl Evidence<'_> {
                     .heal
                     .map(|time| TimelineEntry::new(time, EntryKind::Fault, &source, &healing)),
             );
+            // A lag cuts its follower off again if that has caught up without a snapshot.
+            if let Some((heal, to)) = fault.heal.zip(fault.to)
+                && to > heal + TRAILING_WINDOW
+            {
+                let end = format!("end of the healing of {}", fault.title);
+                entries.push(TimelineEntry::new(to, EntryKind::Fault, &source, &end));
+            }
         }
         let period = finding.last_good..=finding.first_bad + TRAILING_WINDOW;
         let exits = self

@@ -75,7 +75,10 @@ pub(crate) fn with_code(line: &str) -> Text {
 
 fn shortened(title: &str) -> String {
     match title.char_indices().nth(MAX_TITLE_CHARS) {
-        Some((end, _)) => format!("{} …", &title[..end]),
+        Some((end, _)) => {
+            let (words, _) = title[..end].rsplit_once(' ').unwrap_or((&title[..end], ""));
+            format!("{} …", words.trim_end_matches(['…', ' ']))
+        }
         None => title.to_owned(),
     }
 }

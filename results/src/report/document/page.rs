@@ -125,8 +125,10 @@ impl Render for Table {
                 .any(|row| row.cells[at].length() > MAX_UNWRAPPED_CHARS)
         };
         let long: Vec<bool> = (0..self.columns.len()).map(long).collect();
+        let shares_width = long.iter().filter(|is_long| **is_long).count() > 1;
         let class = |column: &Column, long: bool| match (column.number, long) {
             (true, _) => Some("n"),
+            (false, true) if shares_width => Some("prose part"),
             (false, true) => Some("prose"),
             (false, false) => None,
         };

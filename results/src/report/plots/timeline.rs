@@ -27,7 +27,11 @@ impl Timeline {
     pub fn new(recorded: &Recorded) -> Self {
         let marks = &recorded.marks;
         let faults = lifecycles(recorded).into_iter().filter_map(|lifecycle| {
-            let from = lifecycle.effective?;
+            let mut from = lifecycle.effective?;
+            // Its follower is cut off long before it is far enough behind.
+            if lifecycle.kind == "lag" {
+                from = lifecycle.intend;
+            }
             let to = lifecycle
                 .healed
                 .or(lifecycle.heal)

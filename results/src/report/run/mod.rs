@@ -40,15 +40,16 @@ pub fn document(results: &Results, plots: &Plots, spec: &str) -> Document {
     let checks = || proofs::checks(results);
     let gates = || proofs::gates(results);
     let sections = [
-        // If the run is not valid, the reason comes before everything else.
+        // The plots give the overview. If the run is not valid, its reason follows before everything else.
+        (!has_drawing).then(|| timeline(plots)),
         diagnosis::suspect(results).filter(|_| !has_drawing),
         bad.then(checks),
         diagnosis::suspect(results).filter(|_| has_drawing),
+        has_drawing.then(|| timeline(plots)),
         is_unknown.then(gates),
         backups::section(results),
         Some(recovery::section(results, plots)),
         Some(state::section(results, plots)),
-        Some(timeline(plots)),
         (!bad).then(checks),
         Some(proofs::faults(results, plots)),
         diagnosis::client_errors(results),
@@ -262,10 +263,10 @@ fn no_failover(results: &Results) -> String {
 fn timeline(plots: &Plots) -> Section {
     let charts = plots.timeline.iter();
     Section::new("time", "Over time")
-        .explain("Each band is a fault, from when it took effect until it was healed. All plots share one time axis. Clients \
-        wait for each response before sending the next request, whereas probes are sent on a fixed schedule. An operation \
-        is ok if it happened, fail if it certainly did not, and unknown if its client never learned the outcome. Partly \
-        means that only some of the probes were served.")
+        .explain("Each band is a fault, from when it took effect until it was healed. A lag begins when its follower is cut off. \
+        All plots share one time axis. Clients wait for each response before sending the next request, whereas probes \
+        are sent on a fixed schedule. An operation is ok if it happened, fail if it certainly did not, and unknown if \
+        its client never learned the outcome. Partly means that only some of the probes were served.")
         .push_detail(Block::Drawn(cursor::readout(&plots.series), Vec::new()))
         .plots(charts, true)
 }

@@ -120,7 +120,6 @@ fn servers(nodes: &BTreeMap<u64, String>) -> Option<String> {
 
 /// Renders scalar values as a list of facts, followed by the structured values.
 fn pairs(pairs: &Map<String, Value>) -> Vec<Block> {
-    let spaced = |name: &str| name.replace('_', " ");
     let structured =
         |value: &Value| value.is_object() || (value.is_array() && text(value).len() > 80);
     let (structured, plain): (Vec<_>, Vec<_>) =
@@ -128,11 +127,11 @@ fn pairs(pairs: &Map<String, Value>) -> Vec<Block> {
     let plain = plain
         .into_iter()
         .fold(Facts::default(), |facts, (name, value)| {
-            facts.with(spaced(name), formatted(name, value))
+            facts.with(label(name), formatted(name, value))
         });
     let structured = structured
         .into_iter()
-        .flat_map(|(name, value)| [explained(spaced(name)), evidence(value)]);
+        .flat_map(|(name, value)| [explained(label_with_unit(name)), evidence(value)]);
     std::iter::once(plain.into()).chain(structured).collect()
 }
 
@@ -142,8 +141,8 @@ fn evidence(value: &Value) -> Block {
         let columns: BTreeSet<&String> = rows.iter().flat_map(|(_, row)| row.keys()).collect();
         let mut table = Rows::new(rows).text("", |(name, _)| *name);
         for column in columns {
-            table = table.number(column.replace('_', " "), |(_, row)| {
-                row.get(column).map(text)
+            table = table.number(label(column), |(_, row)| {
+                row.get(column).map(|value| formatted(column, value))
             });
         }
         return table.into();
@@ -173,9 +172,25 @@ fn rows(value: &Value) -> Option<Vec<(&String, &Map<String, Value>)>> {
 
 /// Formats a named value. A name that ends in `_at` denotes a time in nanoseconds, as in `faults.jsonl`.
 fn formatted(name: &str, value: &Value) -> String {
-    match value.as_u64().filter(|_| name.ends_with("_at")) {
-        Some(nanoseconds) => duration(nanoseconds as f64 / 1e6),
-        None => text(value),
+    match value.as_f64() {
+        Some(nanoseconds) if value.is_u64() && name.ends_with("_at") => duration(nanoseconds / 1e6),
+        Some(ms) if name.ends_with("_ms") => duration(ms),
+        _ => text(value),
+    }
+}
+
+/// Returns the words for a key whose values are shown as bare numbers.
+fn label_with_unit(name: &str) -> String {
+    let unit = if name.ends_with("_ms") { ", in ms" } else { "" };
+    label(name) + unit
+}
+
+/// Returns the words for a key of `results.json`. Its unit is shown with the value.
+fn label(name: &str) -> String {
+    match name {
+        "by_f" => "by operation".into(),
+        "check_ms" => "time of the check".into(),
+        _ => name.strip_suffix("_ms").unwrap_or(name).replace('_', " "),
     }
 }
 
@@ -249,7 +264,12 @@ pub(super) fn faults(results: &Results, plots: &Plots) -> Section {
 }
 
 fn when(fault: &FaultSummary) -> String {
-    match (fault.effective_ms, fault.healed_ms) {
+    // A lag takes effect when its follower is far enough behind, but that has been cut off since the beginning.
+    let begin_ms = match fault.effective_ms {
+        Some(_) if fault.kind == "lag" => Some(fault.intend_ms),
+        effective_ms => effective_ms,
+    };
+    match (begin_ms, fault.healed_ms) {
         (Some(from), Some(to)) => format!("{} to {}", duration(from), duration(to)),
         (Some(from), None) => format!("from {}, not healed", duration(from)),
         (None, _) => format!("tried at {}: no effect", duration(fault.intend_ms)),

@@ -131,13 +131,13 @@ pub(super) fn findings_section(
     let failing = findings
         .iter()
         .filter(|status| status.state.is_failure() && !is_removed(status));
-    let mut commands =
-        Vec::from_iter(failing.map(|status| Block::Command("repeat with", status.repeat.clone())));
-    if commands.len() > 1 {
-        commands.insert(
-            0,
-            Block::Says("These commands are in the order of the findings.".into()),
-        );
+    let failing = Vec::from_iter(failing);
+    let mut commands = Vec::new();
+    for status in &failing {
+        if failing.len() > 1 {
+            commands.push(Block::Says(format!("{}:", status.name).into()));
+        }
+        commands.push(Block::Command("repeat with", status.repeat.clone()));
     }
     let report = |status: &FindingStatus| {
         links.run(summary, if is_removed(status) { "" } else { &status.run })
