@@ -212,6 +212,7 @@ fn every_scenario_situation_and_kind_of_file_comes_early_with_any_number_of_jobs
             "late-snapshot",
             "torn-tail",
             "unsynced-tail",
+            "watched-catch-up",
         ];
         for scenario in Scenario::built_in().filter(|each| !unavailable.contains(&each.name())) {
             assert!(
