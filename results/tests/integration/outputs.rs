@@ -119,8 +119,8 @@ fn the_page_opens_with_the_verdict_its_reason_and_how_to_repeat_it() {
             .unwrap_or_else(|| panic!("{text} is missing"))
     };
     assert!(at("VALID</span>") < at("2 checks passed through 5 faults"));
-    assert!(at("shakedown test --seed 7") < at("id=\"recovery\""));
-    assert!(at("id=\"recovery\"") < at("id=\"time\""));
+    assert!(at("shakedown test --seed 7") < at("id=\"time\""));
+    assert!(at("id=\"time\"") < at("id=\"recovery\""));
     assert!(page.contains("0 of 20,412 acknowledged writes lost"));
     for id in 1..=5 {
         assert!(page.contains(&format!("id=\"fault-{id}\"")), "fault {id}");
