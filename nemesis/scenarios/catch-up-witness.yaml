@@ -1,5 +1,5 @@
 about: a follower crashes at a point of its catch-up, and then stands for election before or after it is repaired
-weight: 8
+weight: 16
 steps:
   - name: {as: victim, from: followers}
   - name: {as: stale, from: followers, except: victim, count: minority}

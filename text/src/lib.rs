@@ -22,7 +22,7 @@ pub use shakedown_text::{input, shown, similar};
 
 /// The version that the programs report. Those of the crates stay within 0.1, because their API is compatible.
 #[doc(hidden)]
-pub const RELEASE: &str = "0.2.0";
+pub const RELEASE: &str = "0.3.0";
 
 #[cfg(test)]
 mod tests {

@@ -29,6 +29,7 @@ pub(crate) mod system;
 pub(crate) mod test;
 pub(crate) mod tune;
 
+use crate::campaigns::experiment::FIGURE_FILE;
 use crate::exit::{Failure, Result};
 use crate::flags::{Output, ReportFiles};
 use crate::progress::Progress;
@@ -84,6 +85,10 @@ fn print_result(
     output.print(value, || {
         print!("{}", document.terminal(colour()));
         if let Some(path) = report {
+            let figure = path.with_file_name(FIGURE_FILE);
+            if path.ends_with("report.html") && figure.exists() {
+                print_escaped(format_args!("figure: {}", figure.display()));
+            }
             print_escaped(format_args!("report: {}", path.display()));
         }
     })

@@ -52,6 +52,9 @@ pub struct TuneArgs {
     /// Time budget; default: 10m, or 5m if neither a store nor a state is given
     #[arg(long = "for", alias = "time", value_name = "TIME")]
     pub time: Option<Span>,
+    /// Take a first look: one sample each of three intervals, with a small state, and no recommendation
+    #[arg(long, conflicts_with_all = ["rto", "rpo", "memory", "p99", "disk", "time"])]
+    pub quick: bool,
     /// Print the settings and faults that would be measured, and exit
     #[arg(long)]
     pub plan: bool,
@@ -99,6 +102,8 @@ impl TuneArgs {
         let is_described = self.deployment.system.is_some()
             || fixes_prefill(self)
             || self.curves.is_some()
+            // Its work is fixed, so it needs this time only on a very slow machine.
+            || self.quick
             || self.after == [Scenario::LoseEverything];
         self.time.map_or(
             if is_described {
@@ -124,6 +129,11 @@ pub fn run(args: &TuneArgs) -> Result<u8> {
     let base = base(args)?;
     let checked = setup::validate(base.clone(), args.binary.clone())?;
     if args.after.contains(&Scenario::LoseEverything) {
+        if args.quick {
+            return Err(Failure::usage(
+                "--quick does not apply to --after lose-everything; shorten that with --for",
+            ));
+        }
         return backups::run(args, base);
     }
     if let Some(need) = setup::crash_requirement(&checked) {
@@ -226,6 +236,7 @@ fn resumed(args: &TuneArgs, path: &Path) -> Result<Tuning> {
         || args.curves.is_some()
         || args.profile.is_some()
         || args.plan
+        || args.quick
         || args.seed.or(args.writes).is_some()
     {
         return Err(Failure::usage(format!(
@@ -444,6 +455,7 @@ fn design(args: &TuneArgs, checked: &ValidatedTest, directory: &Path) -> Design 
             ["shakedown", "tune", &file]
                 .into_iter()
                 .chain(flags.flatten())
+                .chain(args.quick.then_some("--quick"))
                 .chain(args.sizing.shared_machine.then_some("--shared-machine")),
         ),
         ..design

@@ -61,7 +61,7 @@ pub(super) fn adopt_scenario(
     stored
         .run
         .not_exercised
-        .retain(|line| !line.starts_with(super::record::NONE_PLANNED));
+        .retain(|line| !line.starts_with(results::report::NONE_PLANNED));
     std::fs::write(&path, scenario.to_yaml()).harness_at(&path)
 }
 

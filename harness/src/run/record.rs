@@ -10,13 +10,11 @@ use crate::spec::stored::{BOOTS, SOURCES, SavedSpec};
 use itertools::Itertools;
 use nemesis::{FaultPlan, Kind};
 use results::compare::DEFAULTS_REPLACED;
+use results::report::NONE_PLANNED;
 use results::{Marks, Method, Run, RunDir};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use testbed::NodeId;
-
-/// The beginning of the sentence that lists the kinds of fault which a plan lacks.
-pub(super) const NONE_PLANNED: &str = "Faults: none of these was planned";
 
 impl PreparedRun {
     /// Returns the contents of `spec.yaml`.

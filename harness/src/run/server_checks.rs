@@ -421,11 +421,12 @@ fn search_logs(
                     let _ = logs.read(node, path, |line| context.add(line));
                     context
                 });
+                let ignored = complaints::IgnoredErrors::new(&spec.ignored_errors);
                 let is_excused = |number: u64, category: &str, line: &str| {
                     let is_stopping = shutdown_lines.iter().any(|lines| lines.contains(&number));
                     is_stopping && disk_stops::can_be_deliberate(category, line)
                         || context.excuses(number, category)
-                        || spec.ignored_errors.contains(&complaints::mask_line(line))
+                        || ignored.excuses(number, line)
                 };
                 let log = BufReader::new(File::open(path)?);
                 search.read_except(node, &logs.name(path), log, is_excused)

@@ -297,7 +297,15 @@ impl<'r, 'a> Round<'r, 'a> {
         {
             return Ok(false);
         }
-        let timeout = VERIFICATION_TIMEOUT + 2 * run.ctx.servers()?.answers_within();
+        let startup_timeout = run.ctx.servers()?.answers_within();
+        // No failure can be proved while a task is not undone, so only a prompt recovery is worth waiting for.
+        let has_unfinished_task =
+            (run.unhealed.lock().iter()).any(|pending| pending.fault.kind == Kind::Maintenance);
+        let timeout = if has_unfinished_task {
+            startup_timeout
+        } else {
+            VERIFICATION_TIMEOUT + 2 * startup_timeout
+        };
         self.explorer.set_activity("verify");
         self.load.set_needed(false);
         let mut next_inspection = began + INSPECTION_INTERVAL;

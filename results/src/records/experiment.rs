@@ -48,6 +48,9 @@ pub struct Experiment {
     pub targets: Targets,
     /// Time limit for all trials together. With one, an undecided answer gets more samples than planned.
     pub budget_s: Option<f64>,
+    /// Whether it is only a first look, whose samples are too few to recommend a setting without a target.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_quick: bool,
     /// A cell stops early once the half-width of the 95 % interval of its mean is at most this share of the mean.
     pub precision: Option<f64>,
     /// The size of the state that the answer is for.

@@ -111,9 +111,7 @@ pub(crate) fn experiment(
                 .into(),
         );
     }
-    if cfg!(debug_assertions) {
-        experiment.remarks.push("This is a debug build of shakedown, which slows down its clients and the built-in strata. Measure with a release build.".into());
-    }
+    crate::campaigns::experiment::note_debug_build(&mut experiment);
     Ok(experiment)
 }
 

@@ -17,6 +17,8 @@ use results::sweep::Repeat;
 use std::path::Path;
 use std::time::Instant;
 
+pub(crate) const FIGURE_FILE: &str = "figure.svg";
+
 /// A trial, with the released record of its run if it had one.
 pub(crate) type Measured = (Trial, Option<Repeat>);
 
@@ -174,6 +176,16 @@ pub(crate) fn describe(experiment: &mut Experiment, current: &ValidatedTest) {
         "settings".into(),
         results::amounts::assigned(&current.settings(), ", "),
     ));
+    note_debug_build(experiment);
+}
+
+/// Adds a remark if this is a debug build, whose clients and built-in store are slow.
+pub(crate) fn note_debug_build(experiment: &mut Experiment) {
+    if cfg!(debug_assertions) {
+        experiment.remarks.push(
+            "This is a debug build of shakedown, so its times are only a demonstration. Measure with a release build.".into(),
+        );
+    }
 }
 
 /// Writes the report files. `released` has the keys of `results.json` from earlier releases.
@@ -207,7 +219,7 @@ impl Published {
         store.write("results.json", &serde_json::to_string_pretty(&self.json)?)?;
         store.write("samples.csv", &experiment.samples_csv())?;
         if let Some(figure) = figure {
-            store.write("figure.svg", &figure)?;
+            store.write(FIGURE_FILE, &figure)?;
         }
         store.write("report.md", &self.document.markdown())?;
         Ok(store.write("report.html", &self.document.html())?)

@@ -24,6 +24,9 @@ pub(super) const COMMON_KINDS: [&str; 6] = [
     kinds::CRASH_LOOP,
 ];
 
+/// The situation of a round for which the search has reduced the cluster to one server.
+pub(super) const SINGLE_NODE: &str = "single-node";
+
 /// What clients and backups see if they read from a replica that differs.
 const READS_OF_WRONG_REPLICA: [&str; 5] = [
     kinds::STALE_READ,
@@ -43,6 +46,14 @@ pub(crate) fn from_record(finding: &Finding, seen: &Observation) -> Cause {
         cause.conditions = "no-fault".into();
     }
     if cause.conditions == "no-fault" {
+        return cause;
+    }
+    // Replication hides many mistakes of a server, so its absence says more than a point that no control has confirmed.
+    if seen.situations.contains(SINGLE_NODE)
+        && finding.needs_point != Some(true)
+        && !cause.is_identified_by_error()
+    {
+        cause.situation = Some(SINGLE_NODE.into());
         return cause;
     }
     if finding
@@ -311,6 +322,22 @@ pub(super) fn mask_quotation(error: &str) -> String {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn a_lost_write_of_a_single_node_is_located_by_that_unless_a_control_needs_its_point() {
+        let seen = |situations: &[&str]| -> Observation {
+            let seen =
+                json!({"symptom": "wrong-data", "kinds": ["lost-write"], "situations": situations});
+            serde_json::from_value(seen).unwrap()
+        };
+        let mut finding = Finding::default();
+        finding.scenario = Some("hold-snapshot".into());
+        let identity = from_record(&finding, &seen(&[SINGLE_NODE])).identity();
+        assert!(identity.matches(&seen(&[SINGLE_NODE])));
+        assert!(!identity.matches(&seen(&[])));
+        finding.needs_point = Some(true);
+        assert_eq!(from_record(&finding, &seen(&[SINGLE_NODE])).situation, None);
+    }
 
     #[test]
     fn a_run_has_the_kinds_of_all_its_checks_except_their_consequences() {

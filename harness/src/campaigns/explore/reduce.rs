@@ -61,6 +61,13 @@ pub(super) enum Stage {
     Done,
 }
 
+/// How many of the things that a failure needs are looked for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Wanted {
+    First,
+    All,
+}
+
 /// What the controls of a finding have shown. They leave its steps as they are.
 #[derive(Default)]
 struct Controls {
@@ -123,9 +130,9 @@ impl Trials<'_> {
                 load_ms,
                 ..cause::signs(&failing.run.results)
             };
-            // The search can avoid the traffic as soon as this turn has named it.
+            // The search can avoid the bug as soon as this turn has named one kind of traffic. The next turn finds the others.
             let controls = Controls {
-                traffic: self.find_traffic(&mut failing).await?,
+                traffic: self.find_traffic(Wanted::First, &mut failing).await?,
                 ..Controls::default()
             };
             self.update_finding(&failing, controls)?;
@@ -240,7 +247,7 @@ impl Trials<'_> {
             has_fewest_injections,
             ..Controls::default()
         };
-        controls.traffic = self.find_traffic(&mut failing).await?;
+        controls.traffic = self.find_traffic(Wanted::All, &mut failing).await?;
         self.drop_needless_tasks(&mut failing).await?;
         self.apply(MILDER_STEPS, &mut failing).await?;
         controls.missing_sync = self.find_missing_sync(&failing).await?;
@@ -330,9 +337,9 @@ impl Trials<'_> {
     }
 
     /// Drops the kinds of traffic that the failure does not need, and returns those that it does.
-    async fn find_traffic(&mut self, failing: &mut Failing) -> Result<Vec<String>> {
+    async fn find_traffic(&mut self, wanted: Wanted, failing: &mut Failing) -> Result<Vec<String>> {
         let groups = self.traffic_by_relevance(&failing.replay);
-        self.find_needed(groups.into(), Replay::without_traffic, failing)
+        self.find_needed(groups.into(), Replay::without_traffic, wanted, failing)
             .await
     }
 
@@ -355,7 +362,7 @@ impl Trials<'_> {
         // A short snapshot interval stays even if it is not needed, since it brings many points within reach.
         let mut names = Vec::from_iter(failing.replay.settings.keys().cloned());
         names.retain(|name| self.violation.setup.interval != Some(name));
-        self.find_needed(vec![names], Replay::with_defaults_of, failing)
+        self.find_needed(vec![names], Replay::with_defaults_of, Wanted::All, failing)
             .await
             .map(drop)
     }
@@ -365,6 +372,7 @@ impl Trials<'_> {
         &mut self,
         mut groups: Vec<Vec<String>>,
         without: fn(&Replay, &[String]) -> Variant,
+        wanted: Wanted,
         failing: &mut Failing,
     ) -> Result<Vec<String>> {
         groups.retain(|group| !group.is_empty());
@@ -374,8 +382,10 @@ impl Trials<'_> {
                 Trial::Failed(simpler) => *failing = *simpler,
                 _ if group.len() > 1 => {
                     let second_half = group.split_off(group.len() / 2);
-                    groups.extend([group, second_half]);
+                    groups.push_front(second_half);
+                    groups.push_front(group);
                 }
+                Trial::Passed if wanted == Wanted::First => return Ok(group),
                 Trial::Passed => needed.extend(group),
                 Trial::Undecided => {}
             }

@@ -114,7 +114,7 @@ impl<'a> Launcher<'a> {
 pub(super) struct Search<'a> {
     pub launcher: &'a Launcher<'a>,
     pub header: Exploration,
-    spec: TestSpec,
+    pub spec: TestSpec,
     explorer: Explorer,
     entries: Vec<Entry>,
     /// The summary of `entries`.
@@ -294,7 +294,7 @@ impl<'a> Search<'a> {
         let mut violation = self.unreduced.remove(index);
         if violation.finding.turns == 0 {
             let avoided = avoidance::for_round(&avoidance::present(&self.summary), 0);
-            violation.setup.leave_out(&avoided.traffic);
+            violation.setup.leave_out(&avoided.draws);
         }
         self.begin_trials(violation, deadline)
     }
@@ -339,7 +339,7 @@ impl<'a> Search<'a> {
         let (time, environment) = (self.round_time(), session.environment());
         let avoided = avoidance::for_round(&avoidance::present(&self.summary), index);
         nemesis::internal::avoid(&explorer, avoided.faults);
-        let mut without = avoided.traffic;
+        let mut without = avoided.draws;
         without.extend_from_slice(&self.header.without);
         let mut spec = variation::draw(&variation::Request {
             base: &self.spec,

@@ -130,6 +130,7 @@ impl Search<'_> {
                 .drawn_interval
                 .and_then(|interval| variation::longer_interval(&spec, &interval)),
             retention: self.short_retention.clone(),
+            is_single_node: spec.nodes == 1 && self.spec.nodes > 1,
             settings: spec.system_settings(),
             syncs,
             spec,

@@ -28,6 +28,8 @@ pub(super) struct Setup {
     pub interval: Option<&'static str>,
     pub longer_interval: Option<(String, Setting)>,
     pub retention: Option<ShortRetention>,
+    /// Whether it had one server, although the other rounds have more.
+    pub is_single_node: bool,
 }
 
 #[derive(Default)]
@@ -62,6 +64,9 @@ impl Setup {
         seen.load_ms = seen.load_ms.min(busy_ms.unwrap_or(u64::MAX));
         seen.supplied_syncs
             .extend(self.syncs.iter().map(Point::to_string));
+        if self.is_single_node {
+            seen.situations.insert(cause::SINGLE_NODE.into());
+        }
         seen.has_short_interval = self.longer_interval.is_some();
         seen.logged
             .extend(finding.first_error.as_deref().map(cause::mask_quotation));

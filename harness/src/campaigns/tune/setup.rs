@@ -161,6 +161,7 @@ pub fn experiment(tuning: &Tuning, plan: &Plan, current: &ValidatedTest) -> Expe
         cells: cells.clone(),
         judged: sizing.judged.clone(),
         remarks: sizing.left_out.clone(),
+        is_quick: sizing.is_quick,
         ..Experiment::from_tuning(&tuning, sizing)
     };
     let state = if sizing.source.is_some() {

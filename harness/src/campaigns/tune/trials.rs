@@ -32,6 +32,7 @@ use systems::IntervalSetting;
 
 /// Share of the time budget for which the pilot loads a sample of the state.
 const PILOT_LOAD_SHARE: f64 = 0.01;
+const QUICK_PILOT_LOAD_TIME: Duration = Duration::from_secs(1);
 /// Maximum size of that sample.
 const MAX_PILOT_BYTES: u64 = 128 << 20;
 
@@ -235,7 +236,11 @@ impl Trials<'_> {
             self.provide_base(BASELINE).await?;
         }
         self.note("measuring how fast the store accepts writes");
-        let load_time = Duration::from_secs_f64(PILOT_LOAD_SHARE * self.tuning.budget_s);
+        let load_time = if self.sizing.is_quick {
+            QUICK_PILOT_LOAD_TIME
+        } else {
+            Duration::from_secs_f64(PILOT_LOAD_SHARE * self.tuning.budget_s)
+        };
         let mut piloted = if is_time(setting.unit) {
             self.loading(setting, self.design.prefill_bytes)?.0
         } else {

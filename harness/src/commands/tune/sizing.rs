@@ -16,6 +16,7 @@ use systems::IntervalSetting;
 
 /// Default state size, and the same for less than the default time. It is reduced if the store is too slow for it.
 const DEFAULT_STATE_BYTES: (u64, u64) = (64 << 20, 16 << 20);
+const QUICK_STATE_BYTES: u64 = 4 << 20;
 const MAX_VALUE_BYTES: u64 = 1 << 20;
 const MIN_STATE_BYTES: u64 = 1 << 20;
 const MAX_STATE_BYTES: u64 = 1 << 50;
@@ -169,12 +170,15 @@ pub fn new(args: &TuneArgs, checked: &ValidatedTest, setting: IntervalSetting) -
     }
     let cache = args.store.runs.join(CACHE);
     if sizing.has_crashes && !fixes_prefill(args) {
-        sizing.state_bytes = if args.budget() < DEFAULT_TIME {
+        sizing.state_bytes = if args.quick {
+            QUICK_STATE_BYTES
+        } else if args.budget() < DEFAULT_TIME {
             DEFAULT_STATE_BYTES.1
         } else {
             DEFAULT_STATE_BYTES.0
         };
     }
+    sizing.is_quick = args.quick;
     sizing.curves.clone_from(&args.curves);
     sizing.is_isolated &= !flags.shared_machine || spec.nodes == 1;
     if let Some(source) = &flags.source {

@@ -5,6 +5,7 @@ use super::LogLine;
 use crate::run::recovery::SECOND;
 use checker::fault_windows::FaultWindow;
 use checker::log_patterns::{LogPatterns, MAX_SHOWN_CHARS};
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use systems::described::description::LogRules;
 use systems::internal::BackgroundWork;
@@ -40,6 +41,8 @@ const LIBRARIES: [&str; 5] = [
 const AFTERMATH: u64 = SECOND;
 /// Background work counts as broken after this many failures without a fault, and no later success.
 const MIN_FAILURES: usize = 3;
+/// Go prints an empty line between a panic and its stack trace.
+const GO_TRACE_OFFSET: u64 = 2;
 
 pub fn add_patterns(patterns: LogPatterns, rules: &LogRules) -> LogPatterns {
     let caught = PROGRAMMING_ERRORS.iter().map(|text| (CAUGHT, *text));
@@ -60,6 +63,35 @@ pub fn add_patterns(patterns: LogPatterns, rules: &LogRules) -> LogPatterns {
 pub fn mask_line(line: &str) -> String {
     let shown = String::from_iter(line.trim_end().chars().take(MAX_SHOWN_CHARS));
     results::explore::kinds::mask(&systems::log_excerpt::readable(&shown))
+}
+
+/// Recognizes the errors of one log that an exploration has already reported.
+pub struct IgnoredErrors<'a> {
+    errors: &'a [String],
+    /// The number of the last line that had one.
+    last: Cell<Option<u64>>,
+}
+
+impl<'a> IgnoredErrors<'a> {
+    pub fn new(errors: &'a [String]) -> Self {
+        Self {
+            errors,
+            last: Cell::new(None),
+        }
+    }
+
+    /// Returns whether a line has such an error, or begins its stack trace, which would otherwise count as a panic of its own.
+    pub fn excuses(&self, number: u64, line: &str) -> bool {
+        if self.errors.contains(&mask_line(line)) {
+            self.last.set(Some(number));
+            return true;
+        }
+        let follows_error = self
+            .last
+            .get()
+            .is_some_and(|last| number <= last + GO_TRACE_OFFSET);
+        follows_error && line.starts_with("goroutine ")
+    }
 }
 
 /// What the other lines of one log say about those that match a pattern. Lines are identified by their numbers.
@@ -123,6 +155,21 @@ impl<'a> Context<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_ignored_panic_excuses_its_own_stack_trace_and_no_other() {
+        let errors = ["panic: tx closed".to_owned()];
+        let ignored = IgnoredErrors::new(&errors);
+        for (number, line, is_excused) in [
+            (1, "goroutine 1 [running]:", false),
+            (10, "panic: tx closed", true),
+            (11, "panic: index out of range", false),
+            (12, "goroutine 1 [running]:", true),
+            (13, "goroutine 1 [running]:", false),
+        ] {
+            assert_eq!(ignored.excuses(number, line), is_excused, "line {number}");
+        }
+    }
 
     /// Returns whether the first line is excused, in a log with a line every ten seconds and a fault that ends at this time.
     fn excuses_first(lines: &[&str], category: &str, healed_s: u64) -> bool {

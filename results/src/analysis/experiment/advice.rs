@@ -32,7 +32,7 @@ pub enum Outcome {
     /// Every variant misses a target.
     NoSetting,
     Unsure,
-    /// There is neither a target nor a current setting to improve on.
+    /// There is no target, and either no current setting to improve on or only a first look at it.
     NoTarget,
 }
 
@@ -66,7 +66,9 @@ impl Advice {
             .find(|row| experiment.variants[row.variant].is_current);
         let undecided = Vec::from_iter(rows.iter().filter(|row| advisor.is_undecided(row)));
         let (outcome, chosen) = match current {
-            None if !has_targets => (Outcome::NoTarget, None),
+            _ if !has_targets && (current.is_none() || experiment.is_quick) => {
+                (Outcome::NoTarget, None)
+            }
             Some(current) if acceptable.contains(&current) => {
                 let cheaper = Vec::from_iter(
                     acceptable

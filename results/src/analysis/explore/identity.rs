@@ -94,11 +94,16 @@ impl Cause {
             differences.extend(others.cloned().map(Difference::Kind));
         }
         if !self.differs.is_empty() {
-            let others = seen.differs.iter().filter(|field| {
-                !self.differs.contains(field)
-                    && !self.differs.iter().any(|own| own == part_of(field))
-            });
-            differences.extend(others.cloned().map(Difference::Field));
+            let is_listed = |field: &&String| {
+                let mut listed = self.differs.iter();
+                listed.any(|own| own == *field || own == part_of(field))
+            };
+            let (listed, others): (Vec<_>, Vec<_>) = seen.differs.iter().partition(is_listed);
+            // If a bug damages several parts, it is a matter of chance which further ones it reaches.
+            let spreads = !self.differs.iter().map(|own| part_of(own)).all_equal();
+            if !spreads || listed.is_empty() {
+                differences.extend(others.into_iter().cloned().map(Difference::Field));
+            }
             if seen.differs.is_empty() {
                 differences.push(Difference::Need("differs"));
             }

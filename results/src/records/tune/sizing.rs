@@ -54,6 +54,9 @@ pub struct Sizing {
     /// Whether the store can be timed in crash trials. Otherwise each trial is a run.
     #[doc(hidden)]
     pub has_crashes: bool,
+    /// Whether each cell gets one short trial, whatever the time budget.
+    #[doc(hidden)]
+    pub is_quick: bool,
     /// The rate of the background writes in runs.
     #[doc(hidden)]
     pub run_writes_per_s: f64,

@@ -50,6 +50,10 @@ impl Report<'_> {
             (Outcome::Unsure, _, None) => {
                 "The time ran out before the current setting was measured.".into()
             }
+            _ if self.experiment.is_quick => format!(
+                "This is a first look at {}, with one sample of each figure. For a recommendation, leave out --quick.",
+                pluralize(self.rows().len(), "setting")
+            ),
             _ => format!(
                 "{} measured; pass --rto or --rpo for a recommendation.",
                 match self.rows().len() {

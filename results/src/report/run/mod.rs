@@ -341,10 +341,14 @@ fn not_exercised(results: &Results) -> Section {
     if left_out.is_empty() {
         section.push_detail("The run exercised everything that shakedown tracks.")
     } else {
+        // The faults that were not asked for are the same long list in most runs, so only the page has them.
+        let mut in_terminal = left_out.clone();
+        in_terminal.retain(|sentence| !sentence.starts_with(super::NONE_PLANNED));
         section
             .explain("This run provides no evidence about the following. These gaps do not change the verdict; mandatory \
             coverage is enforced by the gates.")
-            .push(Block::List(texts(left_out)))
+            .push_detail(Block::List(texts(left_out)))
+            .in_terminal([Block::List(texts(in_terminal))])
     }
 }
 

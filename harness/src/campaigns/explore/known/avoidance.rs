@@ -6,6 +6,7 @@
 //! violations had in common is avoided too, so that one shallow bug does not end every round.
 //! An error that the servers only log needs no avoiding: once it is reported, its line is ignored.
 
+use super::super::cause::SINGLE_NODE;
 use itertools::Itertools;
 use nemesis::Kind;
 use nemesis::explore::{Action, Explorer};
@@ -38,7 +39,8 @@ const FAULTS_OF_ACTIONS: [(&str, &[&str]); 3] = [
 #[derive(Default)]
 pub(in super::super) struct LeftOut {
     pub faults: Avoided,
-    pub traffic: Vec<String>,
+    /// The kinds of traffic and of round that are not drawn.
+    pub draws: Vec<String>,
     pub short_interval: bool,
     /// The same in words, by the name of the finding.
     pub descriptions: BTreeMap<String, Vec<String>>,
@@ -298,7 +300,9 @@ impl LeftOut {
                     .into_iter()
                     .find(|kind| kind.name() == name)?,
             ),
-            Trigger::Traffic(name) => self.traffic.push(name.into()),
+            Trigger::Traffic(name) | Trigger::Situation(name @ SINGLE_NODE) => {
+                self.draws.push(name.into());
+            }
             Trigger::Task(name) => self.faults.tasks.push(name.into()),
             Trigger::Situation(name) => self.faults.situations.push(name.into()),
             Trigger::Scenario(MAIN_CHAIN) => return None,

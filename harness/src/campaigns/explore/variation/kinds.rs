@@ -1,5 +1,6 @@
 //! The kinds of round: what sets each apart besides its settings, and when it is due.
 
+use super::super::cause::SINGLE_NODE;
 use super::{Draft, set_unless_given};
 use crate::spec::{Adaptable, TestSpec};
 use nemesis::Kind;
@@ -59,7 +60,7 @@ static SPECIAL: [RoundKind; 5] = [
     RoundKind {
         first: 9,
         period: 12,
-        is_possible: |draft| promises(draft.system()).runs_alone && can_resize(draft),
+        is_possible: can_run_alone,
         apply: |spec| spec.nodes = 1,
         ..ORDINARY
     },
@@ -115,6 +116,11 @@ fn can_restore(draft: &Draft<'_>) -> bool {
         && draft.system().backups().is_some()
         && wants_backups(draft.request.explorer)
         && draft.request.check(spec).is_ok()
+}
+
+fn can_run_alone(draft: &Draft<'_>) -> bool {
+    let is_avoided = draft.request.without.iter().any(|name| name == SINGLE_NODE);
+    promises(draft.system()).runs_alone && can_resize(draft) && !is_avoided
 }
 
 /// Returns whether the cluster can get another node, and whether its size then matters to a scenario.

@@ -28,6 +28,8 @@ const CRASH_SHARES: (f64, f64) = (0.45, 0.8);
 const USUAL_VALUES: usize = 5;
 /// A crash trial needs no more time than this to be accurate, unless its cycle is long.
 const MAX_TRIAL_S: f64 = 60.0;
+/// The time of a crash trial in a quick tuning.
+const QUICK_TRIAL_S: f64 = 4.0;
 /// The longest log takes this multiple of a crash trial's time to fill at full speed. A cycle on a timer cannot be hurried, so all
 /// cycles that are watched together take that long.
 const FILLING_SHARE: f64 = 1.5;
@@ -194,6 +196,9 @@ impl Planner<'_> {
 
     /// Returns the time that one crash trial should take.
     fn trial_s(&self) -> f64 {
+        if self.sizing.is_quick {
+            return QUICK_TRIAL_S;
+        }
         let has_timed_runs = self
             .sizing
             .faults
@@ -319,6 +324,7 @@ impl Planner<'_> {
                 let wanted = match method {
                     _ if Some(variant) == reserve => 0,
                     Method::Check => 1,
+                    _ if sizing.is_quick => per_trial,
                     _ => MIN_SAMPLES * per_trial,
                 };
                 cells.push(Cell {

@@ -243,3 +243,15 @@ fn the_released_loop_over_planned_runs_ends_in_time_with_a_setting_that_meets_th
         );
     }
 }
+
+#[test]
+fn a_quick_tuning_takes_one_sample_of_the_current_interval_and_two_shorter_ones() {
+    let plan = plan(EVERY, "10000", |sizing, _| sizing.is_quick = true).unwrap();
+    assert_eq!(values(&plan), ["100", "1000", "10000"]);
+    assert!(plan.cells.iter().all(|cell| cell.wanted == 1));
+    for fault in FAULTS {
+        let cells = plan.cells.iter();
+        let timed = cells.filter(|cell| cell.fault == fault && cell.method != Method::Check);
+        assert_eq!(timed.count(), 3, "{fault}");
+    }
+}

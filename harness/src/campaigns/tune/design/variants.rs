@@ -58,9 +58,17 @@ impl Planner<'_> {
                 } else {
                     LOG_FILL
                 };
-            let (ladder, below) = self.ladder(current, reach * reachable);
-            values.extend(ladder.into_iter().map(|number| setting.unit.text(number)));
-            reserve = below.map(|number| setting.unit.text(number));
+            if self.sizing.is_quick {
+                // Shorter intervals are quickest to measure, and every second one of them spans the same range.
+                let below_current = current.map_or(reachable, |number| number as f64);
+                let (ladder, _) = self.ladder(current, below_current.min(reachable));
+                let alternate = ladder.into_iter().step_by(2);
+                values.extend(alternate.map(|number| setting.unit.text(number)));
+            } else {
+                let (ladder, below) = self.ladder(current, reach * reachable);
+                values.extend(ladder.into_iter().map(|number| setting.unit.text(number)));
+                reserve = below.map(|number| setting.unit.text(number));
+            }
             if self.design.fixed_writes.is_none() {
                 values.extend(self.sizing.store_default.clone());
             }

@@ -44,6 +44,22 @@ fn violations_that_look_alike_are_one_finding_until_controls_tie_each_to_its_own
 }
 
 #[test]
+fn an_entry_with_several_parts_matches_a_divergence_in_one_of_them_and_no_other() {
+    let signs = |fields: &[&str]| json!({"symptom": "wrong-data", "kinds": ["replicas-diverged"], "differs": fields});
+    let entry: Cause = from_value(signs(&["revision", "keys[].version"])).unwrap();
+    for (fields, is_matched) in [
+        (&["revision", "users"][..], true),
+        (&["keys[].version"], true),
+        (&["users"], false),
+        (&["keys[].lease"], false),
+        (&[], false),
+    ] {
+        let seen: Observation = from_value(signs(fields)).unwrap();
+        assert_eq!(entry.matches(&seen), is_matched, "{fields:?}");
+    }
+}
+
+#[test]
 fn a_divergence_is_told_by_its_fields_and_not_by_its_point() {
     let diverged = |round, field: &str, point| {
         let seen = json!({"kinds": ["replicas-diverged"], "differs": [field]});
