@@ -1,5 +1,5 @@
 about: a server crashes or restarts while another one is out of the cluster, so that its snapshot or its log has changes of the members
-weight: 4
+weight: 12
 steps:
   - name: {as: removed, from: followers}
   - name: {as: members, except: removed, count: all}

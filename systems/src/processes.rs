@@ -23,6 +23,7 @@ pub struct Processes {
     logs: Mutex<BTreeMap<NodeId, BTreeSet<PathBuf>>>,
     /// The restarts that nobody has taken yet.
     restarts: Mutex<BTreeMap<NodeId, Vec<Restarted>>>,
+    restart_locks: Mutex<BTreeMap<NodeId, Arc<tokio::sync::Mutex<()>>>>,
 }
 
 /// The moment at which a node's log passed from one server process to the next.
@@ -52,6 +53,7 @@ impl Processes {
             servers: Mutex::default(),
             logs: Mutex::default(),
             restarts: Mutex::default(),
+            restart_locks: Mutex::default(),
         }
     }
 
@@ -73,6 +75,13 @@ impl Processes {
         self.servers.lock().clear();
         self.logs.lock().clear();
         self.restarts.lock().clear();
+    }
+
+    /// Waits until nobody else is restarting a node's server. Two faults that are healed together would otherwise each start one.
+    #[doc(hidden)]
+    pub async fn lock_restart(&self, node: &NodeId) -> tokio::sync::OwnedMutexGuard<()> {
+        let lock = Arc::clone(self.restart_locks.lock().entry(node.clone()).or_default());
+        lock.lock_owned().await
     }
 
     /// Returns the restarts of a node's server since the last call.

@@ -237,6 +237,20 @@ fn slow_a_bug_in_snapshot_transfers_marks_only_the_cells_of_lag() {
 }
 
 #[test]
+fn a_quick_tuning_plans_three_intervals_and_takes_no_target() {
+    let sandbox = Sandbox::new();
+    let (code, stdout, stderr) = sandbox.run(&["tune", "--quick", "--plan"]);
+    assert_eq!(code, 0, "{stderr}");
+    assert_eq!(stdout.matches("checkpoint.every=").count(), 3, "{stdout}");
+    let (code, _, stderr) = sandbox.run(&["tune", "--quick", "--rto", "1s"]);
+    assert_ne!(code, 0);
+    assert!(
+        stderr.contains("--quick") && stderr.contains("--rto"),
+        "{stderr}"
+    );
+}
+
+#[test]
 fn a_state_beyond_the_prefill_of_a_run_is_planned_as_a_prediction() {
     let _permit = cluster_permit();
     let sandbox = Sandbox::new();

@@ -137,6 +137,7 @@ impl Context {
 
     /// Returns the live server process of a node, starting one if necessary.
     pub(crate) async fn running_or_started(&self, id: &NodeId) -> Result<Process> {
+        let _restarting = self.servers()?.processes().lock_restart(id).await;
         if let Some(process) = self.running(id).await? {
             return Ok(process);
         }

@@ -405,6 +405,8 @@ impl Node for FakeNode {
     }
 
     async fn spawn(&self, _program: &Program) -> testbed::Result<Process> {
+        // Other tasks run while a real process starts.
+        tokio::task::yield_now().await;
         let mut state = self.state.lock().unwrap();
         state.advance();
         state.record_action(format!("start {}", self.id));

@@ -92,6 +92,7 @@ impl Nemesis for Kill {
 
 /// Ensures that the old process is gone and a new one is running. Idempotent.
 pub(crate) async fn restart(ctx: &Context, old: &Process) -> Result<Process> {
+    let _restarting = ctx.servers()?.processes().lock_restart(&old.node).await;
     if let Some(new) = ctx.running(&old.node).await?.filter(|now| now != old) {
         return Ok(new);
     }

@@ -60,7 +60,8 @@ impl Runs<'_> {
         if left.is_some_and(|left| self.executor.total(next.expected) > left) {
             return Ok(None);
         }
-        let left = Span::whole_seconds(if experiment.budget_s.is_some() {
+        let uses_budget = experiment.budget_s.is_some() && !experiment.is_quick;
+        let left = Span::whole_seconds(if uses_budget {
             left.unwrap_or(remaining)
         } else {
             remaining

@@ -83,16 +83,20 @@ pub(super) fn needs_turn(violation: &Finding, summary: &Summary) -> bool {
     else {
         return true;
     };
-    let has_other_task = match (&violation.observation, &first.observation) {
+    first.is_record_of(violation)
+        || !first.is_reproduced
+        || !first.covers(violation)
+        || has_other_task(violation, first)
+}
+
+/// Returns whether the repeat of a divergence has run a task that the finding has not.
+fn has_other_task(repeat: &Finding, first: &Finding) -> bool {
+    match (&repeat.observation, &first.observation) {
         (Some(own), Some(others)) => {
             !first.identity().differs.is_empty() && !own.tasks.is_subset(&others.tasks)
         }
         _ => false,
-    };
-    first.is_record_of(violation)
-        || !first.is_reproduced
-        || !first.covers(violation)
-        || has_other_task
+    }
 }
 
 /// Returns the violation whose turn it is, by its index. A finding has one turn at a time.
@@ -108,13 +112,26 @@ fn next_turn(
             return None;
         }
         let mut turns_of_finding: u32 = merged.violations().map(|each| each.turns).sum();
-        if !merged.finding.has_control() {
+        let mut is_unreproduced = !own.is_reproduced;
+        if merged.finding.has_control() {
+            // If it keeps returning with other tasks although its trigger is avoided, one of those is probably a second cause.
+            let repeats = merged.repeats.iter();
+            let with_tasks =
+                Vec::from_iter(repeats.filter(|each| has_other_task(each, &merged.finding)));
+            let latest = with_tasks
+                .iter()
+                .max_by(|a, b| a.found_after_s.total_cmp(&b.found_after_s));
+            if own.turns == 0 && latest.is_some_and(|latest| latest.is_record_of(own)) {
+                turns_of_finding = turns_of_finding.saturating_sub(with_tasks.len() as u32);
+                is_unreproduced = false;
+            }
+        } else {
             turns_of_finding = turns_of_finding.saturating_sub(merged.repeats.len() as u32);
         }
         let rank = Rank {
             turns_of_finding,
             is_single: merged.repeats.is_empty(),
-            is_unreproduced: !own.is_reproduced,
+            is_unreproduced,
             own_turns: own.turns,
         };
         needs_turn(own, summary).then_some((rank, index))
@@ -390,6 +407,34 @@ mod tests {
             next(&[("bad index", 0, false), ("bad index", 2, true)]),
             Some(1)
         );
+    }
+
+    #[test]
+    fn a_divergence_that_keeps_returning_with_a_task_has_its_latest_repeat_reduced_first() {
+        let diverged = |round: u32, tasks: &[&str], turns: u32| {
+            let signs = json!({"kinds": ["replicas-diverged"], "differs": ["revision"]});
+            let mut seen = signs.clone();
+            seen["tasks"] = json!(tasks);
+            let finding = json!({"round": round.to_string(), "found_after_s": round, "cause": signs, "observation": seen, "turns": turns, "is_reproduced": turns > 0});
+            Violation {
+                finding: serde_json::from_value(finding).unwrap(),
+                ..Violation::default()
+            }
+        };
+        for (tasks, expected) in [(&["defragment"][..], 2), (&[], 0)] {
+            let waiting = [
+                diverged(0, &[], 1),
+                diverged(1, tasks, 0),
+                diverged(2, tasks, 0),
+            ];
+            let findings = waiting.iter().map(|each| Box::new(each.finding.clone()));
+            let summary = Summary::new(
+                &Default::default(),
+                &Vec::from_iter(findings.map(Entry::Finding)),
+            );
+            let (rank, index) = next_turn(&waiting, &[], &summary).unwrap();
+            assert_eq!((index, rank.is_urgent()), (expected, !tasks.is_empty()));
+        }
     }
 
     #[test]

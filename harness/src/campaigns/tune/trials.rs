@@ -347,8 +347,12 @@ impl Trials<'_> {
     }
 
     fn note(&self, what: &str) {
-        self.session
-            .progress()
-            .note(&format!("{} left; {what}", self.left()));
+        let progress = self.session.progress();
+        // A quick tuning ends long before its time budget.
+        if self.sizing.is_quick {
+            progress.note(what);
+        } else {
+            progress.note(&format!("{} left; {what}", self.left()));
+        }
     }
 }

@@ -37,6 +37,18 @@ async fn a_kill_is_journaled_injected_verified_and_healed() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn two_faults_that_are_healed_together_start_one_server() {
+    let cluster = FakeCluster::new(3);
+    let dir = tempfile::tempdir().unwrap();
+    let ctx = cluster.context(dir.path());
+    let old = ctx.server(&ctx.node_ids()[0]).unwrap();
+    let restart = || crate::kill::restart(&ctx, &old);
+    let (first, second) = tokio::join!(restart(), restart());
+    assert_eq!(first.unwrap(), second.unwrap());
+    assert_eq!(cluster.done(), "Kill n1 101\nstart n1");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_pause_of_a_majority_suspends_and_resumes_three_servers() {
     let plan = plan(vec![fault(1, Kind::Pause, Target::Majority)]);
     let trial = trial(&plan, &[], None).await;

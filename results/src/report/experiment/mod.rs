@@ -163,10 +163,16 @@ fn method(experiment: &Experiment, explanation: &str) -> Section {
         ""
     };
     let resume = Block::Command("resume with", format!("{}{more_time}", experiment.resume));
-    Section::new("method", "Method")
+    let section = Section::new("method", "Method")
         .push_detail(explanation)
-        .push_detail(facts)
-        .push(resume)
+        .push_detail(facts);
+    // A resume adds nothing to a quick tuning that is complete.
+    let is_complete = |cell| experiment.sample_count(cell) > 0;
+    if experiment.is_quick && experiment.cells.iter().all(is_complete) {
+        section
+    } else {
+        section.push(resume)
+    }
 }
 
 fn violation(check: &Check) -> Card {
