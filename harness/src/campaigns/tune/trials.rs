@@ -347,12 +347,15 @@ impl Trials<'_> {
     }
 
     fn note(&self, what: &str) {
-        let progress = self.session.progress();
-        // A quick tuning ends long before its time budget.
+        self.session.progress().note(&self.with_time_left(what));
+    }
+
+    /// Adds the remaining time to a progress message, unless this is a quick tuning, which ends long before its time budget.
+    fn with_time_left(&self, what: &str) -> String {
         if self.sizing.is_quick {
-            progress.note(what);
+            what.to_owned()
         } else {
-            progress.note(&format!("{} left; {what}", self.left()));
+            format!("{} left; {what}", self.left())
         }
     }
 }

@@ -69,7 +69,7 @@ impl Trials<'_> {
         self.provide_base(variant).await?;
         self.session
             .progress()
-            .phase(&format!("{} left; round {round}", self.left()), name);
+            .phase(&self.with_time_left(&format!("round {round}")), name);
 
         let checked = self.timed(variant)?;
         // Shorter loads only add noise to the costs, which is better than leaving out cells.
