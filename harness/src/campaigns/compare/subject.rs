@@ -240,8 +240,8 @@ fn circumstances(stored: &SavedSpec) -> Result<BTreeMap<String, String>> {
 /// Returns the series of a version, such as 0.1. Its runs are comparable, so that an upgrade keeps a baseline usable.
 fn series(version: &str) -> &str {
     match version.rsplit_once('.') {
-        // 0.2 has the metrics of 0.1.
-        Some(("0.2", _)) => "0.1",
+        // These have the metrics of 0.1. The ones that 0.3 has corrected are told apart in each run's results.
+        Some(("0.2" | "0.3", _)) => "0.1",
         Some((series, _)) => series,
         None => version,
     }
