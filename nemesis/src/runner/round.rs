@@ -291,20 +291,10 @@ impl<'r, 'a> Round<'r, 'a> {
     /// Waits until the observer has verified the servers, and returns whether it has.
     async fn verify(&self) -> Result<bool> {
         let (run, began) = (self.run, Instant::now());
-        // Nothing is verified while a member is missing.
-        if (run.unhealed.lock().iter())
-            .any(|pending| matches!(pending.fault.kind, Kind::Members | Kind::Wipe))
-        {
-            return Ok(false);
-        }
+        let unhealed = Vec::from_iter(run.unhealed.lock().iter().map(|each| each.fault.kind));
         let startup_timeout = run.ctx.servers()?.answers_within();
-        // No failure can be proved while a task is not undone, so only a prompt recovery is worth waiting for.
-        let has_unfinished_task =
-            (run.unhealed.lock().iter()).any(|pending| pending.fault.kind == Kind::Maintenance);
-        let timeout = if has_unfinished_task {
-            startup_timeout
-        } else {
-            VERIFICATION_TIMEOUT + 2 * startup_timeout
+        let Some(timeout) = verification_timeout(&unhealed, startup_timeout) else {
+            return Ok(false);
         };
         self.explorer.set_activity("verify");
         self.load.set_needed(false);
@@ -409,5 +399,39 @@ impl<'r, 'a> Round<'r, 'a> {
                 .episodes
                 .push(episode.with_released_fields());
         }
+    }
+}
+
+/// Returns how long to wait for the verdict of an episode that has left some faults unhealed, or `None` if it can have none.
+fn verification_timeout(unhealed: &[Kind], startup_timeout: Duration) -> Option<Duration> {
+    if unhealed.contains(&Kind::Members) || unhealed.contains(&Kind::Wipe) {
+        // Nothing is verified while a member is missing.
+        None
+    } else if unhealed.contains(&Kind::Maintenance) {
+        // No failure can be proved while a task is not undone, so only a prompt recovery is worth waiting for.
+        Some(startup_timeout)
+    } else {
+        Some(VERIFICATION_TIMEOUT + 2 * startup_timeout)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_missing_member_or_an_unfinished_task_shortens_the_wait_for_a_verdict() {
+        let timeout_s = |unhealed: &[Kind]| {
+            verification_timeout(unhealed, Duration::from_secs(30)).map(|time| time.as_secs())
+        };
+        assert_eq!(timeout_s(&[]), Some(150));
+        assert_eq!(timeout_s(&[Kind::Kill, Kind::Maintenance]), Some(30));
+        assert_eq!(timeout_s(&[Kind::Maintenance, Kind::Wipe]), None);
+        let shortening = Kind::ALL
+            .into_iter()
+            .filter(|kind| timeout_s(&[*kind]) != Some(150));
+        let mut names = Vec::from_iter(shortening.map(|kind| kind.to_string()));
+        names.sort();
+        assert_eq!(names, ["maintenance", "members", "wipe"]);
     }
 }

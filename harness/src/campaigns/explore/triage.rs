@@ -12,7 +12,7 @@ use crate::exit::Result;
 use crate::run_store::remove_data;
 use crate::spec::TestSpec;
 use results::RunDir;
-use results::explore::{Cause, Entry, Finding, KnownFinding, Summary};
+use results::explore::{Cause, Entry, Finding, KnownFinding, MergedFinding, Summary};
 use std::time::{Duration, Instant};
 use testbed::disk::Point;
 
@@ -68,6 +68,24 @@ struct Rank {
 }
 
 impl Rank {
+    fn new(violation: &Finding, merged: &MergedFinding) -> Self {
+        let turns: u32 = merged.violations().map(|each| each.turns).sum();
+        let mut rank = Rank {
+            turns_of_finding: turns,
+            is_single: merged.repeats.is_empty(),
+            is_unreproduced: !violation.is_reproduced,
+            own_turns: violation.turns,
+        };
+        if !merged.finding.has_control() {
+            rank.turns_of_finding = turns.saturating_sub(merged.repeats.len() as u32);
+        } else if let Some(repeats) = repeats_of_second_cause(violation, merged) {
+            rank.turns_of_finding = turns.saturating_sub(repeats);
+            // Those repeats have reproduced it.
+            rank.is_unreproduced = false;
+        }
+        rank
+    }
+
     fn is_urgent(&self) -> bool {
         self.turns_of_finding == 0 && !self.is_single
     }
@@ -99,6 +117,17 @@ fn has_other_task(repeat: &Finding, first: &Finding) -> bool {
     }
 }
 
+/// If a divergence keeps returning with other tasks although its trigger is avoided, one of those is probably a second cause. Returns
+/// the number of such repeats, if this violation is the latest of them and has had no turn.
+fn repeats_of_second_cause(violation: &Finding, merged: &MergedFinding) -> Option<u32> {
+    let repeats = merged.repeats.iter();
+    let with_tasks = Vec::from_iter(repeats.filter(|each| has_other_task(each, &merged.finding)));
+    let latest = with_tasks
+        .iter()
+        .max_by(|a, b| a.found_after_s.total_cmp(&b.found_after_s))?;
+    (violation.turns == 0 && latest.is_record_of(violation)).then_some(with_tasks.len() as u32)
+}
+
 /// Returns the violation whose turn it is, by its index. A finding has one turn at a time.
 fn next_turn(
     waiting: &[Violation],
@@ -111,30 +140,7 @@ fn next_turn(
         if being_tried.iter().any(|other| merged.has(other)) {
             return None;
         }
-        let mut turns_of_finding: u32 = merged.violations().map(|each| each.turns).sum();
-        let mut is_unreproduced = !own.is_reproduced;
-        if merged.finding.has_control() {
-            // If it keeps returning with other tasks although its trigger is avoided, one of those is probably a second cause.
-            let repeats = merged.repeats.iter();
-            let with_tasks =
-                Vec::from_iter(repeats.filter(|each| has_other_task(each, &merged.finding)));
-            let latest = with_tasks
-                .iter()
-                .max_by(|a, b| a.found_after_s.total_cmp(&b.found_after_s));
-            if own.turns == 0 && latest.is_some_and(|latest| latest.is_record_of(own)) {
-                turns_of_finding = turns_of_finding.saturating_sub(with_tasks.len() as u32);
-                is_unreproduced = false;
-            }
-        } else {
-            turns_of_finding = turns_of_finding.saturating_sub(merged.repeats.len() as u32);
-        }
-        let rank = Rank {
-            turns_of_finding,
-            is_single: merged.repeats.is_empty(),
-            is_unreproduced,
-            own_turns: own.turns,
-        };
-        needs_turn(own, summary).then_some((rank, index))
+        needs_turn(own, summary).then(|| (Rank::new(own, merged), index))
     });
     ranked.min()
 }
