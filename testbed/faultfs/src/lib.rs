@@ -112,7 +112,7 @@ pub fn unavailable() -> Option<String> {
     let device = OpenOptions::new().read(true).write(true).open("/dev/fuse");
     device
         .err()
-        .map(|error| format!("/dev/fuse can't be opened: {error}"))
+        .map(|error| format!("cannot open /dev/fuse: {error}"))
 }
 
 impl Disk {
