@@ -146,7 +146,7 @@ impl<'a> Quotations<'a> {
     }
 
     fn is_routine(&self, line: &str) -> bool {
-        self.first_seen(&kind(line)) == Some(FirstSeen::InHealthyStart)
+        !is_bare_exception(line) && self.first_seen(&kind(line)) == Some(FirstSeen::InHealthyStart)
     }
 
     /// Returns the warning or error that best explains a server's bad state. [`Relevance`] decides. Among equals,
@@ -240,6 +240,15 @@ pub fn errors_only_after(logs: &ServerLogs, since: u64) -> BTreeMap<String, Stri
         .take(MAX_KINDS)
         .map(|(kind, line)| (kind, quote(&line)))
         .collect()
+}
+
+/// Returns whether a line is only the class of a Java exception. That tells nothing about where it was thrown: a healthy start logs the
+/// same `java.io.EOFException` for a closed connection as a crash does for an empty file.
+fn is_bare_exception(line: &str) -> bool {
+    let is_class = line
+        .chars()
+        .all(|c| c.is_alphanumeric() || "._$".contains(c));
+    is_class && line.contains('.') && line.ends_with("Exception")
 }
 
 fn reports_fault(line: &str) -> bool {
@@ -362,6 +371,25 @@ mod tests {
             let quotation = quotations.for_finding(&crash_loop, 60 * SECOND).unwrap();
             assert!(quotation.starts_with(cause), "{quotation}");
         });
+    }
+
+    #[test]
+    fn an_exit_is_explained_by_an_exception_whose_class_alone_a_healthy_start_has_logged() {
+        let wrapper = "ERROR unable to load the database";
+        for (error, expected) in [
+            ("java.io.EOFException", "java.io.EOFException"),
+            ("java.io.IOException: no plugins", wrapper),
+        ] {
+            with_log(&[(0, error), (21, wrapper), (21, error)], |quotations| {
+                let crash_loop = Finding {
+                    symptom: "crash-loop".into(),
+                    error: Some(error.into()),
+                    ..finding()
+                };
+                let quotation = quotations.for_finding(&crash_loop, 60 * SECOND).unwrap();
+                assert!(quotation.starts_with(expected), "{quotation}");
+            });
+        }
     }
 
     #[test]

@@ -398,15 +398,17 @@ impl Finding {
         self.symptom == other.symptom && is_at_same_place
     }
 
-    /// Returns whether its steps are known to cause it: they have failed again, and the same load has passed without them. Until then,
-    /// no trigger is named or avoided.
+    /// Returns whether its steps are known to cause it: they have failed again, and the same load has passed without them or without
+    /// one of their tasks. Until then, no trigger is named or avoided.
     #[doc(hidden)]
     pub fn has_control(&self) -> bool {
         let is_control = |attempt: &Attempt| {
             attempt.change == NO_FAULTS && !attempt.failed && !attempt.is_undecided
         };
         let needs_none = self.conditions == "no-fault" || !self.is_reduction_unfinished;
-        self.is_reproduced && (needs_none || self.attempts.iter().any(is_control))
+        // A cause names a task only if a run has passed without it.
+        let needs_task = self.cause.iter().any(|cause| cause.task.is_some());
+        self.is_reproduced && (needs_none || needs_task || self.attempts.iter().any(is_control))
     }
 
     /// Returns whether either matches the other.

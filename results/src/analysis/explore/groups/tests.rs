@@ -146,3 +146,11 @@ fn a_group_is_accepted_with_one_narrow_entry_for_each_place() {
         .map(|each| each.entry().matches.injection.unwrap().point);
     assert_eq!(Vec::from_iter(points), ["p", "q"]);
 }
+
+#[test]
+fn a_run_that_has_passed_without_a_task_is_a_control() {
+    let unfinished = json!({"is_reproduced": true, "is_reduction_unfinished": true});
+    let has_control = |needs| violation("a", json!({}), needs, unfinished.clone()).has_control();
+    assert!(has_control(json!({"task": "demote"})));
+    assert!(!has_control(kill_at("after create log")));
+}
