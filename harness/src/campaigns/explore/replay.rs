@@ -69,6 +69,16 @@ impl Replay {
         }
     }
 
+    /// Drops the steps that a failing repetition has not reached. Its controls would miss them too, and could then never pass.
+    pub fn keep_steps_taken_by(&mut self, episode: &Episode) {
+        if episode.abandoned.is_some()
+            && let Some(taken) = &episode.scenario
+            && !taken.is_empty()
+        {
+            self.scenario = taken.clone();
+        }
+    }
+
     pub fn hits(&self) -> Vec<(Site, Action)> {
         self.scenario.hits()
     }
@@ -431,6 +441,18 @@ mod tests {
             ..TestSpec::default()
         };
         Replay::new(&[episode()], &round)
+    }
+
+    #[test]
+    fn a_failure_that_has_missed_a_point_keeps_only_the_steps_that_it_has_taken() {
+        let mut taken = episode();
+        taken.scenario = Some(replay().with_one_link()[0].replay.scenario.clone());
+        for (abandoned, hits) in [(None, 2), (Some("no server reached it".to_owned()), 1)] {
+            taken.abandoned = abandoned;
+            let mut replay = replay();
+            replay.keep_steps_taken_by(&taken);
+            assert_eq!(replay.hits().len(), hits);
+        }
     }
 
     #[test]

@@ -189,7 +189,7 @@ impl<'a> Trials<'a> {
 
     fn evaluate(
         &mut self,
-        replay: Replay,
+        mut replay: Replay,
         run: CheckedRun,
         mut episodes: Vec<Episode>,
         wanted: u32,
@@ -250,6 +250,9 @@ impl<'a> Trials<'a> {
         // The fields only identify a divergence that has no other sign.
         if self.seen.kinds != [kinds::DIVERGED] {
             self.seen.differs.clear();
+        }
+        if let (Some(0), Some(first)) = (culprit, &episode) {
+            replay.keep_steps_taken_by(first);
         }
         Ok(Trial::Failed(Box::new(Failing {
             replay,
