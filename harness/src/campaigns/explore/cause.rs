@@ -27,8 +27,6 @@ pub(super) const COMMON_KINDS: [&str; 6] = [
 /// The situation of a round for which the search has reduced the cluster to one server.
 pub(super) const SINGLE_NODE: &str = "single-node";
 
-const NOT_CAUSAL: &str = "causality-violation";
-
 /// What clients and backups see if they read from a replica that differs.
 const READS_OF_WRONG_REPLICA: [&str; 5] = [
     kinds::STALE_READ,
@@ -175,11 +173,11 @@ pub(crate) fn signs(results: &Results) -> Observation {
         .extend(outcome::symptoms(results).first().map(|(worst, _)| *worst));
     seen.kinds = seen.kinds.into_iter().unique().collect();
     seen.errors = seen.errors.into_iter().unique().collect();
-    // Once data are lost or differ, watchers and the readers of `causal` only see that in other ways.
+    // Once data are lost or differ, watchers only see that in other ways.
     let is_damage = |kind: &String| [kinds::LOST_WRITE, kinds::DIVERGED].contains(&kind.as_str());
     if seen.kinds.iter().any(is_damage) {
         seen.kinds
-            .retain(|kind| !kinds::OF_WATCHES.contains(&kind.as_str()) && kind != NOT_CAUSAL);
+            .retain(|kind| !kinds::OF_WATCHES.contains(&kind.as_str()));
     }
     let about_replicas = [DIGEST_CHECK, replicas::CHECK].map(|check| results.checks.get(check));
     let mut fields = about_replicas.into_iter().flatten();
@@ -361,11 +359,6 @@ mod tests {
             "violation",
             json!({"anomaly": "lost-write", "description": ""}),
         );
-        let not_causal = with(
-            "causal",
-            "violation",
-            json!({"anomaly": NOT_CAUSAL, "description": ""}),
-        );
         let traceback = with(
             "log-patterns",
             "found",
@@ -380,8 +373,6 @@ mod tests {
                 &["crash-loop: bad record #"],
             ),
             (vec![failure("stalled")], &["stalled"]),
-            (vec![not_causal.clone()], &[NOT_CAUSAL]),
-            (vec![not_causal, lost.clone()], &["lost-write"]),
             (
                 vec![exit, traceback, lost],
                 &["lost-write", "crash: KeyError: #"],

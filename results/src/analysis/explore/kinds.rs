@@ -24,6 +24,7 @@ pub const STALE_READ: &str = "stale-read";
 pub const STALLED: &str = "stalled";
 const BROKEN_DECLARATION: &str = "durability-violation";
 const CONTRADICTED_READ: &str = "contradicted-read";
+const NOT_CAUSAL: &str = "causality-violation";
 /// A check that names no anomaly has the kind `NAME-violation`.
 const OF_CHECK: &str = "-violation";
 
@@ -158,7 +159,7 @@ pub fn with_consequences(kinds: &[String]) -> Vec<String> {
     while let Some(kind) = all.get(next) {
         let consequences: &[&str] = match kind.as_str() {
             BROKEN_DECLARATION => &[LOST_WRITE],
-            LOST_WRITE => &[STALE_READ, CONTRADICTED_READ, DIVERGED],
+            LOST_WRITE => &[STALE_READ, CONTRADICTED_READ, DIVERGED, NOT_CAUSAL],
             STALE_READ => &["stale-list-read", NOT_LINEARIZABLE],
             "duplicate-append" | "reordered-append" => &[CONTRADICTED_READ, DIVERGED],
             CRASH_LOOP => &[CRASH],

@@ -154,3 +154,11 @@ fn a_run_that_has_passed_without_a_task_is_a_control() {
     assert!(has_control(json!({"task": "demote"})));
     assert!(!has_control(kill_at("after create log")));
 }
+
+#[test]
+fn a_lost_write_covers_the_causality_violation_that_it_causes_but_not_the_reverse() {
+    let seen = |kinds: &[&str]| violation("a", json!({"kinds": kinds}), json!({}), reduced());
+    let (lost, not_causal) = (seen(&["lost-write"]), seen(&["causality-violation"]));
+    assert!(lost.covers(&not_causal));
+    assert!(!not_causal.covers(&lost));
+}
