@@ -599,7 +599,11 @@ fn online(
     }
     let spec = &prepared.spec;
     let checkers = super::workload::checkers(&spec.workloads)?;
-    let budget = spec.check_budget();
+    let budget = if prepared.explorer.is_some() {
+        super::online::budget_in_exploration(spec.check_budget())
+    } else {
+        spec.check_budget()
+    };
     let may_be_excused = move || losses.as_ref().is_some_and(|watch| watch.may_have_lost());
     OnlineCheckers::start_unless(
         &checkers,

@@ -17,6 +17,18 @@ pub use crate::compat::run_online::*;
 /// Maximum number of queued events. Beyond this, online checking is abandoned so that it cannot exhaust the memory.
 const MAX_QUEUED_EVENTS: usize = 500_000;
 
+/// Maximum memory of an online checker in an exploration. Its crashes leave many writes indeterminate, and a search of their orders
+/// would take the CPU and the memory from the other rounds. The check of the recorded file has the whole budget, and faster procedures.
+const MAX_MEMORY_IN_EXPLORATION: usize = 16 << 20;
+
+/// Returns the share of a run's budget that its online checkers get in an exploration.
+pub(super) fn budget_in_exploration(budget: Budget) -> Budget {
+    Budget {
+        memory: budget.memory.min(MAX_MEMORY_IN_EXPLORATION),
+        ..budget
+    }
+}
+
 /// The online checkers of a run in progress.
 pub struct OnlineCheckers {
     events: Events,
@@ -191,6 +203,47 @@ mod tests {
         }
         let reason = &watch.early().unwrap().reason;
         assert!(reason.starts_with("key 1 "), "{reason}");
+    }
+
+    #[test]
+    fn an_exploration_leaves_many_indeterminate_appends_to_the_check_of_the_file() {
+        let key = || Key::Int(1);
+        let append = |value: i64| (value as u64, Op::Append { key: key(), value });
+        let (appends, read) = (|| (1..=12).map(append), (0, Op::List { key: key() }));
+        let timeout = || Phase::Info(checker::Reason::new("timeout"));
+        let phases = appends()
+            .map(|each| (Phase::Invoke, each))
+            .chain(appends().map(|each| (timeout(), each)))
+            .chain([
+                (Phase::Invoke, read.clone()),
+                (Phase::Ok(Ret::List(Vec::from_iter((1..=12).rev()))), read),
+            ]);
+        let events = phases
+            .zip(0..)
+            .map(|((phase, (process, op)), index)| Event {
+                index,
+                time: index,
+                process: ProcessId(process),
+                phase,
+                op,
+            });
+        let history = checker::History {
+            events: events.collect(),
+            ..Default::default()
+        };
+        let checkers = checker::checkers_for("log").unwrap();
+        let budget = budget_in_exploration(Budget::default());
+        let (checker, mut online) = checkers
+            .iter()
+            .find_map(|each| Some((each, each.watch(budget)?)))
+            .unwrap();
+        history
+            .events
+            .iter()
+            .for_each(|event| online.observe(event));
+        let reason = online.finish().unknown_reason();
+        assert_eq!(reason, Some(checker::UnknownReason::MemoryLimit));
+        assert_eq!(checker.check(&history, budget).valid, Validity::Valid);
     }
 
     #[test]

@@ -446,7 +446,9 @@ mod tests {
     #[test]
     fn a_failure_that_has_missed_a_point_keeps_only_the_steps_that_it_has_taken() {
         let mut taken = episode();
-        taken.scenario = Some(replay().with_one_link()[0].replay.scenario.clone());
+        let steps =
+            "steps: [{inject: {phase: steady, hits: [{action: kill, at: after write snap}]}}]";
+        taken.scenario = Some(Scenario::parse("taken", steps, "test").unwrap());
         for (abandoned, hits) in [(None, 2), (Some("no server reached it".to_owned()), 1)] {
             taken.abandoned = abandoned;
             let mut replay = replay();
