@@ -69,11 +69,11 @@ impl Replay {
         }
     }
 
-    /// Drops the steps that a failing repetition has not reached. Its controls would miss them too, and could then never pass.
+    /// Drops the points that a failing repetition has not reached. The failure does not need them, and a control that misses one
+    /// could never pass.
     pub fn keep_steps_taken_by(&mut self, episode: &Episode) {
-        if episode.abandoned.is_some()
-            && let Some(taken) = &episode.scenario
-            && !taken.is_empty()
+        if let Some(taken) = &episode.scenario
+            && (1..self.hits().len()).contains(&taken.hits().len())
         {
             self.scenario = taken.clone();
         }
@@ -445,15 +445,20 @@ mod tests {
 
     #[test]
     fn a_failure_that_has_missed_a_point_keeps_only_the_steps_that_it_has_taken() {
-        let mut taken = episode();
-        let steps =
-            "steps: [{inject: {phase: steady, hits: [{action: kill, at: after write snap}]}}]";
-        taken.scenario = Some(Scenario::parse("taken", steps, "test").unwrap());
-        for (abandoned, hits) in [(None, 2), (Some("no server reached it".to_owned()), 1)] {
-            taken.abandoned = abandoned;
+        for (steps, expected_hits) in [
+            (
+                "{inject: {phase: steady, hits: [{action: kill, at: after write snap}]}}",
+                1,
+            ),
+            // A failure before the first point is for the control without faults to explain.
+            ("{wait: {ms: 100}}", 2),
+        ] {
+            let mut taken = episode();
+            let steps = format!("steps: [{steps}]");
+            taken.scenario = Some(Scenario::parse("taken", &steps, "test").unwrap());
             let mut replay = replay();
             replay.keep_steps_taken_by(&taken);
-            assert_eq!(replay.hits().len(), hits);
+            assert_eq!(replay.hits().len(), expected_hits);
         }
     }
 
