@@ -364,7 +364,7 @@ mod tests {
     #[test]
     fn a_reproduced_finding_is_not_avoided_before_the_load_alone_has_passed() {
         let with_attempts = |attempts| {
-            let cause = json!({"task": "backup"});
+            let cause = json!({"conditions": "lost-data"});
             avoided(
                 &[],
                 json!({"cause": cause, "is_reproduced": true, "is_reduction_unfinished": true, "attempts": attempts}),
@@ -372,7 +372,7 @@ mod tests {
         };
         let control = |is_undecided| json!([{"change": "no faults", "failed": false, "is_undecided": is_undecided, "repetitions": 0, "run": ""}]);
         assert!(with_attempts(json!([])).is_empty() && with_attempts(control(true)).is_empty());
-        assert_eq!(with_attempts(control(false)), ["the task `backup`"]);
+        assert_eq!(with_attempts(control(false)), ["power-loss at any moment"]);
     }
 
     #[test]
