@@ -158,10 +158,13 @@ fn killed_at_any_moment(environment: &str, user: &User) -> CaseResult {
         return Err(format!("three nodes and a controller in {namespaces:?}").into());
     }
     run.kill()?;
-    let remaining: Vec<_> = namespaces_in_use()
-        .intersection(&namespaces)
-        .cloned()
-        .collect();
+    // An exiting process leaves its namespaces last, and the kernel gives their numbers to those of other tests.
+    let (mut remaining, deadline) = (namespaces, Instant::now() + TIMEOUT);
+    while !remaining.is_empty() && Instant::now() < deadline {
+        let in_use = namespaces_in_use();
+        remaining.retain(|namespace| in_use.contains(namespace));
+        std::thread::sleep(Duration::from_millis(5));
+    }
     let after = mounts_and_interfaces()?;
     let added: Vec<_> = after.difference(&before).collect();
     match (remaining.is_empty(), added.is_empty()) {
