@@ -45,14 +45,17 @@ fn a_schedule_holds_a_thread_in_the_window_of_a_race() {
         sandbox.write("spec.yaml", &format!("{{system: threads.yaml, nodes: 1, time: 7s, quiet: 0s, workloads: [register], prefill: 0B, nemesis: [], schedule: [{holds}]}}"));
     };
     schedule(WINDOW);
-    assert!(
-        run(
-            &sandbox,
-            "test spec.yaml --set mistake=replaced-in-two-steps",
-            INVALID
-        )
-        .contains("linearizable: invalid")
-    );
+    // The holds of one run are not independent, and all of them may miss.
+    let command = [
+        "test",
+        "spec.yaml",
+        "--set",
+        "mistake=replaced-in-two-steps",
+    ];
+    let mut runs = (0..3).map(|_| sandbox.run(&command));
+    let (code, stdout, stderr) = runs.find(|(code, ..)| *code != VALID).unwrap();
+    assert_eq!(code, INVALID, "{stdout}{stderr}");
+    assert!(stdout.contains("linearizable: invalid"), "{stdout}");
     schedule("before call threads::Store::change");
     run(&sandbox, "test spec.yaml", VALID);
 }
