@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 const IDLE_TIMEOUT: Duration = Duration::from_millis(20);
 /// Maximum duration of a capture, for a sender that keeps streaming small messages.
 const MAX_DURATION: Duration = Duration::from_millis(150);
-/// Maximum duration of a capture while bulk data flows.
+/// Maximum duration of a capture while bulk data flows or a segment is missing.
 const MAX_BULK_DURATION: Duration = Duration::from_secs(2);
 /// A transfer is bulk if it sends [`BULK_BYTES`] in full segments within this period. The capture then lasts for at
 /// least another period, so that a short stall on a busy machine does not truncate a large request.
@@ -51,8 +51,9 @@ impl Capture {
         }
     }
 
-    pub fn is_complete(&self, now: Instant) -> bool {
-        if now < self.bulk_until {
+    /// Returns whether the request counts as complete. A gap is filled only after the sender's retransmission timeout.
+    pub fn is_complete(&self, now: Instant, has_gap: bool) -> bool {
+        if has_gap || now < self.bulk_until {
             return now >= self.started + MAX_BULK_DURATION;
         }
         now >= self.last_data + IDLE_TIMEOUT || now >= self.started + MAX_DURATION

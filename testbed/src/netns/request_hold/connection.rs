@@ -8,6 +8,7 @@ use super::Step;
 use super::capture::Capture;
 use crate::netns::reset;
 use crate::netns::segment::{ACK, Flow, MAX_PAYLOAD_BYTES, PSH, RST, Segment, distance, later};
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
@@ -28,6 +29,8 @@ pub(super) struct Connection {
     /// The sequence number of the first byte of `data`.
     start: u32,
     data: Vec<u8>,
+    /// Segments that have arrived after a gap, by their offset. A sender on several CPUs reorders its segments.
+    early: BTreeMap<usize, Vec<u8>>,
     /// The next sequence number that the sender expects.
     sender_expects: u32,
     /// The next sequence number that the receiver expects.
@@ -65,6 +68,7 @@ impl Connection {
             round,
             start: first.seq,
             data: Vec::new(),
+            early: BTreeMap::new(),
             sender_expects: first.ack,
             receiver_expects: first.seq,
             receiver_end: first.ack,
@@ -82,7 +86,7 @@ impl Connection {
     }
 
     pub fn held_bytes(&self) -> usize {
-        self.data.len()
+        self.data.len() + self.early.values().map(Vec::len).sum::<usize>()
     }
 
     pub fn release(&mut self, now: Instant) {
@@ -97,7 +101,7 @@ impl Connection {
         }
     }
 
-    /// Keeps and acknowledges the segment's in-order data, and returns the number of new bytes.
+    /// Keeps and acknowledges the segment's data, and returns the number of bytes that are newly in order.
     pub fn on_sender_segment(&mut self, segment: &Segment, step: &mut Step) -> usize {
         if segment.has(RST) {
             self.capture = None;
@@ -115,19 +119,39 @@ impl Connection {
         if segment.payload.is_empty() {
             return 0;
         }
-        // Data after a gap is discarded. The duplicate acknowledgement makes the sender retransmit it.
-        let new_data = distance(segment.seq, end)
-            .and_then(|known_bytes| segment.payload.get(known_bytes..))
-            .filter(|new_data| new_data.len() <= step.free_bytes)
-            .unwrap_or_default();
-        if !new_data.is_empty() {
-            capture.record(new_data.len(), step.now);
-            self.data.extend_from_slice(new_data);
+        let captured_before = self.data.len();
+        let is_new = distance(end, segment.end()).is_some_and(|bytes| bytes > 0);
+        if is_new && segment.payload.len() <= step.free_bytes {
+            capture.record(segment.payload.len(), step.now);
+            self.keep(segment);
         }
         let end = self.seq_at(self.data.len());
         let reply = Segment::acknowledgement(self.flow.reversed(), self.sender_expects, end);
         step.to_sender.push(reply.to_frame());
-        new_data.len()
+        self.data.len() - captured_before
+    }
+
+    /// Stores a segment's payload, and appends to the data whatever is then in order.
+    fn keep(&mut self, segment: &Segment) {
+        let (offset, payload) = match distance(self.start, segment.seq) {
+            Some(offset) => (offset, segment.payload),
+            // The segment starts with bytes that were forwarded before the seizure.
+            None => {
+                let forwarded = distance(segment.seq, self.start).unwrap_or_default();
+                (0, segment.payload.get(forwarded..).unwrap_or_default())
+            }
+        };
+        let stored = self.early.entry(offset).or_default();
+        if payload.len() > stored.len() {
+            *stored = payload.to_vec();
+        }
+        while let Some(next) = self.early.first_entry()
+            && let Some(known_bytes) = self.data.len().checked_sub(*next.key())
+        {
+            let payload = next.remove();
+            self.data
+                .extend_from_slice(payload.get(known_bytes..).unwrap_or_default());
+        }
     }
 
     /// Absorbs a segment of the receiver, and returns the number of delivered bytes that it newly acknowledges.
@@ -159,7 +183,7 @@ impl Connection {
         let is_complete = self
             .capture
             .as_ref()
-            .is_some_and(|capture| capture.is_complete(step.now));
+            .is_some_and(|capture| capture.is_complete(step.now, !self.early.is_empty()));
         if is_complete || !self.is_capturing() {
             self.reset_sender(step);
         }
@@ -174,6 +198,7 @@ impl Connection {
 
     /// Aborts the connection at the sender. Idempotent.
     pub fn reset_sender(&mut self, step: &mut Step) {
+        self.early.clear();
         if self.capture.take().is_some() {
             let reset = Segment::reset(self.flow.reversed(), self.sender_expects);
             step.to_sender.push(reset.to_frame());

@@ -113,16 +113,38 @@ fn data_is_kept_once_and_in_order() {
         (6, b"ghi", 3),
         (0, b"abc", 3),
         (2, b"cde", 5),
+        (4, b"efg", 9),
+        (12, b"mno", 9),
     ] {
         bench.send(request(1, offset, payload));
         assert_eq!(last(&bench.step.to_sender), ack(end));
     }
-    assert_eq!(bench.hold.status().bytes, 5);
+    assert_eq!(bench.hold.status().bytes, 9);
     bench.hold.release(bench.step.now);
     assert!(!bench.hold.status().is_capturing);
     bench.advance(1);
     assert!(last(&bench.step.to_sender).has(RST));
-    assert_eq!(bench.take_delivered(), b"abcde");
+    assert_eq!(bench.take_delivered(), b"abcdefghi");
+}
+
+#[test]
+fn a_capture_waits_for_the_retransmission_of_a_missing_segment() {
+    let mut bench = Bench::armed(1);
+    bench.send(request(1, 0, b"abc"));
+    bench.send(request(1, 6, b"ghi"));
+    bench.advance(250);
+    assert!(bench.hold.status().is_capturing);
+    bench.send(request(1, 3, b"def"));
+    bench.advance(1);
+    assert!(!bench.hold.status().is_capturing);
+    assert_eq!(bench.hold.status().bytes, 9);
+
+    let mut bench = Bench::armed(1);
+    bench.send(request(1, 0, b"abc"));
+    bench.send(request(1, 6, b"ghi"));
+    bench.advance(2000);
+    assert!(!bench.hold.status().is_capturing);
+    assert_eq!(bench.hold.queued_bytes(), 3);
 }
 
 #[test]
