@@ -113,6 +113,9 @@ pub(crate) async fn await_response(ctx: &Context, node: &NodeId) -> Result<Durat
         let gone = ctx.node(node)?.state(&server).await? == ProcessState::Gone;
         if gone || start.elapsed() >= limit {
             let waited = start.elapsed().as_millis();
+            // The server may have exited after the request had failed.
+            let exit = ctx.servers()?.processes().exit_report(node).await;
+            let error = exit.map_or(error.to_string(), |exit| exit.to_string());
             return Err(Error::Failed(format!(
                 "{node}: no response {waited} ms after its restart: {error}"
             )));
