@@ -1,6 +1,6 @@
 //! Simulated disks: [`faultfs`] mounted over a node's data directory.
 
-use crate::{Environment, Error, Result};
+use crate::{Environment, Error, Result, disk_access};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
@@ -157,6 +157,7 @@ fn disks(environment: &dyn Environment) -> Vec<Arc<dyn Disk>> {
 
 /// Mounts a disk over a directory. Call it only in a mount namespace that is destroyed with this process.
 pub(crate) fn mount(dir: &Path) -> Result<Arc<dyn Disk>> {
+    disk_access::record_mount();
     Ok(Arc::new(faultfs::Disk::mount(dir)?))
 }
 
@@ -168,6 +169,7 @@ pub fn mount_throttled(
     bytes_per_s: Option<u64>,
     latency: Duration,
 ) -> Result<Arc<dyn Disk>> {
+    disk_access::record_mount();
     let disk = faultfs::Disk::mount(directory)?;
     disk.throttle(bytes_per_s, latency);
     Ok(Arc::new(disk))
@@ -197,7 +199,7 @@ impl Disk for faultfs::Disk {
     }
 
     fn probe(&self) -> io::Result<Duration> {
-        self.probe()
+        disk_access::run(|| self.probe())
     }
 
     fn lose_power(&self) -> Result<u64> {
@@ -294,6 +296,7 @@ impl Disk for faultfs::Disk {
     }
 
     fn external_links(&self) -> Result<Vec<ExternalLink>> {
-        Ok(self.external_links())
+        disk_access::run(|| Ok(self.external_links()))
+            .map_err(Error::io("examine the links of a disk"))
     }
 }

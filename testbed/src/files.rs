@@ -1,6 +1,6 @@
 //! File operations and process queries for nodes on this machine.
 
-use crate::{Error, Process, Result};
+use crate::{Error, Process, Result, disk_access};
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
@@ -10,13 +10,13 @@ pub use crate::compat::files::*;
 
 /// Creates a directory and its parents.
 pub fn create_dir(path: &Path) -> Result<()> {
-    fs::create_dir_all(path).map_err(at(path))
+    disk_access::run(|| fs::create_dir_all(path)).map_err(at(path))
 }
 
 /// Removes a directory recursively, if it exists. A mount point is emptied but stays.
 pub fn remove_dir(path: &Path) -> Result<()> {
     use io::ErrorKind::{NotFound, ResourceBusy};
-    match fs::remove_dir_all(path) {
+    match disk_access::run(|| fs::remove_dir_all(path)) {
         Err(error) if !matches!(error.kind(), NotFound | ResourceBusy) => Err(at(path)(error)),
         _ => Ok(()),
     }
@@ -37,37 +37,39 @@ pub fn read(path: &Path, offset: Option<u64>, max_bytes: u64) -> Result<Vec<u8>>
         file.take(max_bytes).read_to_end(&mut bytes)?;
         Ok(bytes)
     };
-    read().map_err(at(path))
+    disk_access::run(read).map_err(at(path))
 }
 
 /// Returns the size of a file, or of all files in a directory. Files that are removed during the scan are skipped.
 pub fn bytes(path: &Path) -> Result<u64> {
-    let total_size = |path: &Path| -> io::Result<u64> {
-        let info = path.symlink_metadata()?;
-        if !info.is_dir() {
-            return Ok(info.len());
+    disk_access::run(|| total_size(path)).map_err(at(path))
+}
+
+fn total_size(path: &Path) -> io::Result<u64> {
+    let info = path.symlink_metadata()?;
+    if !info.is_dir() {
+        return Ok(info.len());
+    }
+    let mut sum = 0;
+    for entry in fs::read_dir(path)? {
+        let entry = entry?.path();
+        match total_size(&entry) {
+            Ok(bytes) => sum += bytes,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) => return Err(io::Error::other(at(&entry)(error))),
         }
-        let mut sum = 0;
-        for entry in fs::read_dir(path)? {
-            match bytes(&entry?.path()) {
-                Ok(bytes) => sum += bytes,
-                Err(Error::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {}
-                Err(error) => return Err(io::Error::other(error)),
-            }
-        }
-        Ok(sum)
-    };
-    total_size(path).map_err(at(path))
+    }
+    Ok(sum)
 }
 
 pub fn write(path: &Path, bytes: &[u8]) -> Result<()> {
-    fs::write(path, bytes).map_err(at(path))
+    disk_access::run(|| fs::write(path, bytes)).map_err(at(path))
 }
 
 /// Writes and syncs a file, so that it survives a power loss.
 pub fn write_synced(path: &Path, bytes: &[u8]) -> Result<()> {
-    let synced = fs::write(path, bytes).and_then(|()| File::open(path)?.sync_all());
-    synced.map_err(at(path))
+    let write = || fs::write(path, bytes).and_then(|()| File::open(path)?.sync_all());
+    disk_access::run(write).map_err(at(path))
 }
 
 /// Returns the resident memory of a process in bytes, from `/proc/<pid>/status`, or 0 if it has exited.

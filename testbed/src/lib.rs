@@ -10,7 +10,7 @@
 //! | [`netns`] | nodes in network namespaces, with a user-space packet switch; needs root or user namespaces |
 //! | [`environments`] | the table of all kinds of environment |
 //! | [`process`] | starting, signalling and reaping programs |
-//! | [`disk`] | simulated disks |
+//! | [`disk`], `disk_access` | simulated disks, and how the process that serves them accesses them |
 //! | `tracer` | breakpoints at the functions of a server |
 //! | [`files`] | file operations for nodes on this machine |
 //! | [`content`] | content hashes of programs |
@@ -25,6 +25,7 @@ mod compat;
 pub mod container;
 pub mod content;
 pub mod disk;
+mod disk_access;
 pub mod doctor;
 mod endpoints;
 pub mod environments;

@@ -10,6 +10,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
+use testbed::Node;
+use testbed::disk::DiskFault;
 use tokio::signal::unix::{SignalKind, signal};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -31,15 +33,29 @@ pub fn every_case(suite: &mut Suite, environment: &str, user: &User) {
     suite.run("files_belong_to_the_user_who_started_the_run", || {
         files(environment, user)
     });
+    // Only the invoking user's access to FUSE is known.
+    if environment == "netns" && user.id.is_none() {
+        match testbed::disk::unavailable() {
+            Some(reason) => crate::tools::report_skipped("netns", &reason),
+            None => suite.run(
+                "a_controller_that_waits_for_its_own_disk_can_be_killed",
+                || killed_on_own_disk(user),
+            ),
+        }
+    }
 }
 
-/// Acts as a controller: starts a program on every node, then aborts or waits for SIGTERM according to `behaviour`.
+/// Acts as a controller: starts a program on every node, then aborts, blocks on a simulated disk or waits for SIGTERM
+/// according to `behaviour`.
 pub fn controller(environment: &str, directory: &Path, behaviour: &str) -> CaseResult {
     crate::runtime().block_on(async {
         let mut terminate = signal(SignalKind::terminate())?;
         let env = testbed::open(environment, crate::NODES, directory).await?;
         for node in env.nodes() {
             programs::start(&**node, programs::echo(&**node, 7100)).await?;
+        }
+        if behaviour == "block" {
+            block_on_disk(&*env.nodes()[0], directory).await?;
         }
         println!("ready");
         if behaviour == "abort" {
@@ -53,6 +69,20 @@ pub fn controller(environment: &str, directory: &Path, behaviour: &str) -> CaseR
             Err(_) => std::process::exit(TERMINATED),
         }
     })
+}
+
+/// Starts a write to a disk that holds its sync, and returns when the disk has received the sync.
+async fn block_on_disk(node: &dyn Node, directory: &Path) -> CaseResult {
+    let data = directory.join("data");
+    node.make_folder(&data).await?;
+    node.mount_disk(&data).await?;
+    let disk = node.disk().ok_or("no disk")?;
+    disk.set_trouble(DiskFault::Slow(TIMEOUT * 10));
+    std::thread::spawn(move || testbed::files::write_synced(&data.join("file"), b"text"));
+    while disk.met() == 0 {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    Ok(())
 }
 
 /// A controller in a process of its own.
@@ -171,6 +201,24 @@ fn killed_at_any_moment(environment: &str, user: &User) -> CaseResult {
         (true, true) => Ok(()),
         _ => Err(format!("left: namespaces {remaining:?}, mounts and interfaces {added:?}").into()),
     }
+}
+
+fn killed_on_own_disk(user: &User) -> CaseResult {
+    let mut run = Run::start("netns", user, "block")?;
+    run.await_ready()?;
+    let mut processes = programs::processes_of(run.directory.path());
+    run.kill()?;
+    // A stuck process has no command line, because its main thread has exited.
+    let threads = |pid: &i32| std::fs::read_dir(format!("/proc/{pid}/task")).map(Iterator::count);
+    let deadline = Instant::now() + TIMEOUT;
+    while !processes.is_empty() {
+        if Instant::now() > deadline {
+            return Err(format!("processes {processes:?} cannot exit").into());
+        }
+        processes.retain(|pid| threads(pid).is_ok_and(|count| count > 1));
+        std::thread::sleep(Duration::from_millis(5));
+    }
+    Ok(())
 }
 
 fn signalled(environment: &str, user: &User) -> CaseResult {
