@@ -30,6 +30,9 @@ pub(crate) enum Scope {
     Frequent,
     /// Those that were awaited in vain, and never hit.
     Rare,
+    /// Those at which ordinary work begins an operation, however often they were tried, and no new points. At the first of them,
+    /// a follower has prepared its catch-up, but has stored none of the entries.
+    Ordinary,
 }
 
 /// The sites that are armed in one window.
@@ -85,6 +88,7 @@ impl Sites {
                 Scope::Frequent => is_frequent(known),
                 Scope::Rare => known.misses > 0 && known.tries.is_empty(),
                 Scope::All | Scope::Untried => true,
+                Scope::Ordinary => false,
             };
             // It may have been seen before the phase that it belongs to.
             let is_own_phase = self.site(phase, site.role, &site.point).phase == phase;
@@ -249,6 +253,16 @@ impl Sites {
     pub fn selection(&self, choice: &Choice, role: Role) -> Selection {
         let armed = choice.armed.iter().filter(|site| site.role == role);
         let armed = Vec::from_iter(armed.map(|site| site.point.clone()));
+        if choice.scope == Scope::Ordinary {
+            let steady = self.in_phase(Phase::Steady).map(|(site, _)| &site.point);
+            return Selection::Only(
+                steady
+                    .filter(|point| point.is_before())
+                    .unique()
+                    .cloned()
+                    .collect(),
+            );
+        }
         // An unknown point may be at a file.
         if self.is_full(choice.phase, role)
             || choice.actions.iter().all(|action| action.needs_bucket())

@@ -348,3 +348,24 @@ fn a_maintenance_task_that_only_syncs_has_no_sites() {
     sites.observe(Phase::Maintenance, Role::Server, &passes(&rewrite));
     assert_eq!(sites.coverage(), (0, SEQUENCE.len() + 2));
 }
+
+#[test]
+fn a_single_crash_in_a_catch_up_can_wait_for_the_first_operation_of_ordinary_work() {
+    let mut sites = observed();
+    let catch_up = ["after rename term.tmp -> term", SEQUENCE[0]];
+    sites.observe(Phase::CatchUp, Role::Server, &passes(&catch_up));
+    let sync = sites.site(Phase::CatchUp, Role::Server, &SEQUENCE[0].parse().unwrap());
+    sites.record_try(&sync, Action::Kill);
+
+    let (window, stream) = (
+        (Phase::CatchUp, Scope::Ordinary),
+        &mut Stream::derive(1, "test"),
+    );
+    let choice = sites.choose(window, &[Role::Server], &[Action::Kill], stream);
+    let Selection::Only(armed) = sites.selection(&choice, Role::Server) else {
+        panic!("new points must not be armed");
+    };
+    let armed = BTreeSet::from_iter(armed.iter().map(Point::to_string));
+    assert_eq!(armed, [SEQUENCE[0], SEQUENCE[2]].map(String::from).into());
+    assert_eq!(sites.action_at(&choice, &sync, stream), Action::Kill);
+}

@@ -120,6 +120,14 @@ impl Window {
         }
     }
 
+    /// Makes a catch-up stop at its first operation of ordinary work.
+    pub fn before_ordinary_work(self) -> Self {
+        Self {
+            scope: Scope::Ordinary,
+            ..self
+        }
+    }
+
     pub fn election(nodes: &[NodeId], timeout: Duration) -> Self {
         let nodes = nodes.iter().map(|node| (node.clone(), Role::Server));
         Self::new(Phase::Election, nodes.collect(), End::Elected(timeout))

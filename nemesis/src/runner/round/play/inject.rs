@@ -7,7 +7,7 @@ use super::{Acted, Halt, Play, Played};
 use crate::Kind;
 use crate::cluster::catch_up::highest_index;
 use crate::explore::pace::{ASSUMED_TIME, GRACE_TIME, SNAPSHOT_TIME};
-use crate::explore::{Action, Phase, Role};
+use crate::explore::{Action, Phase, Role, TURNS};
 use crate::lag::Witness;
 use crate::scenario::RequestKind;
 use crate::scenario::load::Goal;
@@ -86,6 +86,11 @@ impl Play<'_, '_, '_> {
             nodes.retain(|node| self.view.leader() != Some(node));
         }
         let mut window = self.window(step, &nodes).await;
+        // A single crash must be well placed. The least-tried point is mostly one before which the repair has changed nothing.
+        let is_single_crash = step.phase == Phase::CatchUp && step.stay_down && !holds;
+        if is_single_crash && step.hits.is_none() && round.stream.lock().below(TURNS.into()) > 0 {
+            window = window.before_ordinary_work();
+        }
         window.is_degraded = !self.active.is_empty() || step.phase == Phase::Join;
         if let Some(hits) = &mut step.hits {
             hits.retain(|hit| !round.omitted.has(hit.action));
