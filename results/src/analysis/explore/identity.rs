@@ -300,11 +300,11 @@ impl Cause {
         (self.messages.iter()).filter(|message| other.messages.contains(message))
     }
 
-    /// Returns its first kind with its first error or the fields that differ, as in `crash-loop: bad record #`.
+    /// Returns its leading kind with its first error or the fields that differ, as in `crash-loop: bad record #`.
     #[doc(hidden)]
     pub fn title(&self) -> String {
         match (
-            self.kinds.first().unwrap_or(&self.symptom),
+            kinds::leading(&self.kinds).unwrap_or(&self.symptom),
             self.errors.first(),
         ) {
             (kind, Some(error)) if kinds::is_crash(kind) => format!("{kind}: {error}"),

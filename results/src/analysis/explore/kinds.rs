@@ -175,6 +175,14 @@ pub fn with_consequences(kinds: &[String]) -> Vec<String> {
     all
 }
 
+/// Returns the first kind that is no consequence of another one. A lost write often shows as a stale read before the final reads.
+pub(super) fn leading(kinds: &[String]) -> Option<&String> {
+    let follows_from = |kind: &String, other: &String| {
+        kind != other && with_consequences(std::slice::from_ref(other)).contains(kind)
+    };
+    (kinds.iter()).find(|kind| !kinds.iter().any(|other| follows_from(kind, other)))
+}
+
 /// Removes from an error what varies between runs: times, directories, the thread before its log level, and each word with a digit,
 /// which becomes `#` and loses its sign.
 pub fn mask(error: &str) -> String {
@@ -242,6 +250,16 @@ pub fn is_distinctive(error: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_cause_leads_its_consequences_and_otherwise_the_first_kind_does() {
+        for (kinds, expected) in [
+            (["stale-list-read", STALE_READ, LOST_WRITE], LOST_WRITE),
+            ([DIVERGED, CRASH, CRASH_LOOP], DIVERGED),
+        ] {
+            assert_eq!(leading(&kinds.map(String::from)).unwrap(), expected);
+        }
+    }
 
     #[test]
     fn an_error_loses_what_varies_between_runs() {
