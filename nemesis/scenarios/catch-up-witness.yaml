@@ -6,6 +6,9 @@ steps:
   - name: {as: others, except: victim, count: all}
   - name: {as: holders, except: stale, count: all}
   - choose:
+      # These are short, so they come first: one long episode uses up the scenario's share of several minutes.
+      - [{include: half-repaired}]
+      - [{include: half-repaired}]
       # After the repair, the follower acknowledges more writes, and is their only holder.
       - - needs: [frequent-snapshots]
         - fault: {kind: kill, target: victim}
@@ -16,6 +19,4 @@ steps:
         - write: {to: holders, count: 5}
         - situation: {name: snapshot-transfer, proof: {installed-snapshot: victim}}
         - include: hand-over
-      - [{include: half-repaired}]
-      - [{include: half-repaired}]
       - [{include: half-repaired}]
