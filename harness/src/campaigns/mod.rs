@@ -25,6 +25,7 @@ pub mod tune;
 pub mod vary;
 
 use crate::exit::{At as _, Result};
+use crate::run::program;
 use crate::spec::TestSpec;
 use results::Program;
 use results::dir_lock::DirLock;
@@ -101,6 +102,21 @@ pub fn same_program(
         }
         _ => Ok(()),
     }
+}
+
+/// Like [`same_program`], for a program on this machine that is to continue a campaign. After an upgrade of shakedown, the
+/// `strata` of the earlier release stands in for its built-in one.
+pub(crate) fn can_continue_with(
+    dir: &Path,
+    original: &Option<Program>,
+    now: &Option<Program>,
+    remedy: &str,
+) -> Result<()> {
+    let programs = original.as_ref().zip(now.as_ref());
+    if programs.is_some_and(|(original, now)| program::has_sources_of(now, original)) {
+        return Ok(());
+    }
+    same_program(dir, original, now, remedy)
 }
 
 /// Counts consecutive runs that could not be executed.

@@ -3,7 +3,7 @@
 use crate::campaigns::explore::known::file::KnownFindings;
 use crate::campaigns::explore::{self, library};
 use crate::campaigns::part::Part;
-use crate::campaigns::{lock, new_dir, same_program};
+use crate::campaigns::{can_continue_with, lock, new_dir};
 use crate::exit::{At as _, Failure, Result, VALID, code_of};
 use crate::flags::{
     CheckLimits, Deployment, LoadFlags, Output, ReportFiles, RunsDir, filesystem_parser,
@@ -180,7 +180,7 @@ pub fn run(args: &Explore) -> Result<u8> {
         let _lock = lock(store.path())?;
         let mut header = store.header()?;
         if resumed.is_some() {
-            same_program(
+            can_continue_with(
                 store.path(),
                 &header.program,
                 &checked.program()?,

@@ -3,7 +3,7 @@
 use crate::campaigns::shrink::attempts::Rule;
 use crate::campaigns::shrink::search::{invalid_checks, summarize_size};
 use crate::campaigns::shrink::{SearchLimits, ShrinkOutcome, ShrinkSearch, StopReason, storage};
-use crate::campaigns::{explore, lock, same_program};
+use crate::campaigns::{can_continue_with, explore, lock};
 use crate::exit::{At as _, Failure, INVALID, Result, UNKNOWN, code_of};
 use crate::flags::{Output, ReportFiles, RunsDir, heading};
 use crate::run::{prepare, session};
@@ -110,7 +110,7 @@ fn reduce_findings(args: &Shrink) -> Result<u8> {
     session::with_session(&checked, args.output.quiet, async |session| {
         let _lock = lock(store.path())?;
         let advice = "the findings are of the earlier one";
-        same_program(
+        can_continue_with(
             store.path(),
             &store.header()?.program,
             &checked.program()?,

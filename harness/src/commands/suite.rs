@@ -5,7 +5,7 @@ use crate::campaigns::suite::runner::FinishedSuiteRun;
 use crate::campaigns::suite::runner::{self, SuiteRunner, approximate_duration};
 use crate::campaigns::suite::spec::{Overrides, Resolution};
 use crate::campaigns::suite::{self, Copies, TestSuite};
-use crate::campaigns::{same_program, stamp};
+use crate::campaigns::{can_continue_with, stamp};
 use crate::exit::{self, Failure, Result};
 use crate::flags::{Output, ReportFiles, RunsDir, check_writable, heading};
 use crate::run::{machine, prepare, session};
@@ -259,8 +259,8 @@ fn resume_or_start(
     if args.resume
         && let Some((suite_run, plan)) = suite_dir.unfinished().map_err(read_failure)?
     {
-        let remedy = "omit --resume to start a new suite run";
-        same_program(suite_run.path(), &plan.program, &program, remedy)?;
+        let remedy = "pass the original with --binary, or omit --resume to start a new suite run";
+        can_continue_with(suite_run.path(), &plan.program, &program, remedy)?;
         check_unchanged(suite, args, &plan, &suite_run)?;
         return Ok((suite_run, plan));
     }

@@ -110,7 +110,7 @@ pub(super) fn run_spec(args: &SweepArgs, spec: &SweepSpec, resumed: bool) -> Res
         let existing = Store::read(store.path())?;
         let program = grid.base.program()?;
         let remedy = "pass the original with --binary, or start a new sweep";
-        campaigns::same_program(&args.sweep, &existing.program, &program, remedy)?;
+        campaigns::can_continue_with(&args.sweep, &existing.program, &program, remedy)?;
         session
             .progress()
             .note(&format!("if this is interrupted: {}", existing.resume));

@@ -56,6 +56,13 @@ pub fn sources(path: &Path) -> Option<String> {
     is_hash.then(|| hash.to_owned())
 }
 
+/// Returns whether `earlier` was a built-in strata, and `file` is an executable that was built from the same sources.
+pub(crate) fn has_sources_of(file: &Program, earlier: &Program) -> bool {
+    let was_built_in = earlier.path == built_in().path;
+    let is_file = file.bytes > 0;
+    was_built_in && is_file && sources(Path::new(&file.path)).as_ref() == Some(&earlier.sha256)
+}
+
 /// The server program.
 #[derive(Clone)]
 pub(crate) enum Binary {

@@ -7,8 +7,11 @@ use crate::fixtures::{self, Project, of_54903f12};
 use crate::runs::cluster_permit;
 use crate::tools::has;
 use serde_json::Value;
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
 
 const UNKNOWN: i32 = 2;
+const USAGE: i32 = 254;
 
 fn project() -> Project {
     Project::new(fixtures::copy_54903f12_to)
@@ -44,6 +47,35 @@ fn campaigns_are_reported_with_the_same_results() {
         );
         assert_preserved(&before, &after, directory);
     }
+}
+
+#[test]
+fn an_unfinished_sweep_resumes_only_with_the_strata_that_started_it() {
+    let (_permit, project) = (cluster_permit(), project());
+    let directory = project.0.dir.path();
+    let records = format!("{}/repeats.jsonl", of_54903f12::SWEEP);
+    let complete = project.read(&records);
+    let (finished, _) = complete.trim_end().rsplit_once('\n').unwrap();
+    fs::write(directory.join(&records), format!("{finished}\n")).unwrap();
+    let resume_with = |sources: &str, expected: i32| {
+        let script = format!(
+            "#!/bin/sh\nif [ \"$1\" = sources ]; then echo {sources}; else exec '{}' strata \"$@\"; fi\n",
+            env!("CARGO_BIN_EXE_shakedown")
+        );
+        fs::write(directory.join("strata"), script).unwrap();
+        fs::set_permissions(directory.join("strata"), Permissions::from_mode(0o755)).unwrap();
+        let command = format!("sweep {} --resume --binary ./strata", of_54903f12::SWEEP);
+        project.run(&command, expected);
+    };
+
+    resume_with(&"0".repeat(64), USAGE);
+    assert_eq!(project.read(&records).trim_end(), finished);
+
+    let header = project.json(&format!("{}/sweep.json", of_54903f12::SWEEP));
+    resume_with(header["program"]["sha256"].as_str().unwrap(), VALID);
+    let resumed = project.read(&records);
+    assert!(resumed.starts_with(finished), "{resumed}");
+    assert!(resumed.lines().count() >= complete.lines().count());
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Executes the runs of sweeps and tunings, and extracts the record of each.
 
 use super::shared::SweepRun;
-use crate::campaigns::{ConsecutiveErrors, same_program};
+use crate::campaigns::{ConsecutiveErrors, can_continue_with};
 use crate::exit::{Failure, Result};
 use crate::run::evaluation::CheckedRun;
 use crate::run::session::Session;
@@ -203,7 +203,7 @@ impl RunExecutor {
         self.errors = ConsecutiveErrors::default();
         // If the program was rebuilt during the campaign, the results would mix two builds.
         let (directory, now) = (checked.folder.path(), &checked.recorded.run.program);
-        same_program(directory, &self.program, now, "this run is discarded")
+        can_continue_with(directory, &self.program, now, "this run is discarded")
             .map_err(Failure::harness)?;
         self.finished += 1;
         self.overhead += overhead;

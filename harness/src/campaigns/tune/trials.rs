@@ -141,7 +141,7 @@ impl Trials<'_> {
     async fn run(&mut self, experiment: &mut Experiment, start: Instant) -> Result<()> {
         let (directory, session, until) = (self.engine.store.path(), self.session, self.until);
         let program = self.checked(BASELINE)?.program()?;
-        crate::campaigns::same_program(
+        crate::campaigns::can_continue_with(
             directory,
             &self.tuning.program,
             &program,
