@@ -50,7 +50,7 @@ fn campaigns_are_reported_with_the_same_results() {
 }
 
 #[test]
-fn an_unfinished_sweep_resumes_only_with_the_strata_that_started_it() {
+fn an_unfinished_sweep_resumes_with_the_strata_that_started_it_and_without_its_earlier_samples() {
     let (_permit, project) = (cluster_permit(), project());
     let directory = project.0.dir.path();
     let records = format!("{}/repeats.jsonl", of_54903f12::SWEEP);
@@ -75,7 +75,14 @@ fn an_unfinished_sweep_resumes_only_with_the_strata_that_started_it() {
     resume_with(header["program"]["sha256"].as_str().unwrap(), VALID);
     let resumed = project.read(&records);
     assert!(resumed.starts_with(finished), "{resumed}");
-    assert!(resumed.lines().count() >= complete.lines().count());
+    // The run without faults had finished, and has been repeated.
+    let samples = project.read(&format!("{}/samples.csv", of_54903f12::SWEEP));
+    let rounds_of = |metric: &str| {
+        let rows = samples.lines().map(|row| Vec::from_iter(row.split(',')));
+        Vec::from_iter(rows.filter(|row| row[3] == metric).map(|row| row[2]))
+    };
+    assert_eq!(rounds_of("p99"), ["2"], "{samples}");
+    assert_eq!(rounds_of("rto").len(), 2, "{samples}");
 }
 
 #[test]

@@ -1,15 +1,16 @@
 //! The released keys of `results.json`. The released analyses fill them, and the experiment's advice then replaces theirs, so that
 //! the file gives one answer.
 
-use crate::experiment::{Metric, Outcome, Report, Row};
+use crate::experiment::{Definitions, Experiment, Metric, Outcome, Report, Row};
 use crate::sweep::{Scenario, Sweep, Target, WaitTime, analyse};
 use crate::tune::{self, Miss, Sizing, Tradeoff, Tuning, VariantResult};
 use crate::{Measurement, TargetStatus};
+use checker::Validity;
 use serde_json::{Value, json};
 
 pub fn tuning_json(report: &Report<'_>, tuning: &Tuning, sizing: &Sizing) -> Value {
     let (summary, advice) = (&report.summary, &report.summary.advice);
-    let mut tradeoff = Tradeoff::new(tuning, sizing);
+    let mut tradeoff = Tradeoff::new(&tuning_to_analyze(tuning, report.experiment), sizing);
     let answer = &mut tradeoff.answer;
     // The runs of the first two releases have no variants that the advice could name.
     if let Some(controlled) = &mut answer.controlled {
@@ -64,6 +65,30 @@ pub fn tuning_json(report: &Report<'_>, tuning: &Tuning, sizing: &Sizing) -> Val
     })
 }
 
+/// Returns a tuning without the recoveries that its experiment has superseded. Both list the same trials in the same order.
+fn tuning_to_analyze(tuning: &Tuning, experiment: &Experiment) -> Tuning {
+    let mut analyzed = tuning.clone();
+    let mut definitions = experiment.trials.iter().map(|trial| trial.definitions);
+    analyzed.trials.retain(|trial| {
+        let is_superseded = definitions.next() == Some(Definitions::Superseded);
+        let is_recovery = matches!(trial.purpose, Some(tune::Purpose::Recovery { .. }));
+        !(is_superseded && is_recovery) || trial.repeat.valid == Validity::Invalid
+    });
+    analyzed
+}
+
+/// Returns a sweep without the runs that its experiment has superseded, unless they show a violation.
+fn sweep_to_analyze(sweep: &Sweep, experiment: &Experiment) -> Sweep {
+    let mut analyzed = sweep.clone();
+    analyzed.repeats.retain(|repeat| {
+        let is_superseded = experiment.trials_of(repeat.cell).any(|trial| {
+            trial.round == repeat.number && trial.definitions == Definitions::Superseded
+        });
+        !is_superseded || repeat.valid == Validity::Invalid
+    });
+    analyzed
+}
+
 fn restate(tested: &mut VariantResult, row: &Row, fault: Scenario) {
     let with_status = |status: TargetStatus| {
         let targets = row
@@ -109,8 +134,9 @@ pub fn sweep_json(report: &Report<'_>, sweep: &Sweep) -> Value {
         rpo_s: experiment.targets.rpo_s,
     };
     let row = |control: u32| summary.row(experiment.cell(control)?.variant);
-    let mut findings = analyse(sweep, target);
-    let mut assessments = findings.assessments(sweep);
+    let analyzed = sweep_to_analyze(sweep, experiment);
+    let mut findings = analyse(&analyzed, target);
+    let mut assessments = findings.assessments(&analyzed);
     for assessment in &mut assessments {
         assessment.status = row(assessment.cell).map_or(assessment.status, |row| row.status);
     }

@@ -2,7 +2,9 @@
 
 use crate::Measurement;
 use crate::analysis::statistics::median;
-use crate::experiment::{self, Cell, Experiment, MIN_SAMPLES, Method, Metric, PREPARATION, Trial};
+use crate::experiment::{
+    self, Cell, Definitions, Experiment, MIN_SAMPLES, Method, Metric, PREPARATION, Trial,
+};
 use crate::records::run_dir::Result;
 use crate::sweep::{self, Cost, Recovered, Repeat, Scenario, WaitTime};
 use crate::tune::{
@@ -74,6 +76,7 @@ pub fn from_earlier_tuning(tuning: &Tuning, sizing: &Sizing) -> Experiment {
         }
         experiment.trials.push(Trial {
             seconds: earlier.seconds,
+            definitions: Definitions::Earlier,
             ..trial
         });
     }

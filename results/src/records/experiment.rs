@@ -156,6 +156,27 @@ pub struct Trial {
     pub steps: Vec<LoadStep>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeline: Option<Timeline>,
+    #[serde(skip_serializing_if = "Definitions::is_current")]
+    pub definitions: Definitions,
+}
+
+/// The definitions by which the samples of a trial were measured. Several of them were corrected after 0.2.0.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Definitions {
+    #[default]
+    Current,
+    /// Those of 0.2.0 or earlier. The samples count as long as the experiment has no later ones.
+    Earlier,
+    /// Like `Earlier`, but the experiment has been continued. Only the verdict counts, and the trial is repeated.
+    Superseded,
+}
+
+impl Definitions {
+    pub fn is_current(&self) -> bool {
+        *self == Self::Current
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -302,7 +323,13 @@ impl Experiment {
                 trial.readings(Metric::recovery_from(cell.fault)).count() as u32
             }
         };
-        self.trials_of(cell.number).map(count).sum()
+        self.counted_trials_of(cell.number).map(count).sum()
+    }
+
+    /// Returns the trials of a cell, except those that are [superseded](Definitions::Superseded).
+    pub fn counted_trials_of(&self, cell: u32) -> impl Iterator<Item = &Trial> {
+        self.trials_of(cell)
+            .filter(|trial| trial.definitions != Definitions::Superseded)
     }
 
     pub fn spent_s(&self) -> f64 {

@@ -87,6 +87,10 @@ pub(crate) async fn run(
         if session.interrupt().happened() {
             return Ok(SweepEnd::Early);
         }
+        if experiment.has_earlier_samples() {
+            supersede_earlier_samples(store, experiment)?;
+            continue;
+        }
         let Some(measured) = measure.measure(experiment, &tasks, until).await? else {
             // The time of an unfinished trial counts against a budget too.
             if experiment.budget_s.is_some() {
@@ -110,6 +114,18 @@ pub(crate) async fn run(
                 .transpose()?;
         }
     }
+}
+
+/// Discards the samples that must not be mixed with new ones. It has to precede the first new trial.
+pub(crate) fn supersede_earlier_samples(
+    store: Option<&Store>,
+    experiment: &mut Experiment,
+) -> Result<()> {
+    experiment.supersede_earlier_samples();
+    store
+        .map(|store| experiment.write(store.path()))
+        .transpose()?;
+    Ok(())
 }
 
 /// Returns `None` if the work was interrupted, or has not ended by `until`.

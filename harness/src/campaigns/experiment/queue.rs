@@ -135,7 +135,8 @@ fn numbered(experiment: &Experiment, cell: &Cell, number: u32, samples: u32) -> 
 fn remaining(experiment: &Experiment, cell: &Cell, wanted: u32) -> Vec<Task> {
     let planned = wanted.div_ceil(cell.per_trial);
     let max_trials = planned + (f64::from(planned) * EXTRA_TRIALS_SHARE).ceil() as u32;
-    let trials_left = max_trials.saturating_sub(experiment.trials_of(cell.number).count() as u32);
+    let trials_left =
+        max_trials.saturating_sub(experiment.counted_trials_of(cell.number).count() as u32);
     let missing = wanted.saturating_sub(experiment.sample_count(cell));
     let count = missing
         .div_ceil(cell.per_trial)

@@ -29,6 +29,8 @@ pub fn sweep(dirs: &[PathBuf], runs: &Path) -> Result<Store> {
     };
     for ((part, part_spec), dir) in parts.iter().zip(dirs) {
         same_program(dir, &first.program, &part.program, BUILD_ONCE)?;
+        // The version decides whether the samples may be mixed with those of a later resumption.
+        merged.version = merged.version.min(part.version.clone());
         if without_part(part_spec) != without_part(spec) {
             let why = format!(
                 "its sweep.yaml differs from that of {}; give all parts the same file and the same --seed",
@@ -85,6 +87,13 @@ pub fn sweep(dirs: &[PathBuf], runs: &Path) -> Result<Store> {
             check.run = copy_once(&check.run)?;
         }
         absorb(&mut experiment, own);
+    }
+    let has_current_samples = experiment
+        .trials
+        .iter()
+        .any(|trial| trial.definitions.is_current());
+    if has_current_samples && experiment.has_earlier_samples() {
+        experiment.supersede_earlier_samples();
     }
     // A sweep that lacks parts can be resumed with all cells of its spec, so only a complete one has a fixed experiment.
     if spec.part.is_none_or(|part| part.count() == dirs.len()) {

@@ -95,6 +95,10 @@ impl SweepRunner<'_> {
         let (mut experiment, mut executor, start) =
             (self.experiment()?, self.executor(), Instant::now());
         let mut measure = self.measure(session, &mut executor)?;
+        let store = results::experiment::Store::at(self.store.path());
+        if experiment.has_earlier_samples() {
+            experiment::supersede_earlier_samples(Some(&store), &mut experiment)?;
+        }
         let tasks = Vec::from_iter(
             experiment
                 .cell(point.cell.number)
@@ -103,13 +107,7 @@ impl SweepRunner<'_> {
         let Some(measured) = measure.measure(&experiment, &tasks, self.until).await? else {
             return Ok(SweepEnd::Early);
         };
-        experiment::record(
-            Some(&results::experiment::Store::at(self.store.path())),
-            &mut experiment,
-            &mut measure,
-            measured,
-            start,
-        )?;
+        experiment::record(Some(&store), &mut experiment, &mut measure, measured, start)?;
         Ok(SweepEnd::Complete)
     }
 

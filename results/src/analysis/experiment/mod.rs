@@ -2,12 +2,13 @@
 //!
 //! [`estimate`] reduces the samples of one metric, [`prediction`] extends them to a longer log or a larger state, and
 //! [`correctness`] combines verdicts. A [`Summary`] has all that for each variant, and [`advice`] chooses among the variants.
-//! [`sources`] builds an experiment from the records of a sweep or a tuning.
+//! [`sources`] builds an experiment from the records of a sweep or a tuning, and [`definitions`] keeps those of earlier releases apart.
 //!
 //! A comparison has [`standings`] in place of a summary, and a [`ranking`] in place of advice. [`failover`] extracts its samples from runs.
 
 mod advice;
 mod correctness;
+mod definitions;
 mod estimate;
 mod failover;
 mod prediction;

@@ -4,7 +4,7 @@ use crate::amounts::{format_interval, or_else};
 use crate::analysis::statistics::median;
 use crate::analysis::sweep::{Verdict, is_allowed, loss};
 use crate::records::experiment::{
-    Cell, Check, Experiment, Method, Metric, Store, Targets, Trial, Variant,
+    Cell, Check, Definitions, Experiment, Method, Metric, Store, Targets, Trial, Variant,
 };
 use crate::records::measurement::Measurement;
 use crate::records::run_dir::Result;
@@ -199,6 +199,7 @@ impl Experiment {
                     .any(|other| other.run == repeat.run && other.cell != repeat.cell);
                 self.trials.push(Trial {
                     is_shared: is_shared && !repeat.run.is_empty(),
+                    definitions: Definitions::from_release(&sweep.version),
                     ..Trial::from_run(cell, repeat)
                 });
             }

@@ -243,6 +243,9 @@ impl Report<'_> {
         remarks.extend(self.incomplete());
         remarks.extend(self.failures());
         remarks.extend(experiment.remarks.iter().cloned());
+        if experiment.has_earlier_samples() {
+            remarks.push("Shakedown 0.2.0 or earlier measured these figures, and some of its definitions were wrong. The changelog lists them.".into());
+        }
         remarks.extend(listed(&experiment.deviations).map(|settings| {
             format!("These settings are not the store's own defaults: {settings}.")
         }));
