@@ -12,9 +12,30 @@ use std::os::unix::fs::PermissionsExt;
 
 const UNKNOWN: i32 = 2;
 const USAGE: i32 = 254;
+const STRATA_SOURCES: &str = "23bfefaed71290983f00e3281e0138ffe28ec265af2baf4ef6f4d756335a0cb7";
 
 fn project() -> Project {
     Project::new(fixtures::copy_54903f12_to)
+}
+
+/// Writes `./strata`, which stands in for the program of another release by reporting these sources.
+fn write_strata(project: &Project, sources: &str) {
+    let path = project.0.dir.path().join("strata");
+    let script = format!(
+        "#!/bin/sh\nif [ \"$1\" = sources ]; then echo {sources}; else exec '{}' strata \"$@\"; fi\n",
+        env!("CARGO_BIN_EXE_shakedown")
+    );
+    fs::write(&path, script).unwrap();
+    fs::set_permissions(path, Permissions::from_mode(0o755)).unwrap();
+}
+
+/// Returns the round of each sample of a metric in the report of a campaign.
+fn rounds_of(project: &Project, campaign: &str, metric: &str) -> Vec<u32> {
+    let samples = project.read(&format!("{campaign}/samples.csv"));
+    let rows = samples.lines().map(|row| Vec::from_iter(row.split(',')));
+    rows.filter(|row| row[3] == metric)
+        .map(|row| row[2].parse().unwrap())
+        .collect()
 }
 
 #[test]
@@ -57,32 +78,40 @@ fn an_unfinished_sweep_resumes_with_the_strata_that_started_it_and_without_its_e
     let complete = project.read(&records);
     let (finished, _) = complete.trim_end().rsplit_once('\n').unwrap();
     fs::write(directory.join(&records), format!("{finished}\n")).unwrap();
-    let resume_with = |sources: &str, expected: i32| {
-        let script = format!(
-            "#!/bin/sh\nif [ \"$1\" = sources ]; then echo {sources}; else exec '{}' strata \"$@\"; fi\n",
-            env!("CARGO_BIN_EXE_shakedown")
-        );
-        fs::write(directory.join("strata"), script).unwrap();
-        fs::set_permissions(directory.join("strata"), Permissions::from_mode(0o755)).unwrap();
-        let command = format!("sweep {} --resume --binary ./strata", of_54903f12::SWEEP);
-        project.run(&command, expected);
-    };
+    let resume = format!("sweep {} --resume --binary ./strata", of_54903f12::SWEEP);
 
-    resume_with(&"0".repeat(64), USAGE);
+    write_strata(&project, &"0".repeat(64));
+    project.run(&resume, USAGE);
     assert_eq!(project.read(&records).trim_end(), finished);
 
-    let header = project.json(&format!("{}/sweep.json", of_54903f12::SWEEP));
-    resume_with(header["program"]["sha256"].as_str().unwrap(), VALID);
+    write_strata(&project, STRATA_SOURCES);
+    project.run(&resume, VALID);
     let resumed = project.read(&records);
     assert!(resumed.starts_with(finished), "{resumed}");
     // The run without faults had finished, and has been repeated.
-    let samples = project.read(&format!("{}/samples.csv", of_54903f12::SWEEP));
-    let rounds_of = |metric: &str| {
-        let rows = samples.lines().map(|row| Vec::from_iter(row.split(',')));
-        Vec::from_iter(rows.filter(|row| row[3] == metric).map(|row| row[2]))
-    };
-    assert_eq!(rounds_of("p99"), ["2"], "{samples}");
-    assert_eq!(rounds_of("rto").len(), 2, "{samples}");
+    assert_eq!(rounds_of(&project, of_54903f12::SWEEP, "p99"), [2]);
+    assert_eq!(rounds_of(&project, of_54903f12::SWEEP, "rto").len(), 2);
+}
+
+#[test]
+fn a_resumed_tuning_keeps_its_restart_times_and_measures_its_latency_again() {
+    let (_permit, project) = (cluster_permit(), project());
+    let rounds_of = |metric| rounds_of(&project, of_54903f12::TUNING, metric);
+    let resume = format!("tune {} --resume", of_54903f12::TUNING);
+    project.run(&format!("{resume} --for 1s"), VALID);
+    let (restarts, last_round) = (rounds_of("rto"), rounds_of("p99").into_iter().max());
+
+    write_strata(&project, STRATA_SOURCES);
+    project.run(
+        &format!("{resume} --p99 10s --for 10m --binary ./strata"),
+        VALID,
+    );
+    assert!(rounds_of("rto").len() >= restarts.len());
+    let first_round = rounds_of("p99").into_iter().min();
+    assert!(
+        last_round.is_some() && first_round > last_round,
+        "{first_round:?}"
+    );
 }
 
 #[test]

@@ -87,10 +87,6 @@ pub(crate) async fn run(
         if session.interrupt().happened() {
             return Ok(SweepEnd::Early);
         }
-        if experiment.has_earlier_samples() {
-            supersede_earlier_samples(store, experiment)?;
-            continue;
-        }
         let Some(measured) = measure.measure(experiment, &tasks, until).await? else {
             // The time of an unfinished trial counts against a budget too.
             if experiment.budget_s.is_some() {
@@ -116,15 +112,16 @@ pub(crate) async fn run(
     }
 }
 
-/// Discards the samples that must not be mixed with new ones. It has to precede the first new trial.
+/// Discards the samples of an earlier release that must not be mixed with new ones. It replaces the file of the trials, so it
+/// must be called before any is appended.
 pub(crate) fn supersede_earlier_samples(
-    store: Option<&Store>,
+    directory: &Path,
     experiment: &mut Experiment,
 ) -> Result<()> {
-    experiment.supersede_earlier_samples();
-    store
-        .map(|store| experiment.write(store.path()))
-        .transpose()?;
+    if experiment.has_earlier_samples() {
+        experiment.supersede_earlier_samples();
+        experiment.write(directory)?;
+    }
     Ok(())
 }
 

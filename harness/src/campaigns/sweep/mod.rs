@@ -79,6 +79,9 @@ impl SweepRunner<'_> {
         if self.calibrate(session, &mut executor).await? == SweepEnd::Early {
             return Ok(SweepEnd::Early);
         }
+        if !experiment::queue::due(&experiment).is_empty() {
+            experiment::supersede_earlier_samples(self.store.path(), &mut experiment)?;
+        }
         let mut measure = self.measure(session, &mut executor)?;
         experiment::run(
             session,
@@ -95,10 +98,7 @@ impl SweepRunner<'_> {
         let (mut experiment, mut executor, start) =
             (self.experiment()?, self.executor(), Instant::now());
         let mut measure = self.measure(session, &mut executor)?;
-        let store = results::experiment::Store::at(self.store.path());
-        if experiment.has_earlier_samples() {
-            experiment::supersede_earlier_samples(Some(&store), &mut experiment)?;
-        }
+        experiment::supersede_earlier_samples(self.store.path(), &mut experiment)?;
         let tasks = Vec::from_iter(
             experiment
                 .cell(point.cell.number)
@@ -107,7 +107,13 @@ impl SweepRunner<'_> {
         let Some(measured) = measure.measure(&experiment, &tasks, self.until).await? else {
             return Ok(SweepEnd::Early);
         };
-        experiment::record(Some(&store), &mut experiment, &mut measure, measured, start)?;
+        experiment::record(
+            Some(&results::experiment::Store::at(self.store.path())),
+            &mut experiment,
+            &mut measure,
+            measured,
+            start,
+        )?;
         Ok(SweepEnd::Complete)
     }
 

@@ -147,6 +147,10 @@ impl Trials<'_> {
             &program,
             "pass the original with --binary, or start a new tuning",
         )?;
+        // A tuning without a plan gets a new experiment.
+        if self.design.is_laid_out() {
+            experiment::supersede_earlier_samples(directory, experiment)?;
+        }
         let is_prepared = bounded(session, Some(until), self.prepare(experiment))
             .await?
             .is_some();

@@ -1,9 +1,9 @@
 //! Keeps the samples of 0.2.0 and earlier apart from those that were measured with the corrected definitions.
 //!
-//! The report of an earlier tuning or sweep shows its own samples. Once it is continued, it keeps only its verdicts and the restart times of its crashes,
-//! whose definition has not changed, and measures everything else again. The released records keep all samples.
+//! The report of an earlier tuning or sweep shows its own samples. Once it is continued, it keeps only its verdicts and the results of its crashes,
+//! whose restart times were right, and measures everything else again. The released records keep all samples.
 
-use crate::records::experiment::{Definitions, Experiment, Method, Metric};
+use crate::records::experiment::{Definitions, Experiment, Method};
 use crate::records::sweep::Scenario;
 
 const SUPERSEDED: &str = "Shakedown 0.2.0 or earlier began this. Its verdicts are kept, but the figures whose definitions were corrected since then are measured again.";
@@ -37,15 +37,13 @@ impl Experiment {
             let Some(cell) = self.cells.iter_mut().find(|cell| cell.number == trial.cell) else {
                 continue;
             };
+            // Neither has a corrected time or cost. No later trial measures their RPO, which is already marked if it is only a bound.
             let is_restart = cell.method == Method::Crash && cell.fault.hits_all();
-            if is_restart {
-                trial.samples.retain(|sample| sample.metric != Metric::Rpo);
+            if is_restart || cell.method == Method::Check {
                 continue;
             }
             trial.samples.clear();
-            if cell.method != Method::Check {
-                trial.definitions = Definitions::Superseded;
-            }
+            trial.definitions = Definitions::Superseded;
             if cell.fault == Scenario::Control {
                 cell.wanted = cell.wanted.max(1);
             }
