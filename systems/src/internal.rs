@@ -262,6 +262,11 @@ pub trait Operator: Send + Sync {
         None
     }
 
+    /// Returns the number of clients that one process of the client program serves.
+    fn clients_per_program(&self) -> usize {
+        1
+    }
+
     /// Returns how the checked operations reach the store.
     fn protocol(&self) -> &'static str {
         "HTTP/1.1"
@@ -407,9 +412,13 @@ pub fn bulk_protocol(system: &dyn System) -> Option<&'static str> {
     system.operator()?.bulk_protocol()
 }
 
-/// Returns whether each concurrent writer of a bulk load needs a process.
+/// Returns whether the writers of a bulk load go through a client program.
 pub fn writers_are_programs(system: &dyn System) -> bool {
     system.clients_are_programs() && bulk_protocol(system).is_none()
+}
+
+pub fn clients_per_program(system: &dyn System) -> usize {
+    system.operator().map_or(1, Operator::clients_per_program)
 }
 
 pub fn has_digest(system: &dyn System) -> bool {

@@ -181,8 +181,8 @@ async fn begin(
     progress.phase(
         "deploy",
         &format!(
-            "{} nodes of {} in {}",
-            prepared.spec.nodes,
+            "{} of {} in {}",
+            results::amounts::pluralize(prepared.spec.nodes, "node"),
             prepared.system.name(),
             prepared.environment_name()
         ),

@@ -12,7 +12,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use systems::System;
-use systems::internal::{bulk_protocol, connect_writer, writers_are_programs};
+use systems::internal::{bulk_protocol, clients_per_program, connect_writer, writers_are_programs};
 use testbed::NodeId;
 use tokio::time::Instant;
 use workloads::keys::PRELOAD;
@@ -26,6 +26,8 @@ pub(crate) const VALUE: u64 = 1_024;
 const CLIENTS: usize = 16;
 /// Number of concurrent writers when only the speed matters. Stores commit concurrent writes in batches.
 const FULL_SPEED_CLIENTS: usize = 96;
+/// Maximum number of writers that share one client program, which may need a thread for each.
+const MAX_SHARING_CLIENTS: usize = 512;
 /// Pause before a failed write is retried on the next node. Some stores accept writes on only one node.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// Number of concurrent batches, the timeout of one, and for how long it is retried.
@@ -64,7 +66,7 @@ pub(crate) async fn fill(
     if let Some(why) = why_no_texts(spec, system) {
         return Ok(Some(format!("skipped, because {why}")));
     }
-    let mut writes = Writes::filling(bytes, spec.deadline.0);
+    let mut writes = Writes::filling(bytes, spec.deadline.0).sharing_a_program(system);
     let nodes = Vec::from_iter((1..=spec.nodes).map(NodeId::numbered));
     if spec.bulk_writes && has_batches(system) {
         writes.make_batches(system, &nodes).await?;
@@ -163,6 +165,15 @@ impl Writes {
         self.is_bulk = true;
         if !writers_are_programs(system) {
             self.clients = self.clients.max(FULL_SPEED_CLIENTS);
+        }
+        self.sharing_a_program(system)
+    }
+
+    /// Adds as many writers as one client program can serve. A store that acknowledges only once a second needs hundreds.
+    pub fn sharing_a_program(mut self, system: &dyn System) -> Self {
+        if writers_are_programs(system) {
+            let shared = clients_per_program(system).min(MAX_SHARING_CLIENTS);
+            self.clients = self.clients.max(shared);
         }
         self
     }

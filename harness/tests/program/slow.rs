@@ -149,6 +149,27 @@ fn a_long_prefill_shows_progress_and_stops_at_the_first_interrupt() {
 }
 
 #[test]
+fn a_prefill_has_as_many_writers_as_one_client_program_serves() {
+    if !is_installed("python3") {
+        return skip("python3 is not installed");
+    }
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
+    let flags = "--nodes 1 --nemesis none --prefill 256KiB --time 1s --min-ops 1";
+    let mut arguments = vec!["test", "--system", SLOW];
+    arguments.extend(flags.split(' '));
+    let (code, stdout, stderr) = sandbox.run(&arguments);
+    assert_eq!(code, 0, "{stdout}{stderr}");
+    let log = read_run_file(&sandbox, "nodes/client.log");
+    let in_flight = log.lines().filter_map(|line| {
+        line.strip_suffix(" requests in flight")?
+            .parse::<u32>()
+            .ok()
+    });
+    // Without `parallel`, there would be 16 writers.
+    assert!(in_flight.max() > Some(32), "{log}");
+}
+
+#[test]
 fn the_estimate_of_a_sweep_grows_with_the_prefill() {
     let sandbox = Sandbox::new();
     let estimate = |prefill| {

@@ -12,6 +12,7 @@ def answer(request):
             held[request["key"]] = request["value"]
             with open(sys.argv[1] + "/formed/unsynced", "a") as unsynced:
                 print(request["value"], file=unsynced)
+            print(f"{threading.active_count() - 1} requests in flight", file=sys.stderr, flush=True)
         value = {"leader": request["value"][0]} if request["f"] == "who-leads" else held.get(request["key"])
         print(json.dumps({"id": request["id"], "type": "ok", "value": value}), flush=True)
 

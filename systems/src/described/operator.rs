@@ -347,6 +347,11 @@ impl Operator for Described {
         self.fast_protocol()
     }
 
+    fn clients_per_program(&self) -> usize {
+        let client = self.description.client.as_ref();
+        client.map_or(1, |client| client.parallel)
+    }
+
     fn protocol(&self) -> &'static str {
         let mut operations = self.description.operations.values();
         if !self.description.client_command().is_empty() {

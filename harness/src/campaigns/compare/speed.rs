@@ -78,7 +78,11 @@ impl SpeedTrial<'_> {
         );
         self.progress.phase(
             "deploy",
-            &format!("{} nodes of {}", spec.nodes, system.name()),
+            &format!(
+                "{} of {}",
+                results::amounts::pluralize(spec.nodes, "node"),
+                system.name()
+            ),
         );
         cluster.deploy(system).await?;
         servers::wait_ready(system, READY_TIMEOUT, |why| self.progress.note(why)).await?;
@@ -187,7 +191,7 @@ impl SpeedTrial<'_> {
     }
 
     fn writes(&self, count: u64, rate: Option<f64>, label: &str) -> Arc<Writes> {
-        let writes = overwrites(&self.checked.spec, count, derive(self.seed, label));
+        let writes = overwrites(self.checked, count, derive(self.seed, label));
         Arc::new(Writes {
             clients: self.writers(),
             rate,

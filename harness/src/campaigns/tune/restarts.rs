@@ -39,7 +39,6 @@ use crate::progress::Progress;
 use crate::run::prefill::{VALUE, Writes};
 use crate::run::prepare::ValidatedTest;
 use crate::run::{background, servers};
-use crate::spec::TestSpec;
 use futures::future::try_join_all;
 use results::sweep::WaitTime;
 use results::tune::{Design, Sizing};
@@ -394,7 +393,8 @@ async fn open_nodes(
 }
 
 /// Returns unpaced writes to random keys of the state, shaped like the background load of the spec.
-pub fn overwrites(spec: &TestSpec, count: u64, seed: u64) -> Writes {
+pub fn overwrites(checked: &ValidatedTest, count: u64, seed: u64) -> Writes {
+    let spec = &checked.spec;
     let load = spec.background.clone().unwrap_or_default();
     Writes {
         count,
@@ -408,6 +408,7 @@ pub fn overwrites(spec: &TestSpec, count: u64, seed: u64) -> Writes {
         is_bulk: true,
         ..Writes::filling(0, spec.deadline.0)
     }
+    .sharing_a_program(checked.system.as_ref())
 }
 
 /// Returns the time that the writes so far take at the write rate. Maintenance follows this clock, so that it runs

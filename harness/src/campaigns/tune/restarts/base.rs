@@ -91,7 +91,7 @@ impl Restarts {
         self.start_from(checked, source).await?;
         self.send(
             system,
-            &overwrites(spec, flush_writes, 1),
+            &overwrites(checked, flush_writes, 1),
             state_timeout(checked),
         )
         .await?;
@@ -144,7 +144,7 @@ impl Restarts {
         // the log.
         self.send(
             system,
-            &overwrites(spec, flush_writes, 1),
+            &overwrites(checked, flush_writes, 1),
             state_timeout(checked),
         )
         .await?;

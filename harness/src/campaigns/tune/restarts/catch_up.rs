@@ -56,7 +56,7 @@ impl Restarts {
         servers::kill(system, follower.as_ref(), KILL_TIMEOUT).await?;
         // Checkpoints depend on the number of writes, so the absence is replayed at full speed.
         let count = (absence.seconds * absence.design.writes_per_s) as u64;
-        let writes = overwrites(&checked.spec, count, absence.seed);
+        let writes = overwrites(checked, count, absence.seed);
         let load = self.send(system, &writes, Duration::from_secs_f64(absence.seconds));
         let maintenance = Maintenance::new(system, &checked.spec, progress)
             .with_max_period(super::tail::MAX_MAINTENANCE_PERIOD);

@@ -162,7 +162,7 @@ impl Restarts {
     ) -> Result<(T, u64)> {
         let writes = Writes {
             rate: Some(rate),
-            ..overwrites(&checked.spec, u64::MAX, 1)
+            ..overwrites(checked, u64::MAX, 1)
         };
         let output = tokio::select! {
             output = wait => output,

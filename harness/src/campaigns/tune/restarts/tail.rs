@@ -335,7 +335,7 @@ impl<'a> Writer<'a> {
         } = self.tail;
         let mut writes = Writes {
             rate,
-            ..overwrites(&self.checked.spec, total, derive(*seed, phase))
+            ..overwrites(self.checked, total, derive(*seed, phase))
         };
         // Each writer needs a connection, which a few writes do not repay.
         if rate.is_none() && total >= MIN_FULL_SPEED_WRITES {
