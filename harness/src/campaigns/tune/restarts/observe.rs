@@ -7,6 +7,7 @@ use crate::run::prepare::ValidatedTest;
 use crate::run::servers;
 use futures::future::join_all;
 
+use results::sweep::Interval;
 use std::time::Duration;
 use systems::{LogFiles, ServerStatus, System};
 use testbed::process::device_writes::WriteCounters;
@@ -31,6 +32,8 @@ pub(super) struct Log {
     pub bytes: Option<u64>,
     pub checkpoint_bytes: Option<u64>,
 }
+/// A store that gets no writes needs at most one more checkpoint. This many show that it will not stop.
+const ENDLESS_CHECKPOINTS: u32 = 4;
 
 impl Restarts {
     /// Runs `load` while sampling the servers.
@@ -118,6 +121,8 @@ impl Restarts {
             (stored, self.dirtied_bytes(system).await)
         };
         let (start, mut before) = (Instant::now(), activity().await);
+        let (stored_at_start, dirtied_at_start) = before;
+        let state_bytes = stored_at_start.max(checked.spec.prefill.0);
         while start.elapsed() < limit / 4 {
             sleep(IDLE.1).await;
             let after = activity().await;
@@ -127,6 +132,15 @@ impl Restarts {
                 TRICKLE.1
             };
             if after.0.abs_diff(before.0) + after.1.abs_diff(before.1) < max_bytes {
+                break;
+            }
+            let rewritten_bytes = after.1.saturating_sub(dirtied_at_start);
+            if is_never_idle(
+                system.guarantees().interval,
+                start.elapsed(),
+                rewritten_bytes,
+                state_bytes,
+            ) {
                 break;
             }
             before = after;
@@ -250,5 +264,45 @@ pub fn largest(peaks: &[u64]) -> Option<u64> {
         None
     } else {
         peaks.iter().copied().max()
+    }
+}
+
+/// Returns whether a store that gets no writes keeps rewriting its state on a timer, as Flink does.
+fn is_never_idle(
+    interval: Option<Interval>,
+    busy: Duration,
+    rewritten_bytes: u64,
+    state_bytes: u64,
+) -> bool {
+    let Some(Interval::Seconds(interval_s)) = interval else {
+        return false;
+    };
+    let has_had_time = busy.as_secs_f64() > f64::from(ENDLESS_CHECKPOINTS) * interval_s;
+    has_had_time && rewritten_bytes > u64::from(ENDLESS_CHECKPOINTS) * state_bytes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_repeated_checkpoints_on_a_timer_end_the_wait_for_an_idle_store() {
+        let (each_second, minute) = (Some(Interval::Seconds(1.0)), Duration::from_secs(60));
+        assert!(is_never_idle(each_second, minute, 500, 100));
+        // One slow checkpoint.
+        assert!(!is_never_idle(each_second, minute, 100, 100));
+        // Compactions, which end.
+        assert!(!is_never_idle(
+            Some(Interval::Seconds(300.0)),
+            minute,
+            500,
+            100
+        ));
+        assert!(!is_never_idle(
+            Some(Interval::Entries(10)),
+            minute,
+            500,
+            100
+        ));
     }
 }
