@@ -18,6 +18,7 @@
 mod base;
 mod catch_up;
 mod costs;
+mod counter;
 mod cycle;
 mod empty;
 mod observe;

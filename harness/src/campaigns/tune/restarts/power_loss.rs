@@ -1,6 +1,7 @@
-//! Crashes the servers, and finds what they lose. A client writes rising numbers to one key until the crash. The number that
-//! the key holds afterwards tells how far the store went back.
+//! Crashes the servers, and finds what they lose. A client writes the rising numbers of a [`Counter`] until the crash. The last
+//! number that survives tells how far the store went back.
 
+use super::counter::Counter;
 use super::cycle::{EndOfCycle, await_longest_gap};
 use super::tail::{FilledLog, Tail, Writer};
 use super::{POLL_INTERVAL, Restarts};
@@ -8,7 +9,7 @@ use crate::exit::{Failure, Result};
 
 use crate::run::READY_TIMEOUT;
 use crate::run::prepare::ValidatedTest;
-use checker::{Key, Op, Outcome, Ret, Value};
+use checker::{Op, Outcome, Ret};
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use systems::Client;
 use testbed::disk::Disk;
 use tokio::time::{Instant, sleep, timeout};
 
-const KEY: Key = Key::Int(workloads::keys::PROBES + 1);
+const LIST_DEADLINE: Duration = Duration::from_secs(30);
 /// A loss reaches back to the start of a cycle if it covers this share of the time since.
 const MIN_SHARE_OF_CYCLE: f64 = 0.9;
 /// The rising numbers are a part of the write rate: up to half of it, and up to this many a second.
@@ -234,26 +235,29 @@ impl Restarts {
 
     /// Reads the counter from the restarted servers.
     pub async fn read_loss(&self, checked: &ValidatedTest, crashed: &Crashed) -> Result<Loss> {
-        let read = timeout(
+        let Some(read) = counter(checked).read() else {
+            return Ok(Loss::UNKNOWN);
+        };
+        let (mut client, deadline) = (None, checked.spec.deadline.0);
+        // A log may have to be scanned for the elements of a list.
+        let deadline = match read {
+            Op::List { .. } => deadline.max(LIST_DEADLINE),
+            _ => deadline,
+        };
+        let response = timeout(
             READY_TIMEOUT,
-            self.retry(checked, &mut None, &Op::Read { key: KEY }),
+            self.retry(checked, &mut client, &read, deadline),
         )
-        .await;
+        .await
+        .map_err(|_| Failure::harness("no read succeeded after the crash"))??;
+        let survivor = Counter::survivor(&response);
+        if crashed.is_bypassed && survivor != Ok(None) {
+            return Err(Failure::harness(
+                "the store wrote nothing to its data directory",
+            ));
+        }
         let survivor =
-            match read.map_err(|_| Failure::harness("no read succeeded after the crash"))?? {
-                Ret::Value(Value::Nil) => None,
-                _ if crashed.is_bypassed => {
-                    return Err(Failure::harness(
-                        "the store wrote nothing to its data directory",
-                    ));
-                }
-                Ret::Value(Value::Int(number)) => Some(number as usize),
-                _ => {
-                    return Err(Failure::harness(
-                        "a key held a value that was never written",
-                    ));
-                }
-            };
+            survivor.map_err(|_| Failure::harness("a key held a value that was never written"))?;
         Loss::new(crashed, survivor)
             .ok_or_else(|| Failure::harness("no write succeeded before the crash"))
     }
@@ -287,9 +291,9 @@ impl Restarts {
             if let Some(ticks) = &mut ticks {
                 ticks.tick().await;
             }
-            let value = Value::Int(acknowledged.borrow().len() as i64);
+            let write = counter(checked).write(acknowledged.borrow().len());
             let sent = Instant::now();
-            self.retry(checked, &mut client, &Op::Write { key: KEY, value })
+            self.retry(checked, &mut client, &write, checked.spec.deadline.0)
                 .await?;
             acknowledged.borrow_mut().push(Counted {
                 sent,
@@ -305,11 +309,12 @@ impl Restarts {
         checked: &ValidatedTest,
         client: &mut Option<Box<dyn Client>>,
         op: &Op,
+        deadline: Duration,
     ) -> Result<Ret> {
         let mut nodes = self.nodes();
         loop {
             if let Some(client) = client {
-                if let Outcome::Ok(response) = client.invoke(op, checked.spec.deadline.0).await {
+                if let Outcome::Ok(response) = client.invoke(op, deadline).await {
                     return Ok(response);
                 }
                 client.disconnect();
@@ -321,7 +326,20 @@ impl Restarts {
     }
 }
 
+fn counter(checked: &ValidatedTest) -> Counter {
+    Counter::choose(|op| checked.system.supports(op))
+}
+
 impl Loss {
+    /// The result for a store whose counter cannot be read. No write was at stake.
+    pub const UNKNOWN: Self = Self {
+        ms: 0.0,
+        is_worst: false,
+        is_total: false,
+        may_be_luck: false,
+        acknowledged: 0,
+    };
+
     /// Returns `None` if nothing was acknowledged. The `survivor` may be the write that was in flight.
     fn new(crashed: &Crashed, survivor: Option<usize>) -> Option<Self> {
         let writes = &crashed.counted;

@@ -183,8 +183,11 @@ impl Search {
             .find(|crash| self.done.iter().all(|(done, _)| done != crash))
     }
 
-    /// Returns the RPO in seconds, or `None` if the crashes were kills that lost nothing.
+    /// Returns the RPO in seconds, or `None` if the crashes were kills that lost nothing, or no loss could have been seen.
     fn result(&self) -> Option<Measurement> {
+        if self.done.iter().all(|(_, loss)| *loss == Loss::UNKNOWN) {
+            return None;
+        }
         if self.done.iter().all(|(_, loss)| !loss.is_any()) {
             return self.has_disks.then_some(Measurement::Measured(0.0));
         }
@@ -208,22 +211,25 @@ impl Search {
 mod tests {
     use super::*;
 
+    fn search(has_disks: bool, cycle_s: Option<u64>) -> Search {
+        Search {
+            has_disks,
+            is_large: true,
+            has_timer: false,
+            prefers_sync: false,
+            cycle: cycle_s.map(Duration::from_secs),
+            long: Duration::from_secs(6),
+            done: Vec::new(),
+        }
+    }
+
     /// Returns the RPO of a store that loses these milliseconds in each crash, and the number of crashes.
     fn found(
         has_disks: bool,
         cycle_s: Option<u64>,
         store: fn(Crash, Moment) -> (f64, bool),
     ) -> (Option<Measurement>, usize) {
-        let cycle = cycle_s.map(Duration::from_secs);
-        let mut search = Search {
-            has_disks,
-            is_large: true,
-            has_timer: false,
-            prefers_sync: false,
-            cycle,
-            long: Duration::from_secs(6),
-            done: Vec::new(),
-        };
+        let mut search = search(has_disks, cycle_s);
         let mut next = Some((search.first_crash(), Moment::FullLog));
         while let Some((crash, moment)) = next {
             let (ms, is_worst) = store(crash, moment);
@@ -300,6 +306,13 @@ mod tests {
             found(true, Some(3), store).0,
             Some(Measurement::Measured(1.0))
         );
+    }
+
+    #[test]
+    fn a_store_whose_writes_cannot_be_read_has_no_rpo() {
+        let mut search = search(true, Some(3));
+        search.add((Crash::PowerLoss, Moment::FullLog), Loss::UNKNOWN);
+        assert_eq!((search.next(), search.result()), (None, None));
     }
 
     #[test]

@@ -18,6 +18,8 @@ use std::time::{Duration, Instant};
 use systems::System;
 
 const WARM_UP: Duration = Duration::from_millis(700);
+/// The warm-up of a slow store has time for this multiple of the operations that a verdict needs.
+const MIN_OPS_MARGIN: f64 = 1.5;
 /// The longest wait for the latencies to return to their level after a recovery. A busy machine would always use up a sweep's.
 const MAX_GAP: Duration = Duration::from_millis(1_200);
 /// The range of the pauses between faults: if the age of the log does not matter to the RTO, and if it does.
@@ -100,10 +102,18 @@ impl Trials<'_> {
                 && cell.fault.restarts()
                 && experiment.judged.contains(&cell.fault)
         };
+        // A slow store serves few operations before its fault, and its clients need longer to come back.
+        let base = &self.engine.base;
+        let scale = base.fault_time_scale.unwrap_or(1);
+        let mut warm_up = WARM_UP;
+        if scale > 1 && base.rate > 0 {
+            let enough_s = MIN_OPS_MARGIN * base.min_ops as f64 / base.rate as f64;
+            warm_up = warm_up.max(Duration::from_secs_f64(enough_s));
+        }
         SweepSpec {
             name: "tune".into(),
-            warmup: Span(WARM_UP),
-            gap: Span(MAX_GAP),
+            warmup: Span(warm_up),
+            gap: Span(MAX_GAP * scale),
             spread: Span(if experiment.cells.iter().any(times_restarts) {
                 SPREADS.1
             } else {
