@@ -170,6 +170,24 @@ fn a_prefill_has_as_many_writers_as_one_client_program_serves() {
 }
 
 #[test]
+fn a_store_with_a_shared_directory_is_tuned_in_whole_runs() {
+    if !is_installed("python3") {
+        return skip("python3 is not installed");
+    }
+    let sandbox = Sandbox::new();
+    let description = std::fs::read_to_string(SLOW).unwrap();
+    let description = description.replace("{here}", SLOW.trim_end_matches("/slow.yaml"));
+    let interval = "settings: {every: {default: 5, from: 1, to: 100, means: interval-seconds}}";
+    sandbox.write("timed.yaml", &format!("{description}{interval}\n"));
+    let command = "tune --system timed.yaml --disk-latency 1ms --plan";
+    let (code, _, stderr) = sandbox.run(&Vec::from_iter(command.split(' ')));
+    assert!(
+        code == 254 && stderr.contains("needs a store without a shared directory"),
+        "{stderr}"
+    );
+}
+
+#[test]
 fn the_estimate_of_a_sweep_grows_with_the_prefill() {
     let sandbox = Sandbox::new();
     let estimate = |prefill| {

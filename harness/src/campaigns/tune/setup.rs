@@ -47,6 +47,9 @@ pub fn crash_requirement(checked: &ValidatedTest) -> Option<&'static str> {
         Some("a store that accepts text values")
     } else if system.archive().is_some_and(|archive| !archive.is_in_run()) {
         Some("a store without an external archive")
+    } else if system.shares_folder() {
+        // A crash trial copies only the data directories, and only they lose power.
+        Some("a store without a shared directory")
     } else {
         None
     }
