@@ -177,7 +177,8 @@ fn a_store_with_a_shared_directory_is_tuned_in_whole_runs() {
     let sandbox = Sandbox::new();
     let description = std::fs::read_to_string(SLOW).unwrap();
     let description = description.replace("{here}", SLOW.trim_end_matches("/slow.yaml"));
-    let interval = "settings: {every: {default: 5, from: 1, to: 100, means: interval-seconds}}";
+    let interval =
+        "settings: {every: {default: 5, from: 1, to: 100, means: interval-seconds, help: seconds}}";
     sandbox.write("timed.yaml", &format!("{description}{interval}\n"));
     let command = "tune --system timed.yaml --disk-latency 1ms --plan";
     let (code, _, stderr) = sandbox.run(&Vec::from_iter(command.split(' ')));
