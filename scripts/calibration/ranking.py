@@ -35,6 +35,7 @@ METRICS = {
     "disk": "disk.mib",
 }
 SIDES = range(3)
+MORE_ROUNDS = "10m"
 
 
 def ranking(seed: int, program: Path, directory: Path) -> list[Row]:
@@ -44,8 +45,13 @@ def ranking(seed: int, program: Path, directory: Path) -> list[Row]:
     settings = [",".join(f"{dial}={values[orders[dial].index(side)]}" for dial, values in DIALS.items()) for side in SIDES]
     sides = [f"{STORE / 'ranked.yaml'}:name=side {side + 1},{settings[side]}" for side in SIDES]
     flags = ["--set", f"truth={directory}", "--state", "1MiB", "--write-rate", "200/s", "--seed", str(seed)]
+    standings = shakedown(program, directory, ["compare", *sides, *flags])["standings"]
+    if any(row["best"] is None for row in standings["rows"]):
+        # Three samples may not show a difference. The manual then advises more rounds, after which every row must have its best side.
+        (comparison,) = (path.parent for path in directory.glob("runs/compare/*/*/report.html") if not path.parent.is_symlink())
+        standings = shakedown(program, directory, ["compare", str(comparison), "--resume", "--for", MORE_ROUNDS])["standings"]
     rows = []
-    for row in shakedown(program, directory, ["compare", *sides, *flags])["standings"]["rows"]:
+    for row in standings["rows"]:
         truth = orders["load.ms" if row["fault"] == "kill-all" else METRICS[row["metric"]]]
         medians = [Reading.typed(side["median"]).value for side in row["sides"]]
         known = {side: median for side, median in enumerate(medians) if median is not None}

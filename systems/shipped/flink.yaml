@@ -155,7 +155,7 @@ maintenance:
   full-checkpoint:
     every: 60s
     requests:
-      - {get: /jobs, value: json.jobs.0.id}
+      - *running-job
       - {post: "/jobs/{value}/checkpoints", body: {checkpointType: FULL}}
 
 client:

@@ -15,8 +15,11 @@ const LINE_CHARS: usize = 500;
 /// Number of words at the start of a line to search for a log level, which follows a time and perhaps a thread name.
 const LEVEL_WORDS: usize = 8;
 
+/// Marks a crash report whose first lines are the same for every failure, so that only its innermost cause explains it.
+const WRAPPED_CRASH: &str = "Fatal error occurred";
 /// Markers of the first line of a crash report.
-const CRASHES: [&str; 8] = [
+const CRASHES: [&str; 9] = [
+    WRAPPED_CRASH,
     "panicked at",
     "panic: ",
     "fatal error",
@@ -55,7 +58,13 @@ pub fn excerpt(log: &str) -> String {
     let tail = lines.len().saturating_sub(LINES);
     let shown = match crash(&lines) {
         Some(at) if at + LINES < tail => {
-            [&lines[at..at + LINES], &["..."], &lines[tail..]].concat()
+            let mut shown = lines[at..at + LINES].to_vec();
+            if lines[at].contains(WRAPPED_CRASH) {
+                shown.extend(innermost_cause(&lines[at + LINES..tail]));
+            }
+            shown.push("...");
+            shown.extend(&lines[tail..]);
+            shown
         }
         at => lines[at.unwrap_or(tail).min(tail)..].to_vec(),
     };
@@ -63,6 +72,13 @@ pub fn excerpt(log: &str) -> String {
         .iter()
         .map(|line| text::shown::abbreviate(line, LINE_CHARS));
     shown.collect::<Vec<_>>().join("\n")
+}
+
+/// Returns the last `Caused by` of the Java backtrace that these lines continue. The next log record ends the backtrace.
+fn innermost_cause<'t>(lines: &[&'t str]) -> Option<&'t str> {
+    let backtrace = lines.iter().take_while(|line| !begins_record(line));
+    let causes = backtrace.filter(|line| line.starts_with("Caused by: "));
+    causes.last().copied()
 }
 
 /// Returns the one line that best explains an exit, given the end of a log or an error that quotes it.
@@ -368,6 +384,21 @@ mod tests {
         assert_eq!(
             super::cause(&super::excerpt(&plain)),
             "java.lang.IllegalStateException: gap"
+        );
+    }
+
+    #[test]
+    fn a_wrapped_crash_is_explained_by_its_innermost_cause_and_not_by_the_shutdown() {
+        let frames = "\tat A.b\n".repeat(20);
+        let log = format!(
+            "10:00:01 ERROR Fatal error occurred in the entrypoint.\nJobException: failed\n{frames}\
+             Caused by: StoreException: broken\n{frames}Caused by: FileNotFoundException: checkpoint\n{frames}\
+             10:00:02 WARN Cannot close\nCloseException\n{frames}Caused by: InterruptedException\n{frames}\
+             WARNING: A deprecated method has been called\n10:00:03 INFO Shutting down"
+        );
+        assert_eq!(
+            super::cause(&super::excerpt(&log)),
+            "FileNotFoundException: checkpoint"
         );
     }
 

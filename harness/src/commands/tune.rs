@@ -6,9 +6,9 @@ pub(super) mod sizing;
 use super::sweep::target;
 use crate::campaigns;
 use crate::campaigns::experiment::{self, Published};
-use crate::campaigns::tune::Tuner;
 use crate::campaigns::tune::design::is_time;
 use crate::campaigns::tune::setup::{self, MIN_TIME, Records};
+use crate::campaigns::tune::{Tuner, why_no_disks};
 use crate::campaigns::vary::{MAX_COMBINATIONS, check_digit_groups};
 use crate::exit::{self, At as _, Failure, Result};
 use crate::flags::{Deployment, Output, Profile, ReportFiles, RunsDir, heading};
@@ -126,8 +126,14 @@ pub fn run(args: &TuneArgs) -> Result<u8> {
         let checked = setup::validate(base.clone(), args.binary.clone())?;
         return execute(args, &base, &checked, || Ok((Store::at(path), tuning)));
     }
-    let base = base(args)?;
-    let checked = setup::validate(base.clone(), args.binary.clone())?;
+    let mut base = base(args)?;
+    let mut checked = setup::validate(base.clone(), args.binary.clone())?;
+    let why_own_disk = why_strata_needs_own_disk(args, &checked)?;
+    if why_own_disk.is_some() {
+        base.settings
+            .insert("disk".into(), Setting("power-loss".into()));
+        checked = setup::validate(base.clone(), args.binary.clone())?;
+    }
     if args.after.contains(&Scenario::LoseEverything) {
         if args.quick {
             return Err(Failure::usage(
@@ -147,7 +153,12 @@ pub fn run(args: &TuneArgs) -> Result<u8> {
     let setting = setting(&checked, args)?;
     check_targets(args, &checked)?;
     check_values(args, &base)?;
-    let sizing = sizing::new(args, &checked, setting)?;
+    let mut sizing = sizing::new(args, &checked, setting)?;
+    if let Some(why) = why_own_disk {
+        sizing.left_out.push(format!(
+            "strata simulates the power losses itself, with disk=power-loss, because there are no simulated disks: {why}."
+        ));
+    }
     if args.plan {
         session::preview(&checked, args.output)?;
         return print_plan(
@@ -168,6 +179,17 @@ pub fn run(args: &TuneArgs) -> Result<u8> {
             tuning,
         ))
     })
+}
+
+/// Returns why a first look at strata has no simulated disks. It can still show the RPO, because strata can drop its unsynced data
+/// itself. That changes how strata writes, so a tuning that gives advice does not do it unasked.
+fn why_strata_needs_own_disk(args: &TuneArgs, checked: &ValidatedTest) -> Result<Option<String>> {
+    let is_first_look = args.quick && args.after.is_empty();
+    let is_strata = checked.system.name() == systems::strata::NAME;
+    if !is_first_look || !is_strata || checked.spec.settings.contains_key("disk") {
+        return Ok(None);
+    }
+    Ok(why_no_disks(&session::choose_environment(checked)?.name))
 }
 
 /// Runs a tuning in its environment. `open` is called there, and returns the directory with the header that applies.

@@ -237,6 +237,19 @@ fn slow_a_bug_in_snapshot_transfers_marks_only_the_cells_of_lag() {
 }
 
 #[test]
+fn a_quick_tuning_of_strata_has_power_losses_without_simulated_disks() {
+    let sandbox = Sandbox::new();
+    let quick = ["tune", "--quick", "--plan", "--env", "loopback"];
+    let (code, plan, stderr) = sandbox.run(&quick);
+    assert_eq!(code, 0, "{stderr}");
+    assert!(plan.contains("faults: kill-all, power-loss, "), "{plan}");
+    assert!(plan.contains("simulates the power losses itself"), "{plan}");
+    // The user's own setting stays.
+    let (_, plan, _) = sandbox.run(&[&quick[..], &["--set", "disk=direct"]].concat());
+    assert!(plan.contains("Left out power-loss: "), "{plan}");
+}
+
+#[test]
 fn a_quick_tuning_plans_three_intervals_and_takes_no_target() {
     let sandbox = Sandbox::new();
     let (code, stdout, stderr) = sandbox.run(&["tune", "--quick", "--plan"]);

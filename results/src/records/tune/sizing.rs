@@ -45,7 +45,7 @@ pub struct Sizing {
     pub faults: Vec<Scenario>,
     #[doc(hidden)]
     pub judged: Vec<Scenario>,
-    /// Why each default fault that is not among them was left out.
+    /// Why each default fault that is not among them was left out, or is injected in another way.
     #[doc(hidden)]
     pub left_out: Vec<String>,
     /// A second setting, and the values that each give a curve.
