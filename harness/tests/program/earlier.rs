@@ -1,6 +1,7 @@
 //! Tests that the output of earlier versions can still be read, with the same verdicts and metrics except where those
 //! were wrong.
 
+use crate::faults::can_inject;
 use crate::fixtures::{
     self, CUT_SHORT, OTHER_RUN, RUN, SUITE, SUITE_RUN, SWEEP, of_7a924fa, of_d0c0bd62,
 };
@@ -520,6 +521,10 @@ fn an_exploration_of_d0c0bd62_keeps_its_coverage_and_its_finding_still_has_a_pla
         "results",
     );
 
+    // The finding has a crash point, so its plan needs simulated disks.
+    if !can_inject("power-loss") {
+        return;
+    }
     let spec = before["findings"][0]["spec"].as_str().unwrap();
     let plan = succeed(
         &sandbox,

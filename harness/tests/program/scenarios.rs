@@ -169,7 +169,6 @@ fn wrong_uses_of_scenarios_are_rejected_with_the_reason() {
         ("test --scenario wrong.yaml", "wrong.yaml:2"),
         ("test --scenario missing.yaml", "missing.yaml"),
         ("test --scenario ask-deposed,kill", "the only entry"),
-        ("test --scenario sole-witness --nodes 4", "odd number"),
         ("explore --scenario wrong.yaml", "wrong.yaml:2"),
         ("explore --only sole-witnes", "`sole-witness`"),
         ("explore --nemesis ask-deposed", "--only"),
@@ -178,6 +177,17 @@ fn wrong_uses_of_scenarios_are_rejected_with_the_reason() {
         let (code, _, stderr) = sandbox.run(&Vec::from_iter(args.split(' ')));
         assert!(code == USAGE && stderr.contains(reason), "{args}: {stderr}");
     }
+}
+
+#[test]
+fn a_hand_over_is_rejected_for_an_even_number_of_nodes() {
+    // Without simulated disks, the scenario is already rejected for its crash point.
+    if !can_inject("power-loss") {
+        return;
+    }
+    let args = ["test", "--scenario", "sole-witness", "--nodes", "4"];
+    let (code, _, stderr) = Sandbox::new().run(&args);
+    assert!(code == USAGE && stderr.contains("odd number"), "{stderr}");
 }
 
 #[test]
