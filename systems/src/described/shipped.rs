@@ -140,6 +140,16 @@ mod tests {
         assert_eq!(all().len(), ALL.len());
     }
 
+    #[test]
+    fn every_shipped_description_can_be_written_in_json() {
+        for shipped in ALL {
+            let mut yaml: serde_yaml::Value = serde_yaml::from_str(shipped.text).unwrap();
+            yaml.apply_merge().unwrap();
+            let json = serde_json::to_string(&yaml).unwrap();
+            Description::parse(&json, shipped.name).unwrap();
+        }
+    }
+
     fn shipped_description(system: &str) -> &'static Description {
         find(system).unwrap()
     }

@@ -23,7 +23,7 @@ use tokio::net::TcpStream;
 
 /// Protobuf's wire type of strings and nested messages.
 const LENGTH_DELIMITED: u64 = 2;
-const MAX_FIELD_NUMBER: u32 = (1 << 29) - 1;
+const MAX_FIELD_NUMBER: u64 = (1 << 29) - 1;
 const STATUS_OK: &str = "0";
 /// The window of a connection also limits its unread responses. With the default, `h2` closes it at about 150 small ones.
 const WINDOW_BYTES: u32 = 4 << 20;
@@ -59,7 +59,12 @@ pub(super) struct Call {
 }
 
 #[derive(Clone, Debug, Deserialize)]
-struct Message(BTreeMap<u32, Field>);
+struct Message(BTreeMap<FieldNumber, Field>);
+
+/// The number of a field. It may be quoted, as every key is in a description that is written in JSON.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(transparent)]
+struct FieldNumber(#[serde(deserialize_with = "text::units::field::count")] u64);
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(
@@ -101,23 +106,25 @@ impl Call {
 
 impl Message {
     fn check(&self) -> Result<(), String> {
-        self.0.iter().try_for_each(|(number, field)| match field {
-            _ if !(1..=MAX_FIELD_NUMBER).contains(number) => {
-                Err(format!("{number} is not a field number"))
-            }
-            Field::Text(text) => text.check(&check_write_placeholder),
-            Field::Nested(message) => message.check(),
-        })
+        self.0
+            .iter()
+            .try_for_each(|(FieldNumber(number), field)| match field {
+                _ if !(1..=MAX_FIELD_NUMBER).contains(number) => {
+                    Err(format!("{number} is not a field number"))
+                }
+                Field::Text(text) => text.check(&check_write_placeholder),
+                Field::Nested(message) => message.check(),
+            })
     }
 
     fn encode(&self, resolver: &dyn Resolver, output: &mut Vec<u8>) -> Result<(), String> {
-        for (number, field) in &self.0 {
+        for (FieldNumber(number), field) in &self.0 {
             let mut content = Vec::new();
             match field {
                 Field::Text(text) => content = text.fill(resolver)?.into_bytes(),
                 Field::Nested(message) => message.encode(resolver, &mut content)?,
             }
-            push_varint(output, u64::from(*number) << 3 | LENGTH_DELIMITED);
+            push_varint(output, number << 3 | LENGTH_DELIMITED);
             push_varint(output, content.len() as u64);
             output.extend(content);
         }
