@@ -340,7 +340,10 @@ fn slow_strata_survives_crashes_in_every_phase() {
     let scenarios = "steady,election,catch-up,maintenance-task,overwritten-tail,rejoin";
     let args = format!("explore --json --seed 1 --min-coverage 0 --for 90s --only {scenarios}");
     let summary = sandbox.explore_until(&Vec::from_iter(args.split(' ')), |summary| {
-        summary["phases_not_seen"] == json!([])
+        // strata's task is a checkpoint. Once a periodic one has been seen, its points belong to the phase `steady`.
+        let has_run_tasks = summary["other_faults"]["maintenance"].as_u64() > Some(0);
+        let unseen = &summary["phases_not_seen"];
+        has_run_tasks && (*unseen == json!([]) || *unseen == json!(["maintenance"]))
     });
     let explored = Explored { sandbox, summary };
     assert!(explored.has_site("steady", "before sync log/*.seg"));

@@ -51,10 +51,14 @@ pub fn junit(summary: &Summary, directory: &Path) -> String {
                 )
             });
         }
-        let unseen_phases = summary.phases_not_seen.iter();
-        cases.extend(
-            unseen_phases.map(|name| case(name, Some(Severity::Skipped), "it never happened")),
-        );
+        for name in &summary.phases_not_seen {
+            let reason = if super::has_only_shared_points(summary, name) {
+                "it has no crash point of its own"
+            } else {
+                "it never happened"
+            };
+            cases.push(case(name, Some(Severity::Skipped), reason));
+        }
     }
     let statuses = super::statuses(summary, directory);
     let others = statuses.iter().filter(|status| !status.state.is_failure());

@@ -29,6 +29,8 @@ use std::path::Path;
 use text::shell;
 
 const CATCH_UP: &str = "catch-up";
+/// The name of both a phase and the fault that runs a task.
+const MAINTENANCE: &str = "maintenance";
 const KILLS: [&str; 2] = ["kill", "witness-kill"];
 /// Maximum number of undecided rounds that are listed with their reasons. The table of rounds has all.
 const MAX_UNDECIDED_LISTED: usize = 5;
@@ -409,6 +411,12 @@ fn rounds(summary: &Summary, directory: &Path) -> Section {
         .text("reason", |(_, round)| &round.reason)
         .stacked();
     Section::new("rounds", "Rounds").push_detail(rows)
+}
+
+/// Returns whether a phase without crash points has happened all the same. The points that a task shares with normal service
+/// belong to the phase `steady`, so a task may have none of its own.
+fn has_only_shared_points(summary: &Summary, phase: &str) -> bool {
+    phase == MAINTENANCE && summary.other_faults.contains_key(MAINTENANCE)
 }
 
 #[cfg(test)]

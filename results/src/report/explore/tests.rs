@@ -54,6 +54,19 @@ fn a_clean_exploration_shows_its_coverage_and_what_never_happened() {
 }
 
 #[test]
+fn maintenance_without_points_of_its_own_has_happened_if_a_task_ran() {
+    let mut header = header();
+    header.phases = vec!["steady".into(), "maintenance".into()];
+    let mut summary = clean(&header);
+    assert_has(&terminal(&summary), &["maintenance never happened"]);
+
+    summary.other_faults.insert("maintenance".into(), 3);
+    let text = terminal(&summary);
+    assert_has(&text, &["The maintenance tasks ran"]);
+    assert!(!text.contains("never happened"), "{text}");
+}
+
+#[test]
 fn every_situation_is_listed_reached_or_not_and_left_out_scenarios_have_a_reason() {
     let entries = serde_json::json!([
         {"entry": "scenarios", "scenarios": [

@@ -132,16 +132,24 @@ fn not_described(summary: &Summary) -> Vec<String> {
 }
 
 fn not_reached(summary: &Summary) -> Vec<String> {
-    let mut lines = Vec::from_iter(match &summary.phases_not_seen[..] {
+    let (without_own_points, absent): (Vec<_>, Vec<_>) = (summary.phases_not_seen.iter())
+        .partition(|phase| super::has_only_shared_points(summary, phase));
+    let mut lines = Vec::from_iter(match &absent[..] {
         [] => None,
         [phase] => Some(format!(
             "The phase {phase} never happened: no crash point was seen in it."
         )),
         phases => Some(format!(
             "These phases never happened, since no crash point was seen in them: {}.",
-            phases.join(", ")
+            phases.iter().join(", ")
         )),
     });
+    if !without_own_points.is_empty() {
+        lines.push(
+            "The maintenance tasks ran, but passed no crash point that the phase steady lacks."
+                .into(),
+        );
+    }
     let is_catch_up = |site_coverage: &SiteCoverage| site_coverage.site.phase == CATCH_UP;
     let has_caught_up = summary.sites.iter().any(is_catch_up);
     let transfers = match summary.snapshots_installed {
