@@ -128,10 +128,10 @@ fn slow_a_tuning_fills_the_logs_restarts_cold_and_warm_and_caches_its_base_state
         &args,
         "runs/tune/strata",
         "trials.jsonl",
-        "\"round\":3",
+        "\"round\":2",
     );
 
-    let (_, stdout, stderr) = sandbox.run(&["tune", &directory, "--for", "1s", "--json"]);
+    let (_, stdout, stderr) = sandbox.run(&["tune", &directory, "--json"]);
     let results: Value = serde_json::from_str(&stdout).expect(&stderr);
     for (variant, interval) in [(0, 1_000), (1, 3_000)] {
         let log = results["answer"]["controlled"]["tested"][variant]["log"]
@@ -178,7 +178,7 @@ fn slow_a_tuning_starts_from_a_backup_and_measures_what_a_power_loss_takes() {
         &args,
         "runs/tune/redis-rdb",
         "trials.jsonl",
-        "\"round\":3",
+        "\"round\":2",
     );
     let states = std::fs::read_dir(format!("{directory}/states")).unwrap();
     let base = states
@@ -187,7 +187,7 @@ fn slow_a_tuning_starts_from_a_backup_and_measures_what_a_power_loss_takes() {
     let state = std::fs::read(base.unwrap().path().join("n1/dump.rdb")).unwrap();
     assert!(String::from_utf8_lossy(&state).contains("confidential"));
 
-    let (_, stdout, stderr) = sandbox.run(&["tune", &directory, "--for", "1s", "--json"]);
+    let (_, stdout, stderr) = sandbox.run(&["tune", &directory, "--json"]);
     let results: Value = serde_json::from_str(&stdout).expect(&stderr);
     let [short, long] = [0, 1].map(|at| {
         results["tradeoff"]["points"][at]["power_loss"]["ms"]
