@@ -229,7 +229,7 @@ fn slow_a_tuning_restarts_a_cluster_on_machines() {
 #[test]
 #[ignore = "runs inside a lab"]
 fn tuning() {
-    let flags = "tune --env ssh --system etcd --state 1MiB --write-rate 200/s --rto 30s --for 3m --json \
+    let flags = "tune --env ssh --system etcd --state 1MiB --write-rate 200/s --rto 30s --for 6m --json \
                  --set snapshot.count=300 --vary snapshot.count --values 1000";
     let output = shakedown(&Vec::from_iter(flags.split(' ')))
         .output()
