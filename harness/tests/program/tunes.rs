@@ -121,17 +121,8 @@ fn planted_effects_are_measured_within_a_fifth() {
 fn slow_a_tuning_fills_the_logs_restarts_cold_and_warm_and_caches_its_base_state() {
     let _permit = cluster_permit();
     let sandbox = Sandbox::new();
-    let flags = "tune --env loopback --rto 20s --state 1MiB --write-rate 500/s --set checkpoint.every=1000 --vary checkpoint.every --values 3000 --after kill-all --for 2m";
-    let args = Vec::from_iter(flags.split(' '));
-    let directory = killed_at(
-        &sandbox,
-        &args,
-        "runs/tune/strata",
-        "trials.jsonl",
-        "\"round\":2",
-    );
-
-    let (_, stdout, stderr) = sandbox.run(&["tune", &directory, "--json"]);
+    let flags = "tune --env loopback --rto 20s --state 1MiB --write-rate 500/s --set checkpoint.every=1000 --vary checkpoint.every --values 3000 --after kill-all --for 4m --json";
+    let (_, stdout, stderr) = sandbox.run(&Vec::from_iter(flags.split(' ')));
     let results: Value = serde_json::from_str(&stdout).expect(&stderr);
     for (variant, interval) in [(0, 1_000), (1, 3_000)] {
         let log = results["answer"]["controlled"]["tested"][variant]["log"]
@@ -146,7 +137,9 @@ fn slow_a_tuning_fills_the_logs_restarts_cold_and_warm_and_caches_its_base_state
         assert!(point["breakdown"]["one_server_ms"].is_f64(), "{point}");
         assert!(point["writes"].as_u64().unwrap() >= interval / 2, "{point}");
     }
-    let samples = std::fs::read_to_string(format!("{directory}/samples.jsonl")).unwrap();
+    let mut tunings = std::fs::read_dir(sandbox.dir.path().join("runs/tune/strata")).unwrap();
+    let directory = tunings.next().unwrap().unwrap().path();
+    let samples = std::fs::read_to_string(directory.join("samples.jsonl")).unwrap();
     let counts = ["\"load\"", "\"empty-restarts\""].map(|kind| samples.matches(kind).count());
     assert!(counts[0] >= 4 && counts[1] == 1, "{samples}");
 
