@@ -162,7 +162,8 @@ impl RunExecutor {
             }
             Ok(checked) => {
                 let overhead = started_at.elapsed().saturating_sub(planned.expected);
-                let failure_reason = "the servers could not be started with these settings";
+                // The settings need not be the cause: a server may also fail to recover from an earlier fault.
+                let failure_reason = "the restart that applies the settings did not succeed";
                 (
                     self.extract_records(session, planned, &checked, overhead)?,
                     failure_reason.to_owned(),
