@@ -4,6 +4,7 @@ import random
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 from calibration.command import Case, shakedown
 from calibration.planted import STORE
@@ -35,7 +36,9 @@ METRICS = {
     "disk": "disk.mib",
 }
 SIDES = range(3)
-MORE_ROUNDS = "10m"
+# The time of one more round, and how many a case may add.
+ROUND_TIME = "10m"
+MAX_ADDED_ROUNDS = 3
 
 
 def ranking(seed: int, program: Path, directory: Path) -> list[Row]:
@@ -46,10 +49,12 @@ def ranking(seed: int, program: Path, directory: Path) -> list[Row]:
     sides = [f"{STORE / 'ranked.yaml'}:name=side {side + 1},{settings[side]}" for side in SIDES]
     flags = ["--set", f"truth={directory}", "--state", "1MiB", "--write-rate", "200/s", "--seed", str(seed)]
     standings = shakedown(program, directory, ["compare", *sides, *flags])["standings"]
-    if any(row["best"] is None for row in standings["rows"]):
-        # Three samples may not show a difference. The manual then advises more rounds, after which every row must have its best side.
-        (comparison,) = (path.parent for path in directory.glob("runs/compare/*/*/report.html") if not path.parent.is_symlink())
-        standings = shakedown(program, directory, ["compare", str(comparison), "--resume", "--for", MORE_ROUNDS])["standings"]
+    (comparison,) = (path.parent for path in directory.glob("runs/compare/*/*/report.html") if not path.parent.is_symlink())
+    # Three samples may not show a difference. The manual then advises more rounds, after which every row must have its best side.
+    for _ in range(MAX_ADDED_ROUNDS):
+        if all(row["best"] is not None for row in standings["rows"]):
+            break
+        standings = shakedown(program, directory, ["compare", str(comparison), "--resume", "--for", ROUND_TIME])["standings"]
     rows = []
     for row in standings["rows"]:
         truth = orders["load.ms" if row["fault"] == "kill-all" else METRICS[row["metric"]]]
@@ -59,7 +64,19 @@ def ranking(seed: int, program: Path, directory: Path) -> list[Row]:
         title = f"compare: {row['metric']}" + ("" if row["fault"] == "none" else f" of {row['fault']}")
         rows.append(Row(f"{title}, order", "", Reading.exact(digits(order)), digits(truth), 0))
         rows.append(Row(f"{title}, best", "", Reading.exact(digits([] if row["best"] is None else [row["best"]])), digits(truth[:1]), 0))
+        if row["metric"] == "lost-writes":
+            rows.append(worst_count(title, row["sides"], truth))
     return rows
+
+
+def worst_count(title: str, sides: list[Any], order: list[int]) -> Row:
+    """Returns the sample of lost writes that is furthest from its dial. The last append before a fault may not have been acknowledged."""
+    rows = [
+        Row(f"{title}, worst sample", "", Reading.typed(sample), planted, 0, low=planted - 1, high=planted)
+        for side, planted in zip(order, DIALS["lose"], strict=True)
+        for sample in sides[side]["samples"]
+    ]
+    return max(rows, key=lambda row: (row.verdict() == "WRONG", abs((row.reading.value or 0) - row.truth)))
 
 
 def digits(sides: list[int]) -> int:

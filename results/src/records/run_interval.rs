@@ -60,7 +60,8 @@ impl RunInterval {
         }
     }
 
-    /// Returns the operations that were invoked in this interval, and the final reads.
+    /// Returns the operations that were invoked in this interval, and the final reads. It keeps the events of all faults: without
+    /// them, a read after the interval's last append would count as a final read, and hide what a fault then destroyed.
     fn history(&self, whole: &Recorded) -> History {
         let final_reads = whole.marks.finale_start;
         let mut pending = HashSet::new();
@@ -75,6 +76,7 @@ impl RunInterval {
         });
         History {
             events: events.cloned().collect(),
+            nemesis: whole.history.nemesis.clone(),
             header: whole.history.header.clone(),
             ..History::default()
         }

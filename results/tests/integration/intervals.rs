@@ -1,7 +1,8 @@
 //! Tests measuring an interval of the synthetic run as if it were a separate run.
 
 use crate::specimen;
-use checker::Validity;
+use checker::ledger::Ledger;
+use checker::{History, Validity};
 use results::sweep::{self, Scenario};
 use results::{Recorded, RunInterval, measure};
 
@@ -66,6 +67,32 @@ fn an_interval_counts_only_its_own_events_and_keeps_the_verdict_of_the_run() {
             .map(bytes)
             .all(|bytes| bytes < checkpoint_bytes(&whole))
     );
+}
+
+#[test]
+fn a_write_that_was_read_just_before_the_fault_that_destroyed_it_is_lost() {
+    let history = r#"{"version":1,"workload":"ledger","model":"ledger"}
+{"index":0,"time":10,"process":0,"type":"invoke","f":"append","key":7,"value":1}
+{"index":1,"time":20,"process":0,"type":"ok","f":"append","key":7,"value":1}
+{"index":2,"time":30,"process":0,"type":"invoke","f":"list","key":7,"value":null}
+{"index":3,"time":40,"process":0,"type":"ok","f":"list","key":7,"value":[1]}
+{"index":4,"time":50,"process":"nemesis","type":"info","f":"power-loss","value":null}
+{"index":5,"time":60,"process":0,"type":"invoke","f":"append","key":7,"value":2}
+{"index":6,"time":70,"process":0,"type":"ok","f":"append","key":7,"value":2}
+{"index":7,"time":80,"process":1,"type":"invoke","f":"list","key":7,"value":null}
+{"index":8,"time":90,"process":1,"type":"ok","f":"list","key":7,"value":[2]}
+"#;
+    let mut recorded = specimen::recorded();
+    recorded.history = History::from_reader(history.as_bytes(), "test").unwrap();
+    recorded.marks.finale_start = 80;
+    let before_fault = RunInterval {
+        from: 0,
+        to: 50,
+        faults: None,
+    };
+    let part = before_fault.extract(&recorded);
+    let counts = Ledger::new().analyze(&part.history).figures;
+    assert_eq!((counts.acknowledged, counts.lost), (1, 1));
 }
 
 fn checkpoint_bytes(results: &results::Results) -> u64 {
