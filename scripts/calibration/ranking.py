@@ -1,6 +1,8 @@
 """The cases that check how `compare` ranks three settings of the planted store. A seed decides which is best in each row."""
 
+import json
 import random
+from collections import defaultdict
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
@@ -66,7 +68,7 @@ def ranking(seed: int, program: Path, directory: Path) -> list[Row]:
         rows.append(Row(f"{title}, best", "", Reading.exact(digits([] if row["best"] is None else [row["best"]])), digits(truth[:1]), 0))
         if row["metric"] == "lost-writes":
             rows.append(worst_count(title, row["sides"], truth))
-    return rows
+    return [*rows, unattributed_losses(comparison, standings["rows"])]
 
 
 def worst_count(title: str, sides: list[Any], order: list[int]) -> Row:
@@ -77,6 +79,16 @@ def worst_count(title: str, sides: list[Any], order: list[int]) -> Row:
         for sample in sides[side]["samples"]
     ]
     return max(rows, key=lambda row: (row.verdict() == "WRONG", abs((row.reading.value or 0) - row.truth)))
+
+
+def unattributed_losses(comparison: Path, rows: list[Any]) -> Row:
+    """Compares the samples of each run with its own count. If they add up, a sample below its dial is not a loss that `compare` has dropped."""
+    attributed: dict[str, float] = defaultdict(float)
+    for side in (side for row in rows if row["metric"] == "lost-writes" for side in row["sides"]):
+        for (_, run), sample in zip(side["rounds"], side["samples"], strict=True):
+            attributed[run] += sample["value"]
+    differences = [json.loads((comparison / run / "results.json").read_text())["rpo"]["lost"] - lost for run, lost in attributed.items()]
+    return Row("compare: lost writes that no sample has", "", Reading.exact(sum(map(abs, differences)) if differences else None), 0, 0)
 
 
 def digits(sides: list[int]) -> int:
