@@ -24,10 +24,12 @@ STORE, LINE = sys.argv[1:3]
 INTERVAL, CYCLE_WRITES, STATE_MIB, RATE = map(int, sys.argv[3:7])
 KEYS, ADDRESS, WRITERS, RESTARTS = STATE_MIB << 10, "127.0.0.1", 12, 15
 CLOCK_KEY = KEYS + 1
-# Each count of bytes spans this many cycles. ZooKeeper varies their length at random.
-CYCLES = 4
+# Each count of bytes spans this many cycles. ZooKeeper varies their length at random, and with four, one snapshot more or less is a fifth of its bytes.
+CYCLES = 16 if STORE == "zookeeper" else 4
 # ZooKeeper takes a snapshot after half to all of its interval.
 ZOOKEEPER_MEAN_CYCLE = 0.75
+# The number that its purge keeps by default.
+ZOOKEEPER_KEPT_SNAPSHOTS = 3
 # The description of etcd loads this many keys at once.
 ETCD_BATCH = 128
 # In these namespaces, a server is not root, and neither its processes nor its shared memory outlive this script.
@@ -213,6 +215,9 @@ def main() -> None:
             if log_share(data) >= 0.9:
                 break
             overwrite(CYCLE_WRITES // 20)
+    # ZooKeeper reads only its newest snapshot, and the others would be copied for each restart.
+    for snapshot in sorted(data.glob("version-2/snapshot.*"), key=lambda path: int(path.suffix[1:], 16))[:-ZOOKEEPER_KEPT_SNAPSHOTS]:
+        snapshot.unlink()
     for _ in range(RESTARTS):
         copy_cold(data, copy)
         with running(copy) as (_, ms):
