@@ -10,11 +10,11 @@ use crate::findings::registers::written;
 use crate::history::Operation;
 use crate::violation::{Anomaly, Violation};
 use crate::{Key, Op, Ret, Value};
+use std::collections::HashSet;
+use std::time::Instant;
 
 /// Maximum length of a value in a headline, so that the times and the fault after it stay in view.
 const MAX_VALUE_CHARS: usize = 48;
-use std::collections::HashSet;
-use std::time::Instant;
 
 pub(super) fn recognize(
     object: &dyn Sequential,
@@ -73,7 +73,8 @@ fn register(
     let writes = writes.filter(|operation| stored(operation) == Some(value));
     let (failed, sources): (Vec<&Operation<'_>>, Vec<_>) =
         writes.partition(|operation| operation.failure().is_some());
-    if sources.is_empty() && !is_initial(object, read) {
+    let is_initial = is_initial(object, read);
+    if sources.is_empty() && !is_initial {
         let (anomaly, why) = if failed.is_empty() {
             (Anomaly::UnwrittenValue, "it had not been written")
         } else {
@@ -86,8 +87,13 @@ fn register(
         )));
     }
 
-    // The value is stale if another one was seen after all of its writes had completed, and before the read began.
-    let ends = sources.iter().map(|source| source.succeeded_at());
+    // The value is stale if another one was seen after all of its writes had taken effect, and before the read began.
+    let is_only_source = sources.len() == 1 && !is_initial;
+    let ends = sources.iter().map(|source| match source.succeeded_at() {
+        // A write with an unknown outcome has taken effect once a value that nothing else stores has been read.
+        None if is_only_source => first_read_at(operations, value),
+        end => end,
+    });
     let last_written = ends.collect::<Option<Vec<_>>>()?.into_iter().max();
     let between = operations.iter().copied();
     let between = between
@@ -111,6 +117,17 @@ fn register(
         evidence,
         &event,
     ))
+}
+
+/// Returns the position of the first response that returned the value.
+fn first_read_at(operations: &[&Operation<'_>], value: &Value) -> Option<usize> {
+    let ends = operations
+        .iter()
+        .filter_map(|operation| match (operation.op(), operation.ret()) {
+            (Op::Read { .. }, Some(Ret::Value(read))) if read == value => operation.succeeded_at(),
+            _ => None,
+        });
+    ends.min()
 }
 
 /// Finds an element that the read lacks, although it was acknowledged earlier and nothing tried to remove it.

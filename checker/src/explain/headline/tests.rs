@@ -178,7 +178,7 @@ fn an_anomaly_is_named_only_if_its_definition_holds() {
             vec![ending(Phase::Fail, write(1, 1, 2)), read(1, 3, 4)],
             "Read of a failed write",
         ),
-        // The write of 1 never completed, so 1 is not known to be older than 2.
+        // The write of 1 never completed, but the first read shows that it is older than 2.
         (
             "register",
             vec![
@@ -186,6 +186,33 @@ fn an_anomaly_is_named_only_if_its_definition_holds() {
                 read(1, 3, 4),
                 write(2, 5, 6),
                 read(1, 7, 8),
+            ],
+            "Stale read",
+        ),
+        // The first read may have seen the initial value, so the write of 1 may be newer than 2.
+        (
+            "register=1",
+            vec![
+                ending(Phase::Info, write(1, 1, 2)),
+                read(1, 3, 4),
+                write(2, 5, 6),
+                read(1, 7, 8),
+                write(3, 9, 10),
+                read(1, 11, 12),
+            ],
+            "Linearizability violation",
+        ),
+        // The reads do not show which of the two writes of 1 has taken effect.
+        (
+            "register",
+            vec![
+                ending(Phase::Info, write(1, 1, 2)),
+                ending(Phase::Info, write(1, 1, 2)),
+                read(1, 3, 4),
+                write(2, 5, 6),
+                read(1, 7, 8),
+                write(3, 9, 10),
+                read(1, 11, 12),
             ],
             "Linearizability violation",
         ),
