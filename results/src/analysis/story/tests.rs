@@ -225,6 +225,23 @@ fn a_read_is_stale_only_if_its_value_had_been_written() {
 }
 
 #[test]
+fn a_read_of_an_unacknowledged_write_is_stale_only_if_the_checker_says_so() {
+    for (anomaly, kind) in [
+        ("stale-read", ViolationKind::StaleRead),
+        ("linearizability-violation", ViolationKind::Other),
+    ] {
+        let mut run = killed_once();
+        let read = Op::Read { key: Key::Int(0) };
+        let index = complete(&mut run, 2, read, Ret::Value(Value::Int(7)), 11_000);
+        let verdict = Verdict::invalid("no order")
+            .with("operation", json!({"index": index}))
+            .with("violation", json!({"anomaly": anomaly, "description": ""}));
+        run.verdicts.insert("linearizable".into(), verdict);
+        assert_eq!(violation(&run).0, kind, "{anomaly}");
+    }
+}
+
+#[test]
 fn an_outage_belongs_to_no_server() {
     let mut run = killed_once();
     let verdict = Verdict::invalid("outage").with("outages", json!([{"from_ms": 10_020.0}]));

@@ -2,6 +2,7 @@
 //! has a time.
 
 use crate::amounts::count;
+use crate::analysis::explore::kinds;
 use crate::analysis::measure::{deciding_check, ms};
 use crate::records::diagnosis::Suspect;
 use crate::records::recorded::Recorded;
@@ -85,7 +86,9 @@ fn lost_write(recorded: &Recorded, verdict: &Verdict) -> Option<Violation> {
 fn stale_read(recorded: &Recorded, verdict: &Verdict) -> Option<Violation> {
     let read = offending_event(recorded, verdict)?;
     let is_stale = if verdict.details.contains_key("operation") {
-        returns_earlier_value(recorded, read)
+        // The checker also recognizes a stale value whose write was never acknowledged.
+        let is_recognized = verdict.anomaly().as_deref() == Some(kinds::STALE_READ);
+        is_recognized || returns_earlier_value(recorded, read)
     } else {
         let is_absent = |name: &&str| counter(verdict, name) == 0;
         counter(verdict, "stale_reads") > 0 && WORSE_THAN_STALE.iter().all(is_absent)
