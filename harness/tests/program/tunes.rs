@@ -88,32 +88,44 @@ fn slow_a_killed_tuning_resumes_and_finds_the_setting_that_matters() {
     );
 }
 
+/// Tunes the interval of the planted store, and returns the results.
+fn tune_planted(flags: &str) -> Value {
+    let flags = format!("tune --nodes 1 --vary every {flags} --json --system");
+    let (code, stdout, stderr) =
+        Sandbox::new().run(&Vec::from_iter(flags.split(' ').chain([PLANTED])));
+    assert_eq!(code, 0, "{stdout}{stderr}");
+    serde_json::from_str(&stdout).unwrap()
+}
+
+fn assert_within_a_fifth(found: &Value, planted: f64) {
+    let found = found.as_f64().unwrap();
+    assert!((found / planted - 1.0).abs() < 0.2, "{found} for {planted}");
+}
+
 #[test]
 #[ignore = "takes five minutes, and needs an otherwise idle machine"]
 fn planted_effects_are_measured_within_a_fifth() {
     if !has(&["python3"]) {
         return;
     }
-    let flags = "tune --nodes 1 --rto 5s --writes 8000 --prefill 1MiB --for 5m --json --system";
-    let (code, stdout, stderr) =
-        Sandbox::new().run(&Vec::from_iter(flags.split(' ').chain([PLANTED])));
-    assert_eq!(code, 0, "{stdout}{stderr}");
-    let results: Value = serde_json::from_str(&stdout).unwrap();
-    let effects = results["effects"].as_array().unwrap();
-    let effect = |of: &str| effects.iter().rfind(|effect| effect["of"] == of).unwrap();
-    let [from, to] = ["from", "to"].map(|end| {
-        let interval = effect("every")[end].as_str().unwrap();
-        interval.parse::<f64>().unwrap()
-    });
-    assert!(to - from >= 2_000.0, "{from} and {to} are too close");
-    let predicted = &results["tradeoff"]["prediction"]["recoveries"][0];
-    for (found, planted) in [
-        (&effect("every")["difference"], 0.2 * (to - from)),
-        (&predicted["median_ms"], 100.0 + 0.2 * from + 0.3 * 4_096.0),
-    ] {
-        let found = found.as_f64().unwrap();
-        assert!((found / planted - 1.0).abs() < 0.2, "{found} for {planted}");
+    let results = tune_planted("--values 5000 --writes 8000 --prefill 1MiB --rto 5s --for 5m");
+    let effect = &results["effects"][0];
+    assert_eq!([&effect["from"], &effect["to"]], ["100", "5000"]);
+    assert_within_a_fifth(&effect["difference"], 0.2 * (5_000.0 - 100.0));
+}
+
+#[test]
+#[ignore = "takes five minutes, and needs an otherwise idle machine"]
+fn planted_recoveries_of_a_larger_state_are_predicted_within_a_fifth() {
+    if !has(&["python3"]) {
+        return;
     }
+    let results = tune_planted("--values 300 --after kill-all --state 1GiB --rto 10m --for 4m");
+    let predictions = results["tradeoff"]["prediction"]["recoveries"].as_array();
+    let mut predictions = predictions.unwrap().iter();
+    let predicted = predictions.find(|recovery| recovery["state_bytes"] == 1 << 30);
+    // A key has 1 KiB. The log and the fixed 100 ms add less than a thousandth.
+    assert_within_a_fifth(&predicted.unwrap()["median_ms"], 0.3 * 1_048_576.0);
 }
 
 #[test]
