@@ -30,7 +30,7 @@ pub use records::run_dir::{Error, RunDir};
 pub use records::run_interval::RunInterval;
 #[doc(hidden)]
 pub use records::supplement::{CatchUpProbe, Supplement};
-pub use records::{backups, diagnosis, dir_lock, lines, run_dir};
+pub use records::{backups, conclusion, diagnosis, dir_lock, lines, run_dir};
 pub use report::{explanation, junit, plots, table, web};
 
 #[doc(hidden)]

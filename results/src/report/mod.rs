@@ -6,6 +6,7 @@
 //! the pages of `shakedown serve`.
 
 pub mod compare;
+mod conclusion;
 pub mod document;
 pub(crate) mod experiment;
 pub mod explanation;
