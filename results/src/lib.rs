@@ -24,6 +24,7 @@ pub use checker::history::observed as observe;
 #[doc(hidden)]
 pub use records::bucket::BucketUsage;
 pub use records::losses::PermittedLosses;
+pub use records::machine_failure::{MachineFailure, MachineFailureKind};
 pub use records::measurement::{Measurement, MissingReason, TargetStatus};
 pub use records::recorded::{LedgerMetrics, Marks, Method, Program, Recorded, Run};
 pub use records::run_dir::{Error, RunDir};

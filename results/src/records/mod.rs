@@ -11,6 +11,7 @@ pub mod explore;
 pub(crate) mod known;
 pub mod lines;
 pub(crate) mod losses;
+pub(crate) mod machine_failure;
 pub(crate) mod measurement;
 pub mod reading;
 pub mod recorded;

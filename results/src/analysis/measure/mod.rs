@@ -45,6 +45,7 @@ pub use rpo::Rpo;
 pub use rto::{KindRto, Recovery, Rto, RtoReport};
 pub use steady::Rate;
 
+use crate::records::machine_failure::MachineFailure;
 use crate::records::recorded::{Marks, Method, Recorded, Run};
 use crate::records::run_interval::RunInterval;
 use crate::records::supplement::Supplement;
@@ -61,6 +62,10 @@ pub struct Results {
     pub valid: Validity,
     /// One line that states why the run is not valid, or what it showed.
     pub reason: String,
+    /// The failure of our machine or harness that left the run undecided. Such a run says nothing about the store, so a
+    /// series neither uses its metrics nor counts it as an attempt. It is set only if `valid` is unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machine_failure: Option<MachineFailure>,
     pub seed: u64,
     pub system: String,
     pub workload: String,
@@ -125,6 +130,7 @@ pub fn measure_with(recorded: &Recorded, supplement: &Supplement) -> Results {
     let mut results = Results {
         valid: overall(recorded.verdicts.values(), gates.values()),
         reason: overall_reason(&recorded.verdicts, &gates, &faults),
+        machine_failure: None,
         seed: recorded.run.seed,
         system: recorded.run.system.clone(),
         workload: recorded.run.workload.clone(),
@@ -216,6 +222,7 @@ impl RunInterval {
         Results {
             valid,
             reason,
+            machine_failure: whole.machine_failure.clone(),
             gates,
             checkpoints: checkpoints_since(part, self.from),
             ..own
