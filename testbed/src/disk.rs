@@ -47,6 +47,10 @@ pub trait Disk: Send + Sync {
     fn finish_setup(&self) -> Result<()> {
         Ok(())
     }
+    /// Stops writing back old changes without a sync, so that a later power loss takes what one would take now.
+    fn stop_writeback(&self) -> Result<()> {
+        Ok(())
+    }
     /// Returns how much data has been written through the disk, or `None` if the disk does not count it.
     fn activity(&self) -> Result<Option<Activity>> {
         Ok(None)
@@ -225,6 +229,11 @@ impl Disk for faultfs::Disk {
 
     fn finish_setup(&self) -> Result<()> {
         self.finish_setup();
+        Ok(())
+    }
+
+    fn stop_writeback(&self) -> Result<()> {
+        self.stop_writeback();
         Ok(())
     }
 

@@ -3,6 +3,8 @@
 use crate::runs::cluster_permit;
 use crate::sandbox::Sandbox;
 use crate::tools::has;
+use results::experiment::{Experiment, Method, Metric, Store, Trial};
+use results::sweep::Scenario;
 use serde_json::Value;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
@@ -239,6 +241,92 @@ fn slow_a_bug_in_snapshot_transfers_marks_only_the_cells_of_lag() {
             .unwrap()
             .contains(&link)
     );
+}
+
+/// Runs a tuning of `durable.yaml` with the default faults up to its first power loss. Returns the trials of that crash as a
+/// kill and as a power loss.
+fn first_crash(setting: &str) -> Option<[Trial; 2]> {
+    if !has(&["python3"]) || !crate::faults::can_inject("power-loss") {
+        return None;
+    }
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
+    let store = crate::systems::store("durable.yaml");
+    let flags = "tune --state 1MiB --write-rate 100 --vary every --values 100 --for 3m";
+    let args = Vec::from_iter(
+        flags
+            .split(' ')
+            .chain(["--system", &store, "--set", setting]),
+    );
+    let (parent, file) = ("runs/tune/durable", "measurements.jsonl");
+    let directory = killed_at(&sandbox, &args, parent, file, "writes-at-stake");
+    let experiment = Experiment::read(directory.as_ref()).unwrap().unwrap();
+    Some([Scenario::KillAll, Scenario::PowerLoss].map(|fault| {
+        let mut cells = experiment.cells.iter();
+        let cell = cells.find(|cell| (cell.fault, cell.method) == (fault, Method::Crash));
+        let mut trials = experiment.trials_of(cell.unwrap().number);
+        trials.next().unwrap().clone()
+    }))
+}
+
+#[test]
+fn the_power_loss_of_a_default_tuning_takes_a_log_that_was_not_synced() {
+    let Some([kill, power_loss]) = first_crash("mode=wrong-file") else {
+        return;
+    };
+    assert!(power_loss.value(Metric::Rpo) > Some(0.0), "{power_loss:?}");
+    assert_eq!(kill.value(Metric::Rpo), None, "{kill:?}");
+}
+
+#[test]
+fn the_power_loss_of_a_default_tuning_times_the_rebuild_of_an_unsynced_index() {
+    let Some([_, power_loss]) = first_crash("mode=rebuilds") else {
+        return;
+    };
+    assert!(power_loss.value(Metric::Rto) > Some(2.0), "{power_loss:?}");
+    assert_eq!(power_loss.value(Metric::Rpo), Some(0.0), "{power_loss:?}");
+}
+
+/// The fixture is a tuning of `durable.yaml` with `mode=wrong-file`, for which 0.3.0 has reported an RPO of 0.
+#[test]
+fn the_power_losses_that_an_earlier_release_has_synced_are_not_reported() {
+    let sandbox = Sandbox::new();
+    let fixture = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/tests/program/fixtures/synced-power-loss"
+    );
+    let tuning = sandbox.dir.path().join("tuning");
+    std::fs::create_dir(&tuning).unwrap();
+    for file in std::fs::read_dir(fixture).unwrap().flatten() {
+        std::fs::copy(file.path(), tuning.join(file.file_name())).unwrap();
+    }
+    let (_, stdout, stderr) = sandbox.run(&["report", "tuning"]);
+    let results = std::fs::read(tuning.join("results.json")).expect(&(stdout + &stderr));
+    let results: Value = serde_json::from_slice(&results).unwrap();
+    let row = &results["summary"]["rows"][0];
+    let [kill, power_loss] = ["kill-all", "power-loss"].map(|name| {
+        let mut faults = row["faults"].as_array().unwrap().iter();
+        &faults.find(|result| result["fault"] == name).unwrap()["recovery"]["median"]
+    });
+    assert_eq!(kill["basis"], "measured", "{row}");
+    assert_eq!(power_loss["basis"], "not-measured", "{row}");
+    assert_eq!(row["rpo"]["reading"]["basis"], "not-measured", "{row}");
+    assert_eq!(row["status"], "undecided", "{row}");
+    assert_eq!(results["tradeoff"]["points"][0]["power_loss"], Value::Null);
+    let report = std::fs::read_to_string(tuning.join("report.md")).unwrap();
+    assert!(report.contains("synced the store's files"), "{report}");
+    assert!(!report.contains("The RPO is 0"), "{report}");
+
+    // Those cells are due again, and the trial that a resume adds is kept.
+    let experiment = Experiment::read(&tuning).unwrap().unwrap();
+    let mut cells = experiment.cells.iter();
+    let cell = cells.find(|cell| (cell.fault, cell.method) == (Scenario::PowerLoss, Method::Crash));
+    let cell = cell.unwrap();
+    assert_eq!(experiment.sample_count(cell), 0);
+    let mut trial = Trial::new(cell.number, 4);
+    trial.add_value(Metric::Rto, Some(1.0));
+    Store::at(&tuning).append(&trial).unwrap();
+    let resumed = Experiment::read(&tuning).unwrap().unwrap();
+    assert_eq!(resumed.sample_count(cell), 1);
 }
 
 #[test]

@@ -48,6 +48,7 @@ pub fn tuning_json(report: &Report<'_>, tuning: &Tuning, sizing: &Sizing) -> Val
                     Measurement::AtLeast(ms) if point.power_loss.is_some() => {
                         Some(WaitTime::LongerThanMs(ms))
                     }
+                    Measurement::Missing(_) => None,
                     _ => point.power_loss,
                 };
             }

@@ -156,11 +156,11 @@ pub struct Trial {
     pub steps: Vec<LoadStep>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeline: Option<Timeline>,
-    #[serde(skip_serializing_if = "Definitions::is_current")]
+    #[serde(default = "Definitions::unrecorded")]
     pub definitions: Definitions,
 }
 
-/// The definitions by which the samples of a trial were measured. Several of them were corrected after 0.2.0.
+/// The definitions by which the samples of a trial were measured. Several were corrected after 0.2.0, and one after 0.3.0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -169,11 +169,17 @@ pub enum Definitions {
     Current,
     /// Those of 0.2.0 or earlier. The samples count as long as the experiment has no later ones.
     Earlier,
-    /// Like `Earlier`, but the experiment has been continued. Only the verdict counts, and the trial is repeated.
+    /// Those of 0.3.0, which did not record them. [`Experiment::read`] replaces this by `Current` or `Superseded`.
+    Unrecorded,
+    /// The samples were wrong, or are `Earlier` in an experiment that has been continued. Only the verdict counts, and the trial is repeated.
     Superseded,
 }
 
 impl Definitions {
+    fn unrecorded() -> Self {
+        Self::Unrecorded
+    }
+
     pub fn is_current(&self) -> bool {
         *self == Self::Current
     }

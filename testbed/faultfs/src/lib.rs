@@ -164,6 +164,11 @@ impl Disk {
         self.state.set_writeback_delay(delay);
     }
 
+    /// Stops writing back old changes without a sync, so that a later power loss takes what one would take now.
+    pub fn stop_writeback(&self) {
+        self.state.stop_writeback();
+    }
+
     /// Makes the files that are no longer open for writing durable, as if the store had been installed long ago.
     pub fn finish_setup(&self) {
         // This also makes the kernel flush changes to mapped memory.
@@ -279,7 +284,7 @@ impl Disk {
         self.state.act(action);
     }
 
-    /// Writes and syncs an unlinked file, and returns how long that took.
+    /// Writes and syncs an unlinked file, and returns how long that took. Nothing of the store's becomes durable by it.
     pub fn probe(&self) -> io::Result<Duration> {
         let start = Instant::now();
         let path = self

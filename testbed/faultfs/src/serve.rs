@@ -20,7 +20,7 @@ use crate::points::gate::{Gate, PointAction};
 use crate::process::Process;
 use crate::refusals::{Call, Refusals, is_unsupported};
 use crate::tree::{Content, FileState, Tree};
-use crate::{DiskFault, Point, WRITEBACK_DELAY};
+use crate::{DiskFault, PROBE_PREFIX, Point, WRITEBACK_DELAY};
 use fuser::{FileAttr, FileHandle, INodeNo, Notifier, OpenAccMode, OpenFlags};
 use listing::Listing;
 use metadata::Ownership;
@@ -171,6 +171,13 @@ impl DiskState {
 
     pub fn set_writeback_delay(&self, delay: Duration) {
         *self.writeback_delay.lock() = delay;
+    }
+
+    pub fn stop_writeback(&self) {
+        // Writeback happens when a file or the journal is next accessed, so what is already due must be applied first.
+        self.dirty_files();
+        self.with_journal(|_| ());
+        self.set_writeback_delay(Duration::MAX);
     }
 
     pub fn activity(&self) -> Activity {
@@ -385,7 +392,9 @@ impl DiskState {
         options: &OpenOptions,
     ) -> io::Result<(FileAttr, FileHandle)> {
         let (found, file) = self.make(dir, name, ownership, |path| options.open(path))?;
-        Ok((found, self.register_handle(self.opened(found.ino.0, file)?)))
+        let open = self.opened(found.ino.0, file)?;
+        open.content.lock().is_probe = name.as_encoded_bytes().starts_with(PROBE_PREFIX.as_bytes());
+        Ok((found, self.register_handle(open)))
     }
 
     /// Executes an `open` with `O_TMPFILE`. A power loss leaves nothing of such a file until it is linked.

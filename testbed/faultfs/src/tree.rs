@@ -27,6 +27,8 @@ pub struct FileState {
     pub written_at: u64,
     /// Bytes of extended attributes that were set since the last sync. They count as data once they are synced.
     pub unsynced_xattr_bytes: u64,
+    /// Whether it is the file of [`crate::Disk::probe`].
+    pub is_probe: bool,
 }
 
 pub struct Tree {

@@ -418,6 +418,26 @@ fn old_data_and_the_files_of_the_setup_survive_a_power_loss() {
 }
 
 #[test]
+fn data_that_grows_old_after_writeback_has_stopped_is_lost() {
+    let Some((dir, disk)) = disk(|_| ()) else {
+        return;
+    };
+    let path = |name: &str| dir.path().join(name);
+    let delay = Duration::from_millis(500);
+    disk.set_writeback_delay(delay);
+    fs::write(path("old"), "data").unwrap();
+    std::thread::sleep(delay);
+    let start = Instant::now();
+    fs::write(path("young"), "data").unwrap();
+    disk.stop_writeback();
+    let was_young = start.elapsed() < delay;
+    std::thread::sleep(delay);
+    disk.lose_power().unwrap();
+    assert_eq!(fs::read(path("old")).unwrap(), b"data");
+    assert!(!was_young || fs::read(path("young")).unwrap().is_empty());
+}
+
+#[test]
 fn a_file_that_the_server_keeps_mapped_is_not_part_of_the_setup() {
     let populate = |root: &Path| fs::write(root.join("mapped"), "aaaaa").unwrap();
     let Some((dir, disk)) = disk(populate).filter(|_| tools::has(&["python3"])) else {

@@ -63,6 +63,7 @@ enum Method {
     MountThrottled(Option<u64>, Duration),
     Unmount,
     FinishSetup,
+    StopWriteback,
     Activity,
     Points,
     Arm(Vec<Point>),
@@ -167,6 +168,7 @@ impl AgentDisk {
         Ok(match request.method {
             Method::MountThrottled(..) | Method::Unmount => Json::Null,
             Method::FinishSetup => json!(disk.finish_setup()?),
+            Method::StopWriteback => json!(disk.stop_writeback()?),
             Method::Activity => json!(disk.activity()?),
             Method::Points => json!(disk.points()?),
             Method::Arm(points) => json!(disk.arm(&points)?),
@@ -388,6 +390,10 @@ impl Disk for RemoteDisk {
 
     fn finish_setup(&self) -> Result<()> {
         self.call(Method::FinishSetup)
+    }
+
+    fn stop_writeback(&self) -> Result<()> {
+        self.call(Method::StopWriteback)
     }
 
     fn activity(&self) -> Result<Option<Activity>> {

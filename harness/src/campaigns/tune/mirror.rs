@@ -9,7 +9,8 @@ const CHUNK: u64 = 256 << 10;
 
 /// Makes `to` identical to `from`, and writes only what differs: a server changes little of its files when it starts.
 ///
-/// Everything is synced, or else the next server to sync a file would wait for the copy. Sockets and pipes are skipped.
+/// The copy is synced, or else the next server to sync a file would wait for it. The original is only read: it may be on a
+/// simulated disk that is about to lose power, and a sync would save what the store has not. Sockets and pipes are skipped.
 pub fn sync(from: &Path, to: &Path) -> Result<()> {
     fs::create_dir_all(to)?;
     fs::set_permissions(to, fs::metadata(from)?.permissions())?;
@@ -121,7 +122,6 @@ fn sync_file(from: &Path, metadata: &Metadata, to: &Path) -> Result<()> {
     }
     target.set_permissions(metadata.permissions())?;
     target.set_modified(metadata.modified()?)?;
-    source.sync_all()?;
     target.sync_all()
 }
 

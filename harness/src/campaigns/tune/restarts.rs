@@ -226,7 +226,8 @@ impl Restarts {
         Ok(())
     }
 
-    /// Copies the files of the stopped servers, so that they can restart from them more than once.
+    /// Copies the files of the stopped servers, so that they can restart from them more than once. A power loss may follow, so
+    /// this must make nothing durable on their simulated disks.
     pub async fn save(&self) -> Result<()> {
         if let Some(machines) = self.machines() {
             return machines.save().await;

@@ -1,12 +1,15 @@
-//! Keeps the samples of 0.2.0 and earlier apart from those that were measured with the corrected definitions.
+//! Keeps the samples of earlier releases apart from those that were measured with the corrected definitions.
 //!
-//! The report of an earlier tuning or sweep shows its own samples. Once it is continued, it keeps only its verdicts and the results of its crashes,
+//! A tuning of 0.3.0 loses the samples of its power losses as soon as it is read, if they were only kills.
+//!
+//! The report of a tuning or sweep of 0.2.0 or earlier shows its own samples. Once it is continued, it keeps only its verdicts and the results of its crashes,
 //! whose restart times were right, and measures everything else again. The released records keep all samples.
 
 use crate::records::experiment::{Definitions, Experiment, Method};
 use crate::records::sweep::Scenario;
 
 const SUPERSEDED: &str = "Shakedown 0.2.0 or earlier began this. Its verdicts are kept, but the figures whose definitions were corrected since then are measured again.";
+const SYNCED: &str = "Shakedown 0.3.0 began this tuning, and synced the store's files just before each power loss. Those recovery times and RPOs are left out, and a resume measures them again.";
 
 impl Definitions {
     /// Returns the definitions by which a version of shakedown measures.
@@ -20,6 +23,33 @@ impl Definitions {
 }
 
 impl Experiment {
+    /// Discards the samples of the power losses that could not lose anything. 0.3.0 synced the files when it copied them, which
+    /// it did whenever the same crash also served as a kill.
+    pub(super) fn supersede_synced_power_losses(&mut self) {
+        let crashes = |fault| {
+            let cells = self.cells.iter();
+            cells.filter(move |cell| cell.method == Method::Crash && cell.fault == fault)
+        };
+        let synced = crashes(Scenario::PowerLoss)
+            .filter(|cell| crashes(Scenario::KillAll).any(|kill| kill.variant == cell.variant));
+        let synced = Vec::from_iter(synced.map(|cell| cell.number));
+        for trial in &mut self.trials {
+            if trial.definitions != Definitions::Unrecorded {
+                continue;
+            }
+            // A server that has not even recovered from a kill must not get a clean record.
+            if !synced.contains(&trial.cell) || trial.error.is_some() {
+                trial.definitions = Definitions::Current;
+                continue;
+            }
+            trial.samples.clear();
+            trial.definitions = Definitions::Superseded;
+            if !self.remarks.iter().any(|remark| remark == SYNCED) {
+                self.remarks.push(SYNCED.into());
+            }
+        }
+    }
+
     pub fn has_earlier_samples(&self) -> bool {
         self.trials
             .iter()

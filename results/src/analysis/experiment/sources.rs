@@ -113,10 +113,12 @@ impl Experiment {
             return Ok(None);
         }
         let store = Store::at(directory);
-        Ok(Some(Self {
+        let mut experiment = Self {
             trials: store.lines()?,
             ..store.header()?
-        }))
+        };
+        experiment.supersede_synced_power_losses();
+        Ok(Some(experiment))
     }
 
     /// Writes it with all its trials, in place of any other.

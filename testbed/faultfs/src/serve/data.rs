@@ -70,7 +70,10 @@ impl DiskState {
 
     /// Records which name operations precede a change of a file, and returns the sequence number of the next one.
     pub(super) fn record_change(&self, state: &mut FileState) -> u64 {
-        state.written_at = self.next_sequence.load(Ordering::Relaxed);
+        // No operation precedes a probe, because its sync would then make the store's names durable.
+        if !state.is_probe {
+            state.written_at = self.next_sequence.load(Ordering::Relaxed);
+        }
         state.written_at
     }
 

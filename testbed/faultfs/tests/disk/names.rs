@@ -200,3 +200,20 @@ fn an_added_sync_saves_its_operation_and_no_other() {
     assert_eq!(disk.lost_operations(), ["create other/file"]);
     assert_eq!(fs::read(path("log")).unwrap(), b"new");
 }
+
+#[test]
+fn a_probe_makes_no_name_durable() {
+    let lost = |is_probed: bool| {
+        let (dir, disk) = disk(|root| fs::write(root.join("old"), "text").unwrap())?;
+        disk.set_filesystem(Filesystem::Ordered, 0);
+        fs::rename(dir.path().join("old"), dir.path().join("new")).unwrap();
+        if is_probed {
+            disk.probe().unwrap();
+        }
+        disk.lose_power().unwrap();
+        Some(disk.lost_operations())
+    };
+    for lost in [false, true].into_iter().filter_map(lost) {
+        assert_eq!(lost, ["rename old -> new"]);
+    }
+}

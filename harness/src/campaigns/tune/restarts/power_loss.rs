@@ -168,6 +168,10 @@ impl Restarts {
         }
         let at = Instant::now();
         self.kill(checked.system.as_ref()).await?;
+        // The files may be copied before they lose power, which takes long enough for dirty data to be written back.
+        for disk in self.disks.borrow().iter() {
+            disk.stop_writeback()?;
+        }
         if let Moment::BeforeCheckpoint(cycle) = moment {
             // If no end of a cycle was found, it is unknown how full the log is.
             let writes = rate * end.map_or(cycle / 2, |end| end.age).as_secs_f64();
