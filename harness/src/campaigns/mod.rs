@@ -9,10 +9,11 @@
 //! | `explore` | rounds of crashes at file operations | a line per round and per finding |
 //!
 //! [`merge`] combines a campaign that was split across several machines, one [`part`] each. A run counts once its line
-//! is on disk, and an interrupted campaign resumes from those lines. This module holds the code that campaigns share.
+//! is on disk, and an interrupted campaign resumes from those lines, unless its program or its `descriptions` have changed. This module holds the code that campaigns share.
 
 pub mod bisect;
 pub mod compare;
+pub(crate) mod descriptions;
 pub(crate) mod experiment;
 pub(crate) mod explore;
 pub mod merge;
@@ -50,21 +51,43 @@ pub fn stamp(time: jiff::Timestamp) -> String {
     time.strftime("%Y%m%dT%H%M%SZ").to_string()
 }
 
-/// Returns the directory of a new campaign and the command that resumes it.
+/// The empty directory of a new campaign. No other process uses it.
+pub struct NewDir {
+    pub path: PathBuf,
+    /// The command that resumes the campaign.
+    pub resume: String,
+    pub lock: DirLock,
+}
+
+/// Creates and locks the directory of a new campaign.
 pub fn new_dir(
     runs: &Path,
     command: &str,
     name: &str,
     seed: u64,
     binary: Option<&Path>,
-) -> (PathBuf, String) {
+) -> Result<NewDir> {
     let stamp = stamp(jiff::Timestamp::now());
-    let dir = runs
-        .join(command)
-        .join(name)
-        .join(format!("{stamp}-{seed}"));
-    let resume = resume_command(command, &dir, binary);
-    (dir, resume)
+    let parent = runs.join(command).join(name);
+    NewDir::create(&parent, &format!("{stamp}-{seed}"), command, binary)
+}
+
+impl NewDir {
+    /// If `name` is taken, as when two commands with one seed start in the same second, it gets a number.
+    pub(crate) fn create(
+        parent: &Path,
+        name: &str,
+        command: &str,
+        binary: Option<&Path>,
+    ) -> Result<Self> {
+        std::fs::create_dir_all(parent).usage_at(parent)?;
+        let path = results::run_dir::create_new(parent, name)?;
+        Ok(Self {
+            lock: lock(&path)?,
+            resume: resume_command(command, &path, binary),
+            path,
+        })
+    }
 }
 
 pub(crate) fn resume_command(command: &str, dir: &Path, binary: Option<&Path>) -> String {
@@ -137,5 +160,20 @@ impl ConsecutiveErrors {
 impl fmt::Display for ConsecutiveErrors {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} runs in a row could not be executed", self.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn campaigns_of_one_name_and_second_get_a_locked_directory_each() {
+        let root = tempfile::tempdir().unwrap();
+        let [first, second] =
+            [(); 2].map(|()| NewDir::create(root.path(), "noon-1", "sweep", None).unwrap());
+        assert_ne!(first.path, second.path);
+        assert!(second.resume.contains("noon-1.2 --resume"));
+        assert!(lock(&first.path).is_err() && lock(&second.path).is_err());
     }
 }

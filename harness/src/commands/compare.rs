@@ -3,12 +3,12 @@
 mod stores;
 
 use super::test::Test;
-use crate::campaigns;
 use crate::campaigns::compare::interleaved::{
     ComparedVariant, ComparisonPlan, ComparisonStore, VariantPair,
 };
 use crate::campaigns::compare::trials::SidesStore;
 use crate::campaigns::compare::{alignment, subject};
+use crate::campaigns::{self, NewDir, descriptions};
 use crate::exit::{self, At as _, Failure, Result};
 use crate::flags::{Output, ReportFiles, RunsDir};
 use crate::run::{prepare, session};
@@ -202,13 +202,17 @@ fn begin(args: &Compare, a: &str, b: &str) -> Result<u8> {
             budget_s: args.time.map(|time| time.0.as_secs_f64()),
         };
         let time = campaigns::stamp(jiff::Timestamp::now());
-        let directory = args
-            .store
-            .runs
-            .join(format!("compare-{time}-{}", rounds.seed));
-        std::fs::create_dir_all(&directory).usage_at(&directory)?;
+        let name = format!("compare-{time}-{}", rounds.seed);
+        let directory = NewDir::create(&args.store.runs, &name, "compare", None)?;
+        descriptions::pin(&directory.path, rounds.pair.specs())?;
         session.progress().note(&rounds.estimate());
-        run_alternately(args, session, &rounds, &ComparisonStore::at(&directory)).await
+        run_alternately(
+            args,
+            session,
+            &rounds,
+            &ComparisonStore::at(&directory.path),
+        )
+        .await
     })
 }
 
@@ -223,17 +227,24 @@ fn resume(args: &Compare, directory: &Path) -> Result<u8> {
     session::with_session(
         &rounds.pair.decisive()?,
         args.output.quiet,
-        async |session| run_alternately(args, session, &rounds, &store).await,
+        async |session| {
+            let _lock = campaigns::lock(directory)?;
+            if args.time.is_some() || store.lines()?.len() < rounds.min_rounds() {
+                rounds.check_programs(directory)?;
+                descriptions::pin(directory, rounds.pair.specs())?;
+            }
+            run_alternately(args, session, &rounds, &store).await
+        },
     )
 }
 
+/// Runs the rounds that are due, in a directory that the caller has locked.
 async fn run_alternately(
     args: &Compare,
     session: &session::Session,
     rounds: &ComparisonPlan,
     store: &ComparisonStore,
 ) -> Result<u8> {
-    let _lock = campaigns::lock(store.path())?;
     store.write_header(rounds)?;
     let resume = campaigns::resume_command("compare", store.path(), None);
     let progress = session.progress();

@@ -3,7 +3,7 @@
 use crate::campaigns::explore::known::file::KnownFindings;
 use crate::campaigns::explore::{self, library};
 use crate::campaigns::part::Part;
-use crate::campaigns::{can_continue_with, lock, new_dir};
+use crate::campaigns::{can_continue_with, descriptions, lock, new_dir};
 use crate::exit::{At as _, Failure, Result, VALID, code_of};
 use crate::flags::{
     CheckLimits, Deployment, LoadFlags, Output, ReportFiles, RunsDir, filesystem_parser,
@@ -15,6 +15,7 @@ use crate::run_store::remove_data_of_unfinished;
 use crate::spec::{Adaptable, Span, TestSpec};
 use clap::Args;
 use nemesis::scenario::Scenario;
+use results::dir_lock::DirLock;
 use results::explore::Store;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -167,8 +168,11 @@ pub fn run(args: &Explore) -> Result<u8> {
     }
     session::with_session(&checked, args.output.quiet, async |session| {
         let session = &session.with_jobs(args.jobs.map(usize::from))?;
-        let store = match resumed {
-            Some(directory) => Store::at(&directory.canonicalize().usage_at(directory)?),
+        let (store, _lock) = match resumed {
+            Some(directory) => (
+                Store::at(&directory.canonicalize().usage_at(directory)?),
+                lock(directory)?,
+            ),
             None => args.create(
                 &spec,
                 without,
@@ -177,7 +181,6 @@ pub fn run(args: &Explore) -> Result<u8> {
                 session,
             )?,
         };
-        let _lock = lock(store.path())?;
         let mut header = store.header()?;
         if resumed.is_some() {
             can_continue_with(
@@ -186,6 +189,7 @@ pub fn run(args: &Explore) -> Result<u8> {
                 &checked.program()?,
                 "start a new one with --coverage-from",
             )?;
+            descriptions::pin(store.path(), [&spec])?;
             // A directory without --resume is the former spelling, in which --for is the total.
             let spent_s = if args.resume.resume {
                 store.summary()?.seconds
@@ -298,7 +302,7 @@ impl Explore {
         (own, known): (&[(Scenario, String)], &KnownFindings),
         checked: &ValidatedTest,
         session: &Session,
-    ) -> Result<Store> {
+    ) -> Result<(Store, DirLock)> {
         let seed = spec.seed.unwrap_or_else(prepare::fresh_seed);
         let mut header = explore::header(spec, checked.system.as_ref(), seed);
         header.without = without;
@@ -332,19 +336,20 @@ impl Explore {
             session.progress().note(&note);
         }
         explore::add_known(&mut header, checked, known, self.strict)?;
-        let (directory, resume) = new_dir(
+        let directory = new_dir(
             &self.store.runs,
             "explore",
             &spec.name,
             seed,
             self.binary.as_deref(),
-        );
-        header.resume = resume;
-        let store = Store::create(&directory, &serde_yaml::to_string(spec)?, &header)?;
+        )?;
+        header.resume = directory.resume;
+        descriptions::pin(&directory.path, [spec])?;
+        let store = Store::create(&directory.path, &serde_yaml::to_string(spec)?, &header)?;
         for (scenario, text) in own {
             library::store(store.path(), scenario.name(), text)?;
         }
         known.store(store.path())?;
-        Ok(store)
+        Ok((store, directory.lock))
     }
 }

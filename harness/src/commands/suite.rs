@@ -5,7 +5,7 @@ use crate::campaigns::suite::runner::FinishedSuiteRun;
 use crate::campaigns::suite::runner::{self, SuiteRunner, approximate_duration};
 use crate::campaigns::suite::spec::{Overrides, Resolution};
 use crate::campaigns::suite::{self, Copies, TestSuite};
-use crate::campaigns::{can_continue_with, stamp};
+use crate::campaigns::{can_continue_with, descriptions, stamp};
 use crate::exit::{self, Failure, Result};
 use crate::flags::{Output, ReportFiles, RunsDir, check_writable, heading};
 use crate::run::{machine, prepare, session};
@@ -201,6 +201,7 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
         let program = checked.program()?.filter(|_| is_shared);
         let (suite_run, plan) =
             resume_or_start(args, &suite, &suite_dir, &history, &corpus, program)?;
+        descriptions::pin(suite_run.path(), suite.tests.iter().map(|test| &test.spec))?;
         let mut remarks = orphaned_seed_remarks(&corpus.failing, &suite, args);
         remarks.extend(suite.left_out.iter().cloned());
         remarks.extend(suite.deviations(args.binary.as_ref(), &args.spec.display().to_string())?);

@@ -1,17 +1,18 @@
 //! `shakedown sweep`.
 
-use crate::campaigns;
 use crate::campaigns::experiment::{self, Published};
 use crate::campaigns::part::Part;
 use crate::campaigns::sweep::grid::{self, SweepGrid};
 use crate::campaigns::sweep::spec::{RESERVED_FIELDS, SweepSpec};
 use crate::campaigns::sweep::{SweepEnd, SweepRunner, estimate_runs};
+use crate::campaigns::{self, descriptions};
 use crate::exit::{self, Failure, Result};
 use crate::flags::{Deployment, Output, Profile, ReportFiles, RunsDir, heading};
 use crate::run::{machine, prepare, session};
 use crate::spec::Span;
 use clap::Args;
 use results::amounts::pluralize;
+use results::dir_lock::DirLock;
 use results::experiment::{Experiment, Report, backup_sections, released};
 use results::sweep::{self, Store, Sweep, Target};
 use std::path::PathBuf;
@@ -101,16 +102,16 @@ pub(super) fn run_spec(args: &SweepArgs, spec: &SweepSpec, resumed: bool) -> Res
     }
     let again = args.cell.map(|cell| grid.point(cell)).transpose()?;
     session::with_session(&grid.base, args.output.quiet, async |session| {
-        let store = if resumed {
-            Store::at(&args.sweep)
+        let (store, _lock) = if resumed {
+            (Store::at(&args.sweep), campaigns::lock(&args.sweep)?)
         } else {
             begin(args, spec, &grid, seed)?
         };
-        let _lock = campaigns::lock(store.path())?;
         let existing = Store::read(store.path())?;
         let program = grid.base.program()?;
         let remedy = "pass the original with --binary, or start a new sweep";
         campaigns::can_continue_with(&args.sweep, &existing.program, &program, remedy)?;
+        descriptions::pin(store.path(), grid.points.iter().map(|point| &point.spec))?;
         session
             .progress()
             .note(&format!("if this is interrupted: {}", existing.resume));
@@ -233,9 +234,14 @@ fn resolve_base(args: &SweepArgs, spec: &mut SweepSpec) -> Result<()> {
     Ok(())
 }
 
-fn begin(args: &SweepArgs, spec: &SweepSpec, grid: &SweepGrid, seed: u64) -> Result<Store> {
+fn begin(
+    args: &SweepArgs,
+    spec: &SweepSpec,
+    grid: &SweepGrid,
+    seed: u64,
+) -> Result<(Store, DirLock)> {
     let (runs, binary) = (&args.store.runs, args.binary.as_deref());
-    let (path, resume) = campaigns::new_dir(runs, "sweep", &spec.name, seed, binary);
+    let directory = campaigns::new_dir(runs, "sweep", &spec.name, seed, binary)?;
     let stored = SweepSpec {
         seed: Some(seed),
         ..spec.clone()
@@ -246,7 +252,7 @@ fn begin(args: &SweepArgs, spec: &SweepSpec, grid: &SweepGrid, seed: u64) -> Res
         system: grid.base.spec.system.clone(),
         started: jiff::Timestamp::now().to_string(),
         version: text::RELEASE.into(),
-        resume,
+        resume: directory.resume,
         program: grid.base.program()?,
         machine: machine::facts(),
         varied: grid.varied.clone(),
@@ -259,11 +265,8 @@ fn begin(args: &SweepArgs, spec: &SweepSpec, grid: &SweepGrid, seed: u64) -> Res
         left_out: grid.left_out.clone(),
         ..Sweep::default()
     };
-    Ok(Store::create(
-        &path,
-        &serde_yaml::to_string(&stored)?,
-        &sweep,
-    )?)
+    let store = Store::create(&directory.path, &serde_yaml::to_string(&stored)?, &sweep)?;
+    Ok((store, directory.lock))
 }
 
 fn print_plan(args: &SweepArgs, spec: &SweepSpec, grid: &SweepGrid, seed: u64) -> Result<u8> {

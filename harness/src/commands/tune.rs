@@ -4,19 +4,20 @@ mod backups;
 pub(super) mod sizing;
 
 use super::sweep::target;
-use crate::campaigns;
 use crate::campaigns::experiment::{self, Published};
 use crate::campaigns::tune::design::is_time;
 use crate::campaigns::tune::setup::{self, MIN_TIME, Records};
 use crate::campaigns::tune::{Tuner, why_no_disks};
 use crate::campaigns::vary::{MAX_COMBINATIONS, check_digit_groups};
-use crate::exit::{self, At as _, Failure, Result};
+use crate::campaigns::{self, descriptions};
+use crate::exit::{self, Failure, Result};
 use crate::flags::{Deployment, Output, Profile, ReportFiles, RunsDir, heading};
 use crate::run::prepare::{self, ValidatedTest};
 use crate::run::{machine, prefill, session};
 use crate::spec::{Background, Setting, Size, Span, TestSpec};
 use clap::Args;
 use itertools::Itertools;
+use results::dir_lock::DirLock;
 use results::experiment::{Report, released};
 use results::sweep::{Durability, Scenario};
 use results::tune::{Design, Limits, Sizing, Store, Tuning};
@@ -121,10 +122,11 @@ pub fn run(args: &TuneArgs) -> Result<u8> {
     args.pages.check()?;
     prepare::set_planning(args.plan);
     if let Some(path) = args.from.as_ref().filter(|path| path.is_dir()) {
-        let tuning = resumed(args, path)?;
+        // Wrong flags are refused before the environment is set up.
+        resumed(args, path)?;
         let base = TestSpec::read(&Store::spec(path))?;
         let checked = setup::validate(base.clone(), args.binary.clone())?;
-        return execute(args, &base, &checked, || Ok((Store::at(path), tuning)));
+        return execute(args, &base, &checked, || reopen(args, path, &checked));
     }
     let mut base = base(args)?;
     let mut checked = setup::validate(base.clone(), args.binary.clone())?;
@@ -161,23 +163,22 @@ pub fn run(args: &TuneArgs) -> Result<u8> {
     }
     if args.plan {
         session::preview(&checked, args.output)?;
-        return print_plan(
-            args,
-            &new_tuning(args, &checked, setting, &sizing)?.1,
-            &sizing,
-            &checked,
-        );
+        let tuning = new_tuning(args, &checked, setting, &sizing)?;
+        return print_plan(args, &tuning, &sizing, &checked);
     }
     execute(args, &base, &checked, || {
-        let (path, tuning) = new_tuning(args, &checked, setting, &sizing)?;
-        // Write the sizing first, because a directory with a `tune.json` counts as complete.
-        std::fs::create_dir_all(&path).usage_at(&path)?;
-        sizing.write(&path).map_err(Failure::usage)?;
-        Ok((
-            Store::create(&path, &serde_yaml::to_string(&base)?, &tuning)
-                .map_err(Failure::usage)?,
-            tuning,
-        ))
+        let mut tuning = new_tuning(args, &checked, setting, &sizing)?;
+        let (runs, binary) = (&args.store.runs, args.binary.as_deref());
+        let directory = campaigns::new_dir(runs, "tune", &tuning.system, tuning.seed, binary)?;
+        tuning.resume = directory.resume;
+        if let Some(design) = &mut tuning.design {
+            design.control = repeat_command(args, &directory.path);
+        }
+        // The header comes last, because a directory with a `tune.json` counts as complete.
+        sizing.write(&directory.path)?;
+        descriptions::pin(&directory.path, [&base])?;
+        let store = Store::create(&directory.path, &serde_yaml::to_string(&base)?, &tuning)?;
+        Ok((store, directory.lock))
     })
 }
 
@@ -192,20 +193,19 @@ fn why_strata_needs_own_disk(args: &TuneArgs, checked: &ValidatedTest) -> Result
     Ok(why_no_disks(&session::choose_environment(checked)?.name))
 }
 
-/// Runs a tuning in its environment. `open` is called there, and returns the directory with the header that applies.
+/// Runs a tuning in its environment. `open` is called there, and locks its directory.
 fn execute(
     args: &TuneArgs,
     base: &TestSpec,
     checked: &ValidatedTest,
-    open: impl FnOnce() -> Result<(Store, Tuning)>,
+    open: impl FnOnce() -> Result<(Store, DirLock)>,
 ) -> Result<u8> {
     session::with_session(checked, args.output.quiet, async |session| {
-        let (store, tuning) = open()?;
-        let _lock = campaigns::lock(store.path())?;
-        store.write_header(&tuning).map_err(Failure::usage)?;
+        let (store, _lock) = open()?;
+        let resume = store.header()?.resume;
         session
             .progress()
-            .note(&format!("if this is interrupted: {}", tuning.resume));
+            .note(&format!("if this is interrupted: {resume}"));
         Tuner {
             base,
             store: &store,
@@ -242,6 +242,20 @@ fn print_plan(
         println!("A pilot measures the speed of the store first, which may shift the intervals and change these estimates.");
     })?;
     Ok(exit::VALID)
+}
+
+/// Locks a tuning to resume, and stores its new targets and time, unless it cannot be continued.
+fn reopen(args: &TuneArgs, path: &Path, checked: &ValidatedTest) -> Result<(Store, DirLock)> {
+    let (store, lock) = (Store::at(path), campaigns::lock(path)?);
+    let records = setup::read_with(path, resumed(args, path)?)?;
+    // Other targets can be applied to the stored samples whatever has become of the store.
+    if records.has_work() {
+        let remedy = "pass the original with --binary, or start a new tuning";
+        campaigns::can_continue_with(path, &records.tuning.program, &checked.program()?, remedy)?;
+        descriptions::pin(path, [&checked.spec])?;
+    }
+    store.write_header(&records.tuning)?;
+    Ok((store, lock))
 }
 
 /// Reads a tuning to resume, and applies the new targets and the additional time.
@@ -443,8 +457,21 @@ fn fixes_prefill(args: &TuneArgs) -> bool {
 }
 
 /// Returns the part of the design that is known before the pilot.
-fn design(args: &TuneArgs, checked: &ValidatedTest, directory: &Path) -> Design {
-    let (design, spec) = (setup::design(checked), &checked.spec);
+fn design(args: &TuneArgs, checked: &ValidatedTest) -> Design {
+    let spec = &checked.spec;
+    Design {
+        only: args.vary.clone(),
+        values: args.values.clone(),
+        fixed_writes: args.writes.or(spec
+            .overwrites
+            .map(|more| more.max(500) + spec.prefill.0 / prefill::VALUE)),
+        fixed_prefill: fixes_prefill(args),
+        ..setup::design(checked)
+    }
+}
+
+/// Returns the command that repeats the tuning in a directory.
+fn repeat_command(args: &TuneArgs, directory: &Path) -> String {
     let flags = [
         ("--rto", args.rto.map(|time| time.to_string())),
         ("--memory", args.memory.map(|size| size.to_string())),
@@ -465,47 +492,35 @@ fn design(args: &TuneArgs, checked: &ValidatedTest, directory: &Path) -> Design 
         .iter()
         .filter_map(|(flag, value)| Some([*flag, value.as_deref()?]));
     let file = Store::spec(directory).display().to_string();
-    Design {
-        only: args.vary.clone(),
-        values: args.values.clone(),
-        fixed_writes: args.writes.or(spec
-            .overwrites
-            .map(|more| more.max(500) + spec.prefill.0 / prefill::VALUE)),
-        fixed_prefill: fixes_prefill(args),
-
-        control: text::shell::command(
-            ["shakedown", "tune", &file]
-                .into_iter()
-                .chain(flags.flatten())
-                .chain(args.quick.then_some("--quick"))
-                .chain(args.sizing.shared_machine.then_some("--shared-machine")),
-        ),
-        ..design
-    }
+    text::shell::command(
+        ["shakedown", "tune", &file]
+            .into_iter()
+            .chain(flags.flatten())
+            .chain(args.quick.then_some("--quick"))
+            .chain(args.sizing.shared_machine.then_some("--shared-machine")),
+    )
 }
 
-/// Returns the directory and the header of a new tuning.
+/// Returns the header of a new tuning, without the commands that name its directory.
 fn new_tuning(
     args: &TuneArgs,
     checked: &ValidatedTest,
     setting: IntervalSetting,
     sizing: &Sizing,
-) -> Result<(PathBuf, Tuning)> {
+) -> Result<Tuning> {
     let base = &checked.spec;
     let seed = args.seed.unwrap_or_else(prepare::fresh_seed);
     let system = checked.system.name();
-    let (runs, binary) = (&args.store.runs, args.binary.as_deref());
-    let (path, resume) = campaigns::new_dir(runs, "tune", system, seed, binary);
     let background = base.background.clone().unwrap_or_default();
-    let mut design = design(args, checked, &path);
+    let mut design = design(args, checked);
     design.prefill_bytes = sizing.state_bytes;
-    let tuning = Tuning {
+    Ok(Tuning {
         name: system.to_owned(),
         seed,
         system: system.to_owned(),
         started: jiff::Timestamp::now().to_string(),
         version: text::RELEASE.into(),
-        resume,
+        resume: String::new(),
         program: checked.program()?,
         machine: machine::facts(),
         setting: setting.key.to_owned(),
@@ -525,8 +540,7 @@ fn new_tuning(
         design: Some(design),
         write_bytes: background.value.0,
         trials: Vec::new(),
-    };
-    Ok((path, tuning))
+    })
 }
 
 fn after(name: &str) -> std::result::Result<Scenario, String> {

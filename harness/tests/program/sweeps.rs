@@ -1,7 +1,9 @@
 //! Tests that a sweep executes each planned run exactly once, even if it is interrupted.
 
 use crate::sandbox::Sandbox;
+use crate::tunes::killed_at;
 use serde_json::Value;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -167,4 +169,88 @@ fn invalid_input_is_reported_before_anything_runs() {
         );
     }
     assert!(!sandbox.dir.path().join("runs").exists());
+}
+
+/// A store whose server never becomes ready, so that a series can be killed before it has a result.
+const IDLE: &str = "{system: idle, port: 1, server: {start: [sh, serve.sh, '{set.every}']}, \
+    settings: {every: {default: 200, from: 10, means: interval-entries, help: an interval}}, \
+    operations: {read: {get: /, value: text}, write: {put: /, body: '{value}'}}}";
+
+#[test]
+fn no_series_is_resumed_after_its_description_or_a_file_of_it_has_changed() {
+    let sandbox = Sandbox::new();
+    let base = "system: idle.yaml, nodes: 1, env: loopback";
+    sandbox.write(
+        "sweep.yaml",
+        &format!("{{name: s, base: {{{base}}}, scenarios: [kill-all]}}"),
+    );
+    sandbox.write(
+        "suite.yaml",
+        &format!("{{name: s, tests: [{{name: t, {base}}}]}}"),
+    );
+    sandbox.write("variant.yaml", &format!("{{{base}}}"));
+    let flags = "--nodes 1 --env loopback";
+    let mut series = vec![
+        ("sweep sweep.yaml".into(), "sweep/s", "descriptions.json"),
+        ("suite suite.yaml".into(), "suites/s", "descriptions.json"),
+        (
+            format!("tune --system idle.yaml {flags}"),
+            "tune/idle",
+            "tune.json",
+        ),
+        (
+            format!("compare idle.yaml {flags}"),
+            "compare/idle",
+            "sides.json",
+        ),
+        (
+            "compare --ab variant.yaml variant.yaml".into(),
+            "",
+            "rounds.json",
+        ),
+    ];
+    if crate::faults::can_inject("power-loss") {
+        let explore = "explore --system idle.yaml --nodes 1";
+        series.push((explore.into(), "explore/explore", "explore.json"));
+    }
+    let files = [
+        ("idle.yaml", IDLE, "the description "),
+        (
+            "serve.sh",
+            ". ./options.sh; exec sleep 600",
+            "the file serve.sh of",
+        ),
+        ("options.sh", "DELAY=0", "the file options.sh of"),
+    ];
+    for (name, text, _) in files {
+        sandbox.write(name, text);
+    }
+    for (command, parent, marker) in series {
+        let args = Vec::from_iter(command.split(' '));
+        let directory = killed_at(&sandbox, &args, &format!("runs/{parent}"), marker, "");
+        let resume = if args[0] == "suite" {
+            vec!["suite", "suite.yaml", "--resume"]
+        } else {
+            vec![args[0], &directory, "--resume", "--for", "9m"]
+        };
+        let headers = || {
+            let entries = std::fs::read_dir(&directory).unwrap().flatten();
+            BTreeMap::from_iter(
+                entries.map(|entry| (entry.path(), std::fs::read(entry.path()).ok())),
+            )
+        };
+        let before = headers();
+        for (name, text, named) in files {
+            sandbox.write(name, &format!("{text}\n# edited\n"));
+            let (code, _, stderr) = sandbox.run(&resume);
+            // The script is also the program under test, whose check comes first.
+            let is_named = stderr.contains(named) || name == "serve.sh" && stderr.contains(name);
+            assert!(
+                code == 254 && is_named,
+                "{command}, {name}: {code}: {stderr}"
+            );
+            assert!(headers() == before, "{command} has changed its directory");
+            sandbox.write(name, text);
+        }
+    }
 }

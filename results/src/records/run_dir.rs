@@ -187,7 +187,7 @@ impl RunDir {
 }
 
 /// Creates a new directory. If the name is taken, as when two runs start in the same second, a number is appended.
-pub(crate) fn create_new(parent: &Path, name: &str) -> Result<PathBuf> {
+pub fn create_new(parent: &Path, name: &str) -> Result<PathBuf> {
     let numbered = (2..).map(|attempt| format!("{name}.{attempt}"));
     for name in std::iter::once(name.to_owned()).chain(numbered) {
         let path = parent.join(name);

@@ -91,6 +91,10 @@ impl ComparedVariant {
 }
 
 impl VariantPair {
+    pub fn specs(&self) -> [&TestSpec; 2] {
+        [&self.a.spec, &self.b.spec]
+    }
+
     pub fn programs(&self) -> Result<[Option<Program>; 2]> {
         Ok([self.a.checked()?.program()?, self.b.checked()?.program()?])
     }
@@ -172,9 +176,7 @@ impl Measure for Pairs<'_> {
         _: Option<Instant>,
     ) -> Result<Option<Vec<Measured>>> {
         let (plan, directory, number) = (self.plan, self.store.path(), tasks[0].number);
-        for (original, now) in plan.programs.iter().zip(plan.pair.programs()?) {
-            same_program(directory, original, &now, "start a new comparison")?;
-        }
+        plan.check_programs(directory)?;
         let Some(round) = plan
             .pair
             .round(self.session, number - 1, plan.seed, directory)
@@ -206,6 +208,14 @@ impl Measure for Pairs<'_> {
 }
 
 impl ComparisonPlan {
+    /// Returns an error if a program is not the one with which the comparison began.
+    pub fn check_programs(&self, directory: &Path) -> Result<()> {
+        for (original, now) in self.programs.iter().zip(self.pair.programs()?) {
+            same_program(directory, original, &now, "start a new comparison")?;
+        }
+        Ok(())
+    }
+
     /// Describes how many rounds are planned and how long they will take.
     pub fn estimate(&self) -> String {
         let round = expected_time(&self.pair.a.spec) + expected_time(&self.pair.b.spec);
@@ -233,7 +243,7 @@ impl ComparisonPlan {
         }
     }
 
-    fn min_rounds(&self) -> usize {
+    pub fn min_rounds(&self) -> usize {
         (self.repeats).map_or(SUFFICIENT_PAIRS, |repeats| repeats as usize)
     }
 

@@ -153,14 +153,15 @@ pub(crate) fn resolve(arguments: &[String], common: &Common<'_>) -> Result<Vec<S
     {
         return Err(Failure::usage(errors.join("\n")));
     }
-    let names = Vec::from_iter(sides.iter().map(|side| side.name.clone()));
+    let given = Vec::from_iter(sides.iter().map(|side| side.name.clone()));
+    let mut taken = given.clone();
     for (position, side) in sides.iter_mut().enumerate() {
-        let earlier = names[..position]
-            .iter()
-            .filter(|name| **name == side.name)
-            .count();
-        if earlier > 0 {
-            side.name = format!("{} ({})", side.name, earlier + 1);
+        if given[..position].contains(&side.name) {
+            let mut numbered = (2..).map(|number| format!("{} ({number})", given[position]));
+            side.name = numbered
+                .find(|name| !taken.contains(name))
+                .unwrap_or_default();
+            taken.push(side.name.clone());
         }
         // This names the directory of its runs.
         let store = side.spec.name.clone();
@@ -387,6 +388,16 @@ mod tests {
             |key: &str| Vec::from_iter(sides.iter().map(|side| &*side.spec.settings[key].0));
         assert_eq!(setting("checkpoint.every"), ["10000", "50", "10000"]);
         assert_eq!(setting("sync"), ["never"; 3]);
+    }
+
+    #[test]
+    fn a_numbered_name_avoids_those_of_the_other_sides() {
+        let sides = ["strata:name=a", "strata:name=a", "strata:name=a (2)"];
+        let sides = resolved(&sides, &[]).unwrap();
+        assert_eq!(
+            Vec::from_iter(sides.iter().map(|side| &*side.name)),
+            ["a", "a (3)", "a (2)"]
+        );
     }
 
     #[test]

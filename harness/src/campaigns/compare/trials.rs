@@ -11,7 +11,7 @@ use crate::exit::{self, Failure, Result};
 use crate::run::prepare;
 use crate::run::session::Session;
 use crate::run_store::remove_data;
-use crate::spec::Span;
+use crate::spec::{Span, TestSpec};
 use checker::Validity;
 use itertools::Itertools;
 use results::experiment::{
@@ -48,6 +48,26 @@ impl Header for Sides {
 }
 
 impl Sides {
+    pub fn specs(&self) -> impl Iterator<Item = &TestSpec> {
+        self.sides.iter().map(|side| &side.spec)
+    }
+
+    /// Returns an error if the program of a side is not the one with which the comparison began.
+    pub fn check_program(
+        &self,
+        side: usize,
+        directory: &Path,
+        experiment: &Experiment,
+    ) -> Result<()> {
+        match &experiment.variants[side].side {
+            Some(facts) if facts.program.is_some() => {
+                let now = self.sides[side].validate()?.program()?;
+                same_program(directory, &facts.program, &now, "start a new comparison")
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Runs the trials that are due, until the time is up or the user interrupts.
     pub async fn run(
         &self,
@@ -121,16 +141,8 @@ impl Measure for Trials<'_> {
         parts.sort_by_key(|(fault, _)| faults::position(*fault));
 
         let side = &self.sides.sides[*variant];
-        let original = experiment.variants[*variant]
-            .side
-            .as_ref()
-            .and_then(|side| side.program.clone());
-        same_program(
-            self.directory,
-            &original,
-            &side.validate()?.program()?,
-            "start a new comparison",
-        )?;
+        self.sides
+            .check_program(*variant, self.directory, experiment)?;
         let left = match until {
             Some(until) => format!(
                 "{} left",

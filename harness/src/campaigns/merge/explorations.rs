@@ -2,7 +2,7 @@
 
 use super::{BUILD_ONCE, copy_run};
 use crate::campaigns::explore::{known, library};
-use crate::campaigns::{new_dir, same_program};
+use crate::campaigns::{descriptions, new_dir, same_program};
 use crate::exit::{At as _, Failure, Result};
 use crate::spec;
 use itertools::Itertools;
@@ -13,9 +13,11 @@ use std::path::{Path, PathBuf};
 /// Creates one exploration below `runs` with the rounds and findings of all parts.
 pub(crate) fn exploration(directories: &[PathBuf], runs: &Path) -> Result<Store> {
     let mut merged = merge_headers(directories)?;
-    let path;
-    (path, merged.resume) = new_dir(runs, "explore", &merged.name, merged.seed, None);
-    combine(merged, directories, path)
+    let descriptions = descriptions::merge(directories)?;
+    let directory = new_dir(runs, "explore", &merged.name, merged.seed, None)?;
+    descriptions.write(&directory.path)?;
+    merged.resume = directory.resume;
+    combine(merged, directories, directory.path)
 }
 
 /// Creates one exploration at `path` from those of a test in the parts of a suite run. A part may have several, each of which

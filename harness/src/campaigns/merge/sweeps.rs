@@ -2,7 +2,7 @@
 
 use super::{BUILD_ONCE, copy_run, describe_machine};
 use crate::campaigns::sweep::spec::SweepSpec;
-use crate::campaigns::{new_dir, same_program};
+use crate::campaigns::{descriptions, new_dir, same_program};
 use crate::exit::{At as _, Failure, Result};
 use results::experiment::Experiment;
 use results::sweep::{Repeat, Store, Sweep};
@@ -52,8 +52,11 @@ pub fn sweep(dirs: &[PathBuf], runs: &Path) -> Result<Store> {
         }
     }
     merged.cells.sort_by_key(|cell| cell.number);
-    let path;
-    (path, merged.resume) = new_dir(runs, "sweep", &first.name, first.seed, None);
+    let descriptions = descriptions::merge(dirs)?;
+    let directory = new_dir(runs, "sweep", &first.name, first.seed, None)?;
+    let path = directory.path;
+    descriptions.write(&path)?;
+    merged.resume = directory.resume;
     let store = Store::create(&path, &serde_yaml::to_string(&without_part(spec))?, &merged)?;
     let mut experiment = Experiment::from_sweep(&merged);
     for ((part, _), dir) in parts.iter().zip(dirs) {

@@ -5,7 +5,7 @@ use crate::campaigns::part::Part;
 use crate::campaigns::vary::Axes;
 use crate::exit::{Failure, Result};
 use crate::spec::renamed::RENAMED;
-use crate::spec::{Setting, Span, TestSpec};
+use crate::spec::{Setting, Span, TestSpec, check_name};
 use results::sweep::Scenario;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, IntoDeserializer, MapAccess, Visitor};
@@ -181,6 +181,13 @@ impl SweepSpec {
             .map_err(Failure::usage)?
             .with_renamed(RENAMED);
         let spec: Self = document.read().map_err(Failure::usage)?;
+        if serde_yaml::from_str(text).is_ok_and(|value: serde_yaml::Value| value.is_null()) {
+            return Err(Failure::usage(format!(
+                "{origin}: the file is empty; a sweep needs the settings to `vary` or its `scenarios` (docs/tuning.md)"
+            )));
+        }
+        check_name(&spec.name)
+            .map_err(|problem| Failure::usage(document.error_at(&["name"], problem)))?;
         // Parse the base here too, so that errors have line numbers.
         let base = serde_yaml::Value::Mapping(spec.base.clone());
         document
@@ -325,6 +332,9 @@ mod tests {
         for (text, named) in [
             ("recoverys: 3", "my.yaml:1:1: unknown field `recoverys`"),
             ("scenarios: [kil-all]", "unknown variant `kil-all`"),
+            ("gap: 1s\nname: a/b", "my.yaml:2:"),
+            ("", "my.yaml: the file is empty"),
+            ("# only a comment\n", "my.yaml: the file is empty"),
             ("scenarios: [control]", "scenarios: control"),
             ("gap: 1ms", "gap: 1 is outside"),
             ("precision: 10", "precision: 10 is outside"),

@@ -280,9 +280,28 @@ pub struct Records {
     pub experiment: Experiment,
 }
 
+impl Records {
+    /// Returns whether anything remains to be measured in the time that is left.
+    pub fn has_work(&self) -> bool {
+        let tuning = &self.tuning;
+        match &tuning.design {
+            Some(design) => {
+                !design.is_laid_out() || !queue::next(&self.experiment, tuning.left_s()).is_empty()
+            }
+            None => {
+                !released::has_answer(tuning) && tuning.left_s().round() >= MIN_TIME.as_secs_f64()
+            }
+        }
+    }
+}
+
 /// Reads a tuning of any release.
 pub fn read(directory: &Path) -> Result<Records> {
-    let tuning = Store::read(directory).map_err(Failure::usage)?;
+    read_with(directory, Store::read(directory).map_err(Failure::usage)?)
+}
+
+/// Like [`read`], with the targets and the time of this header.
+pub fn read_with(directory: &Path, tuning: Tuning) -> Result<Records> {
     let sizing = Sizing::read(directory)
         .map_err(Failure::usage)?
         .unwrap_or_else(|| Sizing::converted(&tuning));
@@ -305,19 +324,16 @@ pub fn read(directory: &Path) -> Result<Records> {
 pub(super) fn open(engine: &Tuner<'_>, progress: &Progress) -> Result<Option<Records>> {
     let directory = engine.store.path();
     let mut records = read(directory)?;
+    if !records.has_work() {
+        return Ok(None);
+    }
     let Records {
         tuning,
         sizing,
         experiment,
     } = &mut records;
     let is_planned = tuning.design.as_ref().is_some_and(Design::is_laid_out);
-    if is_planned && queue::next(experiment, tuning.left_s()).is_empty() {
-        return Ok(None);
-    }
     if tuning.design.is_none() {
-        if released::has_answer(tuning) || tuning.left_s().round() < MIN_TIME.as_secs_f64() {
-            return Ok(None);
-        }
         progress.note("planning anew: the runs of the earlier version are kept, but cannot be compared with new trials");
     }
     if sizing.faults.is_empty() {

@@ -140,13 +140,6 @@ impl Measure for Trials<'_> {
 impl Trials<'_> {
     async fn run(&mut self, experiment: &mut Experiment, start: Instant) -> Result<()> {
         let (directory, session, until) = (self.engine.store.path(), self.session, self.until);
-        let program = self.checked(BASELINE)?.program()?;
-        crate::campaigns::can_continue_with(
-            directory,
-            &self.tuning.program,
-            &program,
-            "pass the original with --binary, or start a new tuning",
-        )?;
         // A tuning without a plan gets a new experiment.
         if self.design.is_laid_out() {
             experiment::supersede_earlier_samples(directory, experiment)?;

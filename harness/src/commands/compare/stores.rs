@@ -1,13 +1,13 @@
 //! `shakedown compare SIDE...`: measures any number of stores, or settings of one, in the same rounds.
 
 use super::Compare;
-use crate::campaigns;
 use crate::campaigns::compare::design;
 use crate::campaigns::compare::sides::{self, Common, SideSpec};
 use crate::campaigns::compare::trials::{self, Sides, SidesStore};
 use crate::campaigns::experiment::{Published, queue};
+use crate::campaigns::{self, descriptions};
 use crate::commands::tune::sizing;
-use crate::exit::{self, At as _, Failure, Result};
+use crate::exit::{self, Failure, Result};
 use crate::flags::Profile;
 use crate::run::prepare::{self, ValidatedTest};
 use crate::run::session::{self, Session};
@@ -152,11 +152,10 @@ pub(super) fn begin(args: &Compare) -> Result<u8> {
             .unique()
             .take(4)
             .join("-");
-        let directory;
-        (directory, experiment.resume) =
-            campaigns::new_dir(&args.store.runs, "compare", &name, experiment.seed, None);
-        std::fs::create_dir_all(&directory).usage_at(&directory)?;
-        let _lock = campaigns::lock(&directory)?;
+        let new = campaigns::new_dir(&args.store.runs, "compare", &name, experiment.seed, None)?;
+        let directory = new.path;
+        experiment.resume = new.resume;
+        descriptions::pin(&directory, sides.specs())?;
         experiment.write(&directory)?;
         // This comes last, because it marks the directory as a comparison.
         SidesStore::at(&directory).write_header(&sides)?;
@@ -191,6 +190,12 @@ pub(super) fn resume(args: &Compare, directory: &Path) -> Result<u8> {
             if let Some(more) = args.time {
                 experiment.budget_s = Some(experiment.spent_s() + more.0.as_secs_f64());
                 sides.fills_budget = args.repeats.is_none();
+            }
+            if args.time.is_some() || !queue::due(&experiment).is_empty() {
+                for side in 0..sides.sides.len() {
+                    sides.check_program(side, directory, &experiment)?;
+                }
+                descriptions::pin(directory, sides.specs())?;
             }
             results::experiment::Store::at(directory).write_header(&experiment)?;
             store.write_header(&sides)?;
