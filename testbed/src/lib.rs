@@ -13,6 +13,7 @@
 //! | [`disk`], `disk_access` | simulated disks, and how the process that serves them accesses them |
 //! | `tracer` | breakpoints at the functions of a server |
 //! | [`files`] | file operations for nodes on this machine |
+//! | [`owned`] | proof that shakedown has created the files in a directory that a user has named |
 //! | [`content`] | content hashes of programs |
 //! | [`tree`], [`container`] | packing and unpacking directory trees; running programs with one as their root |
 //! | [`remote`] | nodes on other machines, through an agent on each |
@@ -32,6 +33,7 @@ pub mod environments;
 pub mod files;
 pub mod loopback;
 pub mod netns;
+pub mod owned;
 pub mod process;
 pub mod remote;
 #[cfg(feature = "ssh")]

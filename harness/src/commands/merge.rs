@@ -35,10 +35,9 @@ pub fn run(args: &Merge) -> Result<u8> {
             "--junit and --export are for the parts of a suite run",
         ));
     }
-    args.export
-        .as_deref()
-        .map(suite::export::clear)
-        .transpose()?;
+    if let Some(export) = &args.export {
+        suite::export::check(export, &directories)?;
+    }
     match contents {
         PartKind::SuiteRun => {
             let (suite_run, summary, document) = merge::suite(&directories, &args.store.runs)?;

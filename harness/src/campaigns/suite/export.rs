@@ -1,5 +1,7 @@
 //! Copies a suite run to a directory that a CI job can upload: small, without this machine's paths, and enough to repeat each
 //! failure and to merge it with the other parts.
+//!
+//! The files are written to a staging directory, and replace those of an earlier export only when all of them are complete.
 
 use crate::campaigns::explore;
 use crate::commands::evidence::replace_directory;
@@ -11,33 +13,108 @@ use results::suite::store::SuiteRunDir;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
+use testbed::owned::{OwnedDir, Purpose};
 
-/// The file that marks a directory as an export, which the next one may replace.
+/// The staging directory. It is inside the export, which may be a mount point.
+const STAGING: &str = ".unfinished-export/";
+/// Every export has these files. `--junit`, `--html` and `--markdown` may have written them there already.
+const REPORTS: [&str; 3] = ["junit.xml", "report.html", "summary.md"];
 const README: &str = "README.txt";
 /// What a reader needs of a run, and what `shakedown compare` needs to use it as a baseline.
 const FILES_OF_PASSED_RUN: [&str; 3] = ["report.html", "results.json", "spec.yaml"];
 const TITLE: &str = "An export of a shakedown suite run.";
 
 pub(crate) struct Export {
+    /// The staging directory.
     directory: PathBuf,
     /// The paths of this machine, each with the text that replaces it.
     replacements: Vec<(PathBuf, String)>,
 }
 
-/// Makes sure that an export can be written to this directory, and removes an earlier one.
-pub(crate) fn clear(directory: &Path) -> Result<()> {
-    if fs::read_to_string(directory.join(README)).is_ok_and(|text| text.starts_with(TITLE)) {
-        fs::remove_dir_all(directory).usage_at(directory)?;
+/// Fails unless an export can be written to this directory without harming other files or the command's `inputs`. It changes
+/// nothing.
+pub(crate) fn check(directory: &Path, inputs: &[PathBuf]) -> Result<()> {
+    if let Some(name) = OwnedDir::obstacle(directory, Purpose::Export).usage_at(directory)? {
+        let readme = fs::read_to_string(directory.join(README)).unwrap_or_default();
+        let why = if readme.starts_with(TITLE) {
+            "this export has no list of its files, so they cannot be told from yours; remove it"
+                .to_owned()
+        } else {
+            format!("--export needs a new or empty directory, but this one contains `{name}`")
+        };
+        return Err(why).usage_at(directory);
     }
-    if directory.exists() && directory.read_dir().usage_at(directory)?.next().is_some() {
-        return Err("--export needs a new or empty directory").usage_at(directory);
+    let Ok(absolute) = directory.canonicalize() else {
+        return Ok(());
+    };
+    for input in inputs {
+        if input
+            .canonicalize()
+            .is_ok_and(|input| input.starts_with(&absolute))
+        {
+            let why = format!(
+                "--export would replace the input {}; name another directory",
+                input.display()
+            );
+            return Err(why).usage_at(directory);
+        }
     }
     Ok(())
 }
 
+/// Like [`check`], for a command without inputs.
+pub(crate) fn clear(directory: &Path) -> Result<()> {
+    check(directory, &[])
+}
+
+/// Replaces the files of the earlier export by those in `staging`.
+fn install(owned: &mut OwnedDir, staging: &Path, directory: &Path) -> std::io::Result<()> {
+    let (mut files, mut pending) = (BTreeSet::new(), vec![PathBuf::new()]);
+    while let Some(parent) = pending.pop() {
+        for entry in staging.join(&parent).read_dir()? {
+            let entry = entry?;
+            let relative = parent.join(entry.file_name());
+            if entry.file_type()?.is_dir() {
+                pending.push(relative);
+            } else {
+                files.insert(relative);
+            }
+        }
+    }
+    let names = Vec::from_iter(files.iter().map(|file| file.to_string_lossy()));
+    owned.adopt(&REPORTS)?;
+    owned.reserve(&names)?;
+    for file in &files {
+        let target = directory.join(file);
+        target.parent().map(fs::create_dir_all).transpose()?;
+        fs::rename(staging.join(file), target)?;
+    }
+    owned.remove(|entry| !files.contains(Path::new(entry)))
+}
+
 impl Export {
+    /// Writes an export to a directory that has passed [`check`].
     pub fn write(suite_run: &SuiteRunDir, summary: &Summary, directory: &Path) -> Result<Self> {
-        fs::create_dir_all(directory).usage_at(directory)?;
+        let mut owned = OwnedDir::create(directory, Purpose::Export).usage_at(directory)?;
+        let remove_staging = |owned: &mut OwnedDir| owned.remove(|entry| entry == STAGING);
+        // A command that was killed may have left it.
+        remove_staging(&mut owned).usage_at(directory)?;
+        owned.reserve(&[STAGING]).usage_at(directory)?;
+        let written = Self::stage(suite_run, summary, directory).and_then(|export| {
+            install(&mut owned, &export.directory, directory).usage_at(directory)?;
+            Ok(export)
+        });
+        if written.is_err() {
+            // The first error is the one to report.
+            let _ = remove_staging(&mut owned);
+        }
+        written
+    }
+
+    /// Writes all files to the staging directory, with the paths that they will have in `directory`.
+    fn stage(suite_run: &SuiteRunDir, summary: &Summary, directory: &Path) -> Result<Self> {
+        let staging = directory.join(STAGING.trim_end_matches('/'));
+        fs::create_dir(&staging).usage_at(directory)?;
         let (source, current) = (suite_run.path(), std::env::current_dir()?);
         let absolute = directory.canonicalize()?;
         let name = absolute
@@ -54,13 +131,13 @@ impl Export {
         replacements.push((std::env::current_exe()?, "shakedown".into()));
         replacements.push((current, ".".into()));
         let export = Self {
-            directory: directory.to_owned(),
+            directory: staging.clone(),
             replacements,
         };
         let readme = format!(
             "{TITLE}\n\nOpen report.html. To repeat a failure, put this directory at `{name}` in a checkout, and run its command there.\n"
         );
-        fs::write(directory.join(README), readme).usage_at(directory)?;
+        fs::write(staging.join(README), readme).usage_at(directory)?;
 
         let (needed, mut explorations) = (needed_runs(suite_run, summary)?, Vec::new());
         for found in run_store::walk(source) {
@@ -83,11 +160,11 @@ impl Export {
         }
         // Their reports must not link to the rounds that were left out.
         for relative in explorations {
-            let store = Store::at(&directory.join(&relative));
+            let store = Store::at(&staging.join(&relative));
             explore::publish(&store, &store.summary()?)?;
             for file in ["report.html", "junit.xml"] {
                 let text = fs::read_to_string(store.path().join(file))?;
-                store.write(file, &replace_directory(&text, directory, &name))?;
+                store.write(file, &replace_directory(&text, &staging, &name))?;
             }
         }
         Ok(export)

@@ -211,6 +211,10 @@ pub fn refresh_after_removal<'a>(runs: impl Iterator<Item = &'a Path>) -> Result
             history.retain(|run| run.night <= summary.night);
             write_pages(&suite_run, &summary, &trend::trends(&summary, &history))?;
         }
+        // An export has no index, and a file of that name beside it is the user's.
+        if !suite_dir.join(store::HISTORY).exists() {
+            continue;
+        }
         // If a suite run is in progress, it rewrites the index after its next run.
         if let Some(_lock) = results::dir_lock::DirLock::take(suite_dir).harness_at(suite_dir)? {
             write_index(suite_dir)?;
