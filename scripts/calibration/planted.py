@@ -228,9 +228,33 @@ def tune(setup: Setup) -> list[Row]:
     ]
 
 
+def power_loss(setup: Setup) -> list[Row]:
+    """Tunes with the default faults a single server that never syncs its log, so that a kill loses nothing and a power loss does."""
+    every, rebuild_ms = setup.checkpoints["every"] // 2, 2 * setup.dials["load.ms"]
+    dials = {"keeps": "unsynced", "every": every, "rebuild.ms": rebuild_ms, "checkpoint.ms": setup.checkpoints["checkpoint.ms"], "indexes": "yes"}
+    spec = setup.spec(dials, nodes=1, clients=3, rate=50, background={"rate": RATE, "clients": 8})
+    report = setup.run(["tune", "spec.yaml", "--state", "1MiB", "--vary", "every", "--values", str(every), "--for", "2m"], spec, nodes=1)
+    (result,) = report["summary"]["rows"]
+    medians = {fault["fault"]: Reading.typed(fault["recovery"]["median"], 1e3) for fault in result["faults"]}
+    restarts = [line for line in setup.truth("ready") if line["age_ms"] > setup.dials["load.ms"]]
+    kill_ms = median(line["age_ms"] for line in restarts if not line["has_lost"])
+    # If no power loss has taken anything, the dial is the only truth.
+    power_loss_ms = median([line["age_ms"] for line in restarts if line["has_lost"]] or [kill_ms + rebuild_ms])
+    rpo_ms = 1e3 * every / report["tuning"]["design"]["writes_per_s"] + median(line["ms"] for line in setup.truth("checkpoint"))
+    return [
+        row("tune: restart after a kill that keeps the log", medians["kill-all"], kill_ms),
+        row("tune: restart after a power loss that takes the log", medians["power-loss"], power_loss_ms),
+        row("tune: RPO of an unsynced log", Reading.typed(result["rpo"]["reading"], 1e3), rpo_ms),
+    ]
+
+
 def cases(seeds: list[int]) -> Iterator[Case]:
     """The quick cases are the local ones of the first seed with direct requests, and of the second through a client program."""
-    for seed, client, environment, measure in itertools.product(seeds, ["direct", "program"], ["local", "ssh"], [faults, stalls, compare, sweep, tune]):
+    measures = [faults, stalls, compare, sweep, tune, power_loss]
+    for seed, client, environment, measure in itertools.product(seeds, ["direct", "program"], ["local", "ssh"], measures):
+        # What a disk loses does not depend on the client.
+        if measure is power_loss and client == "program":
+            continue
 
         def run(program: Path, directory: Path, measure: Any, setup: tuple[int, str, str]) -> list[Row]:
             return measure(Setup(*setup, program, directory))

@@ -28,6 +28,7 @@ library:
 server:
   environment: {ON_ERROR: "{set.on-error}"}
   startup-timeout: 10s
+  scratch: [info, staging]
 
 durability:
   may-lose:

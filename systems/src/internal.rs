@@ -240,6 +240,11 @@ pub trait Operator: Send + Sync {
     fn functions(&self) -> testbed::tracer::Patterns {
         Default::default()
     }
+    /// Returns the patterns of the files outside the data directory that are not data, or `None` if the server is known to keep
+    /// all its data in there.
+    fn scratch_files(&self) -> Option<Vec<String>> {
+        None
+    }
     /// Returns the version that another release of the server program reports.
     fn version_of(&self, _program: &std::path::Path) -> Option<String> {
         None

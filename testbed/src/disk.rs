@@ -1,6 +1,8 @@
 //! Simulated disks: [`faultfs`] mounted over a node's data directory.
 
-use crate::{Environment, Error, Result, disk_access};
+mod external;
+
+use crate::{Environment, Error, Process, Result, disk_access};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
@@ -116,6 +118,15 @@ pub trait Disk: Send + Sync {
     /// be frozen.
     fn external_links(&self) -> Result<Vec<ExternalLink>> {
         Ok(Vec::new())
+    }
+    /// Returns a file outside the disk in which the node has changed data since the setup. It is in the node's directory, or
+    /// `server` has it open. `scratch` has the patterns of files that are known not to be data.
+    fn external_file(
+        &self,
+        _server: Option<&Process>,
+        _scratch: &[String],
+    ) -> Result<Option<String>> {
+        Ok(None)
     }
 }
 
@@ -307,5 +318,16 @@ impl Disk for faultfs::Disk {
     fn external_links(&self) -> Result<Vec<ExternalLink>> {
         disk_access::run(|| Ok(self.external_links()))
             .map_err(Error::io("examine the links of a disk"))
+    }
+
+    fn external_file(
+        &self,
+        server: Option<&Process>,
+        scratch: &[String],
+    ) -> Result<Option<String>> {
+        let pids = server.map(crate::process::usage::pids).unwrap_or_default();
+        let found = disk_access::run(|| Ok(external::find(self, &pids, scratch)))
+            .map_err(Error::io("look for data outside a disk"))?;
+        Ok(found.map(|name| name.display().to_string()))
     }
 }

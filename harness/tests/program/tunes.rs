@@ -286,6 +286,23 @@ fn the_power_loss_of_a_default_tuning_times_the_rebuild_of_an_unsynced_index() {
     assert_eq!(power_loss.value(Metric::Rpo), Some(0.0), "{power_loss:?}");
 }
 
+#[test]
+fn a_tuning_has_no_rpo_for_a_log_outside_the_disk() {
+    if !has(&["python3"]) || !crate::faults::can_inject("power-loss") {
+        return;
+    }
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
+    let store = crate::systems::store("durable.yaml");
+    let flags = "tune --state 1MiB --write-rate 100 --vary every --values 100 --for 3m --set log=wal --system";
+    let args = Vec::from_iter(flags.split(' ').chain([store.as_str()]));
+    let (parent, file) = ("runs/tune/durable", "measurements.jsonl");
+    let error = "n1 wrote `wal` outside the simulated disk";
+    let directory = killed_at(&sandbox, &args, parent, file, error);
+    let experiment = Experiment::read(directory.as_ref()).unwrap().unwrap();
+    let mut trials = experiment.trials.iter();
+    assert!(trials.all(|trial| trial.value(Metric::Rpo).is_none()));
+}
+
 /// The fixture is a tuning of `durable.yaml` with `mode=wrong-file`, for which 0.3.0 has reported an RPO of 0.
 #[test]
 fn the_power_losses_that_an_earlier_release_has_synced_are_not_reported() {

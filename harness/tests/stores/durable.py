@@ -1,18 +1,20 @@
 """A single server with a log, and several right and wrong ways to make it durable.
 
-Usage: durable.py HOST DATA_DIR LOG_FILE MODE. durable.yaml lists the modes.
+Usage: durable.py HOST DATA_DIR LOG_FILE MODE EXTRA. durable.yaml lists the values of the last two.
 """
 
 import ctypes
 import json
 import os
+import socket
 import sys
+import tempfile
 import threading
 import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-host, data_dir, log_file, mode = sys.argv[1:]
+host, data_dir, log_file, mode, extra = sys.argv[1:]
 REBUILD_S = 2
 libc = ctypes.CDLL(None)
 values, lock, count = {}, threading.Lock(), 0
@@ -41,6 +43,25 @@ def sync():
         os.sync()
 
 
+def write_extra_files():
+    if extra == "copy":
+        Path("copy").write_bytes(Path(log_file).read_bytes())
+    elif extra == "litter":
+        filler = "listening for requests\n" * 10
+        for file in litter:
+            file.write(filler)
+            file.flush()
+        for name in ("server.conf", "tmp/upload"):
+            Path(name).write_text(filler)
+
+
+if extra == "litter":
+    Path("tmp").mkdir(exist_ok=True)
+    litter = [open(name, "a") for name in ("server.log", "server.pid", "tmp/spill", "sort.tmp", "metrics-1")]
+    litter.append(tempfile.TemporaryFile("a"))
+    Path("socket").unlink(missing_ok=True)
+    listener = socket.socket(socket.AF_UNIX)
+    listener.bind("socket")
 Path(log_file).parent.mkdir(parents=True, exist_ok=True)
 log = open(log_file, "ab+", buffering=0)
 log.seek(0)
@@ -64,6 +85,7 @@ class Handler(BaseHTTPRequestHandler):
                 apply(request)
                 os.pwrite(index, b"%20d" % count, 0)
                 sync()
+                write_extra_files()
             body = json.dumps({"value": values.get(request["key"])}).encode()
         self.send_response(200)
         self.send_header("content-length", str(len(body)))

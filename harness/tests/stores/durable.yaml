@@ -10,9 +10,14 @@ settings:
     help: >-
       how the log is synced; wrong-file and wrong-syncfs sync something else, and rebuilds starts 2 s later if its unsynced
       index was lost
+  extra:
+    default: none
+    one-of: [none, copy, litter]
+    help: "what else is written outside the data directory: a copy of the log that is closed after each write, or files that are not data"
   log: {default: data/wal, help: "the log file, absolute or relative to the node's directory"}
 server:
-  start: [python3, -S, durable.py, "{addr}", "{data}", "{set.log}", "{set.mode}"]
+  start: [python3, -S, durable.py, "{addr}", "{data}", "{set.log}", "{set.mode}", "{set.extra}"]
+  scratch: ["metrics-*"]
   environment: {EVERY: "{set.every}"}
 operations:
   read: {post: /, body: {op: read, key: "{key}"}, value: json.value}

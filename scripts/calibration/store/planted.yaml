@@ -17,7 +17,11 @@ settings:
   checkpoint.ms: {default: 300, from: 0, to: 100000, help: time that a checkpoint takes after its stall}
   checkpoint.kib: {default: 64, from: 1, to: 1000000, help: size of a checkpoint}
   stall.ms: {default: 0, from: 0, to: 100000, help: time for which the start of a checkpoint stops the server}
-  keeps: {default: all, one-of: [all, synced, checkpoint], help: what a single server keeps in a crash}
+  keeps:
+    default: all
+    one-of: [all, synced, checkpoint, unsynced]
+    help: what a single server keeps in a crash; with unsynced, each write syncs another file instead of the log
+  rebuild.ms: {default: 0, from: 0, to: 100000, help: "time that a start takes in addition if the log has lost entries, with keeps=unsynced"}
   sync.ms: {default: 1000, from: 10, to: 100000, help: "time between two syncs of the log, with keeps=synced"}
   memory.mib: {default: 8, from: 1, to: 10000, help: memory that all workers hold together}
   workers: {default: 2, from: 1, to: 64, help: processes besides the server}
@@ -46,10 +50,13 @@ server:
     - checkpoint.kib={set.checkpoint.kib}
     - stall.ms={set.stall.ms}
     - keeps={set.keeps}
+    - rebuild.ms={set.rebuild.ms}
     - sync.ms={set.sync.ms}
     - memory.mib={set.memory.mib}
     - workers={set.workers}
     - rate={set.rate}
+  # The files that stand in for the network between the servers, and the truth.
+  scratch: ["*.log", "*.heartbeat", "*/truth.jsonl"]
   ready: {redis: [INFO]}
   status:
     redis: [INFO]
@@ -60,6 +67,7 @@ durability:
   may-lose:
     - {when: {keeps: checkpoint}, at: [kill, power-loss]}
     - {when: {keeps: synced}, at: [power-loss]}
+    - {when: {keeps: unsynced}, at: [power-loss]}
 
 tuning:
   checkpoint-files: "checkpoint-{index}"

@@ -46,6 +46,8 @@ server:
     - workers=1
   lists:
     peers: {of: others, each: "{peer.addr}={peer:6379}"}
+  # The files that stand in for the network between the servers, and the truth. The dial `lose` decides what a power loss takes.
+  scratch: ["*.log", "*.heartbeat", "*/truth.jsonl"]
   ready: {redis: [INFO]}
   status:
     redis: [INFO]

@@ -63,6 +63,8 @@ class Server:
         log = DATA / "log" if IS_ALONE else TRUTH / f"{OPTIONS['run']}.log"
         self.log = os.open(log, os.O_RDWR | os.O_CREAT | os.O_APPEND)
         self.heartbeat = os.open(TRUTH / f"{OPTIONS['run']}.heartbeat", os.O_RDWR | os.O_CREAT)
+        self.position = os.open(DATA / "position", os.O_RDWR | os.O_CREAT)
+        """With keeps=unsynced, this file gets the index of each write, and the sync that the log should get."""
         self.is_checkpointing = False
         self.next_slot = 0.0
         self.behind: tuple[int, dict[str, Any]] | None = None
@@ -90,13 +92,21 @@ class Server:
         if IS_ALONE:
             # A power loss may have taken the part of the log that the checkpoint covers.
             os.ftruncate(self.log, self.offset)
+        has_lost = int(os.pread(self.position, 20, 0) or 0) > self.index
+        if has_lost:
+            time.sleep(seconds("rebuild.ms"))
+            self.sync_position(self.index)
         if (DATA / "started").exists():
             time.sleep(seconds("load.ms") + replayed * seconds("replay.us"))
             if self.leader != ADDRESS:
                 self.behind = (0, {})
         (DATA / "started").touch()
         resident_kib = int(Path("/proc/self/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE") >> 10
-        record("ready", age_ms=process_age_s() * 1e3, replayed=replayed, resident_kib=resident_kib)
+        record("ready", age_ms=process_age_s() * 1e3, replayed=replayed, has_lost=has_lost, resident_kib=resident_kib)
+
+    def sync_position(self, index: int) -> None:
+        os.pwrite(self.position, b"%20d" % index, 0)
+        os.fdatasync(self.position)
 
     def follow_log(self) -> None:
         while chunk := os.pread(self.log, 1 << 20, self.offset):
@@ -138,6 +148,8 @@ class Server:
         if IS_ALONE and OPTIONS["keeps"] == "all":
             os.fdatasync(self.log)
         self.follow_log()
+        if IS_ALONE and OPTIONS["keeps"] == "unsynced":
+            self.sync_position(self.index)
         response = self.responses[term]
         self.checkpoint_if_due()
         return response
@@ -179,6 +191,9 @@ class Server:
         await asyncio.gather(asyncio.to_thread(write), asyncio.sleep(seconds("checkpoint.ms")))
         earlier = list(DATA.glob("checkpoint-*"))
         (DATA / "unfinished").rename(DATA / f"checkpoint-{index}")
+        directory = os.open(DATA, os.O_RDONLY)
+        os.fsync(directory)
+        os.close(directory)
         for path in earlier:
             path.unlink()
         record("checkpoint", ms=(time.monotonic() - start) * 1e3)

@@ -117,6 +117,9 @@ pub struct Server {
     pub mounts: BTreeMap<String, Template>,
     /// Programs, files and directories that a node needs but that no command mentions.
     pub needs: Vec<String>,
+    /// Files and directories outside `{data}` that the server writes but does not need after a power loss. A path is absolute or
+    /// relative to the node's directory, and `*` matches any text.
+    pub scratch: Vec<String>,
     /// Environment variables of the node's programs.
     pub environment: BTreeMap<String, Template>,
     /// Additional programs on each node, which are killed and paused together with the server.

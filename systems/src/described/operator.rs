@@ -23,6 +23,15 @@ use tokio::time::{Instant, sleep};
 const TASK_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout of a step that only reads, and of traffic.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
+/// What shakedown itself keeps in a node's directory, apart from the logs of the server and its helpers.
+const OWN_NODE_FILES: [&str; 6] = [
+    "backups",
+    "classes.*",
+    "prepare.log",
+    "query.log",
+    "*.signalled",
+    "*.starts",
+];
 
 /// The limits that the store states. A limit that is left out is not tested.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
@@ -209,6 +218,15 @@ impl Operator for Described {
 
     fn tasks(&self) -> Vec<internal::Task> {
         self.available(&self.repertoire.tasks)
+    }
+
+    fn scratch_files(&self) -> Option<Vec<String>> {
+        let server = &self.description.server;
+        let programs = server.helpers.keys().chain([&self.description.system]);
+        let logs = programs.map(|name| format!("{name}.log"));
+        let declared = server.scratch.iter().chain(server.files.keys()).cloned();
+        let own = OWN_NODE_FILES.map(String::from);
+        Some(declared.chain(logs).chain(own).collect())
     }
 
     fn functions(&self) -> testbed::tracer::Patterns {

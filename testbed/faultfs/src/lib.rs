@@ -230,6 +230,18 @@ impl Disk {
         followed.iter().filter_map(examine).collect()
     }
 
+    /// Returns whether a file that is on no simulated disk has changed since the setup, and is neither a pid file, a lock file
+    /// nor a diagnostic log. `name` is the store's name for it.
+    pub fn is_external_data(&self, path: &Path, name: &Path) -> bool {
+        let since = *self.setup_finished_at.lock();
+        links::is_changed_data(path, name, since).unwrap_or(false)
+    }
+
+    /// Returns the directory over which the disk is mounted.
+    pub fn directory(&self) -> &Path {
+        &self.dir
+    }
+
     /// Returns how often the disk has passed each crash point.
     pub fn points(&self) -> BTreeMap<Point, u64> {
         self.state.gate.with_trace(|trace| trace.points())

@@ -86,7 +86,8 @@ fn is_real_disk(path: &Path) -> bool {
     statfs(path).is_ok_and(|found| !others.contains(&found.filesystem_type()))
 }
 
-fn is_changed_data(path: &Path, name: &Path, since: SystemTime) -> io::Result<bool> {
+/// Returns whether a file on a real disk holds data and has changed. `name` is the store's name for it.
+pub fn is_changed_data(path: &Path, name: &Path, since: SystemTime) -> io::Result<bool> {
     let found = fs::metadata(path)?;
     if !found.is_file() || found.modified()? < since || !is_real_disk(path) {
         return Ok(false);

@@ -37,6 +37,13 @@ pub fn memory(process: &Process) -> u64 {
     all.iter().map(files::resident).fold(total.sum(), u64::max)
 }
 
+/// Returns the ids of a program and of its descendants.
+pub(crate) fn pids(process: &Process) -> Vec<i32> {
+    let descendants = super::family::members(process);
+    let all = std::iter::once(process).chain(&descendants);
+    all.map(|member| member.pid).collect()
+}
+
 /// Returns the proportional set size, in which each shared page is divided among the processes that map it.
 fn proportional_bytes(process: &Process) -> Option<u64> {
     let rollup = fs::read_to_string(format!("/proc/{}/smaps_rollup", process.pid)).ok()?;

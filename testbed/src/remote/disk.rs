@@ -7,7 +7,7 @@ use crate::disk::{
     TornWrite,
 };
 use crate::process::lock;
-use crate::{Error, Result, files};
+use crate::{Error, Process, Result, files};
 use futures::future::{BoxFuture, FutureExt};
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
@@ -79,6 +79,7 @@ enum Method {
     LostOperations,
     Refusals,
     ExternalLinks,
+    ExternalFile(Option<Process>, Vec<String>),
 }
 
 /// The agent's side of a remote disk.
@@ -186,6 +187,9 @@ impl AgentDisk {
             Method::LostOperations => json!(disk.lost_operations()?),
             Method::Refusals => json!(disk.refusals()?),
             Method::ExternalLinks => json!(disk.external_links()?),
+            Method::ExternalFile(server, scratch) => {
+                json!(disk.external_file(server.as_ref(), &scratch)?)
+            }
         })
     }
 
@@ -456,5 +460,13 @@ impl Disk for RemoteDisk {
 
     fn external_links(&self) -> Result<Vec<ExternalLink>> {
         self.call(Method::ExternalLinks)
+    }
+
+    fn external_file(
+        &self,
+        server: Option<&Process>,
+        scratch: &[String],
+    ) -> Result<Option<String>> {
+        self.call(Method::ExternalFile(server.cloned(), scratch.to_vec()))
     }
 }

@@ -1,7 +1,7 @@
 //! The check `simulated-disk`: a run proves nothing where the simulated disk has differed from a real one.
 //!
-//! This file records what the disks report: the calls that they have refused although ext4 accepts them, and the data behind
-//! links that leave them. `causes` decides which refusals can explain a failure, and `verdict` applies that to the checks.
+//! This file records what the disks report: the calls that they have refused although ext4 accepts them, and the data that
+//! the servers keep outside them. `causes` decides which refusals can explain a failure, and `verdict` applies that to the checks.
 
 mod causes;
 mod verdict;
@@ -18,7 +18,8 @@ use serde::{Deserialize, Serialize};
 use std::io;
 use std::sync::Arc;
 use std::time::Instant;
-use systems::log_excerpt;
+use systems::{System, log_excerpt};
+use testbed::NodeId;
 use testbed::disk::{Disk, ExternalLink};
 
 /// The name of the check. It is reported only if there is something to say.
@@ -33,6 +34,8 @@ const SHARED: &str = "{shared}";
 struct Record {
     refusals: Vec<Refusal>,
     external_links: Vec<Link>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    external_files: Vec<ExternalFile>,
     /// The error of a cluster that did not start, if a refusal may be the reason.
     #[serde(skip_serializing_if = "Option::is_none")]
     start_failure: Option<String>,
@@ -55,6 +58,45 @@ struct Link {
     node: String,
     #[serde(flatten)]
     link: ExternalLink,
+}
+
+/// A file outside the simulated disk in which a server has changed data.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct ExternalFile {
+    node: String,
+    file: String,
+}
+
+impl ExternalFile {
+    /// Looks for one on a node. It blocks.
+    pub(crate) fn find(
+        system: &dyn System,
+        node: &NodeId,
+        disk: &dyn Disk,
+    ) -> testbed::Result<Option<Self>> {
+        let Some(scratch) = system
+            .operator()
+            .and_then(|operator| operator.scratch_files())
+        else {
+            return Ok(None);
+        };
+        let server = (system.servers()).and_then(|servers| servers.processes().get(node));
+        let found = disk.external_file(server.as_ref(), &scratch)?;
+        Ok(found.map(|file| Self {
+            node: node.to_string(),
+            file,
+        }))
+    }
+
+    /// Says what was found, and what to do about it.
+    pub(crate) fn describe(&self) -> String {
+        let Self { node, file } = self;
+        format!(
+            "{node} wrote `{file}` outside the simulated disk, so the faults of its disk prove nothing about that data. Keep the \
+             store's data in {{data}} or in a declared volume, or list the file under `server.scratch` if a restart does not need \
+             it (docs/faults.md)"
+        )
+    }
 }
 
 impl Record {
@@ -81,6 +123,7 @@ impl Record {
             }
         }
         self.external_links.extend(later.external_links);
+        self.external_files.extend(later.external_files);
     }
 }
 
@@ -100,7 +143,10 @@ pub(super) async fn save(
             .shared_disk()
             .map(|disk| (SHARED.to_owned(), disk)),
     );
-    let query = |(node, disk)| testbed::blocking::spawn(move || query(node, disk, clock));
+    let query = |(node, disk)| {
+        let system = prepared.system.clone();
+        testbed::blocking::spawn(move || query(system.as_ref(), node, disk, clock))
+    };
     let reports = join_all(disks.map(query)).await;
     if reports.is_empty() {
         return Ok(());
@@ -119,7 +165,12 @@ pub(super) async fn save(
     record.write(directory)
 }
 
-fn query(node: String, disk: Arc<dyn Disk>, clock: Option<Clock>) -> testbed::Result<Record> {
+fn query(
+    system: &dyn System,
+    node: String,
+    disk: Arc<dyn Disk>,
+    clock: Option<Clock>,
+) -> testbed::Result<Record> {
     // The delay of a remote disk's response must not move a refusal behind its consequences.
     let now = Instant::now();
     let refusals = disk.refusals()?.into_iter().map(|refusal| Refusal {
@@ -140,8 +191,14 @@ fn query(node: String, disk: Arc<dyn Disk>, clock: Option<Clock>) -> testbed::Re
         node: node.clone(),
         link,
     });
+    let external_file = if clock.is_some() && node != SHARED {
+        ExternalFile::find(system, &NodeId::new(node.as_str()), disk.as_ref())?
+    } else {
+        None
+    };
     Ok(Record {
         refusals: refusals.collect(),
+        external_files: Vec::from_iter(external_file),
         external_links: links.collect(),
         start_failure: None,
     })

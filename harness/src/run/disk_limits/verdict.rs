@@ -74,23 +74,30 @@ fn check(
             return Some(Verdict::unknown(reason));
         }
     }
-    let is_relied_on = |link: &&Link| {
+    let is_relied_on = |owner: &str| {
         let hits = |fault: &FaultWindow| {
             fault
                 .targets
                 .iter()
-                .any(|node| causes::is_disk_of(&link.node, Some(node)))
+                .any(|node| causes::is_disk_of(owner, Some(node)))
         };
         faults
             .iter()
             .any(|fault| acts_on_disk(&fault.kind) && hits(fault))
     };
-    if let Some(link) = record.external_links.iter().find(is_relied_on) {
+    if let Some(link) = record
+        .external_links
+        .iter()
+        .find(|link| is_relied_on(&link.node))
+    {
         return Some(Verdict::unknown(format!(
             "{}, so the faults of its disk prove nothing about that data. Keep the store's data in {{data}} or in a declared \
              volume ({MANUAL})",
             link.describe()
         )));
+    }
+    if let Some(file) = (record.external_files.iter()).find(|file| is_relied_on(&file.node)) {
+        return Some(Verdict::unknown(file.describe()));
     }
     let notes = record
         .external_links

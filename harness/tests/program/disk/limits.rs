@@ -23,6 +23,10 @@ fn can_run() -> bool {
 
 /// Tests the store with these settings and one fault, and checks the recorded run again.
 fn assert_verdict(settings: &str, fault: &str, verdict: i32, expected: &str) {
+    assert_verdict_of("uncommon.yaml", settings, fault, verdict, expected);
+}
+
+fn assert_verdict_of(description: &str, settings: &str, fault: &str, verdict: i32, expected: &str) {
     if !can_run() {
         return;
     }
@@ -32,7 +36,7 @@ fn assert_verdict(settings: &str, fault: &str, verdict: i32, expected: &str) {
         "spec.yaml",
         &format!("{{{load}, settings: {{{settings}}}, schedule: [{fault}]}}"),
     );
-    let system = store("uncommon.yaml");
+    let system = store(description);
     assert_output(
         &sandbox,
         &["test", "spec.yaml", "--system", &system],
@@ -96,6 +100,43 @@ fn a_refusal_that_the_store_falls_back_from_hides_no_bug() {
 fn a_power_loss_proves_nothing_about_data_behind_a_link_that_leaves_the_disk() {
     let link = "the symbolic link `lists` -> `../other-disk`";
     assert_verdict("mode: linked, syncs: never", POWER_LOSS, UNKNOWN, link);
+}
+
+#[test]
+fn a_power_loss_proves_nothing_about_a_file_outside_the_disk() {
+    let elsewhere = tempfile::tempdir().unwrap();
+    let far = elsewhere.path().join("wal").display().to_string();
+    for (settings, file) in [
+        ("mode: never, log: wal".to_owned(), "wal"),
+        (format!("mode: never, log: {far}"), &far),
+        ("extra: copy".to_owned(), "copy"),
+        ("mode: never, log: wal, extra: litter".to_owned(), "wal"),
+    ] {
+        let expected = format!("n1 wrote `{file}` outside the simulated disk");
+        assert_verdict_of("durable.yaml", &settings, POWER_LOSS, UNKNOWN, &expected);
+    }
+}
+
+#[test]
+fn logs_pid_files_sockets_and_temporary_files_outside_the_disk_are_not_data() {
+    assert_verdict_of(
+        "durable.yaml",
+        "extra: litter",
+        POWER_LOSS,
+        VALID,
+        "1 of 1 took effect",
+    );
+}
+
+#[test]
+fn a_file_outside_the_disk_excuses_no_loss_on_it() {
+    assert_verdict_of(
+        "durable.yaml",
+        "mode: never, extra: copy",
+        POWER_LOSS,
+        INVALID,
+        "Lost write",
+    );
 }
 
 #[test]

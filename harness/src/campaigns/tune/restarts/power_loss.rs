@@ -8,6 +8,7 @@ use super::{POLL_INTERVAL, Restarts};
 use crate::exit::{Failure, Result};
 
 use crate::run::READY_TIMEOUT;
+use crate::run::disk_limits::ExternalFile;
 use crate::run::prepare::ValidatedTest;
 use checker::{Op, Outcome, Ret};
 
@@ -21,6 +22,8 @@ use tokio::time::{Instant, sleep, timeout};
 const LIST_DEADLINE: Duration = Duration::from_secs(30);
 /// A loss reaches back to the start of a cycle if it covers this share of the time since.
 const MIN_SHARE_OF_CYCLE: f64 = 0.9;
+/// A loss that spans more intervals between syncs than this shows that those syncs have not covered the writes.
+const MAX_LOST_SYNC_INTERVALS: u32 = 3;
 /// The rising numbers are a part of the write rate: up to half of it, and up to this many a second.
 const MAX_COUNTER_RATE: f64 = 100.0;
 
@@ -303,6 +306,20 @@ impl Restarts {
                 sent,
                 acknowledged: Instant::now(),
             });
+            // This needs running servers that have written something, and would delay the crash if it came just before it.
+            if acknowledged.borrow().len() == 1 {
+                self.check_data_is_on_disks(checked)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if a server keeps data where the power loss of its simulated disk would not reach them.
+    fn check_data_is_on_disks(&self, checked: &ValidatedTest) -> Result<()> {
+        for (node, disk) in self.nodes().iter().zip(self.disks.borrow().iter()) {
+            if let Some(file) = ExternalFile::find(checked.system.as_ref(), node, disk.as_ref())? {
+                return Err(Failure::harness(file.describe()));
+            }
         }
         Ok(())
     }
@@ -365,7 +382,10 @@ impl Loss {
                 Moment::BeforeCheckpoint(_) => writes[survivor].sent,
                 _ => first_lost.acknowledged,
             };
-            loss.is_worst = crashed.at - since > end.age.mul_f64(MIN_SHARE_OF_CYCLE);
+            let lost = crashed.at - since;
+            let is_other_file_synced = crashed.moment == Moment::BeforeSync
+                && lost > MAX_LOST_SYNC_INTERVALS * end.length.max(end.age);
+            loss.is_worst = lost > end.age.mul_f64(MIN_SHARE_OF_CYCLE) && !is_other_file_synced;
             if loss.is_worst {
                 period = crashed.at + end.length.saturating_sub(end.age) - since;
             }
@@ -452,6 +472,16 @@ mod tests {
         assert_eq!(ms(BEFORE_CHECKPOINT, Some((1_500, 1_500))), 2_000.0);
         assert_eq!(ms(Moment::BeforeSync, Some((1_500, 1_500))), 1_490.0);
         assert_eq!(ms(BEFORE_CHECKPOINT, None), 1_490.0);
+    }
+
+    #[test]
+    fn a_crash_before_a_sync_that_does_not_cover_the_writes_is_not_the_worst() {
+        let is_worst = |survivor| {
+            let crashed = crash(steady(), Moment::BeforeSync, Some((95, 100)));
+            Loss::new(&crashed, Some(survivor)).unwrap().is_worst
+        };
+        assert!(is_worst(1_990));
+        assert!(!is_worst(1_900));
     }
 
     #[test]
