@@ -17,6 +17,8 @@ pub struct Event {
     pub bytes: usize,
     /// Line and column, counted from 1.
     pub position: (usize, usize),
+    /// The byte offset at which the event's text ends.
+    pub end: usize,
 }
 
 pub enum Kind {
@@ -131,6 +133,7 @@ unsafe fn copy(raw: &sys::yaml_event_t) -> Option<Event> {
             anchor: bytes(anchor).map(<[u8]>::to_vec),
             bytes: length as usize + bytes(tag).map_or(0, <[u8]>::len),
             position: (start.line as usize + 1, start.column as usize + 1),
+            end: raw.end_mark.index as usize,
         })
     }
 }

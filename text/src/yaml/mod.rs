@@ -2,6 +2,7 @@
 //!
 //! Duplicate keys are rejected in every map, because it is unclear which value was intended.
 
+mod decimals;
 mod diagnosis;
 mod duplicates;
 mod events;
@@ -104,8 +105,10 @@ impl<'a> Document<'a> {
     }
 
     pub fn read<T: DeserializeOwned>(&self) -> Result<T, Error> {
-        serde_yaml::from_str(self.text).map_err(|error| {
-            self.error(&error, matching_diagnosis::<T>(self.text, &error).as_ref())
+        let text = &decimals::quote(self.text);
+        serde_yaml::from_str(text).map_err(|error| {
+            let diagnosis = matching_diagnosis::<T>(text, &error);
+            Document { text, ..*self }.error(&error, diagnosis.as_ref())
         })
     }
 

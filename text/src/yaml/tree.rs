@@ -10,6 +10,8 @@ pub struct Node {
     pub content: Content,
     /// Line and column, counted from 1. An alias has the position of its anchor.
     pub position: (usize, usize),
+    /// For a scalar, the byte offset of its end.
+    pub end: usize,
 }
 
 #[derive(Clone)]
@@ -40,8 +42,12 @@ impl Node {
                 Kind::Close => open.pop()?,
                 Kind::Scalar { .. } | Kind::Alias => (event, Vec::new()),
             };
-            let position = event.position;
-            let at = |content| Self { content, position };
+            let (position, end) = (event.position, event.end);
+            let at = |content| Self {
+                content,
+                position,
+                end,
+            };
             let node = match event.kind {
                 Kind::Scalar { text, is_plain } => at(Content::Scalar { text, is_plain }),
                 Kind::List => at(Content::List(children.into())),
