@@ -53,6 +53,14 @@ pub(crate) fn set_planning(is_planning: bool) {
 
 /// Like [`validate`], for the rounds of an exploration.
 pub(crate) fn check_explorable(spec: TestSpec, binary: Option<PathBuf>) -> Result<ValidatedTest> {
+    let described = systems::registry::described(&spec.system).map_err(Failure::usage)?;
+    if is_maelstrom(described) && spec.is_automatic(Adaptable::Nemesis) {
+        return Err(Failure::usage(format!(
+            "an exploration kills servers, and {} is a Maelstrom program, which need not keep its state on disk. If it does, \
+             name its faults, as in --nemesis kill,pause,partition",
+            spec.system
+        )));
+    }
     // Rounds add the available default faults themselves. Explicitly chosen faults are planned independently of the
     // round's length.
     let nemesis = if spec.is_automatic(Adaptable::Nemesis) {
@@ -214,10 +222,8 @@ pub(crate) fn validate(mut spec: TestSpec, binary: Option<PathBuf>) -> Result<Va
             system.name()
         )));
     }
-    // Maelstrom programs keep all state in memory, and most send all of it to each other.
-    if described.is_some_and(|description| description.maelstrom.is_some())
-        && spec.is_automatic(Adaptable::Prefill)
-    {
+    // Most Maelstrom programs send all of their state to each other.
+    if is_maelstrom(described) && spec.is_automatic(Adaptable::Prefill) {
         spec.prefill = Size(0);
     }
     if system.servers().is_none() && (!kinds.is_empty() || scenario.is_some()) {
@@ -269,6 +275,13 @@ pub(crate) fn validate(mut spec: TestSpec, binary: Option<PathBuf>) -> Result<Va
                 system.name()
             ));
         }
+        if spec.is_automatic(Adaptable::Nemesis) && is_maelstrom(described) {
+            kinds.retain(|kind| *kind != Kind::Kill);
+            missing.push(format!(
+                "kill: {} is a Maelstrom program, which need not keep its state on disk; if it does, enable this fault with --nemesis",
+                system.name()
+            ));
+        }
     }
     nemesis::check_at(&kinds, &capabilities, system.as_ref())
         .map_err(|error| Failure::usage(format!("nemesis: {error}")))?;
@@ -304,22 +317,14 @@ fn is_default_set(given: &[String], default: &[String]) -> bool {
 /// Gives a described store the workloads that it supports, unless others were chosen.
 fn adapt_workloads(spec: &mut TestSpec, system: &dyn System) {
     let supported = workload::defaults_for(system);
-    if supported.is_empty() {
-        return;
-    }
-    if spec.is_automatic(Adaptable::Workloads) {
-        spec.workloads = supported;
-    } else if is_default_set(&spec.workloads, &TestSpec::default().workloads)
-        && workload::check_served(&spec.workloads, system).is_err()
-    {
-        warn(&format!(
-            "{} does not support {}; running {} instead",
-            system.name(),
-            spec.workloads.join(" and "),
-            supported.join(" and ")
-        ));
+    if spec.is_automatic(Adaptable::Workloads) && !supported.is_empty() {
         spec.workloads = supported;
     }
+}
+
+/// Returns whether the store is a program for Maelstrom. Maelstrom kills no node by default, so its programs keep their state in memory.
+fn is_maelstrom(described: Option<&Description>) -> bool {
+    described.is_some_and(|description| description.maelstrom.is_some())
 }
 
 fn warn_of_ambiguous_units(spec: &TestSpec, description: &Description) {

@@ -126,3 +126,74 @@ fn a_shorter_time_drops_the_end_of_a_schedule_but_not_all_of_it() {
         254
     );
 }
+
+#[test]
+fn a_maelstrom_program_is_killed_only_on_request() {
+    if !crate::tools::has(&["python3"]) {
+        return;
+    }
+    let (sandbox, store) = (Sandbox::new(), crate::systems::store("lin_kv.yaml"));
+    let faults = |flags: &[&str]| {
+        let plan = ["test", "--system", &store, "--seed=1", "--plan", "--json"];
+        let (code, stdout, stderr) = sandbox.run(&[&plan, flags].concat());
+        assert_eq!(code, 0, "{stderr}");
+        serde_json::from_str::<serde_json::Value>(&stdout).unwrap()["faults"].to_string()
+    };
+    let by_default = faults(&[]);
+    assert!(
+        by_default.contains("\"pause\"") && !by_default.contains("\"kill\""),
+        "{by_default}"
+    );
+    assert!(faults(&["--nemesis", "kill,pause"]).contains("\"kill\""));
+    let (code, _, stderr) = sandbox.run(&["explore", "--system", &store]);
+    assert!(code == 254 && stderr.contains("--nemesis kill"), "{stderr}");
+}
+
+#[test]
+fn the_default_workloads_are_not_replaced_if_the_user_names_them() {
+    let sandbox = Sandbox::new();
+    sandbox.write(
+        "a.yaml",
+        "{system: a, port: 80, server: {start: [sh]}, client: {program: [sh], operations: [read, write, cas]}}",
+    );
+    let plan = ["test", "--system", "a.yaml", "--plan"];
+    assert_eq!(sandbox.run(&plan).0, 0);
+    let (code, _, stderr) = sandbox.run(&[&plan[..], &["--workload", "register,ledger"]].concat());
+    assert!(
+        code == 254 && stderr.contains("workloads: ledger: "),
+        "{stderr}"
+    );
+}
+
+#[test]
+fn a_setting_keeps_its_trailing_zeros_in_every_kind_of_file() {
+    let sandbox = Sandbox::new();
+    sandbox.write(
+        "a.yaml",
+        "{system: a, port: 80, server: {start: [sh, '{release}']}, client: {program: [sh], operations: [read, write]}, \
+         settings: {release: {default: '3.9', one-of: [3.9, 3.10]}}}",
+    );
+    // The store refuses 3.1.
+    for (command, text) in [
+        ("test", "{system: a.yaml, settings: {release: 3.10}}"),
+        (
+            "suite",
+            "{name: s, tests: [{name: t, system: a.yaml, settings: {release: 3.10}}]}",
+        ),
+        (
+            "suite",
+            "{name: s, defaults: {system: a.yaml}, vary: {release: [3.9, 3.10]}}",
+        ),
+    ] {
+        sandbox.write("file.yaml", text);
+        let (code, stdout, stderr) = sandbox.run(&[command, "file.yaml", "--plan", "--json"]);
+        assert_eq!(code, 0, "{text}: {stderr}");
+        assert!(command == "test" || stdout.contains("\"3.10\""), "{stdout}");
+        sandbox.write("file.yaml", &text.replace("3.10", "3.1"));
+        assert_eq!(
+            sandbox.run(&[command, "file.yaml", "--plan"]).0,
+            254,
+            "{text}"
+        );
+    }
+}

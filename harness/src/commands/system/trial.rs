@@ -91,6 +91,7 @@ pub fn run(args: &Try) -> Result<u8> {
             system,
             environment,
             ops,
+            may_be_in_memory: described.is_some_and(|described| described.maelstrom.is_some()),
             store: Store::default(),
             keys_in_doubt: Vec::new(),
             report: Report {
@@ -159,6 +160,8 @@ struct Trial {
     environment: Arc<dyn Environment>,
     context: nemesis::Context,
     ops: Vec<Op>,
+    /// Whether the servers need not keep their state on disk, like the programs for Maelstrom.
+    may_be_in_memory: bool,
     /// The reference store. It receives the same operations and gives the expected results.
     store: Store,
     /// The keys of the writes that did not have the expected outcome.

@@ -50,6 +50,9 @@ impl Trial {
 
     /// Returns whether the last writes need not survive the restart of the trial.
     pub(super) fn may_lose_at_kill(&self) -> bool {
+        if self.may_be_in_memory {
+            return true;
+        }
         let storage = self.system.storage().filter(|storage| !storage.can_sync());
         storage.is_some_and(|storage| {
             storage
