@@ -46,7 +46,7 @@ pub enum Also {
 impl Also {
     fn claims(self) -> &'static [Claim] {
         match self {
-            Also::Failures => &[Claim::Failed, Claim::Corpus],
+            Also::Failures => &[Claim::Failed, Claim::Unchecked, Claim::Corpus],
             Also::Suites => &[Claim::Suite],
             Also::Sweeps => &[Claim::Sweep],
         }

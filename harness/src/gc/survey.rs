@@ -7,6 +7,7 @@
 use crate::exit::{At as _, Failure, Result};
 use crate::run_store::{self, Contents};
 use jiff::Timestamp;
+use results::RunDir;
 use results::dir_lock::DirLock;
 use results::lines::read_lines;
 use results::suite::store::CORPUS;
@@ -44,6 +45,8 @@ pub enum Claim {
     GoingOn,
     Latest,
     Failed,
+    /// The run was killed before its history was checked, and that may hold a violation.
+    Unchecked,
     Corpus,
     Sweep,
     Suite,
@@ -55,6 +58,7 @@ impl fmt::Display for Claim {
             Claim::GoingOn => "it may still be running",
             Claim::Latest => "runs/latest points at it",
             Claim::Failed => "it failed",
+            Claim::Unchecked => "its history has not been checked; `shakedown analyze` does that",
             Claim::Corpus => "a failing seed in the corpus refers to it",
             Claim::Sweep => "it belongs to a sweep or an exploration",
             Claim::Suite => "it belongs to a suite",
@@ -149,6 +153,9 @@ fn stored(
     if finished && !has_no_violation(&results) {
         claims.insert(Claim::Failed);
     }
+    if !finished && has_history(&path) {
+        claims.insert(Claim::Unchecked);
+    }
     if !empty {
         claims.extend(enclosing.map(|(_, claim)| *claim));
     }
@@ -241,6 +248,10 @@ fn has_no_violation(results: &Path) -> bool {
         .as_ref()
         .and_then(|value| value.get("valid")?.as_str());
     matches!(valid, Some("valid" | "unknown"))
+}
+
+fn has_history(run: &Path) -> bool {
+    RunDir::open(run).is_ok_and(|run| run.history().exists() || run.history_compressed().exists())
 }
 
 /// Returns the disk usage of a directory in bytes, and its latest modification time.

@@ -1,5 +1,4 @@
 use super::*;
-use results::RunDir;
 use results::suite::store::SuiteDir;
 use results::suite::{Plan, Run, RunOutcome, RunReason, ThresholdResult};
 use std::os::unix::fs::symlink;
@@ -47,6 +46,18 @@ fn a_locked_or_recently_modified_run_may_be_in_progress() {
     assert_eq!(claims(root.path(), &unfinished), [Claim::GoingOn]);
     drop(lock);
     assert_eq!(claims(root.path(), &locked), []);
+}
+
+#[test]
+fn a_killed_run_is_kept_until_its_history_has_been_checked() {
+    let root = tempfile::tempdir().unwrap();
+    let killed = run(root.path(), "a", 1, "");
+    let is_unchecked = || claims(root.path(), &killed).contains(&Claim::Unchecked);
+    assert!(!is_unchecked());
+    fs::write(killed.join("history.jsonl"), "{}\n").unwrap();
+    assert!(is_unchecked());
+    fs::write(killed.join("results.json"), r#"{"valid":"valid"}"#).unwrap();
+    assert!(!is_unchecked());
 }
 
 #[test]
