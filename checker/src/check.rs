@@ -16,8 +16,8 @@ use std::time::Instant;
 /// `name-2`.
 ///
 /// A valid verdict becomes unknown if some operation is not covered by any checker, or if the checker has observed
-/// nothing of the history or of a key. An invalid verdict becomes unknown if an uncovered operation could explain the violation, or if the violation
-/// may depend on a real-time order that the history does not record ([`History::sessions_only`]).
+/// nothing of the history or of a key. An invalid verdict becomes unknown if an uncovered operation could explain the violation. Either
+/// becomes unknown if it depends on a real-time order that the history does not record ([`History::sessions_only`]).
 pub fn check_all(
     history: &History,
     checkers: &[Box<dyn Checker>],
@@ -60,6 +60,11 @@ pub fn check_all(
                 "the history has no real-time order between processes, and this violation may depend on one: {}",
                 verdict.reason
             );
+        }
+        if verdict.valid == Validity::Valid && needs_real_time && checker.name() != "stats" {
+            let reason =
+                "the history has no real-time order between processes, which this model needs";
+            verdict.make_unknown(UnknownReason::TooLittleData, reason.into());
         }
         elements::restore(&mut verdict);
         verdicts.insert(name, verdict);

@@ -5,6 +5,7 @@
 //!
 //! If the file marks reads with `:final? true`, those are the final ones. Otherwise a read is final if it is the last
 //! operation of its process on that counter. In both cases it must begin after the last acknowledgement.
+//! Only a mark says that the counter had time to converge, so an unmarked read that merely misses adds makes the verdict unknown.
 
 use crate::findings::{Case, Findings, examine, who};
 use crate::history::Operation;
@@ -60,6 +61,14 @@ struct Counter<'a> {
     last: FxHashMap<ProcessId, usize>,
 }
 
+/// What the final reads of the counters have shown, apart from violations.
+#[derive(Default)]
+struct FinalReads {
+    count: u64,
+    /// The description of the first one that misses adds, and is not marked.
+    lagging: Option<String>,
+}
+
 /// The subset sums of the amounts so far, as sorted, non-adjacent inclusive ranges.
 struct Sums {
     ranges: Vec<(i128, i128)>,
@@ -108,24 +117,27 @@ fn check(
         ("not_a_number", "non-numeric reads"),
     ]);
     let counters = counters(operations);
-    let (mut final_reads, mut unread) = (0, None);
+    let (mut final_reads, mut unread) = (FinalReads::default(), None);
     for (key, counter) in &counters {
-        let count = counter.check(key, marked, &mut findings, meter)?;
-        final_reads += count;
-        if count == 0 {
+        let earlier = final_reads.count;
+        counter.check(key, marked, &mut final_reads, &mut findings, meter)?;
+        if final_reads.count == earlier {
             unread.get_or_insert(key);
         }
     }
-    let verdict = findings.verdict(|| match unread {
-                Some(key) => Verdict::too_little_data(format!(
-                    "counter {key} has no final read: after the last acknowledgement, let each client end with a read"
-                )),
-                None if counters.is_empty() => Verdict::too_little_data("no counter was read"),
-                None => Verdict::valid(),
-            });
+    let verdict = findings.verdict(|| match (final_reads.lagging, unread) {
+        (Some(read), _) => Verdict::too_little_data(format!(
+            "{read}. If the counter had time to converge, mark the final reads with `:final? true`"
+        )),
+        (None, Some(key)) => Verdict::too_little_data(format!(
+            "counter {key} has no final read: after the last acknowledgement, let each client end with a read"
+        )),
+        (None, None) if counters.is_empty() => Verdict::too_little_data("no counter was read"),
+        (None, None) => Verdict::valid(),
+    });
     Ok(verdict
         .with("counters", counters.len())
-        .with("final_reads", final_reads))
+        .with("final_reads", final_reads.count))
 }
 
 fn counters<'a>(operations: &'a [Operation<'a>]) -> BTreeMap<&'a Key, Counter<'a>> {
@@ -157,26 +169,28 @@ fn counters<'a>(operations: &'a [Operation<'a>]) -> BTreeMap<&'a Key, Counter<'a
 }
 
 impl Counter<'_> {
-    /// Checks all reads, and returns the number of final ones.
+    /// Checks all reads.
     fn check(
         &self,
         key: &Key,
         marked: Option<&FxHashSet<u64>>,
+        final_reads: &mut FinalReads,
         findings: &mut Findings,
         meter: &mut Meter,
-    ) -> Result<u64, Exhausted> {
+    ) -> Result<(), Exhausted> {
         let acknowledged = self.adds.iter().filter(|(_, add)| add.is_ok());
         let total: i128 = acknowledged.clone().map(|(amount, _)| amount).sum();
         let last_acknowledgement = acknowledged.filter_map(|(_, add)| add.completed_at).max();
         let mut adds = self.adds.iter().peekable();
-        let (mut min, mut max, mut unknown_adds, mut final_reads) = (0, 0, 0, 0);
-        let mut unknown_sums = Sums::new();
+        let (mut min, mut max, mut unknown_adds) = (0, 0, 0);
+        let (mut unknown_sums, mut all_sums) = (Sums::new(), Sums::new());
         for read in &self.reads {
             meter.work(1)?;
             let is_visible = |add: &Operation<'_>| Some(add.invoked_at) < read.completed_at;
             while let Some((amount, add)) = adds.next_if(|(_, add)| is_visible(add)) {
                 min += amount.min(&0);
                 max += amount.max(&0);
+                all_sums.pending.push(*amount);
                 if !add.is_ok() {
                     unknown_adds += 1;
                     unknown_sums.pending.push(*amount);
@@ -187,7 +201,7 @@ impl Counter<'_> {
                     || self.last[&read.invocation.process] == read.invoked_at,
                     |marked| marked.contains(&read.invocation.index),
                 );
-            final_reads += u64::from(is_final);
+            final_reads.count += u64::from(is_final);
             let mut report = |kind, problem: String| {
                 let anomaly = match kind {
                     "not_converged" => Anomaly::DivergedCounter,
@@ -222,13 +236,22 @@ impl Counter<'_> {
                 let problem = format!(
                     "{value} in a final read, but the acknowledged adds sum to {total}{unknown}"
                 );
-                report("not_converged", problem);
+                if marked.is_none()
+                    && (min..=max).contains(&value)
+                    && all_sums.contains(value, meter)?
+                {
+                    final_reads.lagging.get_or_insert_with(|| {
+                        format!("{} read counter {key} as {problem}", who(read))
+                    });
+                } else {
+                    report("not_converged", problem);
+                }
             } else if !(min..=max).contains(&value) {
                 let problem = format!("{value}, but the adds invoked by then allow {min}..={max}");
                 report("out_of_bounds", problem);
             }
         }
-        Ok(final_reads)
+        Ok(())
     }
 }
 

@@ -42,7 +42,7 @@ pub use witness::{Anomaly, AnomalyStep};
 
 use crate::meter::{Exhausted, Meter};
 use crate::registry::{Create, Definition, ReadShape, Reads};
-use crate::{Budget, Checker, History, Op, Ret, Validity, Verdict};
+use crate::{Budget, Checker, History, Op, Ret, UnknownReason, Validity, Verdict};
 use findings::{Findings, Order};
 use infer::{Evidence, lists, registers};
 use intern::{CheckError, Transactions};
@@ -90,6 +90,8 @@ pub struct TransactionChecker {
     kind: Datatype,
     /// The model that the history must satisfy.
     model: Isolation,
+    /// Whether nobody has named the model. It is then the strongest one that can be checked on the history.
+    is_default_model: bool,
 }
 
 impl Datatype {
@@ -102,27 +104,49 @@ impl Datatype {
 
     /// Returns the checker for an isolation level, or `None` if the level is unknown.
     fn checker(self, level: Option<&str>) -> Option<Box<dyn Checker>> {
-        let level = level.map_or(Ok(Isolation::default()), str::parse).ok()?;
-        Some(Box::new(TransactionChecker::new(self, level)))
+        Some(Box::new(TransactionChecker::from_level(self, level)?))
     }
 }
 
 impl TransactionChecker {
     /// Creates a checker for a datatype and a model. The strongest model is [`Isolation::StrictSerializable`].
     pub fn new(kind: Datatype, model: Isolation) -> Self {
-        Self { kind, model }
+        Self {
+            kind,
+            model,
+            is_default_model: false,
+        }
+    }
+
+    /// Returns `None` if the level is unknown.
+    fn from_level(kind: Datatype, level: Option<&str>) -> Option<Self> {
+        Some(Self {
+            kind,
+            model: level.map_or(Ok(Isolation::default()), str::parse).ok()?,
+            is_default_model: level.is_none(),
+        })
     }
 
     /// Parses `list-append` or `rw-register`, optionally followed by a consistency model, as in
     /// `list-append=snapshot-isolation`.
     pub fn by_name(name: &str) -> Option<Self> {
-        let (kind, model) = match name.split_once('=') {
-            Some((kind, model)) => (kind, model.parse().ok()?),
-            None => (name, Isolation::default()),
+        let (kind, level) = match name.split_once('=') {
+            Some((kind, level)) => (kind, Some(level)),
+            None => (name, None),
         };
         let kinds = [Datatype::ListAppend, Datatype::RwRegister];
         let kind = kinds.into_iter().find(|known| known.name() == kind)?;
-        Some(Self { kind, model })
+        Self::from_level(kind, level)
+    }
+
+    /// Checks the history against the model, with as much of the real-time order as the history has.
+    fn verdict(&self, history: &History, budget: Budget) -> Verdict {
+        let mut meter = Meter::new(budget);
+        let mut findings = Findings::default();
+        let analysis = self.analyse(history, &mut findings, &mut meter);
+        let verdict = findings.verdict(self, analysis.err());
+        debug_assert!(verdict.valid != Validity::Invalid || !verdict.reason.is_empty());
+        verdict
     }
 
     fn analyse(
@@ -212,11 +236,27 @@ impl Checker for TransactionChecker {
     }
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
-        let mut meter = Meter::new(budget);
-        let mut findings = Findings::default();
-        let analysis = self.analyse(history, &mut findings, &mut meter);
-        let verdict = findings.verdict(self, analysis.err());
-        debug_assert!(verdict.valid != Validity::Invalid || !verdict.reason.is_empty());
+        let needs_real_time = self.model.implies(Isolation::StrongReadUncommitted);
+        if !(history.sessions_only && needs_real_time) {
+            return self.verdict(history, budget);
+        }
+        if self.is_default_model {
+            let model = Isolation::StrongSessionSerializable;
+            let mut verdict = Self::new(self.kind, model).verdict(history, budget);
+            if verdict.valid == Validity::Valid {
+                verdict.reason =
+                    format!("checked as {model}, because the history has no real-time order");
+            }
+            return verdict;
+        }
+        let mut verdict = self.verdict(history, budget);
+        if verdict.valid == Validity::Valid {
+            let model = self.model;
+            verdict.make_unknown(
+                UnknownReason::TooLittleData,
+                format!("the history has no real-time order between processes, which {model} needs; check a strong-session level"),
+            );
+        }
         verdict
     }
 }

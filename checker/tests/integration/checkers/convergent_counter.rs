@@ -41,7 +41,9 @@ fn only_the_final_reads_have_to_show_every_add() {
             Valid,
             "0 add 5; 1 read 0; 1 add -2; 1 read -2; 0 read 3; 1 read 3",
         ),
-        (Invalid, "0 add 5; 0 read 5; 1 read 0"),
+        (Unknown, "0 add 5; 0 read 5; 1 read 0"),
+        (Invalid, "0 add 5; 0 read 5 final; 1 read 0 final"),
+        (Invalid, "0 add 5; 1 read 0; 2 read 4"),
         (Invalid, "0 add 5; 1 read 6; 1 read 5"),
         (Invalid, "0 add 5; 1 read \"5\""),
         (
@@ -107,7 +109,7 @@ fn reference(history: &History) -> Validity {
         _ => None,
     });
     let adds: Vec<_> = adds.collect();
-    let mut verdict = Unknown;
+    let (mut has_final_read, mut is_lagging) = (false, false);
     for read in history_ops
         .iter()
         .filter(|call| call.is_ok() && call.op().is_read_only())
@@ -124,24 +126,30 @@ fn reference(history: &History) -> Validity {
             && adds
                 .iter()
                 .all(|(add, _)| !add.is_ok() || before(add, read));
-        let mut sums = vec![0];
-        for (add, amount) in adds.iter().filter(|(add, _)| !before(read, add)) {
-            let sums_with_add: Vec<i64> = sums.iter().map(|sum| sum + amount).collect();
-            if is_final && add.is_ok() {
-                sums.clear();
+        let sums = |has_converged: bool| {
+            let mut sums = vec![0];
+            for (add, amount) in adds.iter().filter(|(add, _)| !before(read, add)) {
+                let sums_with_add: Vec<i64> = sums.iter().map(|sum| sum + amount).collect();
+                if has_converged && add.is_ok() {
+                    sums.clear();
+                }
+                sums.extend(sums_with_add);
             }
-            sums.extend(sums_with_add);
-        }
-        let is_within =
-            sums.iter().any(|sum| *sum <= value) && sums.iter().any(|sum| *sum >= value);
-        if !is_within || (is_final && !sums.contains(&value)) {
+            sums
+        };
+        let any = sums(false);
+        let is_within = any.iter().any(|sum| *sum <= value) && any.iter().any(|sum| *sum >= value);
+        if !is_within || (is_final && !any.contains(&value)) {
             return Invalid;
         }
-        if is_final {
-            verdict = Valid;
-        }
+        has_final_read |= is_final;
+        is_lagging |= is_final && !sums(true).contains(&value);
     }
-    verdict
+    if has_final_read && !is_lagging {
+        Valid
+    } else {
+        Unknown
+    }
 }
 
 #[test]

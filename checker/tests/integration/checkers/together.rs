@@ -81,6 +81,54 @@ fn a_real_time_violation_is_unknown_in_a_sessions_only_history() {
 }
 
 #[test]
+fn a_history_without_real_time_order_does_not_satisfy_a_model_that_needs_one() {
+    use Validity::{Invalid, Unknown, Valid};
+    let read = |text: &str| {
+        let reading = checker::formats::read(text.as_bytes(), "h", Default::default());
+        reading.unwrap().history
+    };
+    let (fresh, stale) = (
+        read("w(1,2,0,0)\nr(1,2,1,1)\n"),
+        read("w(1,2,0,0)\nr(1,0,0,1)\n"),
+    );
+    for (history, model, expected, reason) in [
+        (
+            &fresh,
+            "rw-register",
+            Valid,
+            "checked as strong-session-serializable",
+        ),
+        (&fresh, "rw-register=strong-session-serializable", Valid, ""),
+        (
+            &fresh,
+            "rw-register=strict-serializable",
+            Unknown,
+            "no real-time order",
+        ),
+        (
+            &fresh,
+            "rw-register=strong-read-committed",
+            Unknown,
+            "no real-time order",
+        ),
+        (&fresh, "multi-register", Unknown, "no real-time order"),
+        (
+            &stale,
+            "rw-register",
+            Invalid,
+            "not strong-session-serializable",
+        ),
+        (&stale, "rw-register=strict-serializable", Invalid, ""),
+    ] {
+        let (valid, found) = checked(history, model);
+        assert!(
+            valid == expected && found.contains(reason),
+            "{model}: {valid}: {found}"
+        );
+    }
+}
+
+#[test]
 fn an_object_of_another_type_counts_as_unchecked() {
     let set = "0 0 add 1 5\n2 0 list 1 = 5\n4 0 add 2 6\n6 0 read 2 = -";
     assert_eq!(
