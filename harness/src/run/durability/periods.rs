@@ -10,8 +10,11 @@
 //! The other earlier operations are *excused*. They are left out where that is sound, since an indeterminate write could take
 //! effect at any later time and explain a stale read. `lineage` knows for which operations it is.
 
+mod accounts;
+
 use super::crashes::{Crash, Timeline};
 use super::lineage::{Lineage, Role};
+use accounts::{Banks, bank_of};
 use checker::history::Operation;
 use checker::{Event, History, Key, Phase, ProcessId, Reason};
 use std::collections::{HashMap, HashSet};
@@ -189,6 +192,18 @@ impl<'a> Periods<'a> {
                 .all(|crash| crash.restores.is_none())
     }
 
+    /// Returns the blocks of the banks whose accounts a crash before this period has taken, with permission.
+    fn lost_banks(&self, members: &[usize], period: usize) -> Vec<i64> {
+        let mut banks = Banks::default();
+        for &at in members {
+            banks.observe_opening(&self.operations[at], self.states[at].is_in_doubt);
+            if self.own_period(at) == Some(period) {
+                banks.observe_read(&self.operations[at]);
+            }
+        }
+        banks.with_lost_accounts()
+    }
+
     fn period(&mut self, period: usize) -> Option<Period> {
         let end = self.ends.get(period).copied();
         let all = 0..self.operations.len();
@@ -206,12 +221,17 @@ impl<'a> Periods<'a> {
             return None;
         }
         self.confirm_survivors(&members, period);
+        let lost_banks = self.lost_banks(&members, period);
 
         let processes = self.history.events.iter().map(|event| event.process.0);
         let unused_process = processes.max().map_or(0, |highest| highest + 1);
         let (mut events, mut excused) = (Vec::<Event>::new(), 0);
         for (process, at) in (unused_process..).zip(members) {
             let (operation, state) = (&self.operations[at], &self.states[at]);
+            if bank_of(&operation.invocation.op).is_some_and(|bank| lost_banks.contains(&bank)) {
+                excused += usize::from(operation.is_ok());
+                continue;
+            }
             let own_events = [Some(operation.invocation), operation.completion];
             let own_events = own_events.into_iter().flatten().cloned();
             let is_open = state.completed > period;

@@ -138,6 +138,70 @@ fn the_excused_operations_are_counted() {
     );
 }
 
+/// Runs a bank whose accounts are opened with 100 each. Then a fault happens, and the store loses one account and some more money.
+fn check_bank(name: &str, fault: &str, stolen: i64) -> Verdict {
+    let workloads = format!("{name}:accounts=3:balance=100");
+    let workload = workloads::by_name(&workloads).unwrap();
+    let first_key = workload.blocks()[0];
+    let (mut store, mut history, mut records) = (Store::default(), History::default(), cluster());
+    for (at, key) in (0..).zip((first_key..first_key + 3).map(Key::Int)) {
+        let op = Op::Cas {
+            key,
+            from: Value::Nil,
+            to: Value::Int(100),
+        };
+        for (index, phase) in [(2 * at, Phase::Invoke), (2 * at + 1, Phase::Ok(Ret::Done))] {
+            history.events.push(Event {
+                index,
+                time: index,
+                process: ProcessId(0),
+                phase,
+                op: op.clone(),
+            });
+        }
+    }
+    add_fault(&mut records, fault, 10);
+    for (key, balance) in [(first_key, 100), (first_key + 1, 100 - stolen)] {
+        let (key, value) = (Key::Int(key), Value::Int(balance));
+        store.apply(&Op::Write { key, value }).unwrap();
+    }
+    // The load begins after the fault, and finds the accounts open.
+    let mut load = History::default();
+    let mut generator = workload.generator(1);
+    let simulation = Simulation {
+        end: SECOND / 5,
+        ..Simulation::default()
+    };
+    simulation.resume(&mut Store::default(), &mut load, generator.as_mut());
+    load.events.clear();
+    simulation.resume(&mut store, &mut load, generator.as_mut());
+    Simulation::default().resume(&mut store, &mut load, workload.finale(1).as_mut());
+    for mut event in load.events {
+        (event.index, event.time) = (history.events.len() as u64, event.time + SECOND);
+        history.events.push(event);
+    }
+    check(&workloads, Some(PER_KEY), &history, &records, &[])[name].clone()
+}
+
+#[test]
+fn a_bank_whose_accounts_were_lost_with_permission_is_unknown() {
+    for name in ["bank", "transfers"] {
+        for (fault, stolen, expected) in [
+            ("power-loss", 0, Validity::Unknown),
+            ("power-loss", 7, Validity::Invalid),
+            ("power-loss:2", 0, Validity::Invalid),
+            ("kill", 0, Validity::Invalid),
+        ] {
+            let verdict = check_bank(name, fault, stolen);
+            assert_eq!(
+                verdict.valid, expected,
+                "{name}, {fault}, {stolen}: {}",
+                verdict.reason
+            );
+        }
+    }
+}
+
 /// Runs workloads on a store that loses power several times. It then goes back to an earlier state if `loses_writes`.
 fn simulate(workloads: &str, seed: u64, loses_writes: bool) -> (History, ServerRecords) {
     let workload = workloads::by_name(workloads).unwrap();
@@ -148,7 +212,7 @@ fn simulate(workloads: &str, seed: u64, loses_writes: bool) -> (History, ServerR
     let (mut store, mut history, mut records) = (Store::default(), History::default(), cluster());
     let mut on_disk = None;
     for phase in 0..10 {
-        // Nothing excuses the loss of a bank's accounts, so the first phase must be long enough to open them.
+        // A bank that has lost its accounts is not checked, so the first phase must be long enough to open them.
         let duration_ms = if phase == 0 {
             300
         } else {
