@@ -108,7 +108,9 @@ fn findings(directory: &Path) -> Result<Vec<Found>> {
             exploration.starts_with(&path) || is_its_run(&finding.run) || is_its_run(&finding.round)
         };
         let selected = summary.findings.iter().filter(is_selected).cloned();
-        let mut selected = Vec::from_iter(selected.flat_map(|merged| {
+        let mut selected = Vec::from_iter(selected.flat_map(|mut merged| {
+            cause::narrow(&mut merged.finding);
+            merged.repeats.iter_mut().for_each(cause::narrow);
             let mut entries = merged.into_entries();
             // The runs of the oldest repeats may have been removed.
             let mut repeats = entries.split_off(1);
@@ -148,6 +150,11 @@ fn entry(
     }
     let finding = &merged.finding;
     let mut entry = merged.entry();
+    if entry.matches.is_any_single_node()
+        && let Some(cause) = &finding.cause
+    {
+        entry.matches.conditions.clone_from(&cause.conditions);
+    }
     entry.system.clone_from(&summary.exploration.system);
     let identity = format!(
         "{} {}",

@@ -24,9 +24,6 @@ pub(super) const COMMON_KINDS: [&str; 6] = [
     kinds::CRASH_LOOP,
 ];
 
-/// The situation of a round for which the search has reduced the cluster to one server.
-pub(super) const SINGLE_NODE: &str = "single-node";
-
 /// What clients and backups see if they read from a replica that differs.
 const READS_OF_WRONG_REPLICA: [&str; 5] = [
     kinds::STALE_READ,
@@ -49,23 +46,46 @@ pub(crate) fn from_record(finding: &Finding, seen: &Observation) -> Cause {
         return cause;
     }
     // Replication hides many mistakes of a server, so its absence says more than a point that no control has confirmed.
-    if seen.situations.contains(SINGLE_NODE)
+    if seen.situations.contains(Cause::SINGLE_NODE)
         && finding.needs_point != Some(true)
         && !cause.is_identified_by_error()
     {
-        cause.situation = Some(SINGLE_NODE.into());
+        cause.situation = Some(Cause::SINGLE_NODE.into());
         return cause;
     }
+    cause.situation = finding.situations.last().map(|each| each.name.clone());
+    add_location(&mut cause, finding);
+    cause
+}
+
+/// Adds the scenario of a finding to its cause, and its point if that describes it.
+fn add_location(cause: &mut Cause, finding: &Finding) {
     if finding
         .needs_point
-        .unwrap_or_else(|| is_located_by_point(finding, &cause))
+        .unwrap_or_else(|| is_located_by_point(finding, cause))
     {
         let hit = finding.site.as_ref().zip(finding.action.as_ref());
         cause.injection = hit.map(|(site, action)| injection(action, &site.phase, &site.point));
     }
-    cause.situation = finding.situations.last().map(|each| each.name.clone());
     cause.scenario.clone_from(&finding.scenario);
-    cause
+}
+
+/// Prepares a finding for an entry in the file of known findings. A search takes all similar violations of a single server for one
+/// finding, but an entry must not excuse more than was seen, so it also names the point or the scenario.
+pub(crate) fn narrow(finding: &mut Finding) {
+    if !finding.identity().is_any_single_node() {
+        return;
+    }
+    // A reduction has shown that the fault suffices, wherever it hits.
+    let fails_at_any_moment = finding.needs_point == Some(false)
+        && finding.site.is_some()
+        && finding.scenario.as_deref().is_none_or(is_chain);
+    if let Some(mut cause) = finding.cause.clone()
+        && (!fails_at_any_moment || cause.conditions == "unknown")
+    {
+        add_location(&mut cause, finding);
+        finding.cause = Some(cause);
+    }
 }
 
 /// Returns whether a finding whose point has not been tested is better described by that than by its scenario.
@@ -332,11 +352,46 @@ mod tests {
         };
         let mut finding = Finding::default();
         finding.scenario = Some("hold-snapshot".into());
-        let identity = from_record(&finding, &seen(&[SINGLE_NODE])).identity();
-        assert!(identity.matches(&seen(&[SINGLE_NODE])));
+        let identity = from_record(&finding, &seen(&[Cause::SINGLE_NODE])).identity();
+        assert!(identity.matches(&seen(&[Cause::SINGLE_NODE])));
         assert!(!identity.matches(&seen(&[])));
         finding.needs_point = Some(true);
-        assert_eq!(from_record(&finding, &seen(&[SINGLE_NODE])).situation, None);
+        assert_eq!(
+            from_record(&finding, &seen(&[Cause::SINGLE_NODE])).situation,
+            None
+        );
+    }
+
+    #[test]
+    fn the_entry_for_a_lost_write_of_a_single_node_matches_only_where_it_was_seen() {
+        let seen = |situation: &str, scenario: &str, point: &str| -> Observation {
+            let seen = json!({
+                "symptom": "wrong-data", "kinds": ["lost-write"], "situations": [situation], "scenarios": [scenario],
+                "injections": [{"action": "kill", "phase": "steady", "point": point}],
+            });
+            serde_json::from_value(seen).unwrap()
+        };
+        let single = Cause::SINGLE_NODE;
+        for (scenario, elsewhere) in [
+            ("steady", seen(single, "steady", "after write b")),
+            ("hold-snapshot", seen(single, "steady", "after write a")),
+        ] {
+            let site = json!({"point": "after write a", "phase": "steady", "role": "leader"});
+            let finding = json!({"symptom": "wrong-data", "scenario": scenario, "site": site, "action": "kill"});
+            let mut finding: Finding = serde_json::from_value(finding).unwrap();
+            let own = seen(single, scenario, "after write a");
+            finding.cause = Some(from_record(&finding, &own));
+            let in_search = finding.identity();
+            assert!(in_search.matches(&elsewhere));
+            narrow(&mut finding);
+            let entry = finding.identity();
+            assert!(
+                entry.matches(&own) && !entry.matches(&elsewhere),
+                "{entry:?}"
+            );
+            assert!(!entry.matches(&seen("", scenario, "after write a")));
+            assert!(!entry.is_any_single_node() && !entry.is_same(&in_search));
+        }
     }
 
     #[test]

@@ -65,7 +65,8 @@ impl Setup {
         seen.supplied_syncs
             .extend(self.syncs.iter().map(Point::to_string));
         if self.is_single_node {
-            seen.situations.insert(cause::SINGLE_NODE.into());
+            seen.situations
+                .insert(results::explore::Cause::SINGLE_NODE.into());
         }
         seen.has_short_interval = self.longer_interval.is_some();
         seen.logged

@@ -279,7 +279,17 @@ impl Cause {
             Some(Trigger::Scenario(_)) => identity.scenario = all.scenario,
             None => identity.conditions = all.conditions,
         }
+        // What was seen only on a single server does not excuse the same on a cluster.
+        let is_located = identity.injection.is_some() || identity.scenario.is_some();
+        if is_located && self.is_of_single_node() {
+            identity.situation.clone_from(&self.situation);
+        }
         identity
+    }
+
+    /// Returns whether nothing but a round with a single server is its trigger.
+    pub fn is_any_single_node(&self) -> bool {
+        self.triggers() == [Trigger::Situation(Self::SINGLE_NODE)]
     }
 
     /// Returns whether both have the same identity.
@@ -290,6 +300,9 @@ impl Cause {
             identity.errors.sort();
             identity.differs.sort();
             identity.also_at.clear();
+            if identity.is_any_single_node() {
+                identity.conditions.clone_from(&cause.conditions);
+            }
             identity
         });
         own == others

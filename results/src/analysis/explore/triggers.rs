@@ -47,6 +47,14 @@ impl fmt::Display for Trigger<'_> {
 }
 
 impl Cause {
+    /// The situation of a round for which the search has reduced the cluster to one server.
+    pub const SINGLE_NODE: &str = "single-node";
+
+    /// Returns whether it needs a round with a single server.
+    pub fn is_of_single_node(&self) -> bool {
+        self.situation.as_deref() == Some(Self::SINGLE_NODE)
+    }
+
     fn injections(&self) -> Vec<Trigger<'_>> {
         let mut injections = Vec::new();
         if let Some(NeededInjection {
@@ -75,6 +83,12 @@ impl Cause {
             .iter()
             .map(String::as_str)
             .chain(self.needed_power_loss());
+        // Leaving out one scenario hides less than leaving out all rounds with a single server.
+        let situation = if self.is_of_single_node() && self.scenario.is_some() {
+            None
+        } else {
+            self.situation.as_deref()
+        };
         let needs = [
             Vec::from_iter(self.missing_sync.as_deref().map(Trigger::MissingSync)),
             Vec::from_iter(self.short_interval.as_deref().map(Trigger::ShortInterval)),
@@ -85,7 +99,7 @@ impl Cause {
                 .map(|name| Trigger::Traffic(name))
                 .collect(),
             faults.map(Trigger::Fault).collect(),
-            Vec::from_iter(self.situation.as_deref().map(Trigger::Situation)),
+            Vec::from_iter(situation.map(Trigger::Situation)),
             Vec::from_iter(self.scenario.as_deref().map(Trigger::Scenario)),
         ];
         needs

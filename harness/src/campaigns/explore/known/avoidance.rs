@@ -6,13 +6,13 @@
 //! violations had in common is avoided too, so that one shallow bug does not end every round.
 //! An error that the servers only log needs no avoiding: once it is reported, its line is ignored.
 
-use super::super::cause::SINGLE_NODE;
+use super::matching::is_unlocated;
 use itertools::Itertools;
 use nemesis::Kind;
 use nemesis::explore::{Action, Explorer};
 use nemesis::internal::Avoided;
 use results::explore::{
-    Finding, KnownFinding, Observation, Summary, Trigger, has_effect_of, kinds,
+    Cause, Finding, KnownFinding, Observation, Summary, Trigger, has_effect_of, kinds,
 };
 use std::collections::BTreeMap;
 use testbed::disk::Point;
@@ -53,7 +53,7 @@ pub(in super::super) fn present(summary: &Summary) -> Vec<KnownFinding> {
         .exploration
         .known
         .iter()
-        .filter(|known| is_present(known, summary))
+        .filter(|known| is_present(known, summary) && !is_unlocated(known))
     {
         let mut entry = known.clone();
         let violations = summary.violations.iter();
@@ -300,7 +300,7 @@ impl LeftOut {
                     .into_iter()
                     .find(|kind| kind.name() == name)?,
             ),
-            Trigger::Traffic(name) | Trigger::Situation(name @ SINGLE_NODE) => {
+            Trigger::Traffic(name) | Trigger::Situation(name @ Cause::SINGLE_NODE) => {
                 self.draws.push(name.into());
             }
             Trigger::Task(name) => self.faults.tasks.push(name.into()),

@@ -3,6 +3,7 @@
 //! An episode has many faults, so it may have had the trigger of an entry by coincidence. Unless the store's own error identifies the
 //! bug, the violation must therefore recur with that trigger, and vanish without it. This is rare, since triggers are mostly avoided.
 
+use super::super::cause::COMMON_KINDS;
 use super::super::replay::{NO_POWER_LOSS, Replay, Variant};
 use super::super::violation::{Setup, Violation};
 use nemesis::Kind;
@@ -31,7 +32,7 @@ pub(in super::super) fn find<'k>(violation: &Violation, known: &'k [KnownFinding
     }
     for entry in known
         .iter()
-        .filter(|entry| !entry.is_trade_off && entry.matches.matches(seen))
+        .filter(|entry| !entry.is_trade_off && !is_unlocated(entry) && entry.matches.matches(seen))
     {
         if !needs_control(&entry.matches) || is_reduced_to(violation, &entry.matches) {
             return Match::Certain(entry);
@@ -41,6 +42,18 @@ pub(in super::super) fn find<'k>(violation: &Violation, known: &'k [KnownFinding
         }
     }
     best
+}
+
+/// Returns whether `accept` of an earlier release has written the entry for any violation of a common kind on a single server. That
+/// would hide every further bug of those rounds, so the entry stands only for its own reproducer.
+pub(super) fn is_unlocated(entry: &KnownFinding) -> bool {
+    let cause = &entry.matches;
+    let has_common_kind = cause
+        .kinds
+        .iter()
+        .any(|kind| COMMON_KINDS.contains(&kind.as_str()));
+    let has_conditions = !["", "unknown"].contains(&cause.conditions.as_str());
+    !entry.accepted.is_empty() && cause.is_any_single_node() && !has_conditions && has_common_kind
 }
 
 /// A user who lists `faults` has accepted whatever follows them. A scenario cannot be taken out of its own steps.
@@ -119,6 +132,31 @@ mod tests {
             violation.reproduces = is_own.then(|| "a".into());
             violation.refuted.extend(is_refuted.then(|| "a".into()));
             assert_eq!(find(&violation, &known), expected);
+        }
+    }
+
+    #[test]
+    fn an_accepted_entry_for_any_lost_write_of_a_single_node_excuses_only_its_reproducer() {
+        for (accepted, conditions, is_own, is_known) in [
+            ("2027-01-01", "", false, false),
+            ("2027-01-01", "", true, true),
+            ("2027-01-01", "kill", false, true),
+            ("", "", false, true),
+        ] {
+            let mut entry = KnownFinding::default();
+            (entry.name, entry.accepted) = ("a".into(), accepted.into());
+            let cause = json!({"kinds": ["lost-write"], "situation": "single-node", "conditions": conditions});
+            entry.matches = from_value(cause).unwrap();
+            let seen =
+                json!({"kinds": ["lost-write"], "situations": ["single-node"], "faults": ["kill"]});
+            let mut violation = Violation::default();
+            violation.finding.observation = from_value(seen).unwrap();
+            violation.reproduces = is_own.then(|| "a".into());
+            assert_eq!(
+                find(&violation, &[entry]) != Match::None,
+                is_known,
+                "{accepted} {conditions} {is_own}"
+            );
         }
     }
 

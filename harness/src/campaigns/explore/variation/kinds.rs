@@ -1,10 +1,10 @@
 //! The kinds of round: what sets each apart besides its settings, and when it is due.
 
-use super::super::cause::SINGLE_NODE;
 use super::{Draft, set_unless_given};
 use crate::spec::{Adaptable, TestSpec};
 use nemesis::Kind;
 use nemesis::internal::{needs_only_backups, wants_backups, wants_even_nodes};
+use results::explore::Cause;
 use systems::internal::promises;
 
 pub(super) struct RoundKind {
@@ -119,7 +119,11 @@ fn can_restore(draft: &Draft<'_>) -> bool {
 }
 
 fn can_run_alone(draft: &Draft<'_>) -> bool {
-    let is_avoided = draft.request.without.iter().any(|name| name == SINGLE_NODE);
+    let is_avoided = draft
+        .request
+        .without
+        .iter()
+        .any(|name| name == Cause::SINGLE_NODE);
     promises(draft.system()).runs_alone && can_resize(draft) && !is_avoided
 }
 
