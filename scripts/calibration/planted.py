@@ -230,7 +230,8 @@ def tune(setup: Setup) -> list[Row]:
 
 def power_loss(setup: Setup) -> list[Row]:
     """Tunes with the default faults a single server that never syncs its log, so that a kill loses nothing and a power loss does."""
-    every, rebuild_ms = setup.checkpoints["every"] // 2, 2 * setup.dials["load.ms"]
+    # The cycle is short, because the worst moment is found by watching several.
+    every, rebuild_ms = setup.checkpoints["every"] // 5, 2 * setup.dials["load.ms"]
     dials = {"keeps": "unsynced", "every": every, "rebuild.ms": rebuild_ms, "checkpoint.ms": setup.checkpoints["checkpoint.ms"], "indexes": "yes"}
     spec = setup.spec(dials, nodes=1, clients=3, rate=50, background={"rate": RATE, "clients": 8})
     report = setup.run(["tune", "spec.yaml", "--state", "1MiB", "--vary", "every", "--values", str(every), "--for", "2m"], spec, nodes=1)
@@ -241,10 +242,15 @@ def power_loss(setup: Setup) -> list[Row]:
     # If no power loss has taken anything, the dial is the only truth.
     power_loss_ms = median([line["age_ms"] for line in restarts if line["has_lost"]] or [kill_ms + rebuild_ms])
     rpo_ms = 1e3 * every / report["tuning"]["design"]["writes_per_s"] + median(line["ms"] for line in setup.truth("checkpoint"))
+    # Cycles vary, and the RPO is the worst of those that were watched before a power loss.
+    crashes = [(before["at"], after["at"]) for before, after in itertools.pairwise(setup.truth("ready")) if after["has_lost"]]
+    watched = [[line for line in setup.truth("checkpoint") if start < line["at"] < end][-3:] for start, end in crashes]
+    cycles_ms = [1e3 * (last["at"] - first["at"]) + first["ms"] for lines in watched for first, last in itertools.pairwise(lines)]
+    rpo = Reading.typed(result["rpo"]["reading"], 1e3)
     return [
         row("tune: restart after a kill that keeps the log", medians["kill-all"], kill_ms),
         row("tune: restart after a power loss that takes the log", medians["power-loss"], power_loss_ms),
-        row("tune: RPO of an unsynced log", Reading.typed(result["rpo"]["reading"], 1e3), rpo_ms),
+        Row("tune: RPO of an unsynced log", "ms", rpo, rpo_ms, TOLERANCE, low=rpo_ms, high=max([rpo_ms, *cycles_ms])),
     ]
 
 

@@ -8,7 +8,6 @@ import json
 import os
 import socket
 import sys
-import tempfile
 import threading
 import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -49,21 +48,22 @@ def write_extra_files():
     elif extra == "litter":
         filler = "listening for requests\n" * 10
         for file in litter:
-            file.write(filler)
-            file.flush()
+            os.write(file, filler.encode())
         for name in ("server.conf", "tmp/upload"):
             Path(name).write_text(filler)
 
 
 if extra == "litter":
     Path("tmp").mkdir(exist_ok=True)
-    litter = [open(name, "a") for name in ("server.log", "server.pid", "tmp/spill", "sort.tmp", "metrics-1")]
-    litter.append(tempfile.TemporaryFile("a"))
+    names = ("server.log", "server.pid", "tmp/spill", "sort.tmp", "metrics-1", "unlinked")
+    litter = [os.open(name, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600) for name in names]
+    Path("unlinked").unlink()
     Path("socket").unlink(missing_ok=True)
     listener = socket.socket(socket.AF_UNIX)
     listener.bind("socket")
 Path(log_file).parent.mkdir(parents=True, exist_ok=True)
-log = open(log_file, "ab+", buffering=0)
+log_path = Path(log_file)
+log = log_path.open("ab+", buffering=0)
 log.seek(0)
 for line in log.read().splitlines():
     apply(json.loads(line))
