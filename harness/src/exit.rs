@@ -1,6 +1,7 @@
 //! The exit codes of all commands, and the errors that abort a command without a verdict.
 
 use checker::Validity;
+use results::MachineFailure;
 use std::fmt;
 use std::path::Path;
 
@@ -50,14 +51,30 @@ impl Failure {
     /// Prefixes the message with the subject that it is about.
     pub fn context(self, what: impl fmt::Display) -> Self {
         match self {
-            Failure::Usage(error) => Failure::usage(format!("{what}: {error:#}")),
-            Failure::Harness(error) => Failure::harness(format!("{what}: {error:#}")),
+            Failure::Usage(_) => Failure::usage(format!("{what}: {self}")),
+            Failure::Harness(error) if error.is::<MachineFailure>() => {
+                Failure::Harness(error.context(what.to_string()))
+            }
+            Failure::Harness(_) => Failure::harness(format!("{what}: {self}")),
         }
+    }
+
+    /// Marks it as the consequence of a failure of the machine.
+    pub fn caused_by(self, cause: MachineFailure) -> Self {
+        let (Failure::Usage(error) | Failure::Harness(error)) = self;
+        Failure::Harness(error.context(cause))
+    }
+
+    /// Returns the failure of the machine that has caused it. It then says nothing about the store or the test.
+    pub fn machine_failure(&self) -> Option<&MachineFailure> {
+        let (Failure::Usage(error) | Failure::Harness(error)) = self;
+        error.downcast_ref()
     }
 
     pub fn code(&self) -> u8 {
         match self {
             Failure::Usage(_) => USAGE,
+            Failure::Harness(_) if self.machine_failure().is_some() => UNKNOWN,
             Failure::Harness(_) => HARNESS,
         }
     }
@@ -90,9 +107,15 @@ impl<E: Into<anyhow::Error>> From<E> for Failure {
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Failure::Usage(error) | Failure::Harness(error) => write!(f, "{error:#}"),
+        let (Failure::Usage(error) | Failure::Harness(error)) = self;
+        let mut message = error.to_string();
+        // The errors of our libraries quote their causes, because they are also printed on their own.
+        for cause in error.chain().skip(1).map(ToString::to_string) {
+            if !message.ends_with(&cause) {
+                message = format!("{message}: {cause}");
+            }
         }
+        f.write_str(&message)
     }
 }
 
@@ -112,6 +135,20 @@ mod tests {
     fn each_verdict_has_its_documented_exit_code() {
         let codes = [Validity::Valid, Validity::Invalid, Validity::Unknown].map(code_of);
         assert_eq!(codes, [0, 1, 2]);
+    }
+
+    #[test]
+    fn a_cause_is_printed_once_whether_or_not_its_error_quotes_it() {
+        let cause = || std::io::Error::other("disk on fire");
+        let quoting = results::Error::Io {
+            verb: "write",
+            path: "a".into(),
+            source: cause(),
+        };
+        let failure = Failure::from(quoting).context("run 1");
+        assert_eq!(failure.to_string(), "run 1: cannot write a: disk on fire");
+        let failure = Failure::from(anyhow::Error::from(cause()).context("cannot write a"));
+        assert_eq!(failure.to_string(), "cannot write a: disk on fire");
     }
 
     #[test]

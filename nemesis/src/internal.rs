@@ -170,16 +170,6 @@ pub struct IdleRequest {
     pub removed: Vec<testbed::NodeId>,
 }
 
-/// Returns whether a round has shown that idle servers can be upgraded. Only then can a failed upgrade be a violation.
-pub fn is_upgrade_rehearsed(explorer: &Explorer) -> bool {
-    let state = explorer.state();
-    state.is_upgrade_rehearsed || state.is_repeating
-}
-
-pub fn record_rehearsal(explorer: &Explorer) {
-    explorer.state().is_upgrade_rehearsed = true;
-}
-
 /// Keeps the search from starting the tasks, and from changing the settings, that have these names.
 pub fn leave_alone(explorer: &Explorer, names: impl IntoIterator<Item = String>) {
     explorer.state().untouchable.extend(names);

@@ -61,7 +61,7 @@ impl Consequences {
     // There is no wildcard arm, so that a new fault does not compile until its consequences are stated.
     fn new(kind: Kind) -> Self {
         match kind {
-            Kind::Kill | Kind::PowerLoss => Self {
+            Kind::Kill | Kind::PowerLoss | Kind::Upgrade => Self {
                 failed_heal: FailedHeal::OverAtRestart,
                 ..Self::STRICT
             },
@@ -100,7 +100,6 @@ impl Consequences {
             | Kind::Clock
             | Kind::LoseEverything
             | Kind::Archive
-            | Kind::Upgrade
             | Kind::Hold
             | Kind::ClientClock
             | Kind::Wipe

@@ -2,7 +2,9 @@
 //!
 //! This module reads only the run directory, so `analyze` and `report` use the same code as the end of a run.
 
-use super::{durability, reproducer, server_checks};
+use super::server_logs::ServerLogs;
+use super::suspect::Evidence;
+use super::{durability, machine_failure, reproducer, server_checks};
 use crate::exit::{Failure, Result};
 use crate::progress::Progress;
 use crate::spec::TestSpec;
@@ -84,6 +86,14 @@ pub(crate) fn evaluate(
         &faults,
         &probes,
     );
+    let evidence = Evidence {
+        directory: &directory,
+        run: &stored.run,
+        events: &[],
+        records: &faults,
+        logs: &ServerLogs::new(&directory, server_checks::end(&history, &probes)),
+    };
+    let machine_problems = machine_failure::apply(&mut verdicts, &evidence, &history, &probes);
     if let Some(rate) = stored.spec.failure_rate.filter(|_| !any_invalid(&verdicts)) {
         let passes = super::episodes::completed(&directory).unwrap_or(1);
         verdicts.insert(reproducer::CHECK.into(), reproducer::verdict(rate, passes));
@@ -110,6 +120,11 @@ pub(crate) fn evaluate(
             recorded.marks.end as f64 / 1e9
         ));
     }
+    for problem in &machine_problems {
+        let remark = format!("The machine was not healthy: {problem}.");
+        recorded.run.remarks.push(remark);
+    }
+    recorded.run.machine_problems = machine_problems;
     let upgrades = super::upgrade::remark(&recorded.run, &recorded.faults);
     recorded.run.remarks.extend(upgrades);
     let has_backups = recorded.verdicts.contains_key(super::backups::CHECK);
@@ -125,7 +140,8 @@ pub(crate) fn evaluate(
         super::faults::repeat_with_replay(&mut recorded.run, &directory);
     }
     progress.phase("measure", "outages, recovery times, latency");
-    let results = results::measure::measure_with(&recorded, &supplement);
+    let mut results = results::measure::measure_with(&recorded, &supplement);
+    machine_failure::name_in(&mut results);
     directory.write_results(&results)?;
     let summary = write_reports(&directory, &recorded, &results)?;
     Ok(CheckedRun {

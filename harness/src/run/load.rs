@@ -3,6 +3,7 @@
 
 use super::durability::LossWatch;
 use super::faults::{self, ActiveFaults};
+use super::machine_failure::Watch;
 use super::maintenance::Maintenance;
 use super::recovering::Recovering;
 use super::recovery::{self, Control, RecoveryMonitor};
@@ -50,6 +51,7 @@ pub async fn run(
     directory: &RunDir,
     processes: Arc<nemesis::ProcessJournal>,
     stored: &mut SavedSpec,
+    machine: &Watch,
     progress: &Progress,
     interrupt: &Interrupt,
 ) -> Result<Vec<String>> {
@@ -90,6 +92,7 @@ pub async fn run(
     stored.run.not_exercised.extend(prefill_shortfall);
     let mut run =
         RunState::begin(prepared, directory, processes, stored, progress, interrupt).await?;
+    machine.set_clock(run.clock);
     let (started_at, losses) = (Instant::now(), run.losses.clone());
     let (clock, load) = (
         run.clock,

@@ -1,4 +1,4 @@
-//! A single run, from its spec to its verdict. Start at [`test()`], which lists the phases.
+//! A single run, from its spec to its verdict. Start at `run_phases`, which lists the phases.
 //!
 //! The run directory is written as the run progresses, so even an aborted run can be checked later with `shakedown
 //! analyze`.
@@ -17,15 +17,16 @@ pub(crate) mod episodes;
 pub mod evaluation;
 mod failed_steps;
 mod faults;
+mod file_limit;
 mod filesystem;
 mod isolated;
 pub(crate) mod jobs;
 mod load;
 pub mod machine;
+pub(crate) mod machine_failure;
 pub mod machines;
 pub(crate) mod maintenance;
 pub mod online;
-pub(crate) mod overload;
 mod plan;
 pub mod prefill;
 pub mod prepare;
@@ -57,6 +58,7 @@ use crate::progress::Progress;
 use crate::spec::{files, stored::SavedSpec};
 use anyhow::Context;
 use evaluation::CheckedRun;
+use machine_failure::Watch;
 use prepare::PreparedRun;
 use results::RunDir;
 use std::path::{Path, PathBuf};
@@ -81,6 +83,19 @@ pub(crate) async fn execute(
     progress: &Progress,
     interrupt: &Interrupt,
 ) -> Result<CheckedRun> {
+    let machine = Watch::start(&directory);
+    let run = run_phases(prepared, directory, &machine, progress, interrupt);
+    let checked = Box::pin(run).await;
+    checked.map_err(|failure| machine.attribute(failure))
+}
+
+async fn run_phases(
+    prepared: PreparedRun,
+    directory: RunDir,
+    machine: &Watch,
+    progress: &Progress,
+    interrupt: &Interrupt,
+) -> Result<CheckedRun> {
     let spec = prepared.spec.clone();
     let (mut stored, processes) = match begin(&prepared, &directory, progress).await {
         Ok(initialized) => initialized,
@@ -94,10 +109,6 @@ pub(crate) async fn execute(
     };
     let recording = async {
         deploy(&prepared, &processes, progress).await?;
-        if upgrade::needs_rehearsal(&prepared) {
-            upgrade::rehearse(&prepared, &processes, progress, interrupt).await?;
-            deploy(&prepared, &processes, progress).await?;
-        }
         let (prepared, directory) = (&prepared, &directory);
         disk_limits::save(prepared, directory, None).await?;
         let mut remarks = load::run(
@@ -105,6 +116,7 @@ pub(crate) async fn execute(
             directory,
             processes.clone(),
             &mut stored,
+            machine,
             progress,
             interrupt,
         )
@@ -125,6 +137,7 @@ pub(crate) async fn execute(
     let missing = collect(&prepared, &directory).await;
     crash_points::save(&prepared, &directory).await;
     stored.run.data_bytes = data_bytes(&prepared).await;
+    machine.inspect_hosts(&prepared).await;
     stored.run.misunderstood = prepared.system.misunderstood();
     stored.run.failed_helpers = prepared.system.failed_helpers();
     describe_machines(&prepared, &mut stored).await;
@@ -137,6 +150,7 @@ pub(crate) async fn execute(
             .await
             .map(|()| Vec::new()),
     };
+    machine.stop();
     let mut torn_down = prepared.teardown().await;
     let recorded = recorded.map(|remarks| stored.run.remarks = remarks);
     if prepared.remote_environment().is_some() {
@@ -244,7 +258,12 @@ async fn collect(prepared: &PreparedRun, directory: &RunDir) -> Vec<String> {
         let logs = servers.map(|servers| servers.processes().logs(node.id()));
         for file in logs.into_iter().flatten() {
             if let Err(error) = download_log(node.as_ref(), &file, directory).await {
-                let log = format!("{}: {}: {error:#}", node.id(), file.display());
+                let log = format!(
+                    "{}: {}: {}",
+                    node.id(),
+                    file.display(),
+                    Failure::from(error)
+                );
                 tracing::warn!("cannot collect a log: {log}");
                 missing.push(log);
             }

@@ -102,9 +102,7 @@ pub fn check(
     probes: &[Probe],
 ) -> BTreeMap<String, Verdict> {
     let windows = FaultWindow::from_records(faults);
-    let last_probe = probes.last().map(|probe| probe.done);
-    let end = last_probe.max(history.events.last().map(|event| event.time));
-    let logs = ServerLogs::new(directory, end.unwrap_or(0));
+    let logs = ServerLogs::new(directory, end(history, probes));
     let stops = disk_stops(run, faults, &logs);
     let (mut events, unreadable) = match events::read(directory) {
         Ok(events) => (events, None),
@@ -190,6 +188,13 @@ pub fn check(
     evidence.attach_suspect(&mut verdicts);
     evidence.add_headlines(history, &mut verdicts);
     verdicts
+}
+
+/// Returns the time of the last request of a run.
+pub(super) fn end(history: &History, probes: &[Probe]) -> u64 {
+    let last_probe = probes.last().map(|probe| probe.done);
+    let last_event = history.events.last().map(|event| event.time);
+    last_probe.max(last_event).unwrap_or(0)
 }
 
 /// Returns once the logs of a running cluster on this machine fail the check `log-patterns`.
@@ -381,6 +386,9 @@ fn log_patterns(rules: &LogRules, is_strict: bool) -> LogPatterns {
         .fold(LogPatterns::standard(), |patterns, text| {
             patterns.with("forbidden", text)
         });
+    for text in &rules.alarms {
+        patterns = patterns.with(complaints::ALARM, text);
+    }
     if is_strict {
         patterns = complaints::add_patterns(patterns, rules);
     }

@@ -4,6 +4,7 @@
 //! session, so that they all choose the environment and handle interrupts in the same way.
 
 use super::evaluation::CheckedRun;
+use super::file_limit;
 use super::prepare::{self, ValidatedTest};
 use crate::exit::{At as _, Failure, Result};
 use crate::flags::Output;
@@ -38,7 +39,10 @@ pub struct Session {
 /// so that it is validated like a run.
 pub(crate) fn choose_environment(checked: &ValidatedTest) -> Result<Choice> {
     if checked.system.servers().is_some() {
-        doctor::choose(prepare::requested_environment_kind(&checked.spec)?).map_err(Failure::usage)
+        let requested = prepare::requested_environment_kind(&checked.spec)?;
+        let choice = doctor::choose(requested).map_err(Failure::usage)?;
+        file_limit::check(checked, &choice.name)?;
+        Ok(choice)
     } else {
         Ok(Choice {
             name: "none".into(),
@@ -104,8 +108,9 @@ pub(crate) fn enter(checked: &ValidatedTest) -> Result<EnvironmentEntry> {
     Ok(EnvironmentEntry::Here(choice))
 }
 
-/// Builds the async runtime for commands that communicate with servers.
+/// Builds the async runtime for commands that communicate with servers, and lets them open as many connections as they may.
 pub fn runtime() -> Result<Runtime> {
+    testbed::process::raise_file_limit();
     Ok(tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
@@ -230,6 +235,7 @@ impl Session {
         } else {
             prepare::validate(spec, binary)?
         };
+        file_limit::check(&checked, &self.choice.name)?;
         checked.explorer = explorer.or(checked.explorer);
         if let Some((explorer, rate)) = checked.explorer.as_ref().zip(checked.spec.failure_rate) {
             nemesis::internal::limit_repetitions(explorer, super::reproducer::repetitions(rate));
@@ -237,11 +243,9 @@ impl Session {
         if let (Some(operator), Some(_)) = (checked.system.operator(), &checked.explorer) {
             operator.shorten_starts();
         }
-        let directory = RunDir::create(runs, &checked.spec.name, seed)?;
-        // Keep `gc` from removing the directory until the run has been checked.
-        let _lock = DirLock::take(directory.path())?;
-        let log = directory.log();
-        crate::log::redirect_to(&log).harness_at(&log)?;
+        // The lock keeps `gc` from removing the directory until the run has been checked.
+        let (directory, _lock) = create_directory(runs, &checked.spec.name, seed)
+            .map_err(Failure::attribute_shortage)?;
         tracing::info!(
             seed,
             environment = self.choice.name,
@@ -252,7 +256,17 @@ impl Session {
         let nodes = directory.path().join("nodes");
         let prepared = checked
             .prepare(seed, self.choice.clone(), &nodes, progress)
-            .await?;
+            .await
+            .map_err(Failure::attribute_shortage)?;
         super::execute(prepared, directory, progress, &self.interrupt).await
     }
+}
+
+/// Creates and locks the directory of a run, and starts to write the log there.
+fn create_directory(runs: &Path, name: &str, seed: u64) -> Result<(RunDir, Option<DirLock>)> {
+    let directory = RunDir::create(runs, name, seed)?;
+    let lock = DirLock::take(directory.path())?;
+    let log = directory.log();
+    crate::log::redirect_to(&log).harness_at(&log)?;
+    Ok((directory, lock))
 }

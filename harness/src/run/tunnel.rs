@@ -9,7 +9,7 @@ use crate::progress::Progress;
 use checker::{Validity, Verdict};
 use itertools::Itertools;
 use results::lines::{Lines, read_lines};
-use results::{Results, RunDir};
+use results::{MachineFailure, MachineFailureKind, Results, RunDir};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
@@ -90,6 +90,15 @@ fn excuse(verdicts: &mut BTreeMap<String, Verdict>, breaks: &str) {
         *availability = unknown.clone();
     }
     verdicts.insert(CHECK.into(), unknown);
+}
+
+/// Returns the break of a tunnel as a failure of the machine, if there was one.
+pub(super) fn failure(verdicts: &BTreeMap<String, Verdict>) -> Option<MachineFailure> {
+    let reason = &verdicts.get(CHECK)?.reason;
+    Some(MachineFailure::new(
+        MachineFailureKind::BrokenTunnel,
+        reason,
+    ))
 }
 
 /// Returns why the times of a run must not be used, if a tunnel has broken.

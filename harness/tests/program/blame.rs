@@ -1,6 +1,8 @@
 //! Tests that reports about a store are accurate: its faults, its lost writes, the files that were run, and why it did
 //! not start.
 
+mod machine;
+
 use crate::runs::cluster_permit;
 use crate::sandbox::Sandbox;
 use crate::systems::is_installed;

@@ -38,32 +38,26 @@ fn slow_servers_go_to_the_new_release_and_back_under_load() {
     let starts = fs::read_to_string(sandbox.dir.path().join("strata.starts")).unwrap();
     let mut starts = Vec::from_iter(starts.lines());
     starts.sort();
-    assert_eq!(
-        starts,
-        ["1", "1", "2", "2", "3", "3"],
-        "once to rehearse, once under load"
-    );
+    assert_eq!(starts, ["1", "2", "3"]);
     assert_eq!(sandbox.results()["checks"]["replicas"]["valid"], "valid");
 }
 
 #[test]
-fn a_missing_or_incompatible_release_is_rejected_before_the_test() {
+fn a_missing_release_is_rejected_before_the_test() {
     assert!(
         run_expecting(&Sandbox::new(), TEST, 254).contains("there is no program `strata` in .")
     );
     assert!(run_expecting(&Sandbox::new(), "test --nemesis upgrade", 254).contains("--upgrade-to"));
+}
+
+#[test]
+fn a_release_that_cannot_read_the_old_files_is_a_violation() {
     let _permit = cluster_permit();
     let sandbox = release("echo unknown format in $5; exit 1");
-    let refusal = run_expecting(&sandbox, TEST, 254);
+    let printed = run_expecting(&sandbox, &format!("{TEST} --time 16s"), 1);
+    let first = printed.lines().next().unwrap();
     assert!(
-        refusal.contains("can't upgrade to the new release") && refusal.contains("unknown format"),
-        "{refusal}"
-    );
-    assert!(
-        !sandbox
-            .dir
-            .path()
-            .join("runs/latest/history.jsonl")
-            .exists()
+        first.contains("upgrade") && first.contains("unknown format"),
+        "{printed}"
     );
 }

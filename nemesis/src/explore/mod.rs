@@ -191,7 +191,6 @@ pub(crate) struct State {
     pub task_tries: BTreeMap<(String, &'static str), u32>,
     /// How often each task has met each state.
     pub task_pairs: BTreeMap<(&'static str, target_state::TargetState), u32>,
-    pub is_upgrade_rehearsed: bool,
     /// The tasks and settings that the search leaves alone.
     pub untouchable: BTreeSet<String>,
     /// For each scenario that a round has considered, why none of them has allowed it.
@@ -240,7 +239,6 @@ impl Explorer {
             tasks: BTreeMap::new(),
             task_tries: BTreeMap::new(),
             task_pairs: BTreeMap::new(),
-            is_upgrade_rehearsed: false,
             untouchable: BTreeSet::new(),
             unavailable: BTreeMap::new(),
             injections: 0,

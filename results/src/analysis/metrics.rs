@@ -101,8 +101,10 @@ impl Metric {
 
     /// Returns the exact value or a lower bound.
     pub fn reading(&self, results: &Results) -> Option<Reading> {
-        // While a tunnel to the servers was broken, the clients saw an outage that was not the store's.
-        if results.checks.contains_key("tunnel") && !self.name.starts_with("rpo.") {
+        // While the machine or a tunnel to the servers was broken, the clients saw outages and times that were not the store's.
+        let is_disturbed =
+            results.machine_failure.is_some() || results.checks.contains_key("tunnel");
+        if is_disturbed && !self.name.starts_with("rpo.") {
             return None;
         }
         match self.source {

@@ -24,7 +24,7 @@ pub enum MachineFailureKind {
     Starvation,
     /// The machine slept, or its clock was set.
     ClockJump,
-    /// A server went down with its machine.
+    /// A server went down with its machine, or the kernel killed it for lack of memory.
     LostHost,
     /// An ssh tunnel between the clients and a server broke.
     BrokenTunnel,

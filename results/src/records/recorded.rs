@@ -1,5 +1,6 @@
 //! Everything that a run recorded, as the input for metrics and reports.
 
+use super::machine_failure::MachineFailure;
 use checker::history::faults::FaultRecord;
 use checker::history::observed::{Probe, Sample};
 use checker::{History, Verdict};
@@ -86,6 +87,9 @@ pub struct Run {
     pub program: Option<Program>,
     /// Facts about the machine, as names and values in display order.
     pub machine: Vec<(String, String)>,
+    /// What went wrong with the machines during the run, whether or not that decided its verdict.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub machine_problems: Vec<MachineFailure>,
     /// What the run could have exercised but did not, one sentence each.
     pub not_exercised: Vec<String>,
     /// Size of the largest node directory at the end of the run, including data and logs.

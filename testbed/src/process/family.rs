@@ -56,7 +56,7 @@ pub fn end(mut members: Vec<Process>) -> Vec<Process> {
 }
 
 fn send(process: &Process, signal: Signal) {
-    if stat::state(process) != ProcessState::Gone {
+    if stat::try_state(process).is_ok_and(|state| state != ProcessState::Gone) {
         // The process may exit right now, but its pid is not reused that quickly.
         let _ = kill(Pid::from_raw(process.pid), signal);
     }

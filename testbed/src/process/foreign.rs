@@ -19,7 +19,8 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 /// left alone. Blocks.
 pub fn terminate_foreign(process: &Process, grace: Duration) -> Result<bool> {
     let gone = || stat::state(process) == ProcessState::Gone;
-    if gone() {
+    // A pid that cannot be inspected may belong to another process by now.
+    if stat::try_state(process)? == ProcessState::Gone {
         return Ok(false);
     }
     let pid = Pid::from_raw(process.pid);

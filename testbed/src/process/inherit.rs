@@ -1,20 +1,54 @@
-//! Keeps started programs from inheriting this process's file descriptors.
+//! Keeps started programs from inheriting this process's file descriptors, and its raised limit on them.
 //!
 //! Rust opens files with close-on-exec. Without this module, the sockets of other libraries and descriptors inherited
 //! from the parent (such as a shell script's lock file) would stay open for as long as a server runs.
 #![allow(unsafe_code)]
 
 use nix::libc;
-use nix::sys::resource::{Resource, getrlimit};
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use std::io;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
+use std::sync::OnceLock;
 
 /// The first descriptor after standard input, output and error.
 const FIRST_FD: u32 = 3;
 /// Maximum number of descriptors that are marked one by one if the kernel cannot mark them all at once (before Linux
 /// 5.11).
 const MAX_DESCRIPTORS: u64 = 1 << 16;
+
+/// The soft and the hard limit on open files that this process was started with, once it has raised the soft one.
+static ORIGINAL_LIMITS: OnceLock<(u64, u64)> = OnceLock::new();
+
+/// Returns how many files this process can open after [`raise_file_limit`].
+pub fn max_open_files() -> Option<u64> {
+    let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE).ok()?;
+    Some(hard.min(MAX_DESCRIPTORS).max(soft))
+}
+
+/// Raises this process's soft limit on open files as far as it is of use. Servers still get the limit that the user has set.
+pub fn raise_file_limit() {
+    if let (Ok((soft, hard)), Some(max)) = (getrlimit(Resource::RLIMIT_NOFILE), max_open_files())
+        && soft < max
+        && setrlimit(Resource::RLIMIT_NOFILE, max, hard).is_ok()
+    {
+        ORIGINAL_LIMITS.get_or_init(|| (soft, hard));
+    }
+}
+
+/// Gives the program the limit on open files that this process was started with. Call this after adding all other hooks, since they
+/// may need a descriptor above that limit.
+pub(super) fn restore_file_limit(command: &mut Command) {
+    let Some(&(soft, hard)) = ORIGINAL_LIMITS.get() else {
+        return;
+    };
+    let hook = move || Ok(setrlimit(Resource::RLIMIT_NOFILE, soft, hard)?);
+    // SAFETY: the hook runs between fork and exec and makes one system call with plain numbers; it neither allocates nor takes a
+    // lock.
+    unsafe {
+        command.pre_exec(hook);
+    }
+}
 
 /// Makes the program inherit only standard input, output and error.
 pub fn close_files_on_exec(command: &mut Command) {

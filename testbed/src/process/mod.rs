@@ -31,7 +31,7 @@ pub(crate) use confine::Confinement;
 #[doc(hidden)]
 pub use exits::exit_status;
 pub use foreign::terminate_foreign;
-pub use inherit::close_files_on_exec;
+pub use inherit::{close_files_on_exec, max_open_files, raise_file_limit};
 pub use output::log_pipe;
 pub use stat::boot;
 
@@ -357,6 +357,7 @@ fn start(
     let program = command.get_program().to_string_lossy().into_owned();
     let session = tracer.map(|tracer| tracer::attach(&mut command, tracer));
     let session = session.transpose().map_err(Error::io("start the tracer"))?;
+    inherit::restore_file_limit(&mut command);
     let child = command
         .spawn()
         .map_err(Error::io(format!("{node}: start {program}")))?;

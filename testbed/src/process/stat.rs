@@ -1,6 +1,7 @@
 //! Reads the state of a process from `/proc/<pid>/stat`.
 
 use crate::{Error, NodeId, Process, ProcessState, Result};
+use nix::libc;
 use nix::unistd::{SysconfVar, sysconf};
 use std::time::Duration;
 use std::{fs, io};
@@ -63,21 +64,44 @@ pub fn parse(text: &str) -> Option<Stat> {
     })
 }
 
+/// Like [`read`], but returns `None` if the process no longer exists, even if its pid has been reused. Other errors, such as a lack of
+/// file descriptors, say nothing about the process.
+fn read_existing(process: &Process) -> Result<Option<Stat>> {
+    match read(process.pid) {
+        Ok(stat) => Ok((stat.started == process.started).then_some(stat)),
+        Err(error) if is_missing(&error) => Ok(None),
+        Err(error) => {
+            let what = format!("{}: read /proc/{}/stat", process.node, process.pid);
+            Err(Error::io(what)(error))
+        }
+    }
+}
+
+/// A process that is reaped between the open and the read gives ESRCH.
+fn is_missing(error: &io::Error) -> bool {
+    matches!(error.raw_os_error(), Some(libc::ENOENT | libc::ESRCH))
+}
+
 /// Returns the state of a process. A zombie counts as gone once its last thread has exited, because only then are its
 /// sockets and files closed. A process whose pid has been reused is also gone.
-pub fn state(process: &Process) -> ProcessState {
+pub fn try_state(process: &Process) -> Result<ProcessState> {
+    let Some(stat) = read_existing(process)? else {
+        return Ok(ProcessState::Gone);
+    };
     let is_stopped = |state| state == 'T' || state == 't' && crate::tracer::is_paused(process.pid);
-    match read(process.pid) {
-        Ok(stat) if stat.started == process.started => match stat.state {
-            'Z' if stat.threads <= 1 => ProcessState::Gone,
-            'X' | 'x' => ProcessState::Gone,
-            // Only its main thread has exited.
-            'Z' if thread_states(process).any(is_stopped) => ProcessState::Stopped,
-            state if is_stopped(state) => ProcessState::Stopped,
-            _ => ProcessState::Running,
-        },
-        _ => ProcessState::Gone,
-    }
+    Ok(match stat.state {
+        'Z' if stat.threads <= 1 => ProcessState::Gone,
+        'X' | 'x' => ProcessState::Gone,
+        // Only its main thread has exited.
+        'Z' if thread_states(process).any(is_stopped) => ProcessState::Stopped,
+        state if is_stopped(state) => ProcessState::Stopped,
+        _ => ProcessState::Running,
+    })
+}
+
+/// Like [`try_state`], for callers that poll. A process that cannot be inspected has not been seen to stop or to exit.
+pub fn state(process: &Process) -> ProcessState {
+    try_state(process).unwrap_or(ProcessState::Running)
 }
 
 fn thread_states(process: &Process) -> impl Iterator<Item = char> {
@@ -92,9 +116,9 @@ fn thread_states(process: &Process) -> impl Iterator<Item = char> {
 
 /// Returns the total CPU time of all threads of a process.
 pub fn cpu_time(process: &Process) -> Result<Duration> {
-    match read(process.pid) {
-        Ok(stat) if stat.started == process.started => Ok(from_ticks(stat.ticks)),
-        _ => Err(Error::Gone(process.clone())),
+    match read_existing(process)? {
+        Some(stat) => Ok(from_ticks(stat.ticks)),
+        None => Err(Error::Gone(process.clone())),
     }
 }
 
@@ -169,6 +193,14 @@ mod tests {
             ..own
         };
         assert_eq!(state(&other), ProcessState::Gone);
+    }
+
+    #[test]
+    fn only_a_missing_process_is_gone() {
+        assert!(is_missing(&read(i32::MAX).unwrap_err()));
+        for errno in [libc::EMFILE, libc::ENFILE, libc::ENOMEM, libc::EACCES] {
+            assert!(!is_missing(&io::Error::from_raw_os_error(errno)));
+        }
     }
 
     #[test]

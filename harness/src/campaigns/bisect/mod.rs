@@ -7,8 +7,9 @@
 pub mod belief;
 pub mod versions;
 
+use super::ConsecutiveErrors;
 use super::shrink::search::invalid_checks;
-use crate::exit::{At as _, Result};
+use crate::exit::{At as _, Result, UNKNOWN};
 use crate::interrupt::Interrupt;
 use crate::progress::Progress;
 use crate::run_store::remove_data;
@@ -60,6 +61,15 @@ pub struct Trial {
 /// A value, or the reason why it could not be produced.
 type ValueOrReason<T> = std::result::Result<T, String>;
 
+/// Why a version got no conclusive run.
+enum NoTrial {
+    /// It could not be built.
+    Unbuilt(String),
+    Inconclusive(String),
+    /// The machine has failed, which says nothing about the version.
+    Machine(String),
+}
+
 impl Trial {
     fn record_in(&self, belief: &mut Belief) {
         if let Some(tally) = belief.versions.get_mut(self.version) {
@@ -87,17 +97,20 @@ impl Bisection {
         let lines = Lines::open(path)?;
         trials.iter().for_each(|trial| trial.record_in(belief));
         let mut inconclusive = vec![0; self.versions.len()];
+        let mut machine_failures = ConsecutiveErrors::default();
         while let Some(at) = belief
             .next()
             .filter(|_| self.time.is_none_or(|time| started.elapsed() < time))
         {
-            let (outcome, weight) = match self.program(at, progress, &interrupt).await? {
-                Ok(program) => (self.test(at, &program, &interrupt).await?, 1),
-                Err(why) => (Err(why), MAX_INCONCLUSIVE_RUNS),
+            let outcome = match self.program(at, progress, &interrupt).await? {
+                Ok(program) => self.test(at, &program, &interrupt).await?,
+                Err(why) => Err(NoTrial::Unbuilt(why)),
             };
             if interrupt.happened() {
                 break;
             }
+            let is_machine_broken =
+                machine_failures.should_stop(!matches!(outcome, Err(NoTrial::Machine(_))));
             let name = &self.versions[at].name;
             match outcome {
                 Ok(trial) => {
@@ -115,9 +128,21 @@ impl Bisection {
                         (belief.certainty() * 100.0).floor()
                     ));
                 }
-                Err(why) => {
+                Err(NoTrial::Machine(why)) if is_machine_broken => {
+                    progress.note(&format!("{name}: {why}; repeat the command to continue"));
+                    break;
+                }
+                Err(NoTrial::Machine(why)) => {
+                    progress.note(&format!("{name}: {why}; trying again"))
+                }
+                Err(NoTrial::Unbuilt(why)) => {
                     progress.note(&format!("{name}: {why}"));
-                    inconclusive[at] += weight;
+                    inconclusive[at] = MAX_INCONCLUSIVE_RUNS;
+                    belief.versions[at].skipped = Some(why);
+                }
+                Err(NoTrial::Inconclusive(why)) => {
+                    progress.note(&format!("{name}: {why}"));
+                    inconclusive[at] += 1;
                     belief.versions[at].skipped =
                         (inconclusive[at] >= MAX_INCONCLUSIVE_RUNS).then_some(why);
                 }
@@ -191,7 +216,7 @@ impl Bisection {
         at: usize,
         program: &Path,
         interrupt: &Interrupt,
-    ) -> Result<ValueOrReason<Trial>> {
+    ) -> Result<std::result::Result<Trial, NoTrial>> {
         let mut command = Command::new(std::env::current_exe()?);
         command.args([
             "test",
@@ -220,11 +245,17 @@ impl Bisection {
             run,
         ) else {
             let stderr_text = String::from_utf8_lossy(&output.stderr);
-            return Ok(Err(format!(
-                "the run failed to start: {}",
-                stderr_text.trim().trim_start_matches("shakedown: ")
-            )));
+            let error = stderr_text.trim().trim_start_matches("shakedown: ");
+            // Only a failure of the machine makes a test unknown without results.
+            return Ok(Err(if output.status.code() == Some(UNKNOWN.into()) {
+                NoTrial::Machine(error.to_owned())
+            } else {
+                NoTrial::Inconclusive(format!("the run failed to start: {error}"))
+            }));
         };
+        if let Some(cause) = &results.machine_failure {
+            return Ok(Err(NoTrial::Machine(cause.to_string())));
+        }
         let mut invalid = invalid_checks(&results).into_iter();
         let failed = invalid.find(|check| self.checks.is_empty() || self.checks.contains(check));
         let is_valid = |check| {
@@ -241,7 +272,10 @@ impl Bisection {
         let reason = match &failed {
             Some(check) => format!("{check}: {}", results.checks[check].first_line()),
             None if passed => results.reason,
-            None => return Ok(Err(format!("the run was inconclusive: {}", results.reason))),
+            None => {
+                let why = format!("the run was inconclusive: {}", results.reason);
+                return Ok(Err(NoTrial::Inconclusive(why)));
+            }
         };
         Ok(Ok(Trial {
             version: at,

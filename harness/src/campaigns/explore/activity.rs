@@ -2,7 +2,6 @@
 
 use crate::progress::Progress;
 use crate::run::jobs::{Sample, Sampler};
-use crate::run::overload::{Exposure, Gauge};
 use nemesis::explore::Explorer;
 use results::explore::StepTime;
 use std::collections::BTreeMap;
@@ -13,7 +12,6 @@ use std::time::Duration;
 pub(super) struct Activity {
     jobs: BTreeMap<usize, Job>,
     sampler: Sampler,
-    gauge: Gauge,
 }
 
 struct Job {
@@ -25,13 +23,12 @@ struct Job {
     steps_begun: u64,
 }
 
-/// What a job has used, and under which conditions.
+/// What a job has used.
 #[derive(Default)]
 pub(super) struct Usage {
     /// Its share of the elapsed time.
     pub share: Duration,
     pub steps: BTreeMap<String, StepTime>,
-    pub exposure: Exposure,
 }
 
 impl Activity {
@@ -39,7 +36,6 @@ impl Activity {
         Self {
             jobs: BTreeMap::new(),
             sampler: Sampler::new(),
-            gauge: Gauge::new(),
         }
     }
 
@@ -77,15 +73,9 @@ impl Activity {
         waits.filter(|(_, step, _)| !["", "deploy", "prefill", "report"].contains(step))
     }
 
-    /// Forgets the pressure of the jobs that have ended, which must not excuse one that runs alone.
-    pub fn reset_gauge(&mut self) {
-        self.gauge = Gauge::new();
-    }
-
     /// Charges the time since the last call to what the jobs are doing now, and returns the state of the machine.
     pub fn sample(&mut self) -> Sample {
         let sample = self.sampler.sample();
-        self.gauge.observe(&sample);
         let count = self.jobs.len() as u32;
         for Job {
             round,
@@ -95,7 +85,6 @@ impl Activity {
         } in self.jobs.values_mut()
         {
             usage.share += sample.elapsed / count;
-            usage.exposure.observe(&self.gauge, count == 1);
             if let Some((explorer, progress)) = round {
                 let name = step_name(explorer, progress);
                 let begun_before =

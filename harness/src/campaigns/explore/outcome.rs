@@ -2,10 +2,8 @@
 
 use super::known::trade_offs::{explaining, explains_first_violation};
 use crate::run::evaluation::CheckedRun;
-use crate::run::overload::{self, Exposure};
-use crate::run::{durability, episodes};
+use crate::run::{durability, episodes, machine_failure};
 use crate::run::{recovery, replicas};
-use checker::history::faults::HOST_LOST;
 use checker::{Validity, Verdict};
 use nemesis::explore::{Episode, Explorer, RoundLog};
 use results::Results;
@@ -59,23 +57,6 @@ pub(super) fn is_about_data(name: &str) -> bool {
     SYMPTOMS.iter().all(|(_, check)| *check != Some(name))
 }
 
-/// Returns why the machine may be to blame for the result of a round, which must then be repeated alone.
-pub(super) fn overload(checked: &CheckedRun, exposure: Exposure) -> Option<String> {
-    let results = &checked.results;
-    let mut records = checked.recorded.faults.iter();
-    let lost_server = records.find(|record| record.kind == HOST_LOST);
-    let is_late = overload::is_only_late(results);
-    match lost_server {
-        Some(exit) if is_late || results.valid != Validity::Invalid => exit.error.clone(),
-        _ => exposure.explains(results).then(|| {
-            format!(
-                "{}; but this machine was overloaded ({:.0} runnable threads per CPU)",
-                results.reason, exposure.max_pressure
-            )
-        }),
-    }
-}
-
 /// Makes a round undecided for this reason, together with the episodes that had not been verified before it failed.
 pub(super) fn excuse(round: &mut Round, reason: String) {
     round.valid = Some(Validity::Unknown);
@@ -92,14 +73,11 @@ pub(super) fn excuse(round: &mut Round, reason: String) {
 }
 
 /// Keeps a round whose servers wrote nothing from ending the search, if they were starved or other rounds have hit crash points.
-pub(super) fn excuse_bypass(round: &mut Round, exposure: Exposure, has_injected: bool) {
-    if round.bypassed && (exposure.is_starved() || has_injected) {
+pub(super) fn excuse_bypass(round: &mut Round, was_starved: bool, has_injected: bool) {
+    if round.bypassed && (was_starved || has_injected) {
         round.bypassed = false;
         if round.valid == Some(Validity::Unknown) {
-            round.reason = format!(
-                "the servers wrote nothing in time, at {:.0} runnable threads per CPU",
-                exposure.max_pressure
-            );
+            round.reason = "the servers wrote nothing in time".into();
         }
     }
 }
@@ -169,7 +147,7 @@ pub(super) fn suspects(
     trade_offs: &[TradeOff],
 ) -> Vec<usize> {
     let results = &checked.results;
-    if results.valid != Validity::Invalid {
+    if results.valid != Validity::Invalid && machine_failure::hiding_violation(results).is_none() {
         return Vec::new();
     }
     // A round stops as soon as it detects a violation. A violation that only the final checks found may come from an
@@ -352,12 +330,14 @@ mod tests {
 
     #[test]
     fn starved_servers_that_write_nothing_have_not_bypassed_the_disk() {
-        for (max_pressure, has_injected, expected) in
-            [(1.0, false, true), (50.0, false, false), (1.0, true, false)]
-        {
+        for (was_starved, has_injected, expected) in [
+            (false, false, true),
+            (true, false, false),
+            (false, true, false),
+        ] {
             let mut round = Round::default();
             round.bypassed = true;
-            excuse_bypass(&mut round, Exposure { max_pressure }, has_injected);
+            excuse_bypass(&mut round, was_starved, has_injected);
             assert_eq!(round.bypassed, expected);
         }
     }

@@ -8,7 +8,7 @@ use super::{cause, outcome};
 use crate::campaigns::reducer::Outcome;
 use crate::exit::{At as _, Result};
 use crate::run::evaluation::CheckedRun;
-use crate::run::overload;
+use crate::run::machine_failure;
 use crate::run_store::remove_data;
 use checker::Validity;
 use nemesis::explore::{Episode, Explorer};
@@ -159,6 +159,16 @@ impl<'a> Trials<'a> {
         let time = load_alone.unwrap_or(max_time.min(remaining));
         let mut attempt = Attempt::default();
         let trial = match self.run(&replay, &change, time, repetitions).await {
+            // The machine has decided nothing about this change, so a later turn tries it again.
+            Ok((run, _)) if machine_failure::hiding_violation(&run.results).is_some() => {
+                self.is_cut_short = true;
+                remove_data(run.folder.path())?;
+                return Ok(Trial::Undecided);
+            }
+            Err(failure) if failure.machine_failure().is_some() => {
+                self.is_cut_short = true;
+                return Ok(Trial::Undecided);
+            }
             Ok((run, episodes)) => {
                 self.evaluate(replay, run, episodes, repetitions, &mut attempt)?
             }
@@ -223,7 +233,7 @@ impl<'a> Trials<'a> {
         let same = violations.iter().position(is_same);
         for position in (0..violations.len()).filter(|position| Some(*position) != same) {
             // Lateness is only proved by a round, which is repeated alone if the machine was busy.
-            if !overload::is_only_late(&violations[position].results) {
+            if !machine_failure::is_only_late(&violations[position].results) {
                 self.others.push(Violation::new(
                     self.launcher,
                     (&violations, position),

@@ -9,8 +9,8 @@ use crate::run_store::remove_data;
 use crate::spec::TestSpec;
 use checker::Validity;
 use itertools::Itertools;
-use results::Results;
 use results::amounts::pluralize;
+use results::{MachineFailure, Results};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -88,6 +88,18 @@ impl ShrinkSearch {
                 // An interrupted run is inconclusive.
                 break (StopReason::Interrupted, smallest);
             }
+            let attempt = match attempt {
+                Ok(attempt) => attempt,
+                // The run says nothing about the candidate, so it is not recorded.
+                Err(cause) if errors.should_stop(false) => {
+                    let why = "repeat the command to continue";
+                    return Err(Failure::harness(why).caused_by(cause));
+                }
+                Err(cause) => {
+                    session.progress().note(&format!("{cause}; trying again"));
+                    continue;
+                }
+            };
             let failed = count.failed + u32::from(attempt.ended == AttemptEnd::Failed);
             session.progress().note(&format!(
                 "{} ({failed} of {} failed)",
@@ -110,7 +122,12 @@ impl ShrinkSearch {
         })
     }
 
-    async fn attempt(&self, session: &Session, candidate: TestSpec) -> Result<CandidateRun> {
+    /// Runs a candidate. Returns the failure of the machine instead, if one has left the run undecided.
+    async fn attempt(
+        &self,
+        session: &Session,
+        candidate: TestSpec,
+    ) -> Result<std::result::Result<CandidateRun, MachineFailure>> {
         let seed = candidate.seed.unwrap_or_default();
         let checked = session
             .execute(candidate.clone(), seed, self.binary.clone(), &self.runs)
@@ -119,6 +136,9 @@ impl ShrinkSearch {
             Ok(checked) => {
                 let (ended, because) = self.classify(&checked.results);
                 remove_data(checked.folder.path())?;
+                if let Some(cause) = checked.results.machine_failure {
+                    return Ok(Err(cause));
+                }
                 (ended, because, Some(checked.folder.path().to_owned()))
             }
             // The candidate is malformed, for example because a fault refers to one that was removed.
@@ -127,14 +147,17 @@ impl ShrinkSearch {
             }
             // Retrying does not fix a usage error.
             Err(failure @ Failure::Usage(_)) => return Err(failure),
-            Err(failure) => (AttemptEnd::Broken, failure.to_string(), None),
+            Err(failure) => match failure.machine_failure() {
+                Some(cause) => return Ok(Err(cause.clone())),
+                None => (AttemptEnd::Broken, failure.to_string(), None),
+            },
         };
-        Ok(CandidateRun {
+        Ok(Ok(CandidateRun {
             spec: candidate,
             ended,
             because,
             run,
-        })
+        }))
     }
 
     fn classify(&self, results: &Results) -> (AttemptEnd, String) {

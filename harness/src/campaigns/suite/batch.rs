@@ -42,7 +42,7 @@ fn measures_no_time(test: &TestCase) -> bool {
 }
 
 /// Returns whether the result of a run stands although other runs shared the machine. Otherwise it is repeated alone.
-/// `is_only_late` is the finding of [`crate::run::overload`].
+/// `is_only_late` is the finding of [`crate::run::machine_failure::is_only_late`].
 pub(super) fn is_conclusive(run: &Run, is_only_late: bool) -> bool {
     match run.ended {
         RunOutcome::Valid | RunOutcome::Invalid => !is_only_late,

@@ -3,7 +3,7 @@
 //!
 //! - [`spec`] defines a suite, and [`choice`] decides what runs next.
 //! - [`runner`] executes the runs, records each one as it finishes, and resumes an interrupted suite run.
-//! - [`health`] monitors the machine, [`shrinking`] shrinks violations, and `exploring` runs explorations.
+//! - [`shrinking`] shrinks violations, and `exploring` runs explorations.
 //! - [`publish`] writes the reports, [`github`] reports to GitHub Actions, and `export` makes an artifact.
 //! - `signature` recognizes a known bug among other findings, and [`board`] counts how often known bugs were found.
 
@@ -15,7 +15,6 @@ pub(crate) mod exploring;
 pub(crate) mod export;
 pub(crate) mod file;
 pub mod github;
-mod health;
 mod publish;
 mod releases;
 pub mod runner;

@@ -1,7 +1,6 @@
 //! Executes a suite run: runs the tests, and records each run as it finishes. `batch` runs some side by side.
 
 use super::choice::{self, Scheduler};
-use super::health::Health;
 use super::spec::{TestCase, TestSuite};
 use super::{Copies, attempts, batch, exploring, shrinking};
 use crate::campaigns::ConsecutiveErrors;
@@ -9,7 +8,7 @@ use crate::campaigns::shrink::search::invalid_checks;
 use crate::exit::{Failure, Result};
 use crate::progress::Progress;
 use crate::run::evaluation::CheckedRun;
-use crate::run::overload;
+use crate::run::machine_failure;
 use crate::run::session::Session;
 use crate::run_store::{remove_data, remove_data_of_unfinished};
 use checker::{Validity, Verdict};
@@ -302,7 +301,6 @@ impl SuiteRunner<'_> {
     ) -> Result<(Run, bool)> {
         let mut is_only_late = false;
         let started_at = Instant::now();
-        let health = Health::watch();
         let started = jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ");
         let mut run = Run {
             night: self.plan.night.clone(),
@@ -323,7 +321,8 @@ impl SuiteRunner<'_> {
             let checked = session
                 .run_beside(test.spec.clone(), next.seed, binary, runs, silent, None)
                 .await;
-            is_only_late = (checked.iter()).any(|checked| overload::is_only_late(&checked.results));
+            is_only_late =
+                (checked.iter()).any(|checked| machine_failure::is_only_late(&checked.results));
             // Its times are left out of the trends.
             checked.map(|checked| self.record_results(&mut run, test, &checked))
         } else {
@@ -335,7 +334,6 @@ impl SuiteRunner<'_> {
             })
         };
         run.took_s = (started_at.elapsed().as_secs_f64() * 1e3).round() / 1e3;
-        run.trouble = health.problems(self.directory.path());
         let cause = match completed {
             Ok(cause) => cause,
             // A usage error aborts at once, unless that would hide the results of earlier runs.
@@ -373,6 +371,7 @@ impl SuiteRunner<'_> {
         let results = &run_with_checks.results;
         run.ended = results.valid.into();
         run.reason = results.reason.clone();
+        run.trouble = results.run.machine_problems.iter().join("; ");
         run.checks = invalid_checks(results).into_iter().collect();
         let finds = test.finds.as_ref();
         let missed =
@@ -434,6 +433,7 @@ fn report_cleanup(session: &Session, result: Result<()>) {
 pub(crate) fn blame_for(failure: &Failure) -> Blame {
     let by_type = match failure {
         Failure::Usage(_) => Blame::Test,
+        Failure::Harness(_) if failure.machine_failure().is_some() => Blame::Machine,
         Failure::Harness(error) => match error.chain().find_map(|error| error.downcast_ref()) {
             Some(systems::Error::Failed(why)) if why.contains(HELPER_EXITS) => Blame::Machine,
             Some(systems::Error::Failed(_)) => Blame::Store,

@@ -1,7 +1,8 @@
-//! The lines that fail a run with `strict_logs`, although the server goes on: a programming error that it has caught, one of its own
-//! alarms, and background work that keeps failing without a fault.
+//! The lines that fail a run although the server goes on: one of its own alarms and, with `strict_logs`, a programming error that it
+//! has caught, and background work that keeps failing without a fault.
 
 use super::LogLine;
+use crate::run::consequences::{Consequences, DiskEffect};
 use crate::run::recovery::SECOND;
 use checker::fault_windows::FaultWindow;
 use checker::log_patterns::{LogPatterns, MAX_SHOWN_CHARS};
@@ -44,15 +45,14 @@ const MIN_FAILURES: usize = 3;
 /// Go prints an empty line between a panic and its stack trace.
 const GO_TRACE_OFFSET: u64 = 2;
 
+/// Adds the patterns of `strict_logs`.
 pub fn add_patterns(patterns: LogPatterns, rules: &LogRules) -> LogPatterns {
     let caught = PROGRAMMING_ERRORS.iter().map(|text| (CAUGHT, *text));
-    let alarms = rules.alarms.iter().map(|text| (ALARM, text.as_str()));
     let failures = rules
         .background
         .iter()
         .map(|work| (PERSISTENT, work.failed.as_str()));
     caught
-        .chain(alarms)
         .chain(failures)
         .fold(patterns, |patterns, (category, text)| {
             patterns.with(category, text)
@@ -102,6 +102,8 @@ pub struct Context<'a> {
     /// The lines of an exception whose origin is not known yet.
     exception: Vec<u64>,
     of_libraries: BTreeSet<u64>,
+    /// The first line that may have been written after we corrupted a server's data. Any server may notice that.
+    first_after_corruption: Option<u64>,
 }
 
 impl<'a> Context<'a> {
@@ -111,6 +113,7 @@ impl<'a> Context<'a> {
             failures: background.iter().map(|work| (work, Vec::new())).collect(),
             exception: Vec::new(),
             of_libraries: BTreeSet::new(),
+            first_after_corruption: None,
         }
     }
 
@@ -123,6 +126,13 @@ impl<'a> Context<'a> {
             if text.starts_with("at ") && LIBRARIES.iter().any(|name| text.contains(name)) {
                 self.of_libraries.extend(exception);
             }
+        }
+        let may_follow_corruption = self.faults.iter().any(|fault| {
+            Consequences::from_name(&fault.kind).disk == DiskEffect::Corruption
+                && line.time.is_none_or(|time| time >= fault.from)
+        });
+        if may_follow_corruption {
+            self.first_after_corruption.get_or_insert(line.number);
         }
         let is_in_fault = |time| {
             self.faults.iter().any(|fault| {
@@ -143,6 +153,9 @@ impl<'a> Context<'a> {
     pub fn excuses(&self, number: u64, category: &str) -> bool {
         match category {
             CAUGHT => self.of_libraries.contains(&number),
+            ALARM => self
+                .first_after_corruption
+                .is_some_and(|first| number >= first),
             PERSISTENT => !self
                 .failures
                 .iter()
@@ -212,6 +225,32 @@ mod tests {
             0
         ));
         assert!(!excuses_first(&[error, netty], ALARM, 0));
+    }
+
+    #[test]
+    fn an_alarm_is_excused_only_after_an_injected_corruption() {
+        for (kind, logged_s, is_excused) in [
+            ("corrupt", 20, true),
+            ("corrupt", 5, false),
+            ("power-loss", 20, false),
+            ("disk-error", 11, false),
+        ] {
+            let faults = [FaultWindow {
+                kind: kind.into(),
+                targets: vec!["n2".into()],
+                from: 10 * SECOND,
+                to: Some(12 * SECOND),
+                ends_servers: true,
+            }];
+            let mut context = Context::new(&[], &faults);
+            context.add(&LogLine {
+                file: String::new(),
+                number: 1,
+                time: Some(logged_s * SECOND),
+                text: "digest mismatch".into(),
+            });
+            assert_eq!(context.excuses(1, ALARM), is_excused, "{kind}");
+        }
     }
 
     #[test]

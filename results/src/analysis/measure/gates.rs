@@ -40,10 +40,11 @@ pub(crate) fn deciding_check(
     verdicts: &BTreeMap<String, Verdict>,
     validity: Validity,
 ) -> Option<(&String, &Verdict)> {
-    // A limit of the simulated disk, a failed step, a bad backup or a server that does not recover explains the failures of most
-    // other checks, and any of them explains an outage.
+    // A failure of the machine, a limit of the simulated disk, a failed step, a bad backup or a server that does not recover explains
+    // the failures of most other checks, and any of them explains an outage.
     let rank = |name: &str| {
         (
+            name != "machine",
             name != "simulated-disk",
             name != "steps",
             name != "backups",

@@ -200,7 +200,6 @@ impl<'a> Dispatcher<'a> {
             }
             Job::Repeat => {
                 if let Some(run) = search.next_to_repeat() {
-                    self.activity.reset_gauge();
                     let round = search.begin_repeat(run)?;
                     self.start_round(job, round, launcher.session);
                 }

@@ -9,10 +9,12 @@ use crate::exit::{Failure, Result};
 use crate::run::evaluation::CheckedRun;
 use crate::run::recovery::events;
 use crate::run::server_logs::{ServerLogs, errors_only_after};
-use crate::run::{replicas, traffic};
+use crate::run::{machine_failure, replicas, traffic};
+
 use crate::run_store::remove_data;
 use checker::Validity;
 use nemesis::explore::RoundLog;
+use results::MachineFailureKind;
 use results::explore::{Entry, EpisodeRecord, Outcome, Reproduction, Round};
 use std::time::Duration;
 
@@ -73,7 +75,14 @@ impl Search<'_> {
         // If a round fails to run before any injection, the setup is wrong, so do not retry.
         let has_worked = self.summary.has_injected() || self.explorer.injections() > 0;
         // A reproducer may name a setting that the store no longer has.
-        let is_excused = usage.exposure.is_starved() || round.reproduces.is_some();
+        let is_reproducer = round.reproduces.is_some();
+        let is_excused = match failure.machine_failure().map(|cause| cause.kind) {
+            // Fewer rounds at once may end it.
+            Some(MachineFailureKind::Starvation) => true,
+            // The search can be resumed once the shortage is over.
+            Some(_) if !has_worked => return Err(failure),
+            _ => is_reproducer,
+        };
         if !is_excused && (!has_worked || self.errors.should_stop(false)) {
             let catalog = nemesis::internal::catalog(&self.explorer);
             if !has_worked && catalog.is_some_and(|catalog| !catalog.reached().is_empty()) {
@@ -118,7 +127,8 @@ impl Search<'_> {
         }
         let suspects = outcome::suspects(&checked, &log.episodes, &self.trade_offs);
         let mut round = outcome::round(&checked, &log, suspects.last().copied());
-        outcome::excuse_bypass(&mut round, usage.exposure, self.summary.injections > 0);
+        let was_starved = machine_failure::was_starved(&checked.results);
+        outcome::excuse_bypass(&mut round, was_starved, self.summary.injections > 0);
         if let Some(obstacle) = crate::run::disk_limits::obstacle(&checked.results) {
             (round.bypassed, round.reason) = (true, obstacle.to_owned());
         }
@@ -144,8 +154,8 @@ impl Search<'_> {
             );
         }
         round.avoided_for = begun.avoided_for;
-        if let Some(reason) = outcome::overload(&checked, usage.exposure) {
-            outcome::excuse(&mut round, reason);
+        if machine_failure::hiding_violation(&checked.results).is_some() {
+            outcome::excuse(&mut round, checked.results.reason.clone());
             if suspects.is_empty() {
                 suspects.extend(log.episodes.last().cloned());
             }

@@ -1,4 +1,4 @@
-//! Repeats the last episodes of a round whose failure the machine may have caused, with no other job running (`run::overload`).
+//! Repeats the last episodes of a round whose failure the machine may have caused, with no other job running (`run::machine_failure`).
 //!
 //! The steps are kept in the round's directory, so a search that is resumed still repeats them.
 
