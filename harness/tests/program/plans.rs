@@ -170,8 +170,8 @@ fn a_setting_keeps_its_trailing_zeros_in_every_kind_of_file() {
     let sandbox = Sandbox::new();
     sandbox.write(
         "a.yaml",
-        "{system: a, port: 80, server: {start: [sh, '{release}']}, client: {program: [sh], operations: [read, write]}, \
-         settings: {release: {default: '3.9', one-of: [3.9, 3.10]}}}",
+        "{system: a, port: 80, server: {start: [sh, '{set.release}']}, client: {program: [sh], operations: [read, write]}, \
+         settings: {release: {default: '3.9', help: h, one-of: [3.9, 3.10]}}}",
     );
     // The store refuses 3.1.
     for (command, text) in [
