@@ -58,6 +58,11 @@ pub(crate) fn pin<'a>(
     }
 }
 
+/// Returns the hashes of a spec's description and of the files that it names. A built-in store has none.
+pub(crate) fn hashes(spec: &TestSpec) -> Vec<String> {
+    sources([spec]).iter().filter_map(Source::hash).collect()
+}
+
 /// Returns the hashes of the parts of a campaign, for [`Merged::write`]. Refuses parts whose descriptions differ.
 pub(crate) fn merge(parts: &[PathBuf]) -> Result<Merged> {
     let mut all: Vec<Hashed> = Vec::new();

@@ -2,14 +2,14 @@
 
 use crate::campaigns::bisect::belief::Belief;
 use crate::campaigns::bisect::{Bisection, Trial, versions};
-use crate::campaigns::expected_time;
 use crate::campaigns::shrink::search::invalid_checks;
 use crate::campaigns::suite::runner::approximate_duration;
+use crate::campaigns::{descriptions, expected_time};
 use crate::exit::{self, At as _, Failure, Result};
 use crate::flags::{Output, ReportFiles, RunsDir};
 use crate::progress::Progress;
 use crate::run::{prepare, session};
-use crate::spec::{Span, TestSpec};
+use crate::spec::{Span, TestSpec, scenario};
 use clap::Args;
 use results::RunDir;
 use results::amounts::percent;
@@ -113,15 +113,10 @@ pub fn run(args: &Bisect) -> Result<u8> {
         args.output.print(&plan, || println!("{forecast}"))?;
         return Ok(exit::VALID);
     }
-    // The same arguments give the same directory, so that the bisection can be resumed.
-    let ids: Vec<&String> = versions.iter().map(|version| &version.id).collect();
-    let hash = workloads::seed::derive(0, &json!([ids, args.build, spec, checks]).to_string());
+    let ids = Vec::from_iter(versions.iter().map(|version| &version.id));
+    let name = directory_name(&ids, args.build.as_deref(), &spec, &checks)?;
     let bisection = Bisection {
-        folder: args
-            .store
-            .runs
-            .join("bisect")
-            .join(format!("{}-{:08x}", spec.name, hash >> 32)),
+        folder: args.store.runs.join("bisect").join(name),
         versions,
         build: args.build.clone(),
         spec: file,
@@ -133,6 +128,22 @@ pub fn run(args: &Bisect) -> Result<u8> {
     let trials = session::runtime()?.block_on(bisection.run(&mut belief, &progress));
     progress.finish();
     print_result(args, &bisection, &belief, &trials?)
+}
+
+/// Returns a name that depends on all that decides the trials, so that only the same bisection is resumed.
+fn directory_name(
+    version_ids: &[&String],
+    build: Option<&str>,
+    spec: &TestSpec,
+    checks: &BTreeSet<String>,
+) -> Result<String> {
+    let mut inputs = json!([version_ids, build, spec, checks]).to_string();
+    inputs.extend(descriptions::hashes(spec));
+    if let Some(file) = spec.scenario_entry().and_then(scenario::file) {
+        inputs += &crate::spec::settings(file)?;
+    }
+    let hash = workloads::seed::derive(0, &inputs);
+    Ok(format!("{}-{:08x}", spec.name, hash >> 32))
 }
 
 /// Returns the spec file of the test, and the checks whose violation counts as a failure.
@@ -264,4 +275,36 @@ fn print_result(
         report.as_deref(),
     )?;
     Ok(exit)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_changed_file_of_the_store_or_the_scenario_starts_another_bisection() {
+        let directory = tempfile::tempdir().unwrap();
+        let write = |name: &str, text: &str| {
+            let path = directory.path().join(name);
+            std::fs::write(&path, text).unwrap();
+            path.display().to_string()
+        };
+        write("client.sh", "true");
+        let description = "{system: a, port: 80, server: {start: [sh]}, client: {program: [sh, '{here}/client.sh'], operations: [read]}}";
+        let spec = TestSpec {
+            system: write("a.yaml", description),
+            nemesis: vec![write("steps.yaml", "steps: [{kill: leader}]")],
+            ..TestSpec::default()
+        };
+        let name = || directory_name(&[], None, &spec, &BTreeSet::new()).unwrap();
+        for (file, text) in [
+            ("client.sh", "false"),
+            ("steps.yaml", "steps: [{kill: all}]"),
+        ] {
+            let before = name();
+            assert_eq!(name(), before);
+            write(file, text);
+            assert_ne!(name(), before, "{file}");
+        }
+    }
 }
