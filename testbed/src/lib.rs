@@ -492,6 +492,10 @@ pub trait Environment: Send + Sync {
     fn gaps(&self) -> Vec<ConnectionOutage> {
         Vec::new()
     }
+    /// Returns whether every node has given up the run for good, so that nothing is left to wait for.
+    fn is_abandoned(&self) -> bool {
+        false
+    }
     /// Returns the time that a request takes longer, if the clients reach the nodes through tunnels.
     #[doc(hidden)]
     fn tunnel_round_trip(&self) -> Option<Duration> {

@@ -1,5 +1,6 @@
 //! Executes the controller's requests on this machine, and tracks the changes that must be undone.
 
+use crate::firewall::Firewall;
 use crate::rules::{self, Direction};
 use crate::shapes::{self, Shaper};
 use crate::tools::{self, PendingCommand};
@@ -15,6 +16,7 @@ use testbed::remote::disk::{AgentDisk, DiskRequest};
 use testbed::remote::protocol::{AgentCommand, AgentResponse, Links, MAX_READ_BYTES, Peers, Start};
 use testbed::{Error, Process, Program, Result, Signal, files};
 use tokio::sync::Mutex;
+use tokio::task::JoinSet;
 
 /// Maximum time to wait for killed processes to exit.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -37,6 +39,8 @@ struct Network {
     probes: Option<Probes>,
     lock: Option<rules::Lock>,
     rules: Arc<Rules>,
+    /// The task that maintains the firewall.
+    firewall: JoinSet<()>,
 }
 
 impl Host {
@@ -211,6 +215,7 @@ impl Host {
         // Close the previous socket first, because its port may be reused.
         if let Some(previous) = network_guard.as_mut() {
             previous.probes = None;
+            previous.firewall.shutdown().await;
         }
         let rules_lock = match network_guard
             .as_mut()
@@ -222,15 +227,20 @@ impl Host {
         let probes = Probes::open(links.own.clone(), &links.peers, links.port).await?;
         let port = probes.port();
         let rules = Arc::new(Rules::default());
-        rules
-            .change(rules::table(&links.peers, &links.spared))
-            .await?;
+        let its_links = links.clone();
+        let firewall = blocking(move || Firewall::new(&its_links)).await?;
+        // One transaction, so that the servers are never exposed.
+        let script = rules::table(&links.peers, &links.spared) + &firewall.script();
+        rules.change(script).await?;
+        let mut task = JoinSet::new();
+        task.spawn(firewall.maintain());
         *network_guard = Some(Network {
             shapes: Arc::new(Shaper::new(links.peers.clone(), links.spared.clone())),
             links,
             probes: Some(probes),
             lock: Some(rules_lock),
             rules,
+            firewall: task,
         });
         Ok(AgentResponse::Port(port))
     }

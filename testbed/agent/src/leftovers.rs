@@ -1,4 +1,7 @@
 //! Manages the run directories under the base directory, and cleans up after runs on this host.
+//!
+//! The base directory has a [manifest](testbed::owned). Even there, only run directories with an agent's log and uploads with a
+//! hash in their names are removed, so whatever a user adds stays.
 
 use crate::{clock, daemon, journal, rules, shapes, tools};
 use anyhow::{Context, Result, anyhow, bail};
@@ -12,9 +15,10 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+use testbed::owned::{OwnedDir, Purpose};
 use testbed::process::{self, stat};
 use testbed::remote::protocol::{AgentCommand, AgentResponse, Reply, Request};
-use testbed::{NodeId, Process};
+use testbed::{NodeId, Process, ProcessState};
 
 /// The agent's log. It is the first file in every run directory.
 pub const LOG: &str = "agent.log";
@@ -64,9 +68,16 @@ pub fn hold(base: &Path, run: &str) -> Result<Flock<File>> {
 
 /// Like [`hold`], but creates `base`, which may not exist yet or may be removed by the exiting agent.
 pub fn create_and_lock_host(base: &Path, run: &str) -> Result<Flock<File>> {
+    let path = || base.display().to_string();
+    if let Some(name) = OwnedDir::obstacle(base, Purpose::Host).with_context(path)? {
+        bail!(
+            "{} contains `{name}`, which shakedown has not created",
+            path()
+        );
+    }
     loop {
-        create_private_dir(base)?;
-        match hold(base, run) {
+        let created = OwnedDir::create(base, Purpose::Host).with_context(path);
+        match created.and_then(|_| hold(base, run)) {
             Err(error) if is_not_found(&error) => {}
             held => return held,
         }
@@ -104,18 +115,30 @@ pub fn remove_others(base: &Path, dir: &Path) -> Result<()> {
 /// Removes `base` after the last run. This may delete the running executable, which is harmless.
 fn remove_base(base: &Path, keep_programs: bool) -> Result<()> {
     let programs = base.join("bin");
-    if !keep_programs && programs.exists() {
-        fs::remove_dir_all(&programs).with_context(|| programs.display().to_string())?;
+    if !keep_programs {
+        for upload in entries(&programs)?.iter().filter(|path| is_upload(path)) {
+            testbed::tree::remove(upload).with_context(|| upload.display().to_string())?;
+        }
+        let _ = fs::remove_dir(programs);
     }
     remove_empty(base);
     Ok(())
 }
 
-/// Removes the lock file, and `base` and its `runs` directory if they are empty. The caller must hold the host lock.
+/// Returns whether a name begins with the 16 digits of a content hash, as that of each uploaded program and tree does.
+fn is_upload(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let (hash, _) = name.split_once('-').unwrap_or_default();
+    hash.len() == 16 && hash.bytes().all(|digit| digit.is_ascii_hexdigit())
+}
+
+/// Removes the lock file, and releases `base` if nothing else is left there. The caller must hold the host lock.
 pub fn remove_empty(base: &Path) {
     let _ = fs::remove_dir(base.join("runs"));
     let _ = fs::remove_file(base.join("lock"));
-    let _ = fs::remove_dir(base);
+    if let Ok(Some(owned)) = OwnedDir::open(base, Purpose::Host) {
+        let _ = owned.release();
+    }
 }
 
 /// The result of [`heal`].
@@ -140,6 +163,10 @@ pub struct Healed {
 /// rules, which must belong to it.
 pub fn heal(base: &Path, keep_programs: bool) -> Result<Healed> {
     let mut healed = Healed::default();
+    if OwnedDir::obstacle(base, Purpose::Host)?.is_some() {
+        healed.foreign.push(base.display().to_string());
+        return Ok(healed);
+    }
     let runs = base.join("runs");
     for dir in entries(&runs)? {
         let name = dir
@@ -186,9 +213,7 @@ fn is_run_dir(dir: &Path) -> bool {
 }
 
 fn heal_run(base: &Path, dir: &Path, name: &str, healed: &mut Healed) -> Result<()> {
-    let shut_down = Agent::connect(dir)
-        .map(|agent| agent.leave(dir))
-        .transpose()?;
+    let shut_down = Agent::connect(dir).map(|agent| agent.leave()).transpose()?;
     match shut_down {
         Some(true) => healed.agents.push(name.to_owned()),
         None if !is_starting(base, dir, name) => {}
@@ -214,7 +239,10 @@ fn heal_run(base: &Path, dir: &Path, name: &str, healed: &mut Healed) -> Result<
 /// Cleans up the servers, firewall rules and clock changes of agents that were killed. The caller must hold the host
 /// lock, which guarantees that none of them is running.
 pub fn undo(base: &Path) -> Result<()> {
-    for dir in entries(&base.join("runs"))? {
+    for dir in entries(&base.join("runs"))?
+        .into_iter()
+        .filter(|dir| is_run_dir(dir))
+    {
         let socket = daemon::socket(&dir);
         clock::set(&dir, 0)?;
         if fs::exists(&socket)? {
@@ -275,7 +303,7 @@ impl Agent {
 
     /// Shuts the agent down and waits for it to exit, killing it if necessary. Returns false if a controller is
     /// connected to it.
-    fn leave(mut self, dir: &Path) -> Result<bool> {
+    fn leave(mut self) -> Result<bool> {
         let pid = getsockopt(self.lines.get_ref(), PeerCredentials)?.pid();
         let agent = stat::identify(NodeId::new("agent"), pid).context("the agent has exited")?;
         let accepted = match self.send_command(AgentCommand::Controllers) {
@@ -284,7 +312,8 @@ impl Agent {
             // It does not respond, or its response is malformed.
             Err(_) => false,
         };
-        let is_gone = || UnixStream::connect(daemon::socket(dir)).is_err();
+        // It removes the uploaded programs last, after it has closed its socket.
+        let is_gone = || stat::state(&agent) == ProcessState::Gone;
         if !(accepted && process::within(SHUTDOWN_TIMEOUT, POLL_INTERVAL, is_gone)) {
             process::terminate_foreign(&agent, Duration::ZERO)
                 .with_context(|| format!("cannot kill the agent (pid {pid})"))?;

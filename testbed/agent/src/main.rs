@@ -2,16 +2,19 @@
 //! undoes all of that on request or when the controller does not reconnect.
 //!
 //! [`daemon`] is the background process, [`attach`] connects a controller to it, and [`host`] executes the requests.
-//! [`rules`] blocks links, [`shapes`] degrades them, and [`clock`] skews the clock. [`watch`] waits for the daemon to
+//! [`rules`] blocks links, [`shapes`] degrades them, and [`clock`] skews the clock. [`firewall`] keeps outsiders
+//! away from the servers. [`watch`] waits for the daemon to
 //! exit, and [`leftovers`] cleans up after one that was killed.
 
 mod attach;
 mod clock;
 mod daemon;
 mod facts;
+mod firewall;
 mod host;
 mod journal;
 mod leftovers;
+mod listeners;
 mod rules;
 mod shapes;
 mod tools;

@@ -137,7 +137,8 @@ fn element(verb: &str, direction: Direction, address: &IpAddr) -> String {
     )
 }
 
-fn family(address: &IpAddr) -> (&'static str, &'static str) {
+/// Returns the keyword of an address family, and its version.
+pub fn family(address: &IpAddr) -> (&'static str, &'static str) {
     match address {
         IpAddr::V4(_) => ("ip", "4"),
         IpAddr::V6(_) => ("ip6", "6"),

@@ -202,7 +202,29 @@ fn servers_die_with_a_killed_agent_and_heal_removes_the_rest() {
         "{text}"
     );
     // The watcher may still be cleaning up.
-    assert!(within(TIMEOUT, || !base.path().exists()));
+    assert!(within(TIMEOUT, || base.path().read_dir().unwrap().count() == 0));
+}
+
+#[test]
+fn a_directory_with_other_content_is_neither_used_nor_cleaned_up() {
+    let base = tempfile::tempdir().unwrap();
+    let files = ["bin/tool", "lock", "runs/mine/agent.log"].map(|name| base.path().join(name));
+    for file in &files {
+        std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+        std::fs::write(file, "mine").unwrap();
+    }
+    for (args, succeeds) in [(&["attach", "--run", "mine"][..], false), (&["heal"], true)] {
+        let output = Command::new(env!("CARGO_BIN_EXE_shakedown-agent"))
+            .args(args)
+            .arg("--base")
+            .arg(base.path())
+            .output()
+            .unwrap();
+        assert_eq!(output.status.success(), succeeds, "{output:?}");
+        for file in &files {
+            assert_eq!(std::fs::read_to_string(file).unwrap(), "mine");
+        }
+    }
 }
 
 #[test]

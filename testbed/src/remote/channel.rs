@@ -178,6 +178,14 @@ impl Channel {
         lock(&self.shared.gaps).clone()
     }
 
+    /// Returns whether the machine has discarded the run, or has been unreachable for so long that it must have.
+    pub fn is_abandoned(&self) -> bool {
+        let is_final = |outage: &ConnectionOutage| {
+            outage.back.is_none() && !outage.asked_for && outage.lost.elapsed() >= RECONNECT_TIMEOUT
+        };
+        lock(&self.shared.lost).is_some() || lock(&self.shared.gaps).last().is_some_and(is_final)
+    }
+
     /// Like [`Channel::call`], for a request without a result. Returns its completion time on the controller's clock.
     pub async fn done(&self, command: AgentCommand, limit: Duration) -> Result<Instant> {
         let sent_at = Instant::now();

@@ -330,7 +330,6 @@ fn login(node: NodeId, fields: Fields, home: &Home) -> std::result::Result<Login
     let host = host.ok_or("host: missing; give the machine's name or address")?;
     let user = fields.user.unwrap_or_else(|| home.user.clone());
     let dir = fields.dir.unwrap_or_else(|| DEFAULT_DIR.into());
-    // The directory's content is deleted after a run.
     let has_parent_component = dir.components().any(|part| part == Component::ParentDir);
     if !dir.is_absolute() || has_parent_component || dir.components().count() < 3 {
         return Err(format!(

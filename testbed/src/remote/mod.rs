@@ -50,6 +50,8 @@ pub struct Member {
     pub address: IpAddr,
     /// TCP ports of the controller's own connection, which are exempt from faults.
     pub spared: Vec<u16>,
+    /// Further source addresses of the nodes and the controller, which may reach its servers.
+    pub admitted: Vec<IpAddr>,
     /// The node's directory on that machine.
     pub dir: PathBuf,
     pub host: Arc<dyn Host>,
@@ -227,6 +229,10 @@ impl Environment for Remote {
     fn gaps(&self) -> Vec<ConnectionOutage> {
         let all = self.channels.iter();
         all.flat_map(|channel| channel.gaps()).collect()
+    }
+
+    fn is_abandoned(&self) -> bool {
+        self.channels.iter().all(|channel| channel.is_abandoned())
     }
 
     fn tunnel_round_trip(&self) -> Option<Duration> {

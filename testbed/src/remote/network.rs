@@ -62,6 +62,7 @@ impl RemoteNetwork {
                     port: 0,
                     peers,
                     spared: member.spared.clone(),
+                    admitted: member.admitted.clone(),
                 };
                 let join = AgentCommand::Join(links.clone());
                 let port = request_as!(AgentResponse::Port, channel, join, RULES_TIMEOUT)?;
@@ -152,7 +153,7 @@ impl RemoteNetwork {
             .get(to)
             .map(|endpoint| format!(" at {}", endpoint.sink));
         Err(Error::Unsupported(format!(
-            "{to} can't be reached from {from} by UDP{}: let the machines of the test reach each other on all ports",
+            "{to} can't be reached from {from} by UDP{}: let the machines of the test reach each other on all ports, at their `address` and without NAT",
             at.unwrap_or_default()
         )))
     }

@@ -12,7 +12,7 @@ use std::time::Duration;
 pub use crate::compat::remote_protocol::*;
 
 /// The protocol version. Both sides must have the same one.
-pub const VERSION: u32 = 3;
+pub const VERSION: u32 = 4;
 
 /// Interval between the controller's heartbeats, which the agent acknowledges. A side that is silent for
 /// [`MAX_SILENCE`] is considered dead, even if the connection stays open.
@@ -171,7 +171,7 @@ pub enum AgentCommand {
     },
     /// Fails with the reason if this machine cannot have a simulated disk.
     HasDisks,
-    /// Creates the firewall table, with no link cut, and the probe socket.
+    /// Creates the firewall table, which keeps outsiders away and has no link cut, and the probe socket.
     Join(Links),
     /// Blocks traffic from and to these peers.
     Cut(Peers),
@@ -233,6 +233,8 @@ pub struct Links {
     pub peers: BTreeMap<NodeId, IpAddr>,
     /// TCP ports of the controller's connection, which are exempt from all rules.
     pub spared: Vec<u16>,
+    /// Addresses that may reach the servers, besides those of the peers.
+    pub admitted: Vec<IpAddr>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

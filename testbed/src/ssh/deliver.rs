@@ -1,18 +1,20 @@
 //! Uploads programs to remote machines, skipping those whose content is already there, and runs the agent's commands.
 
-use super::AGENT_IDLE_TIMEOUT;
 use super::session::Shell;
 use super::upload::Upload;
+use super::{AGENT_IDLE_TIMEOUT, base_dir};
 use crate::Result;
 use crate::remote::inventory::Login;
+use crate::remote::protocol::{HEARTBEAT, MAX_SILENCE};
 use crate::tree::Tree;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use text::shell;
 
 /// Timeout for cleaning up a machine.
 const HEAL_TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 impl Shell {
     /// Uploads a program unless it is already there, and returns whether it was uploaded. Blocks.
@@ -22,15 +24,17 @@ impl Shell {
             quoted(&bin(&self.login)),
             quoted(remote_path),
         );
+        let create_base = base_dir::create(&self.login.dir);
         // Compare the content, because the name alone proves nothing.
-        let hash_check =
-            format!("test -x {target} && echo {hash}' '{target} | sha256sum --check --quiet");
+        let hash_check = format!(
+            "{create_base} && test -x {target} && echo {hash}' '{target} | sha256sum --check --quiet"
+        );
         if self.run(&self.script(&hash_check))?.status == 0 {
             return Ok(false);
         }
         // Write to a temporary name until the file is complete.
         let script = format!(
-            "umask 022 && mkdir -p {bin_dir} && t=$(mktemp {bin_dir}/new.XXXXXX) && trap 'rm -f \"$t\"' EXIT && \
+            "{create_base} && mkdir -p {bin_dir} && t=$(mktemp {target}.XXXXXX) && trap 'rm -f \"$t\"' EXIT && \
              gzip -dc > \"$t\" && chmod 755 \"$t\" && echo \"{hash}  $t\" | sha256sum --check --quiet && sync \"$t\" && mv \"$t\" {target} && \
              echo brought"
         );
@@ -91,6 +95,21 @@ impl Shell {
         Ok(channel)
     }
 
+    /// Ends what an earlier controller has left of a run with the same name, such as a resumed experiment's. Its agent would
+    /// take new requests for repetitions of old ones, and its servers would still be running.
+    pub fn discard_abandoned(&self, run_dir: &Path) -> Result<()> {
+        // If the connection was not closed, the agent counts the controller as connected for this long.
+        let deadline = Instant::now() + MAX_SILENCE + HEARTBEAT;
+        while self.has(run_dir)? && self.heal()?.is_some() && self.has(run_dir)? {
+            if Instant::now() >= deadline {
+                let remedy = "stop it, or run: shakedown heal --env ssh";
+                return Err(self.failed("another command is using this host", remedy));
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        Ok(())
+    }
+
     /// Cleans up the machine with the newest uploaded agent. Returns `None` if there is none.
     pub fn heal(&self) -> Result<Option<String>> {
         let (base, bin) = (quoted(&self.login.dir), quoted(&bin(&self.login)));
@@ -99,11 +118,21 @@ impl Shell {
         if agent.is_empty() {
             return Ok(None);
         }
+        let obstacle = self.run_checked(&self.script(&base_dir::obstacle(&self.login.dir)), &[])?;
+        if !obstacle.is_empty() {
+            return Err(self.failed(
+                "cannot clean up",
+                base_dir::refusal(&self.login.dir, &obstacle),
+            ));
+        }
         // The command waits for agents to kill their processes.
+        let timeout = self.session.timeout();
         self.session.set_timeout(HEAL_TIMEOUT.as_millis() as u32);
         let (agent, keep_flag) = (shell::quoted(&agent), keep_flag(&self.login));
         let heal = self.as_root(&format!("{agent} heal --base {base}{keep_flag}"));
-        self.output("cleanup failed", self.run(&heal)?).map(Some)
+        let outcome = self.run(&heal)?;
+        self.session.set_timeout(timeout);
+        self.output("cleanup failed", outcome).map(Some)
     }
 }
 

@@ -3,6 +3,7 @@
 //! `transport` connects, `session` logs in, `pump` relays the traffic to and from an agent, and `preflight` checks a machine
 //! before anything is changed on it. Requires the feature `ssh`, which links libssh2.
 
+mod base_dir;
 mod builds;
 mod deliver;
 mod install;
@@ -115,6 +116,8 @@ pub async fn open_machines(
         .iter()
         .map(|machine_info| machine_info.ssh_port)
         .collect();
+    // A node with several addresses may send from another one than its `address`.
+    let own_addresses = Vec::from_iter(machine_info.iter().filter_map(|info| info.own_address));
     let uploads = UploadCache::default();
     let mut members: Vec<Member> = Vec::new();
     for (mut machine, machine_info) in machines.into_iter().zip(machine_info) {
@@ -127,6 +130,11 @@ pub async fn open_machines(
                 "{} and {node} both have the address {address}: set `address` in the inventory to those at which the nodes reach each other",
                 other.node
             )));
+        }
+        let mut admitted = own_addresses.clone();
+        // Behind NAT, only the machine knows the controller's address. With a tunnel it may be that of a jump host.
+        if machine.proxy.is_none() && machine.tunnel != Some(true) {
+            admitted.extend(machine_info.client_address);
         }
         let host = SshHost {
             machine,
@@ -141,6 +149,7 @@ pub async fn open_machines(
             node,
             address,
             spared: spared.iter().copied().collect(),
+            admitted,
             host: Arc::new(host),
         });
     }
@@ -206,7 +215,11 @@ impl Host for SshHost {
             let previous_agent = lock(&host.agent).clone();
             let agent = match previous_agent {
                 Some(agent) if shell.has(&agent.remote_path)? => agent,
-                _ => host.upload_agent(&shell)?,
+                Some(_) => host.upload_agent(&shell)?,
+                None => {
+                    shell.discard_abandoned(&host.run_dir())?;
+                    host.upload_agent(&shell)?
+                }
             };
             *lock(&host.agent) = Some(agent.clone());
             Ok((shell.attach(&agent.remote_path, &host.plan.run)?, shell))

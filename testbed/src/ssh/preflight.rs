@@ -2,7 +2,7 @@
 
 use super::builds::BuildTarget;
 use super::session::{Shell, host_label};
-use super::{SshRun, build};
+use super::{SshRun, base_dir, build};
 use crate::remote::inventory::{Login, Machine};
 use crate::remote::requirements::{Requirements, pattern, set_path};
 use crate::{Error, Result};
@@ -24,6 +24,8 @@ pub(super) struct MachineInfo {
     /// The address at which the login arrived, and the one that was dialled. They differ if the network translates addresses.
     pub own_address: Option<IpAddr>,
     pub dialled: Option<IpAddr>,
+    /// The address from which the login came.
+    pub client_address: Option<IpAddr>,
 }
 
 /// Checks a machine. An error names the machine and the remedy. Blocks.
@@ -49,16 +51,23 @@ pub(super) fn check(
     }
     // The fields are the client's address and port, and the server's address and port.
     let connection = Vec::from_iter(lines.next().unwrap_or_default().split_whitespace());
-    let own_address = connection
-        .get(2)
-        .and_then(|address| address.parse::<IpAddr>().ok());
+    let address = |field: usize| {
+        Some(
+            connection
+                .get(field)?
+                .parse::<IpAddr>()
+                .ok()?
+                .to_canonical(),
+        )
+    };
     let machine_info = MachineInfo {
         ssh_port: connection
             .get(3)
             .and_then(|port| port.parse().ok())
             .unwrap_or(login.port),
         arch,
-        own_address: own_address.map(|address| address.to_canonical()),
+        own_address: address(2),
+        client_address: address(0),
         dialled: shell.dialled,
     };
     if login.sudo {
@@ -113,10 +122,12 @@ fn inspection_script(login: &Login, required: &Requirements) -> String {
         ""
     };
     let dir = shell::quoted(&login.dir.display().to_string());
+    let obstacle = base_dir::obstacle(&login.dir);
     // The directory may not exist yet, so use the file system of its nearest existing ancestor.
     format!(
         "{path}echo uid $(id -u); d={dir}; \
          [ ! -e {dir} ] || echo owner $(stat -c '%u %a' {dir}); \
+         {obstacle} | sed 's/^/obstacle /'; \
          while [ ! -d \"$d\" ]; do d=$(dirname \"$d\"); done; \
          echo free_kib $(df -Pk \"$d\" | awk 'NR==2 {{print $4}}'); echo clock $(date +%s); \
          for p in nft ip unshare gzip sha256sum mktemp {installed}; do \
@@ -132,6 +143,8 @@ struct Inspection {
     clock_s: i64,
     /// Owner and mode of the base directory, if it exists.
     owner: Option<String>,
+    /// An entry of the base directory that shakedown has not created.
+    obstacle: Option<String>,
     missing: Vec<String>,
     no_user_namespaces: bool,
     found_one: bool,
@@ -148,6 +161,7 @@ impl Inspection {
                 "free_kib" => inspection.free_bytes = value.parse::<u64>().ok()? << 10,
                 "clock" => inspection.clock_s = value.parse().ok()?,
                 "owner" => inspection.owner = Some(value.to_owned()),
+                "obstacle" => inspection.obstacle = Some(value.to_owned()),
                 "found" => inspection.found_one = true,
                 "no" => inspection.no_user_namespaces = true,
                 "missing" => inspection.missing.push(value.to_owned()),
@@ -183,7 +197,7 @@ fn validate(
                 "{} is writable by users other than root (user and mode {owner}), but its content is run as root",
                 login.dir.display()
             ),
-            "set `dir` in the inventory to a directory that only root can modify",
+            "set `dir` in the inventory to a new directory that only root can modify",
         );
     }
     if !inspection.missing.is_empty() {
@@ -254,6 +268,10 @@ fn validate(
             ),
             "set it: timedatectl set-ntp true, or as root: date -s @$(date +%s) with the right time",
         );
+    }
+    if let Some(name) = &inspection.obstacle {
+        let refusal = base_dir::refusal(&login.dir, name);
+        problems.push(format!("{}: {refusal}", host_label(login)));
     }
     if problems.is_empty() {
         Ok(())

@@ -5,6 +5,7 @@
 //! inner one, which is marked `#[ignore]`.
 
 mod connectivity;
+mod isolation;
 mod lab;
 mod stores;
 mod tunnels;
