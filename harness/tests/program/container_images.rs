@@ -211,8 +211,28 @@ fn an_image_loads_identically_from_each_format_and_an_invalid_one_is_rejected() 
             .1
             .contains("no such image or tag")
     );
+    let (_, errors) = pull(&pulled);
+    assert!(
+        errors.contains("no program `missing`") && !errors.contains("pulling"),
+        "{errors}"
+    );
+    // The tag moves to another build, which then replaces the first in the cache.
+    sh(
+        &sandbox,
+        "echo next > files/bin/db; umoci insert --rootless --image db:1 files /",
+    );
+    pull(&pulled);
+    assert_eq!(
+        sh(&sandbox, "cat cache/shakedown/images/*/root/bin/db"),
+        "next\n"
+    );
     drop(runtime);
-    assert!(pull(&pulled).1.contains("no program `missing`"));
+    // Without the registry, nobody knows what the tag points to. A digest needs only the cache.
+    let errors = pull(&pulled).1;
+    let (_, pinned) = errors
+        .split_once("to test the cached image, write ")
+        .expect(&errors);
+    assert!(pull(pinned.trim()).1.contains("no program `missing`"));
     sh(&sandbox, "rm -r cache");
     for build in ["first\n", "second\n"] {
         sandbox.write("files/bin/db", build);

@@ -1,10 +1,15 @@
 //! The cache of unpacked images in `~/.cache/shakedown/images`. It holds one directory per image, and one record per
 //! source that names the image it resolved to.
+//!
+//! Each command asks the registry what a tag points to, and downloads the image only if it has no copy. It then keeps that
+//! image, so all runs of a series test the same one.
 
 use super::manifest::{self, Manifest, Store};
 use super::registry::Registry;
 use super::{Defaults, Image, Source, linux_arch};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Read};
 use std::os::unix::fs::DirBuilderExt;
@@ -14,7 +19,7 @@ use testbed::tree::{self, Tree, at};
 
 const CONFIGURATION: &str = "config.json";
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 struct SourceRecord {
     /// Fingerprint of the source's files when they were read.
     stamp: Option<String>,
@@ -36,9 +41,24 @@ struct Layers {
 }
 
 impl Image {
-    /// Opens an image from the cache, adding it first if it is new or its files have changed. The callback receives
-    /// progress messages.
+    /// Opens the image that a source named when this process first asked for it. The callback receives progress messages.
     pub fn open(source: &Source, progress: &(dyn Fn(&str) + Sync)) -> io::Result<Self> {
+        /// The images of this process, by source. Their locks keep them in the cache.
+        static OPENED: Mutex<BTreeMap<String, Image>> = Mutex::new(BTreeMap::new());
+        let (mut opened, key) = (OPENED.lock(), format!("{source:?}"));
+        if !opened.contains_key(&key) {
+            opened.insert(key.clone(), Self::resolve(source, progress)?);
+        }
+        let record = SourceRecord {
+            stamp: None,
+            id: opened[&key].id.clone(),
+            digest: opened[&key].digest.clone(),
+        };
+        Self::cached(&cache_dir()?, &record)
+    }
+
+    /// Opens the image that a source names now, adding it to the cache if it is new.
+    fn resolve(source: &Source, progress: &(dyn Fn(&str) + Sync)) -> io::Result<Self> {
         let stamp = source
             .path()
             .map(|path| Tree::from_path(path)?.stamp())
@@ -53,14 +73,23 @@ impl Image {
             progress("waiting for another shakedown process to finish reading it");
             lock.lock()?;
         }
-        let previous_record = fs::read(&name)
-            .ok()
-            .and_then(|record| serde_json::from_slice::<SourceRecord>(&record).ok());
-        if let Some(record) = previous_record
-            .as_ref()
-            .filter(|record| record.stamp == stamp)
-            && let Ok(image) = Self::cached(&cache, record)
+        let previous_record = read_record(&name);
+        let current_record = match source {
+            // In its namespaces, the command has no network. It has resolved the name just before it entered them.
+            Source::Registry(_) if testbed::netns::is_reexecuted() => previous_record.clone(),
+            Source::Registry(name) => name.split_once('@').and_then(|(_, digest)| {
+                records(&cache).find(|record| record.digest.as_deref() == Some(digest))
+            }),
+            _ => previous_record
+                .clone()
+                .filter(|record| record.stamp == stamp),
+        };
+        if let Some(record) = current_record
+            && let Ok(image) = Self::cached(&cache, &record)
         {
+            if previous_record.is_none() {
+                fs::write(&name, serde_json::to_vec(&record)?)?;
+            }
             return Ok(image);
         }
         let work_dir = name.with_extension("part");
@@ -75,13 +104,24 @@ impl Image {
                 .join()
         });
         tree::remove(&work_dir)?;
-        let (id, digest) = added.unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+        let added = added.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        let cached_digest = previous_record
+            .as_ref()
+            .and_then(|record| record.digest.as_ref());
+        let (id, digest) = added.map_err(|error| match (source, cached_digest) {
+            (Source::Registry(name), Some(digest)) if !name.contains('@') => io::Error::other(format!(
+                "{error}. The tag may have moved since it was cached; to test the cached image, write {name}@{digest}"
+            )),
+            _ => error,
+        })?;
         tree::remove(&downloads)?;
         let record = SourceRecord { stamp, id, digest };
         fs::write(&name, serde_json::to_vec(&record)?)?;
         let image = Self::cached(&cache, &record)?;
-        // A new build of an image replaces the previous one, unless a run is still using it.
-        if let Some(old) = previous_record.map(|old| cache.join(old.id))
+        // A new build of an image replaces the previous one, unless a run is still using it or another source names it.
+        if let Some(old) = previous_record
+            && records(&cache).all(|record| record.id != old.id)
+            && let old = cache.join(old.id)
             && let Ok(config_lock) = File::open(old.join(CONFIGURATION))
             && config_lock.try_lock().is_ok()
         {
@@ -107,6 +147,16 @@ impl Image {
             _lock: config_lock,
         })
     }
+}
+
+fn read_record(path: &Path) -> Option<SourceRecord> {
+    serde_json::from_slice(&fs::read(path).ok()?).ok()
+}
+
+/// Returns the records of all sources.
+fn records(cache: &Path) -> impl Iterator<Item = SourceRecord> + use<> {
+    let entries = fs::read_dir(cache).into_iter().flatten().flatten();
+    entries.filter_map(|entry| read_record(&entry.path()))
 }
 
 /// Returns the directory of shakedown's caches.
@@ -176,8 +226,15 @@ fn add(
         }
         Source::Registry(name) => {
             let registry = Registry::new(name, downloads, progress)?;
-            progress(&format!("pulling it from {}", registry.name.host));
             let manifest = manifest::follow(&registry, &registry.name.reference)?;
+            let is_same =
+                |record: &SourceRecord| manifest.configuration == format!("sha256:{}", record.id);
+            if let Some(record) = records(cache).find(is_same)
+                && cache.join(&record.id).exists()
+            {
+                return Ok((record.id, manifest.digest));
+            }
+            progress(&format!("pulling it from {}", registry.name.host));
             (Box::new(registry), manifest)
         }
     };
