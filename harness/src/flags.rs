@@ -53,14 +53,11 @@ pub struct Deployment {
 impl Deployment {
     pub(crate) fn apply_to(&self, spec: &mut TestSpec) -> Result<()> {
         override_with(&mut spec.system, &self.system);
-        override_with(&mut spec.env, &self.env);
+        spec.override_machines(self.env.as_deref(), self.inventory.as_deref());
         override_with(&mut spec.nodes, &self.nodes);
         if let Some(size) = self.prefill {
             spec.prefill = size;
             spec.make_explicit(Adaptable::Prefill);
-        }
-        if self.inventory.is_some() {
-            spec.inventory.clone_from(&self.inventory);
         }
         spec.set_all(&self.settings)
     }

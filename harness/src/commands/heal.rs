@@ -26,21 +26,15 @@ pub struct Heal {
 }
 
 pub fn run(args: &Heal) -> Result<u8> {
-    let Some(name) = args.env.as_deref() else {
-        if let Some(inventory) = &args.inventory {
-            machines::warn_unused(inventory);
-        }
-        return heal_local(args);
-    };
+    let env = args.env.as_deref().unwrap_or("auto");
+    let name = machines::environment(env, args.inventory.as_deref());
     let kind: EnvironmentKind = name
         .parse()
         .map_err(|error| Failure::usage(format!("--env: {error}")))?;
     if kind.is_remote() {
         machines(name, kind, args)
     } else if args.inventory.is_some() {
-        Err(Failure::usage(format!(
-            "--inventory: the environment {name} takes no inventory"
-        )))
+        Err(machines::unused_inventory(name))
     } else {
         heal_local(args)
     }

@@ -18,10 +18,10 @@ pub use crate::compat::run_machines::*;
 /// Validates the inventory and the presence of the agent without contacting any machine.
 pub(crate) fn validate(kind: EnvironmentKind, spec: &TestSpec) -> Result<()> {
     if !kind.is_remote() {
-        if let Some(inventory) = &spec.inventory {
-            warn_unused(inventory);
-        }
-        return Ok(());
+        return match &spec.inventory {
+            Some(_) => Err(unused_inventory(&spec.env)),
+            None => Ok(()),
+        };
     }
     match kind {
         // Only vagrant knows the machines, and it may have to create them first.
@@ -31,16 +31,51 @@ pub(crate) fn validate(kind: EnvironmentKind, spec: &TestSpec) -> Result<()> {
     agent().map(|_| ())
 }
 
-pub(crate) fn warn_unused(inventory: &Path) {
-    crate::progress::warn(&format!(
-        "the inventory {} is NOT USED, and only this machine takes part. Pass --env ssh or --env vagrant to use it",
-        inventory.display()
-    ));
+pub(crate) fn unused_inventory(env: &str) -> Failure {
+    Failure::usage(format!(
+        "inventory: the environment {env} uses only this machine; omit the environment to use the inventory"
+    ))
+}
+
+/// Returns the environment that `env` stands for. With an inventory, `auto` means its machines.
+pub(crate) fn environment<'a>(env: &'a str, inventory: Option<&Path>) -> &'a str {
+    match (env, inventory) {
+        ("auto", Some(directory)) if directory.is_dir() => "vagrant",
+        ("auto", Some(_)) => "ssh",
+        _ => env,
+    }
+}
+
+impl TestSpec {
+    /// Returns the environment that the spec requests.
+    pub(crate) fn environment(&self) -> &str {
+        environment(&self.env, self.inventory.as_deref())
+    }
+
+    /// Applies `--env` and `--inventory`. Either one alone also overrides what contradicts it in the spec.
+    pub(crate) fn override_machines(&mut self, env: Option<&str>, inventory: Option<&Path>) {
+        match (env, inventory) {
+            (None, Some(_)) => self.env = environment("auto", inventory).to_owned(),
+            (Some(env), _) => env.clone_into(&mut self.env),
+            (None, None) => {}
+        }
+        if inventory.is_some() || env.is_some_and(is_local) {
+            self.inventory = inventory.map(Path::to_owned);
+        }
+    }
+}
+
+/// Returns whether an environment is known to use only this machine.
+pub(crate) fn is_local(env: &str) -> bool {
+    env != "auto"
+        && env
+            .parse()
+            .is_ok_and(|kind: EnvironmentKind| !kind.is_remote())
 }
 
 /// Returns a line for each machine that a spec would use. Those of Vagrant are not known before they run.
 pub(crate) fn planned(spec: &TestSpec) -> Result<Vec<String>> {
-    if spec.env != "ssh" {
+    if spec.environment() != "ssh" {
         return Ok(Vec::new());
     }
     Ok(select("ssh", spec, &|_| {})?.iter().map(describe).collect())

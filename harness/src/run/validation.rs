@@ -124,6 +124,7 @@ pub(crate) fn why_impossible(
 /// the same specs.
 pub(crate) fn validate(mut spec: TestSpec, binary: Option<PathBuf>) -> Result<ValidatedTest> {
     upgrade::add_fault(&mut spec);
+    spec.env = spec.environment().to_owned();
     let environment_kind = requested_environment_kind(&spec)?;
     let described = systems::registry::described(&spec.system).map_err(Failure::usage)?;
     let scenario = spec.scenario()?;
@@ -403,7 +404,7 @@ fn capabilities(spec: &TestSpec, environment_kind: EnvironmentKind) -> Capabilit
 
 /// Parses the environment that the spec requests.
 pub(crate) fn requested_environment_kind(spec: &TestSpec) -> Result<EnvironmentKind> {
-    spec.env
+    spec.environment()
         .parse()
         .map_err(|error| Failure::usage(format!("env: {error}")))
 }

@@ -119,6 +119,46 @@ fn the_flag_nemesis_replaces_a_schedule_and_takes_the_names_of_after() {
 }
 
 #[test]
+fn an_inventory_selects_its_machines_unless_an_environment_contradicts_it() {
+    let sandbox = sandbox();
+    sandbox.write(
+        "far.yaml",
+        "hosts: [{host: a.invalid}, {host: b.invalid}, {host: c.invalid}, {host: d.invalid}, {host: e.invalid}]",
+    );
+    sandbox.write("on-hosts.yaml", "{inventory: far.yaml}");
+    sandbox.write("local.yaml", "{env: loopback}");
+    sandbox.write("a-suite.yaml", "{name: s, tests: [{name: a}]}");
+    sandbox.write("a-sweep.yaml", "vary: {checkpoint.every: [10]}");
+    for (line, is_remote) in [
+        ("test --inventory far.yaml", true),
+        ("test on-hosts.yaml", true),
+        ("test local.yaml --inventory far.yaml", true),
+        ("test on-hosts.yaml --env loopback", false),
+        ("explore --inventory far.yaml", true),
+        ("suite a-suite.yaml --inventory far.yaml", true),
+        ("sweep a-sweep.yaml --inventory far.yaml", true),
+        ("tune --inventory far.yaml", true),
+        ("compare strata strata --inventory far.yaml", true),
+    ] {
+        let (code, stdout, stderr) =
+            sandbox.run(&Vec::from_iter(line.split(' ').chain(["--plan"])));
+        assert_eq!(
+            (code, stdout.contains("a.invalid")),
+            (0, is_remote),
+            "{line}: {stdout}{stderr}"
+        );
+    }
+    for command in ["test", "heal"] {
+        let (code, _, stderr) =
+            sandbox.run(&[command, "--env", "loopback", "--inventory", "far.yaml"]);
+        assert!(
+            code == 254 && stderr.contains("uses only this machine"),
+            "{stderr}"
+        );
+    }
+}
+
+#[test]
 fn what_would_be_ignored_or_misread_gets_one_warning() {
     let sandbox = sandbox();
     sandbox.write(
@@ -126,15 +166,6 @@ fn what_would_be_ignored_or_misread_gets_one_warning() {
         "{name: s, tests: [{name: a, vary: {checkpoint.every: [10, 20]}}]}",
     );
     for (line, expected) in [
-        (
-            "test --inventory hosts.yaml --plan",
-            "hosts.yaml is NOT USED",
-        ),
-        (
-            "suite varied.yaml --inventory hosts.yaml --plan",
-            "hosts.yaml is NOT USED",
-        ),
-        ("heal --inventory hosts.yaml", "hosts.yaml is NOT USED"),
         ("test --time-limit 300s --plan", "Pass --time to"),
         (
             "test --system store.yaml --set wal.bytes=1GB --plan",
