@@ -4,6 +4,7 @@
 //! The doc comments on commands and flags are the `--help` text and the reference; `docs/` does not repeat them.
 
 mod help;
+mod overwrites;
 mod parser;
 
 use crate::commands::{

@@ -1,6 +1,6 @@
 //! Parses [`Cli`]. The traits of clap are implemented by hand, so that the help can list the commands in groups.
 
-use super::{Cli, Command, help};
+use super::{Cli, Command, help, overwrites};
 use crate::exit;
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 
@@ -23,6 +23,8 @@ struct Derived {
 impl FromArgMatches for Cli {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let Derived { command } = Derived::from_arg_matches(matches)?;
+        overwrites::check(matches)
+            .map_err(|why| clap::Error::raw(clap::error::ErrorKind::ValueValidation, why))?;
         Ok(Self { command })
     }
 

@@ -10,6 +10,7 @@ use crate::run::{prepare, session};
 use crate::spec::TestSpec;
 use clap::{Args, Subcommand};
 use futures::future::join_all;
+use nemesis::journal::PROCESSES_FILE;
 use serde::{Deserialize, Serialize};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -17,6 +18,7 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use systems::System;
+use testbed::owned::{self, OwnedDir, Purpose};
 use testbed::{Environment, NodeId, Process, ProcessState, process};
 
 #[derive(Debug, Args)]
@@ -51,7 +53,7 @@ pub struct ClusterUp {
 
 #[derive(Debug, Args)]
 pub struct ClusterDown {
-    /// Remove the cluster's directory
+    /// Remove the cluster's data and logs
     #[arg(long)]
     pub wipe: bool,
     #[command(flatten)]
@@ -73,6 +75,9 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Environment variable that makes `cluster up` run as the keeper.
 const KEEPER_VARIABLE: &str = "SHAKEDOWN_CLUSTER_KEEPER";
+
+/// Everything that a cluster creates in its directory.
+const ENTRIES: [&str; 4] = ["cluster.json", "keeper.log", "nodes/", PROCESSES_FILE];
 
 /// The contents of `cluster.json`: the keeper process and the nodes' client addresses.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -110,8 +115,45 @@ fn read(dir: &Path) -> Result<Option<ClusterFile>> {
     Ok(Some(cluster).filter(|cluster| process::stat::state(&cluster.keeper) != ProcessState::Gone))
 }
 
+/// Fails if the directory has other content than a cluster's. Returns whether it is that of an earlier release, which wrote no
+/// manifest.
+fn check_directory(dir: &Path) -> Result<bool> {
+    let Some(obstacle) = OwnedDir::obstacle(dir, Purpose::Cluster).usage_at(dir)? else {
+        return Ok(false);
+    };
+    let names = owned::names(dir).usage_at(dir)?;
+    let is_known = |name: &String| {
+        ENTRIES
+            .iter()
+            .any(|entry| entry.trim_end_matches('/') == name)
+    };
+    if names.contains("keeper.log") && names.contains(PROCESSES_FILE) && names.iter().all(is_known)
+    {
+        return Ok(true);
+    }
+    let name = names
+        .iter()
+        .find(|name| !is_known(name))
+        .unwrap_or(&obstacle);
+    Err(format!(
+        "a cluster needs a directory of its own, but this one contains `{name}`"
+    ))
+    .usage_at(dir)
+}
+
+fn claim_directory(dir: &Path) -> Result<OwnedDir> {
+    let lacks_manifest = check_directory(dir)?;
+    let mut owned = OwnedDir::create(dir, Purpose::Cluster).usage_at(dir)?;
+    if lacks_manifest {
+        owned.adopt(&ENTRIES).usage_at(dir)?;
+    }
+    owned.reserve(&ENTRIES).usage_at(dir)?;
+    Ok(owned)
+}
+
 fn start(up: &ClusterUp) -> Result<u8> {
     let dir = &up.place.dir;
+    check_directory(dir)?;
     if let Some(cluster) = read(dir)? {
         return Err(Failure::usage(format!(
             "{}: a cluster is already running (process {}); stop it with `shakedown cluster down`",
@@ -120,7 +162,7 @@ fn start(up: &ClusterUp) -> Result<u8> {
         )));
     }
     system(up)?;
-    std::fs::create_dir_all(dir).usage_at(dir)?;
+    claim_directory(dir)?;
     // A file left by an earlier keeper must not be mistaken for this one's.
     let _ = std::fs::remove_file(file(dir));
     let log = dir.join("keeper.log");
@@ -282,7 +324,9 @@ fn stop(down: &ClusterDown) -> Result<u8> {
     // The servers exit with the keeper.
     process::terminate_foreign(&cluster.keeper, STOP_TIMEOUT)?;
     if down.wipe {
-        std::fs::remove_dir_all(dir)?;
+        let owned = claim_directory(dir)
+            .map_err(|why| why.context("the cluster has stopped, but nothing was removed"))?;
+        owned.release().harness_at(dir)?;
     }
     let ended = serde_json::json!({"ended": cluster.keeper.pid});
     down.place

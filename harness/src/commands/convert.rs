@@ -53,8 +53,9 @@ pub fn run(args: &Convert) -> Result<u8> {
             model: model.clone(),
         }),
     };
-    let sink = history_file::create(&args.to)?;
-    write(&history, header.as_ref(), sink).usage_at(&args.to)?;
+    history_file::write(&args.to, |sink| {
+        write(&history, header.as_ref(), sink).usage_at(&args.to)
+    })?;
     let events = history.events.len();
     if args.output.json && args.to.as_os_str() != "-" {
         println!(

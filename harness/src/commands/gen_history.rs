@@ -52,21 +52,22 @@ pub fn run(args: &GenHistory) -> Result<u8> {
         planted: args.plant,
         seed: args.seed,
     };
-    let sink = history_file::create(&args.to)?;
-    let mut writer = Writer::new(sink, &parameters.header()).usage_at(&args.to)?;
-    let mut written: io::Result<u64> = Ok(0);
-    let write_event = |event| {
-        if let Ok(events) = &mut written {
-            match writer.append(&event) {
-                Ok(()) => *events += 1,
-                Err(error) => written = Err(error),
+    let events = history_file::write(&args.to, |sink| {
+        let mut writer = Writer::new(sink, &parameters.header()).usage_at(&args.to)?;
+        let mut written: io::Result<u64> = Ok(0);
+        let write_event = |event| {
+            if let Ok(events) = &mut written {
+                match writer.append(&event) {
+                    Ok(()) => *events += 1,
+                    Err(error) => written = Err(error),
+                }
             }
-        }
-    };
-    parameters.stream(write_event).map_err(Failure::usage)?;
-    let events = written
-        .and_then(|events| writer.into_inner()?.flush().map(|()| events))
-        .usage_at(&args.to)?;
+        };
+        parameters.stream(write_event).map_err(Failure::usage)?;
+        written
+            .and_then(|events| writer.into_inner()?.flush().map(|()| events))
+            .usage_at(&args.to)
+    })?;
     let (model, seed) = (args.model, args.seed);
     if args.output.json && args.to.as_os_str() != "-" {
         let document = serde_json::json!({

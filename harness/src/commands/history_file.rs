@@ -4,9 +4,11 @@ use crate::exit::{At as _, Failure, Result};
 use crate::flags::Input;
 use checker::formats::{self, Options, ParsedHistory};
 use checker::history::compressed::Frames;
-use std::fs::File;
+use std::fs::{File, Permissions};
 use std::io::{self, BufWriter, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
+use testbed::content;
 
 pub fn options(input: &Input, text_max: Option<u64>) -> Options {
     Options {
@@ -34,15 +36,38 @@ pub fn read(
     reading.map_err(Failure::usage)
 }
 
-/// Creates an output file, compressed if its name ends in `.zst`. The path `-` means standard output.
-pub fn create(path: &Path) -> Result<Box<dyn Write>> {
+/// Calls `fill` to write an output file, compressed if its name ends in `.zst`. The path `-` means standard output.
+///
+/// A history cannot be recorded again, so a file with other content is never replaced.
+pub fn write<T>(path: &Path, fill: impl FnOnce(Box<dyn Write>) -> Result<T>) -> Result<T> {
     if path.as_os_str() == "-" {
-        return Ok(Box::new(BufWriter::new(io::stdout().lock())));
+        return fill(Box::new(BufWriter::new(io::stdout().lock())));
     }
-    let file = File::create(path).usage_at(path)?;
-    Ok(if path.extension().is_some_and(|end| end == "zst") {
-        Box::new(Frames::new(file))
-    } else {
-        Box::new(file)
-    })
+    let sink = |file: File| -> Box<dyn Write> {
+        if path.extension().is_some_and(|end| end == "zst") {
+            Box::new(Frames::new(file))
+        } else {
+            Box::new(file)
+        }
+    };
+    // A pipe, a device and a file from `mktemp` have nothing to lose.
+    if path
+        .metadata()
+        .is_ok_and(|found| !found.is_file() || found.len() == 0)
+    {
+        return fill(sink(File::create(path).usage_at(path)?));
+    }
+    let new = tempfile::Builder::new()
+        .permissions(Permissions::from_mode(0o666))
+        .tempfile_in(path.parent().unwrap_or(Path::new(".")))
+        .map_err(|error| io::Error::from(error.kind()))
+        .usage_at(path)?;
+    let value = fill(sink(new.as_file().try_clone()?))?;
+    let hash = |file: &Path| content::from_file(file).map(|content| content.sha256);
+    if !path.exists() {
+        new.persist_noclobber(path).usage_at(path)?;
+    } else if hash(path).usage_at(path)? != hash(new.path())? {
+        return Err("the file exists; remove it, or choose another name").usage_at(path);
+    }
+    Ok(value)
 }

@@ -1,11 +1,59 @@
 //! Removes a run directory. Files are deleted in an order such that a crash at any point leaves what looks like an
-//! unfinished run, which the next collection finds again.
+//! unfinished run, which the next collection finds again. Files that a user has added to the directory stay.
 
 use super::survey::StoredRun;
 use crate::exit::{At as _, Result};
 use results::dir_lock::DirLock;
 use std::fs;
 use std::io;
+
+/// Everything that shakedown writes into a run directory.
+const ENTRIES: &[&str] = &[
+    "backups.jsonl",
+    "bucket.jsonl",
+    "catch-ups.jsonl",
+    "crash-points.jsonl",
+    "durability.jsonl",
+    "episodes.json",
+    "failed-steps.jsonl",
+    "faults.jsonl",
+    "finding-round.yaml",
+    "finding-scenario.yaml",
+    "finding-timed.yaml",
+    "finding.yaml",
+    "history.jsonl",
+    "history.jsonl.zst",
+    "junit.xml",
+    "log-offsets.jsonl",
+    "nodes",
+    "plots",
+    "probes.jsonl",
+    "processes.jsonl",
+    "recovery.jsonl",
+    "replay.yaml",
+    "replicas.json",
+    "report.html",
+    "results.json",
+    "scenario.yaml",
+    "shakedown.log",
+    "shrink",
+    "simulated-disk.json",
+    "spec.yaml",
+    "status.jsonl",
+    "system",
+    "system.yaml",
+    "traffic.jsonl",
+    "tunnel-breaks.jsonl",
+    "write-probes.jsonl",
+];
+
+/// Returns whether shakedown has written this entry of a run directory, or was killed while it wrote it.
+fn is_own(name: &str) -> bool {
+    let is_temporary = |entry| name.starts_with(entry) && name.ends_with(".tmp");
+    ENTRIES
+        .iter()
+        .any(|entry| name == *entry || is_temporary(*entry))
+}
 
 /// Removes a run. Returns `false` and keeps it if it has been locked since the survey, or if it cannot be healed.
 pub fn remove(run: &StoredRun) -> Result<bool> {
@@ -28,6 +76,11 @@ pub fn remove(run: &StoredRun) -> Result<bool> {
     };
     let entries = fs::read_dir(path).and_then(|entries| entries.collect::<io::Result<Vec<_>>>());
     let mut entries = entries.harness_at(path)?;
+    // The entries of a cached state are the directories of its nodes.
+    let is_state = path.join(crate::run_store::CACHED_STATE).exists();
+    let count = entries.len();
+    entries.retain(|entry| is_state || is_own(&entry.file_name().to_string_lossy()));
+    let has_other_files = entries.len() < count;
     entries.sort_by_key(|entry| deletion_order(&entry.file_name()));
     for entry in entries {
         // Remove a symlink itself, never its target.
@@ -40,7 +93,9 @@ pub fn remove(run: &StoredRun) -> Result<bool> {
         });
         removed.harness_at(path)?;
     }
-    fs::remove_dir(path).harness_at(path)?;
+    if !has_other_files {
+        fs::remove_dir(path).harness_at(path)?;
+    }
     Ok(true)
 }
 

@@ -1,6 +1,6 @@
 //! Finds the runs in a run store and the reasons to keep each.
 //!
-//! Only directories with a `spec.yaml` written by shakedown are runs, and symlinks are not followed. The records of
+//! Only directories with the name of a run and a `spec.yaml` written by shakedown are runs, and symlinks are not followed. The records of
 //! suites and sweeps are never candidates for removal. The directory of a run that never started holds only the harness
 //! log. It is reported too, and marked as empty.
 
@@ -191,6 +191,8 @@ fn group(run: &Path, root: &Path, enclosing: Option<&(PathBuf, Claim)>) -> Strin
 
 /// Returns `None` if the directory is not a shakedown run, and otherwise its start time, if that was recorded.
 fn started(dir: &Path) -> Option<Option<Timestamp>> {
+    // A user may keep a copy of a run's spec in a directory of their own.
+    start_time(dir.file_name()?.to_str()?)?;
     let spec = dir.join("spec.yaml");
     if !fs::symlink_metadata(&spec).ok()?.is_file() {
         return None;

@@ -1,4 +1,6 @@
-//! `shakedown gc` on a store of real runs.
+//! `shakedown gc` on a store of real runs. `other_files` tests what no command may remove.
+
+mod other_files;
 
 use crate::sandbox::Sandbox;
 use serde_json::Value;

@@ -29,8 +29,10 @@ pub struct Scratch {
 impl Scratch {
     pub fn new(parent: Option<&Path>) -> Result<Self> {
         let parent = parent.map_or_else(std::env::temp_dir, Path::to_owned);
+        std::fs::create_dir_all(&parent).with_context(path_context(&parent))?;
         let dir = parent.join(format!("strata-bench-{}", std::process::id()));
-        std::fs::create_dir_all(&dir).with_context(path_context(&dir))?;
+        // An existing directory is not ours to remove, so it is an error.
+        std::fs::create_dir(&dir).with_context(path_context(&dir))?;
         let dir = dir.canonicalize().with_context(path_context(&dir))?;
         let mut remover = Command::new("sh");
         remover.args(["-c", REMOVE, "sh"]).arg(&dir);

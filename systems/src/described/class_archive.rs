@@ -106,7 +106,12 @@ impl Recording {
     }
 }
 
-/// Moves a new archive into the cache, and removes the oldest files there.
+/// Returns whether a file in the cache is an archive, or part of one.
+fn is_archive(name: &str) -> bool {
+    name.ends_with(".jsa") || name.ends_with(".part")
+}
+
+/// Moves a new archive into the cache, and removes the oldest ones there.
 fn install(dumped: &Path, archive: &Path) -> std::io::Result<()> {
     let directory = archive.parent().unwrap_or(Path::new("/"));
     fs::create_dir_all(directory)?;
@@ -118,7 +123,9 @@ fn install(dumped: &Path, archive: &Path) -> std::io::Result<()> {
     let mut files = Vec::new();
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
-        files.push((entry.metadata()?.modified()?, entry.path()));
+        if is_archive(&entry.file_name().to_string_lossy()) {
+            files.push((entry.metadata()?.modified()?, entry.path()));
+        }
     }
     files.sort();
     (files.iter().rev().skip(MAX_ARCHIVES)).try_for_each(|(_, path)| fs::remove_file(path))

@@ -7,7 +7,7 @@ use crate::run_store::remove_data;
 use itertools::Itertools;
 use results::explore::Summary;
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Component, Path};
 use testbed::files;
 
 /// Maximum size of the runs of findings that keep their servers' data.
@@ -35,7 +35,13 @@ pub(super) fn enforce<'a>(
     let newest_first = summary.rounds.iter().rev().map(|round| &*round.run);
     let others = newest_first.filter(|run| !needed.contains(run));
     for run in excess(directory, others, MAX_ROUND_BYTES) {
-        files::remove_dir(&directory.join(run))?;
+        // The records may have been damaged or edited.
+        let is_below = Path::new(run)
+            .components()
+            .all(|part| matches!(part, Component::Normal(_)));
+        if is_below && !run.is_empty() {
+            files::remove_dir(&directory.join(run))?;
+        }
     }
     Ok(())
 }

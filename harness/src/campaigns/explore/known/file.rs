@@ -198,6 +198,13 @@ pub(crate) fn accept(
         if !parse(&text, path).is_ok_and(|parsed| parsed.len() == entries.len() + 1) {
             return Err("cannot append to this file. Write it as a list in which each entry begins with `- `").usage_at(path);
         }
+        for suffix in ["", "-steps"] {
+            let file = directory.join(format!("{}{suffix}.yaml", entry.name));
+            if file.exists() {
+                return Err("the new entry's reproducer would overwrite this file; move it away")
+                    .usage_at(&file);
+            }
+        }
         reproducer.write(&directory, &entry.name)?;
     }
     if fs::read(path).is_ok_and(|bytes| bytes.contains(&b'\r')) {
