@@ -53,7 +53,7 @@ pub struct ClusterUp {
 
 #[derive(Debug, Args)]
 pub struct ClusterDown {
-    /// Remove the cluster's data and logs
+    /// Remove the cluster's directory
     #[arg(long)]
     pub wipe: bool,
     #[command(flatten)]
