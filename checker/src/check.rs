@@ -18,7 +18,21 @@ use std::time::Instant;
 /// A valid verdict becomes unknown if some operation is not covered by any checker, or if the checker has observed
 /// nothing of the history or of a key. An invalid verdict becomes unknown if an uncovered operation could explain the violation. Either
 /// becomes unknown if it depends on a real-time order that the history does not record ([`History::sessions_only`]).
+///
+/// A valid verdict also becomes unknown if it depends on ignoring a read that returned nil, unless the history was read with
+/// [`NilReads::Unknown`](crate::formats::NilReads::Unknown).
 pub fn check_all(
+    history: &History,
+    checkers: &[Box<dyn Checker>],
+    budget: Budget,
+) -> BTreeMap<String, Verdict> {
+    let mut verdicts = check_each(history, checkers, budget);
+    let check_again = |literal: &History| check_each(literal, checkers, budget);
+    crate::nil_reads::confirm(history, &mut verdicts, check_again);
+    verdicts
+}
+
+fn check_each(
     history: &History,
     checkers: &[Box<dyn Checker>],
     budget: Budget,

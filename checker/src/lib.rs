@@ -59,6 +59,7 @@ mod meter;
 pub mod model;
 #[cfg(any(feature = "formats", feature = "generate"))]
 mod names;
+mod nil_reads;
 #[cfg(feature = "page")]
 pub mod page;
 mod prefixes;

@@ -1,7 +1,8 @@
 //! Checks files without building their [`History`]: events are streamed, and session formats use a compact table.
 
 use super::{Format, Options, ReadError, read_in_parts, sessions, sessions_note};
-use crate::history::{IGNORED_NIL_READ, elements};
+use crate::history::elements;
+use crate::nil_reads::{self, LateNilReads};
 use crate::stats::{self, Counts};
 use crate::transactions::CommitOrder;
 use crate::{
@@ -157,6 +158,12 @@ pub fn check_stream(
         (checked.format, checked.truncated, checked.notes) = (part.format, truncated, part.notes);
         checked.events += events.len();
         events.iter().for_each(|event| stream.observe(event));
+        // Only this format ignores reads by default, and the search for them remembers every key.
+        if part.format == Format::JepsenEdn {
+            events
+                .iter()
+                .for_each(|event| stream.observe_nil_read(event));
+        }
         progress(checked.events);
         is_final = stream.first_unchecked.is_some()
             || stream
@@ -185,6 +192,9 @@ struct Stream {
     online_checkers: Vec<(String, Box<dyn OnlineChecker>)>,
     counts: Vec<(&'static str, Counts)>,
     has_ignored_nil_reads: bool,
+    late_nil_reads: LateNilReads,
+    /// The index of the first of these. A stream cannot be checked again with it.
+    first_late_nil_read: Option<u64>,
     /// Describes the first operation that no checker covers. Later events cannot be checked.
     first_unchecked: Option<String>,
 }
@@ -204,6 +214,8 @@ impl Stream {
             checkers,
             counts: Vec::new(),
             has_ignored_nil_reads: false,
+            late_nil_reads: LateNilReads::default(),
+            first_late_nil_read: None,
             first_unchecked: None,
         })
     }
@@ -234,7 +246,7 @@ impl Stream {
                 !is_covered(Some(ret))
             }
             Phase::Fail(reason) => {
-                self.has_ignored_nil_reads |= *reason.0 == *IGNORED_NIL_READ;
+                self.has_ignored_nil_reads |= reason.is_ignored_nil_read();
                 (*fail, *info) = (*fail + 1, info.saturating_sub(1));
                 false
             }
@@ -252,6 +264,12 @@ impl Stream {
             self.online_checkers
                 .iter_mut()
                 .for_each(|(_, watch)| watch.observe(event));
+        }
+    }
+
+    fn observe_nil_read(&mut self, event: &Event) {
+        if self.first_late_nil_read.is_none() && self.late_nil_reads.observe(event) {
+            self.first_late_nil_read = Some(event.index);
         }
     }
 
@@ -284,7 +302,16 @@ impl Stream {
                 {
                     (name, stats::nothing_succeeded(true))
                 }
-                verdict => (name, verdict),
+                verdict => match self.first_late_nil_read {
+                    Some(index) if verdict.valid == crate::Validity::Valid => {
+                        let reason = format!(
+                            "the read at index {index} returned nil after its register had a value; {}",
+                            nil_reads::ADVICE
+                        );
+                        (name, Verdict::unknown(reason))
+                    }
+                    _ => (name, verdict),
+                },
             });
         let mut verdicts: BTreeMap<_, _> = verdicts.chain([("stats".to_owned(), stats)]).collect();
         verdicts.values_mut().for_each(elements::restore);

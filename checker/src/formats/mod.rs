@@ -96,8 +96,8 @@ pub enum NilReads {
 pub struct Options {
     /// The file format. By default it is detected from the file's name and first bytes.
     pub format: Option<Format>,
-    /// How to interpret nil reads. The default is `Unknown` for Jepsen's EDN, unless the [model](read_for_model) gives
-    /// nil a meaning, and `Seen` for all other formats.
+    /// How to interpret nil reads. The default is `Seen`, except in Jepsen's EDN with a [model](read_for_model) that gives nil no
+    /// meaning. There they are ignored, and the verdict is unknown if that hides a violation.
     pub nil_reads: Option<NilReads>,
     /// Maximum number of uncompressed bytes to read. A history needs about as much memory.
     pub text_max: Option<u64>,
@@ -205,7 +205,7 @@ fn read_into(
     let mut text = text.take(options.text_max.unwrap_or(u64::MAX));
     let expected = Expected::new(model.unwrap_or_default());
     let nil_reads = match (options.nil_reads, format) {
-        (Some(NilReads::Unknown), _) => NilPolicy::Ignore,
+        (Some(NilReads::Unknown), _) => NilPolicy::Wildcard,
         (None, Format::JepsenEdn) if !expected.uses_nil => NilPolicy::Ignore,
         (None, _) if expected.shape == Shape::Counter => NilPolicy::Zero,
         _ => NilPolicy::Keep,

@@ -7,7 +7,7 @@
 use super::datum::malformed;
 use super::expected::Shape;
 use crate::history::elements;
-use crate::history::{IGNORED_NIL_READ, Operation};
+use crate::history::{IGNORED_NIL_READ, Operation, WILDCARD_NIL_READ};
 use crate::{History, Key, Mop, MopResult, Op, Phase, Reason, Ret, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -358,8 +358,10 @@ fn as_value(items: &[i64]) -> Value {
 #[derive(Clone, Copy)]
 pub enum NilPolicy {
     Keep,
-    /// Treat it as failed, as Knossos does.
+    /// Treat it as failed, as Knossos does, unless that changes the verdict. See [`crate::nil_reads`].
     Ignore,
+    /// Treat it as failed in any case.
+    Wildcard,
     /// Treat it as a read of 0 from a counter that has no adds yet.
     Zero,
 }
@@ -370,6 +372,7 @@ impl NilPolicy {
         let replacement = match self {
             NilPolicy::Keep => return None,
             NilPolicy::Ignore => Phase::Fail(Reason::new(IGNORED_NIL_READ)),
+            NilPolicy::Wildcard => Phase::Fail(Reason::new(WILDCARD_NIL_READ)),
             NilPolicy::Zero => Phase::Ok(Ret::Value(Value::Int(0))),
         };
         let mut count = 0;
@@ -380,6 +383,6 @@ impl NilPolicy {
                 count += 1;
             }
         }
-        (count > 0 && matches!(self, NilPolicy::Ignore)).then(|| format!("reads that returned nil were ignored, as in Knossos ({count} in total); --nil-reads seen checks them"))
+        (count > 0 && matches!(self, NilPolicy::Ignore | NilPolicy::Wildcard)).then(|| format!("reads that returned nil were ignored, as in Knossos ({count} in total); --nil-reads seen checks them"))
     }
 }

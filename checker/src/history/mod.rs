@@ -30,6 +30,9 @@ pub use crate::compat::history::*;
 /// The failure reason of an ignored nil read, as in Knossos. It is stored in converted history files.
 pub(crate) const IGNORED_NIL_READ: &str = "nil: nothing is known of it";
 
+/// The same for a read that the user has asked to ignore, and that therefore casts no doubt on a verdict.
+pub(crate) const WILDCARD_NIL_READ: &str = "nil: it stands for any value";
+
 /// Identifies a logical client. As in Jepsen, a process never invokes again after an unknown outcome; its worker
 /// continues with a new process id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -348,6 +351,11 @@ impl Mop {
 impl Reason {
     pub fn new(text: impl Into<Arc<str>>) -> Self {
         Self(text.into())
+    }
+
+    /// Returns whether it is that of a read which is ignored because it returned nil.
+    pub(crate) fn is_ignored_nil_read(&self) -> bool {
+        [IGNORED_NIL_READ, WILDCARD_NIL_READ].contains(&&*self.0)
     }
 
     /// Returns the code, which is the part before the first `:`.

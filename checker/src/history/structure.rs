@@ -268,7 +268,7 @@ impl<'a> Operation<'a> {
     /// Returns whether this is a read that is ignored because it returned nil, as in Knossos.
     pub(crate) fn is_ignored_nil_read(&self) -> bool {
         self.failure()
-            .is_some_and(|reason| *reason.0 == *super::IGNORED_NIL_READ)
+            .is_some_and(|reason| reason.is_ignored_nil_read())
     }
 
     /// Returns whether the outcome is unknown.
