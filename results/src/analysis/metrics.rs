@@ -10,11 +10,13 @@ use crate::analysis::measure::{
 };
 use crate::analysis::statistics::censored::{self, Reading};
 use crate::analysis::statistics::median;
+use crate::records::definitions::Definitions;
 use std::fmt;
 
 #[doc(hidden)]
 pub use crate::compat::analysis_metrics::*;
 
+/// The metrics that [`Definitions::FromDueTime`] has changed.
 const CORRECTED: [&str; 12] = [
     "latency.p50",
     "latency.p99",
@@ -117,6 +119,17 @@ impl Metric {
     #[doc(hidden)]
     pub fn was_corrected(&self) -> bool {
         CORRECTED.contains(&self.name)
+    }
+
+    /// Returns the version that introduced the definition which it has in `version`. Two values can be compared if this is equal.
+    pub fn definition_in(&self, version: Definitions) -> Definitions {
+        if version >= Definitions::WithTimeouts && self.name.starts_with("latency.") {
+            Definitions::WithTimeouts
+        } else if version >= Definitions::FromDueTime && CORRECTED.contains(&self.name) {
+            Definitions::FromDueTime
+        } else {
+            Definitions::Original
+        }
     }
 
     pub fn by_name(name: &str) -> Option<&'static Metric> {
@@ -236,15 +249,20 @@ fn operations(results: &Results) -> Option<&Quantiles> {
     (all.n > 0).then_some(all)
 }
 
-/// Returns a quantile of the clients' latency, which is a lower bound if they could not reach their rate.
+/// Returns a quantile of the clients' latency, which is a lower bound if they could not reach their rate, or if it falls among the
+/// requests that timed out.
 fn latency(results: &Results, quantile: fn(&Quantiles) -> f64) -> Option<Reading> {
     let is_saturated = results.latency.pacing() == Some(Pacing::Saturated);
-    Some(Reading::new(quantile(operations(results)?), is_saturated))
+    let ms = quantile(results.latency.operations.get("all")?);
+    let timeouts = results.latency.timeouts.unwrap_or_default().operations;
+    Some(Reading::new(ms, is_saturated || timeouts.censor(ms)))
 }
 
-fn probed_writes(results: &Results) -> Option<&Quantiles> {
-    let writes = results.latency.probes.get("write")?;
-    (writes.n > 0).then_some(writes)
+/// Returns a quantile of the latency of the probes that wrote.
+fn write_latency(results: &Results, quantile: fn(&Quantiles) -> f64) -> Option<Reading> {
+    let ms = quantile(results.latency.probes.get("write")?);
+    let timeouts = results.latency.timeouts.unwrap_or_default().probe_writes;
+    Some(Reading::new(ms, timeouts.censor(ms)))
 }
 
 fn load_seconds(results: &Results) -> Option<f64> {
@@ -262,8 +280,8 @@ fn outage(results: &Results, statistic: fn(&Lane) -> f64) -> Option<Reading> {
 
 fn stalled_connections(results: &Results) -> Option<f64> {
     let availability = &results.availability;
-    let is_watched =
-        availability.by_connection.contains_key("kept") && !results.has_earlier_definitions();
+    let is_watched = availability.by_connection.contains_key("kept")
+        && results.latency.definitions() > Definitions::Original;
     let stalled = availability.by_connection.get(STALLED);
     is_watched.then(|| stalled.map_or(0.0, |lane| lane.outages.total_ms))
 }
@@ -311,35 +329,33 @@ pub const ALL: &[Metric] = &[
     ),
     censored_time(
         "latency.p50",
-        "median latency of successful client operations, from when they were due",
+        "median latency of client operations, from when they were due, with timeouts",
         |r| latency(r, |all| all.p50_ms),
     ),
     censored_time(
         "latency.p99",
-        "99th percentile latency of successful client operations, from when they were due",
+        "99th percentile latency of client operations, from when they were due, with timeouts",
         |r| latency(r, |all| all.p99_ms),
     ),
     censored_time(
         "latency.p99_9",
-        "99.9th percentile latency of successful client operations, from when they were due",
+        "99.9th percentile latency of client operations, from when they were due, with timeouts",
         |r| latency(r, |all| all.p99_9_ms),
     ),
     censored_time(
         "latency.max",
-        "maximum latency of successful client operations, from when they were due",
+        "maximum latency of client operations, from when they were due, with timeouts",
         |r| latency(r, |all| all.max_ms),
     ),
-    lower(
+    censored_time(
         "latency.write_p50",
-        Unit::Time,
-        "median latency of successful probe writes (open loop: timed from the scheduled send)",
-        |r| Some(probed_writes(r)?.p50_ms),
+        "median latency of probe writes, with timeouts (open loop: timed from the scheduled send)",
+        |r| write_latency(r, |writes| writes.p50_ms),
     ),
-    lower(
+    censored_time(
         "latency.write_p99",
-        Unit::Time,
-        "99th percentile latency of successful probe writes (open loop: timed from the scheduled send)",
-        |r| Some(probed_writes(r)?.p99_ms),
+        "99th percentile latency of probe writes, with timeouts (open loop: timed from the scheduled send)",
+        |r| write_latency(r, |writes| writes.p99_ms),
     ),
     higher(
         "availability.served",

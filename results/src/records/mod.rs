@@ -4,6 +4,7 @@ pub mod backups;
 pub(crate) mod bucket;
 pub mod campaign;
 pub mod conclusion;
+pub mod definitions;
 pub mod diagnosis;
 pub mod dir_lock;
 pub(crate) mod experiment;

@@ -114,6 +114,8 @@ pub struct Run {
     /// Number of seconds after which a response counts as late. It is 0 in older runs.
     #[serde(default)]
     pub late_after_s: f64,
+    /// Timeout of the clients' operations, in seconds. It is 0 in older runs.
+    pub deadline_s: f64,
     /// Number of concurrent clients. It is 0 in older runs. See [`Run::node_of_process`].
     #[serde(default)]
     pub clients: u64,

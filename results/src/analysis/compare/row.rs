@@ -5,6 +5,7 @@ use crate::analysis::metrics::{self, Better, Metric, Unit};
 use crate::analysis::statistics::censored::{self, Reading};
 use crate::analysis::statistics::family::{self, Design, Measure};
 use crate::analysis::statistics::{Interval, bootstrap, mean, median, student};
+use crate::records::definitions::Definitions;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -167,13 +168,17 @@ pub(super) fn rows(
     });
     let all: Vec<MetricSamples> = all.filter(MetricSamples::is_measured).collect();
     // Metrics that cannot be tested are excluded from the multiple-testing correction.
-    let has_earlier_definitions = base
+    let versions = base
         .iter()
         .chain(new)
-        .any(|entry| entry.results.has_earlier_definitions());
+        .map(|entry| entry.results.latency.definitions());
+    let oldest = versions.min().unwrap_or(Definitions::CURRENT);
+    let was_corrected = |metric: &Metric| {
+        metric.definition_in(oldest) != metric.definition_in(Definitions::CURRENT)
+    };
     let refusal = |samples: &MetricSamples| match refused {
         Some(reason) => Some(reason.to_owned()),
-        None if has_earlier_definitions && samples.metric.was_corrected() => {
+        None if was_corrected(samples.metric) => {
             Some("its definition was corrected after some of these runs".to_owned())
         }
         None => samples.refusal(alpha),

@@ -3,11 +3,15 @@
 //! Both count from when a request was due. Probes have a fixed schedule. Clients wait for their responses, so during a stall they
 //! do not send the requests that are due (coordinated omission). Those are added with the time that they would have waited,
 //! as HdrHistogram's correction does.
+//!
+//! A request that timed out counts too, with at least its deadline. Otherwise a store would look the faster, the more requests it
+//! never responds to.
 
 use super::availability::in_load;
 use super::pace;
 use super::quantiles::{Latencies, Quantiles};
-use crate::records::recorded::Recorded;
+use crate::records::definitions::Definitions;
+use crate::records::recorded::{Recorded, Run};
 use checker::Phase;
 use checker::history::observed::Connection;
 use serde::{Deserialize, Serialize};
@@ -15,14 +19,48 @@ use std::collections::{BTreeMap, HashMap};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Latency {
-    /// Latency of the successful operations of the load phase, by operation name and in total (`all`). `n` counts only the
-    /// requests that were sent.
+    /// Latency of the operations of the load phase that succeeded or timed out, by operation name and in total (`all`). `n`
+    /// counts only the successful ones.
     pub operations: BTreeMap<String, Quantiles>,
-    /// Open-loop latency of the successful probes of the load phase, for `read`, `write` and each kind of connection.
+    /// Open-loop latency of such probes, for `read`, `write` and each kind of connection.
     pub probes: BTreeMap<String, Quantiles>,
     pub operations_loop: String,
     pub probes_loop: String,
+    /// `None` in the results of 0.3.0 and earlier, whose latencies leave these requests out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeouts: Option<AllTimeouts>,
 }
+
+/// The requests of the load phase that timed out.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct AllTimeouts {
+    pub operations: Timeouts,
+    pub probe_writes: Timeouts,
+}
+
+/// The requests of one kind that timed out.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Timeouts {
+    pub n: u64,
+    /// The shortest latency with which one of them counts.
+    pub min_ms: Option<f64>,
+}
+
+impl Timeouts {
+    fn add(&mut self, latency_ns: u64) {
+        let ms = super::ms(latency_ns);
+        self.n += 1;
+        self.min_ms = Some(self.min_ms.map_or(ms, |min| min.min(ms)));
+    }
+
+    /// Returns whether a quantile is only a lower bound, because it might be higher if these requests had been waited for.
+    pub(crate) fn censor(&self, quantile_ms: f64) -> bool {
+        self.min_ms.is_some_and(|min| quantile_ms >= min)
+    }
+}
+
+/// The shortest deadline of a probe, in nanoseconds.
+const MIN_PROBE_DEADLINE: u64 = 1_000_000_000;
 
 /// How the latency of the clients was measured. [`Latency::operations_loop`] stores it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,6 +84,20 @@ impl Pacing {
 }
 
 impl Latency {
+    /// Returns whether an error says that a request, or the connection for it, timed out.
+    pub(crate) fn is_timeout(error: &str) -> bool {
+        error.split(':').next() == Some("timeout") || error == "connect: timed out"
+    }
+
+    /// Returns the definitions by which the metrics of its run were measured. Each version has changed those of the latency.
+    pub fn definitions(&self) -> Definitions {
+        match (self.pacing(), self.timeouts) {
+            (None, _) => Definitions::Original,
+            (Some(_), None) => Definitions::FromDueTime,
+            (Some(_), Some(_)) => Definitions::WithTimeouts,
+        }
+    }
+
     /// Returns `None` for the results of 0.2.0 and earlier, which ignored the requests that a stall delayed.
     pub(crate) fn pacing(&self) -> Option<Pacing> {
         let mut all = [Pacing::AtRate, Pacing::Saturated, Pacing::Unpaced].into_iter();
@@ -62,6 +114,21 @@ pub(crate) struct Completion<'a> {
     pub is_write: bool,
     pub f: &'static str,
     pub phase: &'a Phase,
+}
+
+impl Completion<'_> {
+    /// Returns the latency with which it counts, or `None` if it failed without timing out.
+    pub fn counted_latency(&self, run: &Run) -> Option<u64> {
+        let deadline = (run.deadline_s * 1e9) as u64;
+        match self.phase {
+            Phase::Ok(_) => Some(self.latency),
+            Phase::Fail(error) | Phase::Info(error) => {
+                let has_run_out = deadline > 0 && self.latency >= deadline;
+                (has_run_out || Latency::is_timeout(&error.0)).then(|| self.latency.max(deadline))
+            }
+            Phase::Invoke => None,
+        }
+    }
 }
 
 /// Returns the completed operations in completion order.
@@ -102,30 +169,47 @@ pub(super) fn latency(recorded: &Recorded, rate: Option<f64>, pacing: Pacing) ->
     ) -> &'h mut Latencies {
         histograms.entry(name).or_insert_with(Latencies::new)
     }
-    let is_counted = |completion: &Completion| {
-        matches!(completion.phase, Phase::Ok(_)) && completion.at <= recorded.marks.load_end
+    let counted_latency = |completion: &Completion| {
+        let is_in_load = completion.at <= recorded.marks.load_end;
+        is_in_load.then(|| completion.counted_latency(&recorded.run))?
     };
-    for completion in completions(recorded).filter(is_counted) {
+    let mut timeouts = AllTimeouts::default();
+    for completion in completions(recorded) {
+        let Some(latency_ns) = counted_latency(&completion) else {
+            continue;
+        };
+        let is_served = matches!(completion.phase, Phase::Ok(_));
+        if !is_served {
+            timeouts.operations.add(latency_ns);
+        }
         for name in [completion.f, "all"] {
-            histogram(&mut operations, name).record(completion.latency);
+            histogram(&mut operations, name).record(latency_ns, is_served);
         }
     }
     for omitted in rate
         .into_iter()
         .flat_map(|rate| pace::omitted(recorded, rate))
     {
-        if is_counted(&omitted.next) {
+        if let Some(latency_ns) = counted_latency(&omitted.next) {
             for name in [omitted.next.f, "all"] {
-                histogram(&mut operations, name)
-                    .record_omitted(omitted.wait + omitted.next.latency);
+                histogram(&mut operations, name).record(omitted.wait + latency_ns, false);
             }
         }
     }
-    for probe in in_load(recorded).filter(|probe| probe.ok) {
-        let latency_ns = probe.done.saturating_sub(probe.intended);
+    for probe in in_load(recorded) {
+        let mut latency_ns = probe.done.saturating_sub(probe.intended);
+        if !probe.ok {
+            if !probe.error.as_deref().is_some_and(Latency::is_timeout) {
+                continue;
+            }
+            latency_ns = latency_ns.max(MIN_PROBE_DEADLINE);
+            if probe.write {
+                timeouts.probe_writes.add(latency_ns);
+            }
+        }
         let kind = if probe.write { "write" } else { "read" };
         for name in [kind, connection_name(probe.connection)] {
-            histogram(&mut probes, name).record(latency_ns);
+            histogram(&mut probes, name).record(latency_ns, probe.ok);
         }
     }
     let quantiles = |histograms: BTreeMap<&str, Latencies>| {
@@ -139,6 +223,7 @@ pub(super) fn latency(recorded: &Recorded, rate: Option<f64>, pacing: Pacing) ->
         probes: quantiles(probes),
         operations_loop: pacing.description().into(),
         probes_loop: "open: timed from the intended send".into(),
+        timeouts: Some(timeouts),
     }
 }
 

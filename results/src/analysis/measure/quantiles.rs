@@ -5,9 +5,10 @@ use crate::analysis::statistics::nearest_rank;
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 
-/// Quantiles of many latencies, in milliseconds. All are zero if `n` is zero.
+/// Quantiles of many latencies, in milliseconds. All are zero if there are none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Quantiles {
+    /// Number of successful requests.
     pub n: u64,
     pub p50_ms: f64,
     pub p90_ms: f64,
@@ -41,8 +42,8 @@ pub struct Distribution {
 #[derive(Clone, Debug)]
 pub(crate) struct Latencies {
     histogram: Histogram<u64>,
-    /// Number of values that stand for requests which were due, but not sent.
-    omitted: u64,
+    /// Number of values of successful requests. The others timed out, or were due but not sent.
+    served: u64,
 }
 
 impl Latencies {
@@ -51,18 +52,14 @@ impl Latencies {
             .expect("constant bounds that hdrhistogram accepts");
         Self {
             histogram,
-            omitted: 0,
+            served: 0,
         }
     }
 
-    pub fn record(&mut self, nanoseconds: u64) {
+    pub fn record(&mut self, nanoseconds: u64, is_served: bool) {
         self.histogram
             .saturating_record(nanoseconds.div_ceil(1_000));
-    }
-
-    pub fn record_omitted(&mut self, nanoseconds: u64) {
-        self.record(nanoseconds);
-        self.omitted += 1;
+        self.served += u64::from(is_served);
     }
 
     pub fn quantiles(&self) -> Quantiles {
@@ -71,7 +68,7 @@ impl Latencies {
             return Quantiles::default();
         }
         Quantiles {
-            n: self.histogram.len() - self.omitted,
+            n: self.served,
             p50_ms: at(0.5),
             p90_ms: at(0.9),
             p99_ms: at(0.99),
@@ -137,7 +134,7 @@ mod tests {
     fn quantiles_of_a_thousand_known_latencies_are_exact_to_three_digits() {
         let mut latencies = Latencies::new();
         for n in 1..=1_000u64 {
-            latencies.record(n * 1_000_000);
+            latencies.record(n * 1_000_000, true);
         }
         let q = latencies.quantiles();
         assert_eq!(q.n, 1_000);
@@ -155,7 +152,7 @@ mod tests {
     #[test]
     fn a_latency_beyond_the_range_is_clamped() {
         let mut latencies = Latencies::new();
-        latencies.record(u64::MAX);
+        latencies.record(u64::MAX, true);
         assert!(latencies.quantiles().max_ms >= 3_600_000.0);
     }
 

@@ -289,6 +289,50 @@ fn latency_counts_from_when_a_request_was_due() {
 }
 
 #[test]
+fn a_request_that_timed_out_counts_with_at_least_its_deadline() {
+    // Of 100 requests that take 3 ms, five fail with this error after this time.
+    let measure = |error: &str, after_ms: u64| {
+        let mut recorded = quiet_run();
+        recorded.run.deadline_s = 1.0;
+        for number in 0..100 {
+            let (ms, end) = match number % 20 {
+                0 => (after_ms, Phase::Info(checker::Reason::new(error))),
+                _ => (3, Phase::Ok(Ret::Done)),
+            };
+            for (ms, phase) in [(number, Phase::Invoke), (number + ms, end)] {
+                recorded.history.events.push(Event {
+                    index: recorded.history.events.len() as u64,
+                    time: ms * MS,
+                    process: ProcessId(number),
+                    phase,
+                    op: Op::Read { key: Key::Int(0) },
+                });
+            }
+        }
+        measure_with(&recorded, &Supplement::default())
+    };
+    for (error, after_ms, expected_ms) in [
+        ("timeout", 1_200, 1_200.0),
+        ("connect: timed out", 500, 1_000.0),
+        ("status 504", 1_100, 1_100.0),
+    ] {
+        let results = measure(error, after_ms);
+        assert_near(&results, "latency.p50", 3, 0);
+        for metric in ["latency.p99", "latency.max"] {
+            let found = reading(&results, metric);
+            assert!(!found.is_exact(), "{error}");
+            assert!(
+                (found.known() - expected_ms).abs() < 2.0,
+                "{error}: {found:?}"
+            );
+        }
+        // The throughput is derived from this.
+        assert_eq!(results.latency.operations["all"].n, 95);
+    }
+    assert_near(&measure("connect: refused", 500), "latency.max", 3, 0);
+}
+
+#[test]
 fn a_rate_that_was_not_reached_is_reported_and_leaves_only_lower_bounds() {
     let results = closed_loop(|_| 8);
     assert!(!reading(&results, "latency.p99").is_exact());

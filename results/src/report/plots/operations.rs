@@ -6,9 +6,9 @@ use super::timeline::Timeline;
 use crate::amounts::duration;
 use crate::report::draw::{Axis, Color, Line, Plot, Point};
 
-/// Plots the latency of successful operations on a logarithmic scale.
+/// Plots the latency of the operations that succeeded or timed out, on a logarithmic scale.
 pub(super) fn latency(series: &Series, time: &Timeline) -> Plot {
-    let title = "Latency of successful operations over time: median, p99 and maximum";
+    let title = "Latency of operations over time: median, p99 and maximum";
     let key = [
         ("p50", Color::Blue),
         ("p99", Color::Red),

@@ -18,7 +18,7 @@ pub struct Series {
     pub bin_s: f64,
     /// Position of the time axis in the plots: its left edge, its right edge, and the width of the whole plot.
     pub scale: [i32; 3],
-    /// Latency of successful operations in milliseconds.
+    /// Latency of the operations that succeeded or timed out, in milliseconds.
     pub p50: Vec<Option<f64>>,
     pub p99: Vec<Option<f64>>,
     pub max: Vec<Option<f64>>,
@@ -48,9 +48,7 @@ impl Series {
             };
             if let Some(bin) = time.bin_of(completion.at) {
                 outcome_counts[outcome][bin] += 1;
-                if outcome == 0 {
-                    latencies[bin].push(completion.latency);
-                }
+                latencies[bin].extend(completion.counted_latency(&recorded.run));
             }
         }
         for bin in &mut latencies {

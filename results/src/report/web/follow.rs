@@ -1,6 +1,7 @@
 //! Aggregates the records of a run in progress, line by line. Memory use grows with the duration of the run, not with
 //! its number of operations.
 
+use crate::analysis::measure::Latency;
 use crate::report::plots::Series;
 use checker::history::faults::FaultRecord;
 use hdrhistogram::Histogram;
@@ -32,7 +33,7 @@ pub struct Follow {
 #[derive(Clone, Debug, Default)]
 struct Second {
     outcome_counts: [u64; 3],
-    /// Latencies of the successful operations, in microseconds.
+    /// Latencies of the operations that succeeded or timed out, in microseconds.
     latencies: Option<Histogram<u32>>,
     longest: u64,
 }
@@ -44,6 +45,7 @@ struct Line<'a> {
     time: u64,
     #[serde(rename = "type")]
     kind: &'a str,
+    error: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -85,7 +87,8 @@ impl Follow {
         }
         let second = &mut self.seconds[at];
         second.outcome_counts[outcome] += 1;
-        if let (0, Some(started_at)) = (outcome, started_at) {
+        let is_counted = outcome == 0 || line.error.as_deref().is_some_and(Latency::is_timeout);
+        if let (true, Some(started_at)) = (is_counted, started_at) {
             let latency = line.time.saturating_sub(started_at);
             second.longest = second.longest.max(latency);
             let latencies = second.latencies.get_or_insert_with(latencies);
