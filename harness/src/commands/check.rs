@@ -1,7 +1,7 @@
 //! `shakedown check`: checks a history file in any supported format.
 
 use super::history_file;
-use crate::exit::{At as _, Failure, Result, code_of};
+use crate::exit::{At as _, Failure, Result};
 use crate::flags::{CheckLimits, Input, Output, heading};
 use crate::run::{evaluation, watchdog};
 use crate::spec::Size;
@@ -11,6 +11,7 @@ use checker::formats::{self, FileVerdicts, ParsedHistory};
 use checker::{Budget, Checker, History, Validity, Verdict};
 use clap::Args;
 use nix::sys::prctl::set_thp_disable;
+use results::conclusion::{Conclusion, Status, Subject};
 use results::explanation::Source;
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
@@ -58,12 +59,18 @@ pub fn run(args: &Check) -> Result<u8> {
     if args.stream {
         default.time = Duration::MAX;
     }
-    let budget = Budget {
+    let requested = Budget {
         time: args.limits.check_time.map_or(default.time, |span| span.0),
         memory: args
             .limits
             .check_memory
             .map_or(default.memory, |size| size.0 as usize),
+    };
+    let budget = watchdog::within_allocation_limit(requested);
+    let limit = if budget == requested {
+        "--check-memory"
+    } else {
+        "the limit of `ulimit -v` or `-d`"
     };
     progress.phase("read", &args.history.display().to_string());
     let started_at = Instant::now();
@@ -97,7 +104,7 @@ pub fn run(args: &Check) -> Result<u8> {
     let incomplete = match () {
         () if events == 0 => Some("the history has no operations: nothing was tested".to_owned()),
         () if cut => Some(format!(
-            "only the first {} of text were read and checked; raise --check-memory, or use --stream",
+            "only the first {} of text were read and checked; raise {limit}, or use --stream",
             Size(budget.memory as u64)
         )),
         () if truncated => Some(
@@ -110,25 +117,30 @@ pub fn run(args: &Check) -> Result<u8> {
     if let Some(path) = &args.explain {
         explain(path, args, &model, events, &verdicts)?;
     }
-    let worst = verdicts
-        .values()
-        .map(|verdict| verdict.valid)
-        .max()
-        .unwrap_or(Validity::Unknown);
+    let mut conclusion = Conclusion::default();
+    for (name, verdict) in &verdicts {
+        conclusion.add(
+            Subject::Check,
+            name,
+            verdict.valid.into(),
+            verdict.first_line(),
+        );
+    }
+    let status = conclusion.status();
     progress.finish();
     let document = serde_json::json!({
-        "valid": worst, "model": model, "format": format.name(),
+        "valid": status, "conclusion": conclusion, "model": model, "format": format.name(),
         "events": events, "truncated": truncated,
         "notes": notes, "checks": verdicts,
         "seconds": check_duration.as_secs_f64(), "memory_max": watchdog::peak_resident_bytes(),
     });
     args.output.print(&document, || {
-        print(&model, events, &verdicts, worst);
+        print(&model, events, &verdicts, status);
         for note in &notes {
             println!("  note: {}", shown::inline(note));
         }
     })?;
-    Ok(code_of(worst))
+    Ok(status.exit_code())
 }
 
 fn stream(args: &Check, budget: Budget, report_progress: &dyn Fn(&str)) -> Result<FileVerdicts> {
@@ -314,10 +326,10 @@ fn explain(
     std::fs::write(path, results::explanation::page(&source, verdicts)).usage_at(path)
 }
 
-fn print(model: &str, events: usize, verdicts: &BTreeMap<String, Verdict>, worst: Validity) {
+fn print(model: &str, events: usize, verdicts: &BTreeMap<String, Verdict>, status: Status) {
     let model = shown::abbreviate(model, MAX_MODEL_CHARS);
     let model = shown::inline(&model);
-    println!("{worst}: {events} events, model {model}");
+    println!("{status}: {events} events, model {model}");
     for (name, verdict) in verdicts {
         match verdict.first_line() {
             "" => println!("  {name}: {}", verdict.valid),

@@ -3,6 +3,7 @@
 
 use itertools::Itertools;
 use nix::sched::{CpuSet, sched_getaffinity};
+use nix::sys::resource::{RLIM_INFINITY, Resource, getrlimit};
 use std::fs;
 use testbed::process::cgroup;
 
@@ -39,6 +40,22 @@ pub fn free_memory() -> Option<u64> {
     on_machine
         .into_iter()
         .chain(cgroup::OWN.free_memory())
+        .min()
+}
+
+/// Returns how many bytes this process may allocate in all, if `ulimit -v` or `ulimit -d` limits that. An allocation beyond such a
+/// limit aborts the program.
+pub(crate) fn allocation_limit() -> Option<u64> {
+    let limit = |resource| {
+        let (soft, _) = getrlimit(resource).ok()?;
+        (soft != RLIM_INFINITY).then_some(soft)
+    };
+    // The program's code counts against the limit of the address space.
+    let code = ["VmExe", "VmLib"].map(|name| bytes("/proc/self/status", name).unwrap_or(0));
+    let address_space = limit(Resource::RLIMIT_AS).map(|all| all.saturating_sub(code.iter().sum()));
+    address_space
+        .into_iter()
+        .chain(limit(Resource::RLIMIT_DATA))
         .min()
 }
 

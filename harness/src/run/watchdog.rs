@@ -5,7 +5,8 @@
 //! sends its intermediate results. When a limit is reached, that thread is abandoned, and the process is expected to
 //! exit soon.
 
-use super::machine::bytes;
+use super::machine::{allocation_limit, bytes};
+use checker::Budget;
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 
@@ -14,6 +15,10 @@ pub use crate::compat::run_watchdog::*;
 
 /// Interval between checks of the time and memory limits.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// A history and the budget of its checks may each be this fraction of what the process may allocate. The events of a history take
+/// several times the size of its text, and the allocator reserves more than it uses.
+const ALLOCATION_LIMIT_DIVISOR: u64 = 8;
 
 /// The limits that the watchdog enforces.
 #[derive(Clone, Copy, Debug)]
@@ -56,6 +61,18 @@ pub fn within<T: Send + 'static>(
             }
         }
     }
+}
+
+/// Returns the largest history, and the largest budget, that fits under `ulimit -v` and `ulimit -d`.
+pub(super) fn max_affordable_bytes() -> Option<u64> {
+    Some(allocation_limit()? / ALLOCATION_LIMIT_DIVISOR)
+}
+
+/// Lowers a budget so that a check gives up before an allocation fails.
+pub(crate) fn within_allocation_limit(budget: Budget) -> Budget {
+    let memory =
+        max_affordable_bytes().map_or(budget.memory, |max| budget.memory.min(max as usize));
+    Budget { memory, ..budget }
 }
 
 /// Returns the resident memory of this process in bytes, if the kernel reports it.
