@@ -2,11 +2,13 @@
 
 mod external;
 
+use crate::process::lock;
 use crate::{Environment, Error, Process, Result, disk_access};
+use faultfs::SyncHandle;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 pub use faultfs::{
@@ -19,6 +21,9 @@ pub use crate::compat::disk::*;
 
 /// The error message for an environment without simulated disks.
 pub const NO_DISKS: &str = "the nodes have no simulated disks; use --env netns, ssh or vagrant";
+
+/// The disks that this process has mounted.
+static MOUNTED: Mutex<Vec<SyncHandle>> = Mutex::new(Vec::new());
 
 /// The simulated disk of one node. Its methods block on file I/O, so call them on a thread that may block.
 pub trait Disk: Send + Sync {
@@ -172,8 +177,25 @@ fn disks(environment: &dyn Environment) -> Vec<Arc<dyn Disk>> {
 
 /// Mounts a disk over a directory. Call it only in a mount namespace that is destroyed with this process.
 pub(crate) fn mount(dir: &Path) -> Result<Arc<dyn Disk>> {
+    Ok(Arc::new(mount_and_register(dir)?))
+}
+
+fn mount_and_register(directory: &Path) -> Result<faultfs::Disk> {
     disk_access::record_mount();
-    Ok(Arc::new(faultfs::Disk::mount(dir)?))
+    let disk = faultfs::Disk::mount(directory)?;
+    let mut mounted = lock(&MOUNTED);
+    mounted.retain(|other| other.is_mounted() && other.directory() != directory);
+    mounted.push(disk.sync_handle());
+    Ok(disk)
+}
+
+/// Returns the disks that the node with this directory sees: its own, and those next to it, which all nodes share.
+pub(crate) fn sync_handles(node: &Path) -> Vec<SyncHandle> {
+    let is_seen = |disk: &&SyncHandle| {
+        let parent = disk.directory().parent();
+        disk.is_mounted() && (parent == Some(node) || parent == node.parent())
+    };
+    lock(&MOUNTED).iter().filter(is_seen).cloned().collect()
 }
 
 /// Mounts a disk with limited bandwidth and added latency over a directory, until the result is dropped.
@@ -184,8 +206,7 @@ pub fn mount_throttled(
     bytes_per_s: Option<u64>,
     latency: Duration,
 ) -> Result<Arc<dyn Disk>> {
-    disk_access::record_mount();
-    let disk = faultfs::Disk::mount(directory)?;
+    let disk = mount_and_register(directory)?;
     disk.throttle(bytes_per_s, latency);
     Ok(Arc::new(disk))
 }

@@ -50,6 +50,7 @@ pub use points::gate::{Freeze, PointAction};
 pub use points::request::RequestKind;
 pub use points::{ParsePointError, Point};
 pub use refusals::Refusal;
+pub use serve::SyncHandle;
 pub use unsynced::TornWrite;
 
 use fuser::{BackgroundSession, Config, INodeNo, MountOption, Session, SessionACL};
@@ -186,6 +187,11 @@ impl Disk {
     /// of length, and the directory after any other operation. This confirms that a sync is missing.
     pub fn add_syncs(&self, points: &[Point]) {
         *self.state.added_syncs.write() = points.to_vec();
+    }
+
+    /// Returns the handle through which the disk learns of `sync` and `syncfs`.
+    pub fn sync_handle(&self) -> SyncHandle {
+        SyncHandle::new(&self.dir, &self.state)
     }
 
     /// Stops passing syncs on to the real disk. What a simulated power loss keeps does not depend on them.

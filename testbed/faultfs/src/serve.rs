@@ -10,8 +10,10 @@ mod names;
 mod power_loss;
 mod requests;
 mod space;
+mod whole_sync;
 
 pub use requests::Server;
+pub use whole_sync::SyncHandle;
 
 use crate::activity::Activity;
 use crate::inode::Inode;

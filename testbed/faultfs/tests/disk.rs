@@ -438,6 +438,35 @@ fn data_that_grows_old_after_writeback_has_stopped_is_lost() {
 }
 
 #[test]
+fn a_sync_of_the_whole_disk_saves_mapped_memory() {
+    let populate = |root: &Path| fs::write(root.join("mapped"), "aaaaa").unwrap();
+    let Some((dir, disk)) = disk(populate).filter(|_| tools::has(&["python3"])) else {
+        return;
+    };
+    let script = "
+import mmap, sys
+file = open('mapped', 'r+b')
+memory = mmap.mmap(file.fileno(), 0)
+memory[:] = b'saved'
+print(flush=True)
+sys.stdin.read()
+memory[:] = b'later'
+";
+    let mut python = Command::new("python3");
+    python.args(["-c", script]).current_dir(dir.path());
+    python.stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut python = python.spawn().unwrap();
+    python.stdout.take().unwrap().read_exact(&mut [0]).unwrap();
+    let handle = disk.sync_handle();
+    handle.flush_mapped_files();
+    handle.sync(python.id()).unwrap();
+    // This closes its input.
+    assert!(python.wait().unwrap().success());
+    disk.lose_power().unwrap();
+    assert_eq!(fs::read(dir.path().join("mapped")).unwrap(), b"saved");
+}
+
+#[test]
 fn a_file_that_the_server_keeps_mapped_is_not_part_of_the_setup() {
     let populate = |root: &Path| fs::write(root.join("mapped"), "aaaaa").unwrap();
     let Some((dir, disk)) = disk(populate).filter(|_| tools::has(&["python3"])) else {

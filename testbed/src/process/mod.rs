@@ -9,7 +9,7 @@
 //! leave behind when this process is killed.
 //!
 //! See also [`stat`] (process state from `/proc`), `output` (logs), `exits` (exit codes), `child` and `inherit` (the setup between fork and
-//! exec) and `foreign` (processes that another controller started).
+//! exec), `syncs` (the calls that simulated disks cannot see) and `foreign` (processes that another controller started).
 
 #[doc(hidden)]
 pub mod cgroup;
@@ -24,7 +24,9 @@ mod inherit;
 mod orphans;
 pub(crate) mod out_of_memory;
 pub(crate) mod output;
+mod seccomp;
 pub mod stat;
+mod syncs;
 pub mod usage;
 
 pub(crate) use confine::Confinement;
@@ -115,10 +117,14 @@ impl Spawner {
         let (jobs, queue) = mpsc::channel::<Job>();
         let children = Arc::new(Children::default());
         let registry = children.clone();
+        let syncs = syncs::Interceptor::new(children.clone())
+            .map_err(Error::io("start the thread that serves syncs"))?;
         thread::Builder::new()
             .name("spawner".into())
             .spawn(move || {
+                syncs.install();
                 for job in queue {
+                    let _starting = syncs.starting(&job.node, job.command.get_current_dir());
                     let started = start(job.command, job.node, job.tracer, &registry);
                     let unclaimed = |process| Unclaimed(Some(process), registry.clone());
                     let _ = job.reply.send(started.map(unclaimed));

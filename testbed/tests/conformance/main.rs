@@ -10,6 +10,7 @@ mod machines;
 mod measurements;
 mod programs;
 mod suite;
+mod syncs;
 #[path = "../../../harness/tests/tools/mod.rs"]
 mod tools;
 

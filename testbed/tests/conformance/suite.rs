@@ -1,7 +1,7 @@
 //! Runs test cases sequentially, prints the result of each, and counts them.
 
 use crate::cases::{self, CaseResult};
-use crate::{held_requests, measurements};
+use crate::{held_requests, measurements, syncs};
 use std::path::Path;
 use std::sync::Arc;
 use testbed::Environment;
@@ -52,7 +52,7 @@ impl Suite {
     }
 }
 
-/// Runs every case of [`cases`], [`held_requests`] and [`measurements`], each in a fresh environment.
+/// Runs every case of [`cases`], [`held_requests`], [`syncs`] and [`measurements`], each in a fresh environment.
 pub fn cases(name: &str, directory: &Path, filters: &[&str]) -> CaseResult {
     let mut suite = Suite::new(name, filters);
     macro_rules! each {
@@ -85,6 +85,11 @@ pub fn cases(name: &str, directory: &Path, filters: &[&str]) -> CaseResult {
         a_held_request_of_two_megabytes_arrives_whole,
         a_held_request_is_released_by_heal,
         a_held_request_does_not_cross_a_cut,
+    );
+    each!(
+        syncs:
+        a_sync_saves_the_data_and_names_of_its_own_node,
+        a_syncfs_fails_on_a_failing_disk,
     );
     each!(measurements: info_round_trip, info_throughput, info_bulk);
     #[cfg(feature = "ssh")]

@@ -140,6 +140,24 @@ fn a_file_outside_the_disk_excuses_no_loss_on_it() {
 }
 
 #[test]
+fn syncfs_saves_the_disk_that_it_names_and_no_other() {
+    assert_verdict_of(
+        "durable.yaml",
+        "mode: syncfs",
+        POWER_LOSS,
+        VALID,
+        "1 of 1 took effect",
+    );
+    assert_verdict_of(
+        "durable.yaml",
+        "mode: wrong-syncfs",
+        POWER_LOSS,
+        INVALID,
+        "Lost write",
+    );
+}
+
+#[test]
 #[ignore = "slow: CONTRIBUTING.md"]
 fn slow_an_exploration_ends_at_a_limit_of_the_disk_and_names_it() {
     if !can_run() {

@@ -14,9 +14,6 @@ const STEPS: &str = "steps";
 const SITUATIONS: &str = "situations";
 const LAST_OPERATIONS: &str = "last operations";
 const ATTEMPTS: &str = "attempts";
-/// The calls that would make a missing sync a false accusation.
-const UNSEEN_SYNCS: &str =
-    "the store calls `sync` or `syncfs` there, which the simulated disk cannot see";
 
 const UNKNOWN_CAUSE: &str = "unknown; the steps are only the last ones before the violation";
 
@@ -184,13 +181,6 @@ fn facts(merged: &MergedFinding) -> Vec<(&'static str, String)> {
             (!finding.has_control()).then(|| UNKNOWN_CAUSE.to_owned()),
         ),
         ("missing sync", finding.missing_sync.clone()),
-        (
-            "unless",
-            finding
-                .missing_sync
-                .as_ref()
-                .map(|_| UNSEEN_SYNCS.to_owned()),
-        ),
         ("reproduced", Some(reproduced.to_owned())),
         ("needs the point", needs_point.map(str::to_owned)),
         (

@@ -188,7 +188,7 @@ impl DiskState {
         Ok(delay)
     }
 
-    fn count_xattrs(&self, state: &mut FileState) {
+    pub(super) fn count_xattrs(&self, state: &mut FileState) {
         self.activity.lock().data_bytes += std::mem::take(&mut state.unsynced_xattr_bytes);
     }
 
