@@ -25,6 +25,7 @@ const ENTRIES: &[&str] = &[
     "history.jsonl.zst",
     "junit.xml",
     "log-offsets.jsonl",
+    "machine.json",
     "nodes",
     "plots",
     "probes.jsonl",
