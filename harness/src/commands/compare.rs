@@ -2,6 +2,7 @@
 
 mod stores;
 
+use super::experiment::{exit_code, why_stopped};
 use super::test::Test;
 use crate::campaigns::compare::interleaved::{
     ComparedVariant, ComparisonPlan, ComparisonStore, VariantPair,
@@ -9,13 +10,13 @@ use crate::campaigns::compare::interleaved::{
 use crate::campaigns::compare::trials::SidesStore;
 use crate::campaigns::compare::{alignment, subject};
 use crate::campaigns::{self, NewDir, descriptions};
-use crate::exit::{self, At as _, Failure, Result};
+use crate::exit::{At as _, Failure, Result};
 use crate::flags::{Output, ReportFiles, RunsDir};
 use crate::run::{prepare, session};
+use crate::run_store::remove_data_of_unfinished;
 use crate::spec::Span;
 use clap::{Args, FromArgMatches as _};
-use results::TargetStatus;
-use results::compare::{self, Comparison, Context};
+use results::compare::{self, Comparison, Context, Request};
 use serde::Serialize;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -56,7 +57,7 @@ pub struct Compare {
     pub anyway: bool,
     #[command(flatten)]
     pub pages: ReportFiles,
-    /// Exit with code 1 if a new run is invalid, 3 if a metric regressed, and 2 if nothing could be compared
+    /// Exit with code 3 if a metric regressed, and with 2 if a test could not be compared
     #[arg(long)]
     pub fail_on_regression: bool,
     #[command(flatten)]
@@ -121,9 +122,18 @@ pub fn run(args: &Compare) -> Result<u8> {
             let (base, new) = (read(base)?, read(new)?);
             let mut context = Context::new(&base.side, &new.side);
             context.names = args.names();
-            let mut comparison = subject::compared(base, new, args.anyway);
+            let mut comparison = compare::compare(&base.side, &new.side, args.anyway);
+            comparison
+                .left_out
+                .extend(base.left_out.into_iter().chain(new.left_out));
             comparison.restate(&context);
-            finish(args, &(comparison, context), None)
+            let request = Request {
+                forbids_regression: args.fail_on_regression,
+                ..Request::default()
+            };
+            context.conclusion = comparison.conclude(&base.side, &new.side, &request);
+            let delivered = deliver(args, &comparison, &context, None);
+            exit_code(context.conclusion.status(), Ok(()), delivered)
         }
     }
 }
@@ -193,6 +203,9 @@ fn begin(args: &Compare, a: &str, b: &str) -> Result<u8> {
     let (mut pair, keep_time) = (VariantPair { a, b }, a_has_time || b_has_time);
     session::with_session(&pair.decisive()?, args.output.quiet, async |session| {
         let rounds = ComparisonPlan {
+            // The alignment removes these from the specs, so it comes second.
+            skipped_faults: pair.skipped_faults(session.environment())?,
+            forbids_regression: args.fail_on_regression,
             left_out: alignment::align_variants(&mut pair, session.environment(), keep_time)?,
             programs: pair.programs()?,
             pair,
@@ -220,6 +233,7 @@ fn resume(args: &Compare, directory: &Path) -> Result<u8> {
     let store = ComparisonStore::at(directory);
     let mut rounds = store.header().map_err(Failure::usage)?;
     rounds.names = args.names().or(rounds.names);
+    rounds.forbids_regression |= args.fail_on_regression;
     if let Some(more) = args.time {
         let spent: f64 = store.lines()?.iter().map(|round| round.seconds).sum();
         (rounds.repeats, rounds.budget_s) = (None, Some(spent + more.0.as_secs_f64()));
@@ -233,6 +247,7 @@ fn resume(args: &Compare, directory: &Path) -> Result<u8> {
                 rounds.check_programs(directory)?;
                 descriptions::pin(directory, rounds.pair.specs())?;
             }
+            remove_data_of_unfinished(directory)?;
             run_alternately(args, session, &rounds, &store).await
         },
     )
@@ -252,21 +267,18 @@ async fn run_alternately(
         progress.note(&format!("left out {what}"));
     }
     progress.note(&format!("to resume after an interruption: {resume}"));
-    rounds.run(session, store).await?;
+    let ran = rounds.run(session, store).await;
     progress.finish();
-    let code = if store.lines()?.is_empty() {
-        exit::UNKNOWN
-    } else {
-        finish(
-            args,
-            &rounds.comparison_with_context(store, true)?,
-            Some(store.path()),
-        )?
-    };
+    let (comparison, context) =
+        match rounds.comparison_with_context(store, true, why_stopped(session, &ran)) {
+            Ok(compared) => compared,
+            Err(failure) => return ran.and(Err(failure)),
+        };
+    let delivered = deliver(args, &comparison, &context, Some(store.path()));
     if session.interrupt().happened() {
         eprintln!("interrupted; resume with: {}", text::shown::inline(&resume));
     }
-    Ok(code)
+    exit_code(context.conclusion.status(), ran, delivered)
 }
 
 /// Writes the pages of an A/B comparison again, and returns its document and its page. Returns `None` for any other directory.
@@ -278,7 +290,7 @@ pub(super) fn rewrite(directory: &Path) -> Result<Option<(results::report::Docum
     let (comparison, context) = store
         .header()
         .map_err(Failure::usage)?
-        .comparison_with_context(&store, true)?;
+        .comparison_with_context(&store, true, None)?;
     let document = compare::document_with(&comparison, &context);
     store.write("compare.md", &document.markdown())?;
     store.write("compare.html", &document.html())?;
@@ -287,11 +299,12 @@ pub(super) fn rewrite(directory: &Path) -> Result<Option<(results::report::Docum
 
 /// Prints the comparison and writes its reports. `directory` is the directory of an A/B comparison, where the reports go
 /// by default.
-fn finish(
+fn deliver(
     args: &Compare,
-    (comparison, context): &(Comparison, Context),
+    comparison: &Comparison,
+    context: &Context,
     directory: Option<&Path>,
-) -> Result<u8> {
+) -> Result<()> {
     let json = Report {
         comparison,
         context,
@@ -310,26 +323,13 @@ fn finish(
         std::fs::write(&path, serde_json::to_string_pretty(&json)?).usage_at(&path)?;
     }
     let report = compare::document_with(comparison, context);
-    super::print_result(&report, &json, (args.output, &pages), pages.html.as_deref())?;
-    Ok(if args.fail_on_regression {
-        gate_code(comparison)
-    } else {
-        exit::VALID
-    })
-}
-
-fn gate_code(comparison: &Comparison) -> u8 {
-    match comparison.gate() {
-        _ if comparison.groups.iter().any(|group| group.new.invalid > 0) => exit::INVALID,
-        TargetStatus::Met => exit::VALID,
-        TargetStatus::Missed => exit::THRESHOLD,
-        _ => exit::UNKNOWN,
-    }
+    super::print_result(&report, &json, (args.output, &pages), pages.html.as_deref())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::exit;
 
     fn rejection(a: &str, b: &str) -> String {
         let pair =

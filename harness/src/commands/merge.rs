@@ -1,7 +1,6 @@
 //! `shakedown merge`: combines the parts of a suite run, sweep or exploration into one result.
 
 use crate::campaigns::merge::{self, PartKind};
-use crate::campaigns::sweep::SweepEnd;
 use crate::campaigns::{explore, suite};
 use crate::exit::{Failure, Result, code_of};
 use crate::flags::{Output, ReportFiles, RunsDir, heading};
@@ -68,12 +67,8 @@ pub fn run(args: &Merge) -> Result<u8> {
         }
         PartKind::Sweep => {
             let store = merge::sweep(&directories, &args.store.runs)?;
-            super::sweep::report(
-                Target::default(),
-                (args.output, &args.pages),
-                &store,
-                SweepEnd::Complete,
-            )
+            let reports = super::sweep::reports(&store, Target::default(), None);
+            super::experiment::finish(Ok(()), reports, (args.output, &args.pages))
         }
     }
 }

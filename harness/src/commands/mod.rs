@@ -11,6 +11,7 @@ pub(crate) mod completions;
 pub(crate) mod convert;
 pub(crate) mod doctor;
 pub(crate) mod evidence;
+mod experiment;
 pub(crate) mod explore;
 pub(crate) mod gc;
 pub(crate) mod gen_history;

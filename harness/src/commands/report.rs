@@ -1,6 +1,7 @@
 //! `shakedown report`: regenerates the reports in a directory of any kind.
 
 use crate::campaigns::compare::trials;
+use crate::campaigns::experiment::Reports;
 use crate::campaigns::{explore, suite};
 use crate::exit::{Failure, Result, VALID};
 use crate::flags::{Output, ReportFiles, RunsDir};
@@ -48,19 +49,17 @@ pub fn run(args: &Report) -> Result<u8> {
 
 /// Writes the reports of a campaign, and returns its document and its page. Returns `None` for any other directory.
 fn campaign(path: &Path) -> Result<Option<(Document, PathBuf)>> {
+    let write = |reports: Reports| reports.write().map(|()| reports.document);
     let document = if Store::exists_at(path) {
         let store = Store::at(path);
         explore::publish(&store, &store.summary().map_err(Failure::usage)?)?
     } else if results::tune::Store::exists_at(path) {
-        super::tune::publish(path)?.document
+        write(super::tune::reports(path, None)?)?
     } else if results::sweep::Store::exists_at(path) {
-        super::sweep::publish(
-            &results::sweep::Store::at(path),
-            super::sweep::last_target(path),
-        )?
-        .document
+        let store = results::sweep::Store::at(path);
+        write(super::sweep::reports(&store, Default::default(), None)?)?
     } else if trials::SidesStore::exists_at(path) {
-        trials::publish(path)?.document
+        write(trials::reports(path, None)?)?
     } else if SuiteRunDir::exists_at(path) {
         suite::rewrite(&SuiteRunDir::at(path))?
     } else {

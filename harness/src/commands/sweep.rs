@@ -1,6 +1,7 @@
 //! `shakedown sweep`.
 
-use crate::campaigns::experiment::{self, Published};
+use super::experiment::{finish, stopped, why_stopped};
+use crate::campaigns::experiment::Reports;
 use crate::campaigns::part::Part;
 use crate::campaigns::sweep::grid::{self, SweepGrid};
 use crate::campaigns::sweep::spec::{RESERVED_FIELDS, SweepSpec};
@@ -9,9 +10,11 @@ use crate::campaigns::{self, descriptions};
 use crate::exit::{self, Failure, Result};
 use crate::flags::{Deployment, Output, Profile, ReportFiles, RunsDir, heading};
 use crate::run::{machine, prepare, session};
+use crate::run_store::remove_data_of_unfinished;
 use crate::spec::Span;
 use clap::Args;
 use results::amounts::pluralize;
+use results::conclusion::Item;
 use results::dir_lock::DirLock;
 use results::experiment::{Experiment, Report, backup_sections, released};
 use results::sweep::{self, Store, Sweep, Target};
@@ -87,11 +90,17 @@ pub fn run(args: &SweepArgs) -> Result<u8> {
 pub(super) fn run_spec(args: &SweepArgs, spec: &SweepSpec, resumed: bool) -> Result<u8> {
     let target = target(args.rto, args.rpo);
     if resumed && args.report {
-        return report(
-            target,
+        let store = Store::at(&args.sweep);
+        // A sweep that is running keeps its own targets.
+        if target.is_given()
+            && let Ok(_lock) = campaigns::lock(store.path())
+        {
+            store_target(&store, target)?;
+        }
+        return finish(
+            Ok(()),
+            reports(&store, target, None),
             (args.output, &args.pages),
-            &Store::at(&args.sweep),
-            SweepEnd::Complete,
         );
     }
     let grid = grid::build(spec, &args.binary)?;
@@ -112,6 +121,8 @@ pub(super) fn run_spec(args: &SweepArgs, spec: &SweepSpec, resumed: bool) -> Res
         let remedy = "pass the original with --binary, or start a new sweep";
         campaigns::can_continue_with(&args.sweep, &existing.program, &program, remedy)?;
         descriptions::pin(store.path(), grid.points.iter().map(|point| &point.spec))?;
+        store_target(&store, target)?;
+        remove_data_of_unfinished(store.path())?;
         session
             .progress()
             .note(&format!("if this is interrupted: {}", existing.resume));
@@ -124,12 +135,15 @@ pub(super) fn run_spec(args: &SweepArgs, spec: &SweepSpec, resumed: bool) -> Res
             binary: args.binary.clone(),
             until: args.time.map(|time| Instant::now() + time.0),
         };
-        let ended = match again {
-            Some(point) => engine.again(session, point).await?,
-            None => engine.run(session).await?,
+        let ran = match again {
+            Some(point) => engine.again(session, point).await,
+            None => engine.run(session).await,
         };
         session.progress().finish();
-        report(target, (args.output, &args.pages), &store, ended)
+        let is_early = matches!(ran, Ok(SweepEnd::Early));
+        let stopped = why_stopped(session, &ran).or(is_early.then(|| stopped("the time ran out")));
+        let reports = reports(&store, target, stopped);
+        finish(ran.map(drop), reports, (args.output, &args.pages))
     })
 }
 
@@ -259,6 +273,7 @@ fn begin(
         recoveries_wanted: spec.recoveries,
         precision: spec.precision,
         controls_wanted: spec.controls,
+        target: target(args.rto, args.rpo),
         probe_ms: grid.base.spec.probe_every.0.as_secs_f64() * 1e3,
         sample_ms: grid.base.spec.status_every.0.as_secs_f64() * 1e3,
         cells: grid.points.iter().map(|point| point.cell.clone()).collect(),
@@ -310,42 +325,34 @@ pub(super) fn rpo(text: &str) -> std::result::Result<Span, String> {
     }
 }
 
-/// Writes the report of the runs so far, and prints it.
-pub(super) fn report(
-    target: Target,
-    (output, pages): (Output, &ReportFiles),
-    store: &Store,
-    ended: SweepEnd,
-) -> Result<u8> {
-    let Published {
-        document,
-        json,
-        code,
-    } = publish(store, target)?;
-    super::print_result(&document, &json, (output, pages), Some(&store.report()))?;
-    Ok(if ended == SweepEnd::Early && code != exit::INVALID {
-        exit::UNKNOWN
-    } else {
-        code
-    })
-}
-
-/// Returns the targets of a sweep's last report. They are flags, and no part of the sweep.
-pub(super) fn last_target(directory: &std::path::Path) -> Target {
-    let text = std::fs::read_to_string(directory.join("results.json")).unwrap_or_default();
+/// Returns the targets that a sweep has been given.
+fn stored_target(store: &Store, sweep: &Sweep) -> Target {
+    if sweep.target.is_given() {
+        return sweep.target;
+    }
+    // 0.3.0 and earlier have them only in the last report.
+    let text = std::fs::read_to_string(store.path().join("results.json")).unwrap_or_default();
     let results: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
     serde_json::from_value(results["findings"]["recommendation"]["target"].clone())
         .unwrap_or_default()
 }
 
-/// Writes the report files of a sweep.
-pub(super) fn publish(store: &Store, target: Target) -> Result<Published> {
+/// Adds these targets to those of a locked sweep.
+fn store_target(store: &Store, target: Target) -> Result<()> {
+    let sweep = store.header().map_err(Failure::usage)?;
+    let target = target.or(stored_target(store, &sweep));
+    if target != sweep.target {
+        store.write_header(&Sweep { target, ..sweep })?;
+    }
+    Ok(())
+}
+
+/// Returns the reports of the runs so far. `target` overrides the stored targets, and `stopped` says why the runs have ended early.
+pub(super) fn reports(store: &Store, target: Target, stopped: Option<Item>) -> Result<Reports> {
     let sweep = Store::read(store.path()).map_err(Failure::usage)?;
-    let experiment = Experiment::read_sweep(store.path(), &sweep).map_err(Failure::usage)?;
-    let experiment = Experiment {
-        targets: target.into(),
-        ..experiment
-    };
+    let mut experiment = Experiment::read_sweep(store.path(), &sweep).map_err(Failure::usage)?;
+    experiment.targets = target.or(stored_target(store, &sweep)).into();
+    experiment.omissions.splice(0..0, stopped);
     let usage = |run: &sweep::Repeat| {
         Some((
             run.run.clone(),
@@ -359,5 +366,5 @@ pub(super) fn publish(store: &Store, target: Target) -> Result<Published> {
     if !buckets.is_empty() {
         json["buckets"] = serde_json::json!(buckets);
     }
-    experiment::publish(store.path(), &report, document, json)
+    Reports::with_advice(store.path(), &report, document, json)
 }

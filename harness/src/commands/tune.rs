@@ -3,8 +3,9 @@
 mod backups;
 pub(super) mod sizing;
 
+use super::experiment::{finish, why_stopped};
 use super::sweep::target;
-use crate::campaigns::experiment::{self, Published};
+use crate::campaigns::experiment::Reports;
 use crate::campaigns::tune::design::is_time;
 use crate::campaigns::tune::setup::{self, MIN_TIME, Records};
 use crate::campaigns::tune::{Tuner, why_no_disks};
@@ -14,9 +15,11 @@ use crate::exit::{self, Failure, Result};
 use crate::flags::{Deployment, Output, Profile, ReportFiles, RunsDir, heading};
 use crate::run::prepare::{self, ValidatedTest};
 use crate::run::{machine, prefill, session};
+use crate::run_store::remove_data_of_unfinished;
 use crate::spec::{Background, Setting, Size, Span, TestSpec};
 use clap::Args;
 use itertools::Itertools;
+use results::conclusion::Item;
 use results::dir_lock::DirLock;
 use results::experiment::{Report, released};
 use results::sweep::{Durability, Scenario};
@@ -206,26 +209,15 @@ fn execute(
         session
             .progress()
             .note(&format!("if this is interrupted: {resume}"));
-        Tuner {
+        let tuner = Tuner {
             base,
             store: &store,
             binary: args.binary.clone(),
-        }
-        .run(session)
-        .await?;
+        };
+        let ran = tuner.run(session).await;
         session.progress().finish();
-        let Published {
-            document,
-            json,
-            code,
-        } = publish(store.path())?;
-        super::print_result(
-            &document,
-            &json,
-            (args.output, &args.pages),
-            Some(&store.report()),
-        )?;
-        Ok(code)
+        let reports = reports(store.path(), why_stopped(session, &ran));
+        finish(ran, reports, (args.output, &args.pages))
     })
 }
 
@@ -255,6 +247,7 @@ fn reopen(args: &TuneArgs, path: &Path, checked: &ValidatedTest) -> Result<(Stor
         descriptions::pin(path, [&checked.spec])?;
     }
     store.write_header(&records.tuning)?;
+    remove_data_of_unfinished(path)?;
     Ok((store, lock))
 }
 
@@ -292,9 +285,7 @@ fn resumed(args: &TuneArgs, path: &Path) -> Result<Tuning> {
     if let Some(more) = args.time {
         tuning.budget_s += more.0.as_secs_f64() - tuning.left_s();
     }
-    let target = target(args.rto, args.rpo);
-    tuning.target.rto_ms = target.rto_ms.or(tuning.target.rto_ms);
-    tuning.target.rpo_s = target.rpo_s.or(tuning.target.rpo_s);
+    tuning.target = target(args.rto, args.rpo).or(tuning.target);
     tuning.limits = limits(args, tuning.limits);
     if tuning.design.is_none() && tuning.limits != Limits::default() {
         return Err(Failure::usage(format!(
@@ -571,15 +562,16 @@ fn curves(text: &str) -> std::result::Result<(String, Vec<String>), String> {
     ))
 }
 
-/// Writes the report files of the trials so far.
-pub(super) fn publish(directory: &Path) -> Result<Published> {
+/// Returns the reports of the trials so far. `stopped` says why they have ended early.
+pub(super) fn reports(directory: &Path, stopped: Option<Item>) -> Result<Reports> {
     let Records {
         tuning,
         sizing,
-        experiment,
+        mut experiment,
     } = setup::read(directory)?;
+    experiment.omissions.splice(0..0, stopped);
     let report = Report::new(&experiment);
-    experiment::publish(
+    Reports::with_advice(
         directory,
         &report,
         report.document(Vec::new()),

@@ -54,6 +54,8 @@ impl From<Rounds> for ComparisonPlan {
             programs: rounds.programs,
             left_out: rounds.left_out,
             names: None,
+            skipped_faults: Vec::new(),
+            forbids_regression: false,
         }
     }
 }

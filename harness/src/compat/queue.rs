@@ -18,8 +18,9 @@ fn experiment(points: &[GridPoint], done: &[Repeat], seed: u64) -> Experiment {
     );
     // The released queue never repeats a run because of its verdict.
     for trial in &mut experiment.trials {
-        trial.is_shared = false;
+        (trial.is_shared, trial.check) = (false, None);
     }
+    experiment.earlier_trials = 0;
     experiment
 }
 
@@ -69,7 +70,7 @@ pub fn relative_half_width(cell: &Cell, done: &[Repeat]) -> f64 {
         repeats: done.to_vec(),
         ..Sweep::default()
     });
-    queue::relative_half_width(&experiment, &experiment.cells[0])
+    results::experiment::relative_half_width(&experiment, &experiment.cells[0])
 }
 
 /// Returns how much a run counts towards [`Cell::wanted`].

@@ -2,9 +2,15 @@
 
 use crate::runs::cluster_permit;
 use crate::sandbox::Sandbox;
+use crate::tools::has;
 use crate::tunes::killed_at;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use results::experiment::{Experiment, PREPARATION, Trial};
 use serde_json::Value;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::{Duration, Instant};
 
 const BROKEN: &str = "{system: broken, port: 1, server: {start: [sh, -c, 'echo out of order; exit 1']}, \
     operations: {read: {get: /, value: text}, write: {put: /, body: '{value}'}, cas: {post: /}, append: {post: /}, list: {get: /, value: json}}}";
@@ -120,5 +126,164 @@ fn a_directory_wins_over_a_store_of_the_same_name() {
     assert_eq!(
         sandbox.run(&["compare", "strata:", "strata:", "--plan"]).0,
         0
+    );
+}
+
+/// Returns the files and directories with this name below a directory.
+fn find(directory: &Path, name: &str) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for entry in std::fs::read_dir(directory).into_iter().flatten().flatten() {
+        if entry.file_name() == name {
+            found.push(entry.path());
+        } else if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+            found.extend(find(&entry.path(), name));
+        }
+    }
+    found
+}
+
+/// Sends SIGTERM to a command once one of its histories contains `text`. Returns its exit code and its standard output.
+fn interrupted_at(sandbox: &Sandbox, args: &[&str], text: &str) -> (Option<i32>, String) {
+    let mut child = sandbox
+        .command(args)
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let end = Instant::now() + Duration::from_secs(300);
+    let has_text =
+        |file: &PathBuf| std::fs::read_to_string(file).is_ok_and(|all| all.contains(text));
+    while !find(sandbox.dir.path(), "history.jsonl")
+        .iter()
+        .any(has_text)
+        && Instant::now() < end
+    {
+        assert_eq!(
+            child.try_wait().unwrap(),
+            None,
+            "{args:?} has ended by itself"
+        );
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    kill(Pid::from_raw(child.id() as i32), Signal::SIGTERM).unwrap();
+    let output = child.wait_with_output().unwrap();
+    (
+        output.status.code(),
+        String::from_utf8(output.stdout).unwrap(),
+    )
+}
+
+#[test]
+fn the_violation_of_an_interrupted_run_is_kept() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let (_permit, store) = (cluster_permit(), crate::systems::store("liar.yaml"));
+    let variant = "variant.yaml --nemesis none --time 10m";
+    let compare = "--after kill-leader --state 1MiB --seed 1".split(' ');
+    for (args, header, page) in [
+        (vec!["sweep", "sweep.yaml"], "sweep.json", "report.md"),
+        (
+            vec!["compare", "--ab", variant, variant],
+            "rounds.json",
+            "compare.md",
+        ),
+        (
+            Vec::from_iter(["compare", &store].into_iter().chain(compare)),
+            "sides.json",
+            "report.md",
+        ),
+    ] {
+        let (sandbox, base) = (Sandbox::new(), format!("{{system: {store}, nodes: 1}}"));
+        sandbox.write("variant.yaml", &base);
+        sandbox.write(
+            "sweep.yaml",
+            &format!("{{base: {base}, scenarios: [], control_time: 10m}}"),
+        );
+        let (code, stdout) = interrupted_at(&sandbox, &args, "424242");
+        assert!(
+            code == Some(1) && stdout.starts_with("VIOLATION: "),
+            "{args:?}: {code:?}: {stdout}"
+        );
+
+        let header = &find(sandbox.dir.path(), header)[0];
+        let page = header.with_file_name(page);
+        std::fs::remove_file(&page).unwrap();
+        sandbox.run(&["report", header.parent().unwrap().to_str().unwrap()]);
+        let page = std::fs::read_to_string(page).unwrap();
+        assert!(page.contains(": violation\n"), "{args:?}: {page}");
+    }
+}
+
+/// Compares a store whose server prints this message and exits, and then resumes that. Returns the trials after each command.
+fn trials_of_failing_store(message: &str) -> [Vec<Trial>; 2] {
+    let sandbox = Sandbox::new();
+    sandbox.write("broken.yaml", &BROKEN.replace("out of order", message));
+    let run = |args: &[&str]| {
+        let (code, stdout, stderr) = sandbox.run(args);
+        assert!(
+            code == 2 && stdout.starts_with("INCOMPLETE: ") && stdout.contains(message),
+            "{code}: {stdout}{stderr}"
+        );
+        let header = &find(sandbox.dir.path(), "sides.json")[0];
+        let directory = header.parent().unwrap();
+        (
+            directory.display().to_string(),
+            Experiment::read(directory).unwrap().unwrap().trials,
+        )
+    };
+    let (directory, first) = run(&["compare", "broken.yaml", "--nodes", "1", "--after", "none"]);
+    let leftover = Path::new(&directory).join("runs/killed/1");
+    std::fs::create_dir_all(leftover.join("nodes/n1/data")).unwrap();
+    std::fs::write(leftover.join("spec.yaml"), "").unwrap();
+    let (_, second) = run(&["compare", &directory, "--resume"]);
+    assert!(
+        !leftover.join("nodes/n1/data").exists(),
+        "the data of a killed run are removed"
+    );
+    [first, second]
+}
+
+#[test]
+fn a_resume_tries_again_to_start_a_side() {
+    assert_eq!(
+        trials_of_failing_store("out of order").map(|trials| trials.len()),
+        [2, 4]
+    );
+}
+
+#[test]
+fn a_full_disk_is_no_attempt_of_a_side() {
+    let [first, resumed] = trials_of_failing_store("No space left on device");
+    assert!(!first.is_empty() && resumed.len() > first.len());
+    assert!(
+        resumed.iter().all(|trial| trial.cell == PREPARATION),
+        "{resumed:?}"
+    );
+}
+
+#[test]
+fn a_comparison_plans_its_disk_space_and_the_faults_that_it_cannot_judge() {
+    let sandbox = Sandbox::new();
+    let plan = |flags: &str| {
+        let command = format!("compare strata --plan {flags}");
+        sandbox.run(&Vec::from_iter(command.split(' ')))
+    };
+    let (_, stdout, stderr) = plan("--state 1GiB");
+    assert!(
+        stdout.contains("needs about 9.0 GiB of disk space"),
+        "{stdout}{stderr}"
+    );
+    let (code, _, stderr) = plan("--state 50GB");
+    assert!(
+        code == 254 && stderr.contains("--state") && stderr.contains("to 16GiB"),
+        "{stderr}"
+    );
+
+    let omissions =
+        |flags| serde_json::from_str::<Value>(&plan(flags).1).unwrap()["omissions"].take();
+    assert_eq!(omissions("--json --env loopback --nodes 1"), Value::Null);
+    assert_eq!(
+        omissions("--json --nodes 1 --after lag")[0]["name"],
+        "lag of strata"
     );
 }

@@ -187,7 +187,8 @@ fn every_kind_of_directory_of_8ebd162_is_read_and_resumed() {
 
     let sides = ["a", "b"].map(|side| format!("runs/compare-20261222T121902Z-9/{side}"));
     let (code, stdout, stderr) = sandbox.run(&["compare", &sides[0], &sides[1]]);
-    assert_eq!(code, 0, "{stdout}{stderr}");
+    // These runs have too few operations too.
+    assert_eq!(code, 2, "{stdout}{stderr}");
 
     let sweep = "runs/sweep/small/20261222T121838Z-6";
     let (code, stdout, stderr) = sandbox.run(&["sweep", sweep, "--report", "--rto", "5s"]);

@@ -26,7 +26,8 @@ fn a_comparison_fails_for_a_violation_and_is_unknown_if_it_judged_nothing() {
         &format!("compare {valid} {valid} --fail-on-regression"),
         UNKNOWN,
     );
-    project.run(&format!("compare {valid} {invalid}"), VALID);
+    project.run(&format!("compare {valid} {invalid}"), INVALID);
+    project.run(&format!("compare {invalid} {valid}"), VALID);
 }
 
 #[test]

@@ -265,10 +265,10 @@ fn stored_campaigns() {
             fixtures::RUN,
             fixtures::OTHER_RUN
         ),
-        format!("compare {sides}/a {sides}/b"),
     ] {
         transcript.run(&command, VALID);
     }
+    transcript.run(&format!("compare {sides}/a {sides}/b"), UNKNOWN);
     // No command prints the summary of a stored suite run, so call the formatter directly.
     for suite in [
         fixtures::SUITE_RUN,

@@ -136,6 +136,59 @@ fn a_target_without_a_measured_recovery_is_undecided() {
 }
 
 #[test]
+fn a_resume_and_every_report_keep_the_targets() {
+    let sandbox = Sandbox::new();
+    sandbox.write("quick.yaml", &quick_spec());
+    sandbox.run(&["sweep", "quick.yaml", "--rto", "7ms", "--for", "1s"]);
+    let directory = sweep_dir(&sandbox).unwrap();
+    let (path, results) = (directory.to_str().unwrap(), directory.join("results.json"));
+    for (args, rto_s) in [
+        (&["sweep", path, "--resume", "--for", "1s"][..], 0.007),
+        (&["sweep", path, "--report"], 0.007),
+        (&["sweep", path, "--report", "--rto", "2s"], 2.0),
+        (&["report", path], 2.0),
+    ] {
+        // A sweep that was killed has no report.
+        std::fs::remove_file(&results).unwrap();
+        sandbox.run(args);
+        let results: Value = serde_json::from_slice(&std::fs::read(&results).unwrap()).unwrap();
+        assert_eq!(results["experiment"]["targets"]["rto_s"], rto_s, "{args:?}");
+        assert_eq!(results["conclusion"]["status"], "unknown", "{args:?}");
+    }
+}
+
+#[test]
+fn a_merge_without_one_part_is_incomplete_until_a_resume_has_run_its_cells() {
+    let sandbox = Sandbox::new();
+    sandbox.write(
+        "quick.yaml",
+        &quick_spec().replace("controls: 2", "controls: 1"),
+    );
+    assert_eq!(
+        sandbox
+            .run(&["sweep", "quick.yaml", "--part", "1/2", "--runs", "one"])
+            .0,
+        0
+    );
+    let (code, stdout, stderr) = sandbox.run(&["merge", "one"]);
+    let first_line = stdout.lines().next().expect(&stderr);
+    assert!(
+        code == 2 && first_line.starts_with("INCOMPLETE") && first_line.contains("part 2/2"),
+        "{stdout}"
+    );
+
+    let directory = sweep_dir(&sandbox).unwrap();
+    let path = directory.to_str().unwrap();
+    assert_eq!(sandbox.run(&["sweep", path, "--report"]).0, 2);
+    let (code, stdout, stderr) = sandbox.run(&["sweep", path, "--resume"]);
+    assert_eq!(
+        (code, repeats(&directory).len()),
+        (0, 2),
+        "{stdout}{stderr}"
+    );
+}
+
+#[test]
 fn invalid_input_is_reported_before_anything_runs() {
     let sandbox = Sandbox::new();
     sandbox.write("quick.yaml", &quick_spec());

@@ -8,6 +8,7 @@ mod sides;
 pub use sides::{ComparedFault, LoadStep, Side, Timeline};
 
 use super::campaign::{Campaign, Header};
+use super::conclusion::{Item, Outcome, Subject};
 use super::measurement::Measurement;
 use super::recorded::Program;
 use super::sweep::{Durability, Interval, Scenario};
@@ -61,8 +62,16 @@ pub struct Experiment {
     pub deviations: Vec<String>,
     /// What was left out, and other limits of the method, as one sentence each.
     pub remarks: Vec<String>,
+    /// What was asked for and has no cell, such as a fault that the machine cannot inject.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub omissions: Vec<Item>,
+    /// Number of rounds that spare time has added to what each cell wants.
+    pub extra_rounds: u32,
     #[serde(skip)]
     pub trials: Vec<Trial>,
+    /// Number of trials that earlier commands have recorded. Those that failed are no [attempts](Self::attempts) of this one.
+    #[serde(skip)]
+    pub earlier_trials: usize,
 }
 
 /// Upper limits. Times are in seconds.
@@ -201,6 +210,9 @@ pub struct Check {
     /// The documented trade-off that explains all that is wrong with an invalid run of a comparison.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trade_off: Option<String>,
+    /// Number of acknowledged writes that were lost as the store or its settings permit.
+    #[serde(skip_serializing_if = "super::recorded::is_zero")]
+    pub permitted_losses: u64,
     /// The run's directory, relative to the experiment's.
     pub run: String,
     /// The command that repeats the run.
@@ -266,6 +278,35 @@ pub enum Unit {
 }
 
 impl Metric {
+    /// Returns its name in a sentence or a table.
+    pub fn title(self) -> &'static str {
+        match self {
+            Self::Rto => "RTO",
+            Self::CatchUp => "catch-up",
+            Self::Rpo => "RPO",
+            Self::WritesAtStake => "writes at stake",
+            Self::BytesPerWrite => "bytes per write",
+            Self::CheckpointBytesPerWrite => "checkpoint bytes per write",
+            Self::LostWrites => "lost writes",
+            Self::P50 => "p50",
+            Self::P99 => "p99",
+            Self::Cpu => "CPU",
+            Self::HarnessCpuShare => "the harness's share of the CPU",
+            Self::Memory => "memory",
+            Self::Disk => "disk",
+            Self::Throughput => "throughput",
+            Self::Log => "log entries",
+            Self::LogBytes => "log size",
+            Self::LogFill => "share of a full log",
+            Self::Writes => "writes",
+            Self::Election => "election",
+            Self::WarmRto => "warm",
+            Self::RestartCpu => "CPU",
+            Self::RestartReads => "read",
+            Self::Transfers => "snapshot transfers",
+        }
+    }
+
     pub fn unit(self) -> Unit {
         use Metric::*;
         match self {
@@ -322,20 +363,41 @@ impl Experiment {
 
     /// Returns the number of samples that count towards [`Cell::wanted`].
     pub fn sample_count(&self, cell: &Cell) -> u32 {
-        let count = |trial: &Trial| {
-            if cell.fault == Scenario::Control || cell.method == Method::Check {
-                u32::from(trial.error.is_none())
-            } else {
-                trial.readings(Metric::recovery_from(cell.fault)).count() as u32
-            }
-        };
-        self.counted_trials_of(cell.number).map(count).sum()
+        self.trials_of(cell.number)
+            .map(|trial| trial.sample_count(cell))
+            .sum()
     }
 
-    /// Returns the trials of a cell, except those that are [superseded](Definitions::Superseded).
-    pub fn counted_trials_of(&self, cell: u32) -> impl Iterator<Item = &Trial> {
-        self.trials_of(cell)
-            .filter(|trial| trial.definitions != Definitions::Superseded)
+    /// Returns the number of samples to take. Once a variant that was kept in reserve is measured, so is each of its other faults.
+    pub fn wanted_samples(&self, cell: &Cell) -> u32 {
+        let is_sibling = |trial: &Trial| {
+            self.cell(trial.cell)
+                .is_some_and(|other| other.variant == cell.variant)
+        };
+        if cell.wanted == 0 && cell.priority > 0 && self.trials.iter().any(is_sibling) {
+            1
+        } else {
+            cell.wanted
+        }
+    }
+
+    /// Returns the number of trials that count against a cell's limit. A resume tries again what has failed before.
+    pub fn attempts(&self, cell: &Cell) -> u32 {
+        let counts = |(position, trial): &(usize, &Trial)| {
+            trial.cell == cell.number
+                && (*position >= self.earlier_trials || trial.sample_count(cell) > 0)
+        };
+        self.trials.iter().enumerate().filter(counts).count() as u32
+    }
+
+    /// Records that something was asked for, and will not be judged.
+    pub fn omit(&mut self, subject: Subject, name: impl Into<String>, reason: &str) {
+        self.omissions.push(Item {
+            subject,
+            name: name.into(),
+            outcome: Outcome::NotJudged,
+            reason: reason.trim_end_matches('.').into(),
+        });
     }
 
     pub fn spent_s(&self) -> f64 {
@@ -343,7 +405,33 @@ impl Experiment {
     }
 }
 
+impl Check {
+    /// Returns whether its run has decided nothing. A run that has lost what its settings permit has no verdict either, but its
+    /// loss was compared with their bound.
+    pub fn is_undecided(&self) -> bool {
+        self.verdict == Validity::Unknown && self.permitted_losses == 0
+    }
+}
+
 impl Trial {
+    /// Returns whether its run got no verdict, or its lost writes could not be counted. Such a trial is repeated.
+    pub fn is_undecided(&self) -> bool {
+        let mut losses = self.readings(Metric::LostWrites);
+        self.check.as_ref().is_some_and(Check::is_undecided)
+            || losses.any(|lost| lost.value().is_none())
+    }
+
+    /// Returns the number of its samples that count towards [`Cell::wanted`].
+    fn sample_count(&self, cell: &Cell) -> u32 {
+        if self.is_undecided() || self.definitions == Definitions::Superseded {
+            0
+        } else if cell.fault == Scenario::Control || cell.method == Method::Check {
+            u32::from(self.error.is_none())
+        } else {
+            self.readings(Metric::recovery_from(cell.fault)).count() as u32
+        }
+    }
+
     pub fn new(cell: u32, round: u32) -> Self {
         Self {
             cell,

@@ -2,6 +2,7 @@
 
 use super::faults;
 use super::sides::SideSpec;
+use crate::campaigns::experiment::is_lost_to_machine;
 use crate::exit::Result;
 use crate::run::machine;
 use crate::run::prefill::{self, VALUE};
@@ -9,6 +10,7 @@ use crate::run::prepare::{self, ValidatedTest};
 use crate::spec::{Span, TestSpec};
 use itertools::Itertools;
 use results::amounts::{count, duration, size};
+use results::conclusion::Subject;
 use results::experiment::{Cell, ComparedFault, Experiment, Method, Side, Variant};
 use results::sweep::{Durability, Interval};
 use std::time::Duration;
@@ -30,9 +32,11 @@ const TYPICAL_WRITES_PER_S: f64 = 8_000.0;
 const TYPICAL_TIMEOUT_S: f64 = 3.0;
 
 /// Returns the experiment with this many rounds. Its seed, its time and the command that resumes it are left to the caller.
+/// `listed` are those of the faults that the user has named.
 pub(crate) fn experiment(
     sides: &[SideSpec],
     faults: &[ComparedFault],
+    listed: &[ComparedFault],
     rounds: u32,
     environment: &str,
 ) -> Result<Experiment> {
@@ -65,6 +69,19 @@ pub(crate) fn experiment(
                     ))
                 })
                 .collect();
+            for (fault, why) in &facts.unavailable {
+                let is_possible_in =
+                    |other: &str| why_unavailable(*fault, side, &checked, other).is_none();
+                if listed.contains(fault)
+                    || is_lost_to_machine(fault.scenario(), &side.spec, environment, is_possible_in)
+                {
+                    experiment.omit(
+                        Subject::Fault,
+                        format!("{} of {}", fault.title(), side.name),
+                        why,
+                    );
+                }
+            }
             let applicable = Vec::from_iter(
                 faults
                     .iter()

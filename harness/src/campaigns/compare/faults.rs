@@ -119,12 +119,18 @@ pub(super) fn check(run: &CheckedRun, name: String, system: &dyn System) -> Chec
         recorded, results, ..
     } = run;
     let is_invalid = results.valid == Validity::Invalid;
+    let trade_off = is_invalid
+        .then(|| explaining(&systems::internal::trade_offs(system), recorded, results))
+        .flatten();
     Check {
+        permitted_losses: if trade_off.is_some() || results.valid == Validity::Valid {
+            results.rpo.lost
+        } else {
+            0
+        },
         verdict: results.valid,
         reason: results.reason.clone(),
-        trade_off: is_invalid
-            .then(|| explaining(&systems::internal::trade_offs(system), recorded, results))
-            .flatten(),
+        trade_off,
         run: name,
         repeat: recorded.run.repeat.clone(),
         operations: Some(results.ops.ok + results.ops.fail + results.ops.info),

@@ -5,22 +5,24 @@
 //! round. An interrupted comparison resumes from these files.
 
 use super::{alignment, subject};
-use crate::campaigns::experiment::{self, Measure, Measured};
+use crate::campaigns::experiment::{self, Measure, Measured, machine_error};
 use crate::campaigns::sweep::queue::Task;
 use crate::campaigns::{expected_time, same_program};
 use crate::exit::{Failure, Result};
 use crate::run::prepare::{self, ValidatedTest};
 use crate::run::session::Session;
-use crate::run_store::remove_data;
+use crate::run_store::{self, Contents, remove_data};
 use crate::spec::TestSpec;
 use checker::Validity;
-use results::Program;
-use results::compare::{self, Comparison, Context, headline};
+use results::compare::{self, Comparison, Context, Request, Side, headline};
+use results::conclusion::{Item, Outcome, Subject};
 use results::experiment::{Cell, Experiment, Method, Trial};
 use results::records::campaign::{Campaign, Header};
 use results::sweep::Scenario;
 use results::trials::{self, Finding, SUFFICIENT_PAIRS};
+use results::{Program, RunDir};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -67,6 +69,12 @@ pub(crate) struct ComparisonPlan {
     /// The user's names for the sides.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub names: Option<[String; 2]>,
+    /// The default faults that the machine cannot inject, each with the reason.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub skipped_faults: Vec<(String, String)>,
+    /// Whether `--fail-on-regression` was given. A resume keeps it.
+    #[serde(default)]
+    pub forbids_regression: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -93,6 +101,20 @@ impl ComparedVariant {
 impl VariantPair {
     pub fn specs(&self) -> [&TestSpec; 2] {
         [&self.a.spec, &self.b.spec]
+    }
+
+    /// Returns the default faults that `env: auto` loses by falling back to this environment, each with the reason.
+    pub fn skipped_faults(&self, environment: &str) -> Result<Vec<(String, String)>> {
+        let mut skipped = BTreeMap::new();
+        for test in [self.a.checked()?, self.b.checked()?] {
+            for kind in &test.kinds {
+                skipped.extend(
+                    test.why_unavailable(*kind, environment)?
+                        .map(|why| (kind.to_string(), why)),
+                );
+            }
+        }
+        Ok(skipped.into_iter().collect())
     }
 
     pub fn programs(&self) -> Result<[Option<Program>; 2]> {
@@ -139,9 +161,14 @@ impl VariantPair {
                 spec.name,
                 variant.flags
             ));
-            let checked = session
+            let checked = match session
                 .execute(spec, seed, variant.binary.clone(), dir)
-                .await?;
+                .await
+            {
+                Ok(checked) => checked,
+                Err(_) if session.interrupt().happened() => return Ok(None),
+                Err(failure) => return Err(failure),
+            };
             progress.note(&format!(
                 "{}: {}",
                 checked.results.valid, checked.results.reason
@@ -151,6 +178,9 @@ impl VariantPair {
             }
             if session.interrupt().happened() {
                 return Ok(None);
+            }
+            if let Some(failure) = checked.results.machine_failure {
+                return Err(machine_error(failure));
             }
             *run = checked.folder.path().strip_prefix(dir)?.to_owned();
         }
@@ -287,13 +317,15 @@ impl ComparisonPlan {
 
     /// Compares the completed rounds. With `recoveries`, also reads the histories to plot the recoveries.
     pub fn comparison(&self, store: &ComparisonStore, recoveries: bool) -> Result<Comparison> {
-        Ok(self.comparison_with_context(store, recoveries)?.0)
+        Ok(self.comparison_with_context(store, recoveries, None)?.0)
     }
 
+    /// Like [`Self::comparison`], with its context and conclusion. `stopped` says why the rounds have ended early.
     pub fn comparison_with_context(
         &self,
         store: &ComparisonStore,
         recoveries: bool,
+        stopped: Option<Item>,
     ) -> Result<(Comparison, Context)> {
         let completed_rounds = store.lines()?;
         let side = |at: usize, variant: &ComparedVariant| {
@@ -303,7 +335,14 @@ impl ComparisonPlan {
                     .map(|round| store.path().join(&round.runs[at])),
             );
             let label = Some(variant.flags.trim()).filter(|flags| !flags.is_empty());
-            subject::side(label.unwrap_or("the defaults"), &paths, recoveries).map(|read| read.side)
+            let label = label.unwrap_or("the defaults");
+            if paths.is_empty() {
+                return Ok(Side {
+                    label: label.into(),
+                    runs: Vec::new(),
+                });
+            }
+            subject::side(label, &paths, recoveries).map(|read| read.side)
         };
         let alpha = if completed_rounds.len() < SUFFICIENT_PAIRS {
             compare::ALPHA
@@ -317,10 +356,10 @@ impl ComparisonPlan {
         );
         let (completed, planned) = (completed_rounds.len(), self.min_rounds());
         if completed < planned {
-            let caveat = format!(
-                "The comparison stopped after {completed} of {planned} rounds. Add more with `--resume --for TIME`."
+            context.caveats.insert(
+                0,
+                "Add the missing rounds with `--resume --for TIME`.".into(),
             );
-            context.caveats.insert(0, caveat);
         }
         if completed < MIN_PAIRS {
             comparison.withhold_verdicts(&format!("fewer than {MIN_PAIRS} pairs"));
@@ -335,6 +374,50 @@ impl ComparisonPlan {
                 .conditions
                 .insert(format!("settings of {side}"), assignments);
         }
+        let mut further_items = unpaired_violations(store, &completed_rounds)?;
+        further_items.extend(stopped);
+        further_items.extend(self.skipped_faults.iter().map(|(fault, why)| Item {
+            subject: Subject::Fault,
+            name: fault.clone(),
+            outcome: Outcome::NotJudged,
+            reason: why.clone(),
+        }));
+        let request = Request {
+            rounds: Some(planned),
+            forbids_regression: self.forbids_regression,
+            further_items,
+        };
+        context.conclusion = comparison.conclude(&base, &new, &request);
         Ok((comparison, context))
     }
+}
+
+/// Returns the violations in the rounds that were not completed. A run stores its verdict itself, so not even a kill loses one.
+fn unpaired_violations(store: &ComparisonStore, rounds: &[Round]) -> Result<Vec<Item>> {
+    let paired = Vec::from_iter(
+        rounds
+            .iter()
+            .flat_map(|round| &round.runs)
+            .map(|run| store.path().join(run)),
+    );
+    let mut violations = Vec::new();
+    for found in run_store::walk(store.path()) {
+        let (path, contents) = found?;
+        if contents != Contents::Run
+            || paired.contains(&path)
+            || !path.join("results.json").exists()
+        {
+            continue;
+        }
+        let results = RunDir::open(&path)?.read_results()?;
+        if results.valid == Validity::Invalid {
+            violations.push(Item {
+                subject: Subject::Run,
+                name: path.display().to_string(),
+                outcome: Outcome::Violated,
+                reason: results.reason,
+            });
+        }
+    }
+    Ok(violations)
 }

@@ -3,17 +3,20 @@
 use super::faults;
 use super::sides::SideSpec;
 use super::speed::SpeedTrial;
-use crate::campaigns::experiment::{self, Measure, Measured, Published, bounded, deadline, queue};
+use crate::campaigns::experiment::{
+    self, Measure, Measured, Reports, blame_store, bounded, deadline, machine_error, queue,
+};
 use crate::campaigns::same_program;
 use crate::campaigns::sweep::queue::Task;
 use crate::campaigns::tune::restarts::Restarts;
-use crate::exit::{self, Failure, Result};
+use crate::exit::{Failure, Result};
 use crate::run::prepare;
 use crate::run::session::Session;
 use crate::run_store::remove_data;
 use crate::spec::{Span, TestSpec};
 use checker::Validity;
 use itertools::Itertools;
+use results::conclusion::Item;
 use results::experiment::{
     Cell, ComparedFault, ComparisonReport, Experiment, Method, Store, Trial,
 };
@@ -172,6 +175,7 @@ impl Measure for Trials<'_> {
             Ok(None) => return Ok(None),
             Ok(Some(())) => {}
             Err(failure) => {
+                let failure = blame_store(failure)?;
                 let error = systems::log_excerpt::one_line(&failure.to_string());
                 progress.note(&format!("{}: {error}", side.name));
                 // The loads for speed come last, so only their part may be half done.
@@ -200,7 +204,7 @@ impl Measure for Trials<'_> {
 }
 
 impl Trials<'_> {
-    /// Returns `None` if the run was interrupted, or has not ended by `until`.
+    /// Returns `None` if the run was interrupted, or has not ended by `until`, and has proved no violation.
     async fn checked_run(
         &self,
         side: &SideSpec,
@@ -227,10 +231,11 @@ impl Trials<'_> {
             run = Box::pin(session.execute(spec, seed, side.binary.clone(), &runs)) => run,
             never = overrun => never,
         };
-        if session.interrupt().happened() {
-            return Ok(None);
-        }
-        let run = run?;
+        let is_stopped = session.interrupt().happened();
+        let run = match run {
+            Err(_) if is_stopped => return Ok(None),
+            run => run?,
+        };
         let directory = run.folder.path();
         let name = directory
             .strip_prefix(self.directory)
@@ -249,9 +254,16 @@ impl Trials<'_> {
             .note(&format!("{verdict}: {}", check.reason));
         if check.verdict != Validity::Invalid || check.trade_off.is_some() {
             remove_data(directory)?;
+            if is_stopped {
+                return Ok(None);
+            }
+        }
+        if let Some(failure) = &run.results.machine_failure {
+            return Err(machine_error(failure.clone()));
         }
         for (number, (fault, trial)) in (1..).zip(parts) {
-            match crate::run::tunnel::why_untimed(&run.results) {
+            let stopped = is_stopped.then_some("the run was stopped before its end");
+            match stopped.or(crate::run::tunnel::why_untimed(&run.results)) {
                 Some(why) => trial.error = Some(why.to_owned()),
                 None => faults::measure(trial, *fault, number, &run),
             }
@@ -312,30 +324,18 @@ impl Trials<'_> {
     }
 }
 
-/// Writes the report files of the trials so far.
-pub(crate) fn publish(directory: &Path) -> Result<Published> {
-    let experiment = read(directory)?;
-    let (report, store) = (ComparisonReport::new(&experiment), Store::at(directory));
+/// Returns the reports of the trials so far. `stopped` says why they have ended early.
+pub(crate) fn reports(directory: &Path, stopped: Option<Item>) -> Result<Reports> {
+    let mut experiment = read(directory)?;
+    experiment.omissions.splice(0..0, stopped);
+    let report = ComparisonReport::new(&experiment);
     let sentences =
         Vec::from_iter((0..experiment.variants.len()).map(|side| report.sentence(side)));
-    let json = serde_json::json!({"sentences": sentences, "standings": report.standings, "experiment": experiment});
-    for (name, svg) in report.plots() {
-        store.write(name, &svg)?;
-    }
-    let code = if report.standings.has_violation() {
-        exit::INVALID
-    } else if report.is_complete() {
-        exit::VALID
-    } else {
-        exit::UNKNOWN
-    };
-    let published = Published {
-        document: report.document(),
-        json,
-        code,
-    };
-    published.write(directory, &experiment, report.figure())?;
-    Ok(published)
+    let json = serde_json::json!({"sentences": sentences, "standings": report.standings});
+    let pages = (report.document(), report.figure());
+    let mut reports = Reports::new(directory, &experiment, &report.conclusion, pages, json)?;
+    reports.files.extend(report.plots());
+    Ok(reports)
 }
 
 pub(crate) fn read(directory: &Path) -> Result<Experiment> {

@@ -2,19 +2,25 @@
 //!
 //! A command only builds an [`Experiment`] and provides a [`Measure`]. [`runs`] measures cells in checked runs, for sweeps and
 //! tunings alike. A trial counts once its line is on disk, so an interrupted experiment resumes from those lines.
+//!
+//! A trial that is cut short is dropped, unless it has proved a violation. One that the machine has spoilt is no attempt of its cell.
 
 pub(crate) mod queue;
 pub(crate) mod runs;
 
+use super::ConsecutiveErrors;
 use super::sweep::SweepEnd;
 use super::sweep::queue::Task;
-use crate::exit::{self, Result};
+use crate::exit::{Failure, Result};
 use crate::run::prepare::ValidatedTest;
 use crate::run::session::Session;
-use results::experiment::{Experiment, Outcome, PREPARATION, Report, Store, Trial};
+use crate::spec::TestSpec;
+use results::MachineFailure;
+use results::conclusion::Conclusion;
+use results::experiment::{Experiment, PREPARATION, Report, Store, Trial};
 use results::report::Document;
-use results::sweep::Repeat;
-use std::path::Path;
+use results::sweep::{Repeat, Scenario};
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 pub(crate) const FIGURE_FILE: &str = "figure.svg";
@@ -22,15 +28,19 @@ pub(crate) const FIGURE_FILE: &str = "figure.svg";
 /// A trial, with the released record of its run if it had one.
 pub(crate) type Measured = (Trial, Option<Repeat>);
 
-/// The report of an experiment, once its files are written.
-pub(crate) struct Published {
+/// The reports of an experiment.
+pub(crate) struct Reports {
+    directory: PathBuf,
     pub document: Document,
     pub json: serde_json::Value,
-    pub code: u8,
+    pub conclusion: Conclusion,
+    /// The further files, by name.
+    pub files: Vec<(&'static str, String)>,
 }
 
 pub(crate) trait Measure {
-    /// Measures the first task, and any others that can share its trial. Returns `None` if it was interrupted, or cannot end by `until`.
+    /// Measures the first task, and any others that can share its trial. Returns `None` if it was interrupted, or cannot end by `until`,
+    /// without a violation. Returns a [`machine_error`] if the machine has failed.
     async fn measure(
         &mut self,
         experiment: &Experiment,
@@ -63,6 +73,7 @@ pub(crate) async fn run(
     measure: &mut impl Measure,
     until: Option<Instant>,
 ) -> Result<SweepEnd> {
+    let mut machine_failures = ConsecutiveErrors::default();
     loop {
         let start = Instant::now();
         let left_s = until.map_or(f64::INFINITY, |until| {
@@ -79,6 +90,7 @@ pub(crate) async fn run(
                 .cells
                 .iter_mut()
                 .for_each(|cell| cell.wanted += 1);
+            experiment.extra_rounds += 1;
             store
                 .map(|store| store.write_header(experiment))
                 .transpose()?;
@@ -87,7 +99,30 @@ pub(crate) async fn run(
         if session.interrupt().happened() {
             return Ok(SweepEnd::Early);
         }
-        let Some(measured) = measure.measure(experiment, &tasks, until).await? else {
+        let measured = match measure
+            .measure(experiment, &tasks, until)
+            .await
+            .map_err(attributed)
+        {
+            Err(failure) if failure.machine_failure().is_some() => {
+                session
+                    .progress()
+                    .note(&format!("this trial does not count: {failure}"));
+                let spoilt = Trial {
+                    error: Some(failure.to_string()),
+                    ..Trial::new(PREPARATION, 0)
+                };
+                // A full disk refuses the record too.
+                let recorded = record(store, experiment, measure, vec![(spoilt, None)], start);
+                if recorded.is_err() || machine_failures.should_stop(false) {
+                    return Err(failure);
+                }
+                continue;
+            }
+            measured => measured?,
+        };
+        machine_failures = ConsecutiveErrors::default();
+        let Some(measured) = measured else {
             // The time of an unfinished trial counts against a budget too.
             if experiment.budget_s.is_some() {
                 record(
@@ -109,6 +144,28 @@ pub(crate) async fn run(
                 .map(|store| store.write_header(experiment))
                 .transpose()?;
         }
+    }
+}
+
+/// Returns the error with which a trial reports a failure of the machine.
+pub(crate) fn machine_error(failure: MachineFailure) -> Failure {
+    Failure::Harness(anyhow::Error::msg(failure))
+}
+
+/// Marks an error as a failure of the machine if it quotes a shortage. A run does that itself, but a trial without one does not.
+pub(crate) fn attributed(failure: Failure) -> Failure {
+    match failure.machine_failure() {
+        Some(_) => failure,
+        None => failure.attribute_shortage(),
+    }
+}
+
+/// Returns the error of a failed trial, to be recorded against its store. Fails with it instead if the machine has caused it.
+pub(crate) fn blame_store(failure: Failure) -> Result<Failure> {
+    let failure = attributed(failure);
+    match failure.machine_failure() {
+        Some(_) => Err(failure),
+        None => Ok(failure),
     }
 }
 
@@ -192,6 +249,20 @@ pub(crate) fn describe(experiment: &mut Experiment, current: &ValidatedTest) {
     note_debug_build(experiment);
 }
 
+/// Returns whether a default fault is unavailable through this machine, and neither through the store nor through the user's choice
+/// of `loopback`. `is_possible_in` checks the fault for an environment.
+pub(crate) fn is_lost_to_machine(
+    fault: Scenario,
+    spec: &TestSpec,
+    environment: &str,
+    is_possible_in: impl Fn(&str) -> bool,
+) -> bool {
+    let lacks_disks =
+        fault == Scenario::PowerLoss && super::tune::why_no_disks(environment).is_some();
+    let lacks_namespaces = spec.env == "auto" && is_possible_in("netns");
+    spec.env != "loopback" && (lacks_disks || lacks_namespaces)
+}
+
 /// Adds a remark if this is a debug build, whose clients and built-in store are slow.
 pub(crate) fn note_debug_build(experiment: &mut Experiment) {
     if cfg!(debug_assertions) {
@@ -201,56 +272,58 @@ pub(crate) fn note_debug_build(experiment: &mut Experiment) {
     }
 }
 
-/// Writes the report files. `released` has the keys of `results.json` from earlier releases.
-pub(crate) fn publish(
-    directory: &Path,
-    report: &Report<'_>,
-    document: Document,
-    mut released: serde_json::Value,
-) -> Result<Published> {
-    released["sentence"] = report.sentence().into();
-    released["experiment"] = serde_json::to_value(report.experiment)?;
-    released["summary"] = serde_json::to_value(&report.summary)?;
-    let published = Published {
-        document,
-        json: released,
-        code: exit_code(report),
-    };
-    published.write(directory, report.experiment, report.figure())?;
-    Ok(published)
-}
-
-impl Published {
-    /// Writes the files that the reports of all experiments have.
-    pub fn write(
-        &self,
+impl Reports {
+    /// Returns the reports that all experiments have. `json` has the other keys of `results.json`.
+    pub fn new(
         directory: &Path,
         experiment: &Experiment,
-        figure: Option<String>,
-    ) -> Result<()> {
-        let store = Store::at(directory);
+        conclusion: &Conclusion,
+        (document, figure): (Document, Option<String>),
+        mut json: serde_json::Value,
+    ) -> Result<Self> {
+        json["experiment"] = serde_json::to_value(experiment)?;
+        json["conclusion"] = serde_json::to_value(conclusion)?;
+        let mut files = vec![("samples.csv", experiment.samples_csv())];
+        files.extend(figure.map(|figure| (FIGURE_FILE, figure)));
+        Ok(Self {
+            directory: directory.to_owned(),
+            document,
+            json,
+            conclusion: conclusion.clone(),
+            files,
+        })
+    }
+
+    /// Returns the reports of a tuning or a sweep. `released` has the keys of `results.json` from earlier releases.
+    pub fn with_advice(
+        directory: &Path,
+        report: &Report<'_>,
+        document: Document,
+        mut released: serde_json::Value,
+    ) -> Result<Self> {
+        released["sentence"] = report.sentence().into();
+        released["summary"] = serde_json::to_value(&report.summary)?;
+        let conclusion = &report.summary.conclusion;
+        Self::new(
+            directory,
+            report.experiment,
+            conclusion,
+            (document, report.figure()),
+            released,
+        )
+    }
+
+    pub fn page(&self) -> PathBuf {
+        Store::at(&self.directory).report()
+    }
+
+    pub fn write(&self) -> Result<()> {
+        let store = Store::at(&self.directory);
         store.write("results.json", &serde_json::to_string_pretty(&self.json)?)?;
-        store.write("samples.csv", &experiment.samples_csv())?;
-        if let Some(figure) = figure {
-            store.write(FIGURE_FILE, &figure)?;
+        for (name, text) in &self.files {
+            store.write(name, text)?;
         }
         store.write("report.md", &self.document.markdown())?;
         Ok(store.write("report.html", &self.document.html())?)
-    }
-}
-
-/// Returns the exit code. Advice that rests on fewer samples than a required cell wants counts as unknown.
-fn exit_code(report: &Report<'_>) -> u8 {
-    let experiment = report.experiment;
-    let lacks_samples = experiment
-        .cells
-        .iter()
-        .any(|cell| cell.priority == 0 && !queue::is_complete(experiment, cell));
-    match report.summary.advice.outcome {
-        _ if !report.summary.violations.is_empty() => exit::INVALID,
-        Outcome::NoSetting => exit::THRESHOLD,
-        Outcome::Unsure => exit::UNKNOWN,
-        _ if lacks_samples => exit::UNKNOWN,
-        Outcome::Keep | Outcome::Change | Outcome::NoTarget => exit::VALID,
     }
 }

@@ -7,8 +7,10 @@
 use crate::campaigns::sweep::queue::Task;
 use checker::Validity;
 use itertools::Itertools;
-use results::experiment::{Cell, Experiment, MIN_SAMPLES, Method, Metric, Summary, Trial};
-use results::statistics::{bootstrap, mean};
+use results::experiment::{
+    Cell, Experiment, MIN_SAMPLES, Method, Summary, Trial, relative_half_width,
+};
+use results::statistics::mean;
 use results::sweep::Scenario;
 use results::trials;
 
@@ -20,9 +22,6 @@ const JOINED_ROUND_SHARE: f64 = 0.5;
 const MAX_REQUIRED_SHARE: f64 = 0.5;
 /// A recovery time that is still too close to its target with this many samples stays undecided.
 const MAX_SAMPLES: u32 = 20;
-/// Minimum number of samples for a confidence interval, and the seed that makes it reproducible.
-const MIN_PRECISION_SAMPLES: usize = 5;
-const SEED: u64 = 11;
 
 /// Returns the tasks that are due and fit into the time, in order.
 pub(crate) fn next(experiment: &Experiment, left_s: f64) -> Vec<Task> {
@@ -42,8 +41,8 @@ pub(crate) fn due(experiment: &Experiment) -> Vec<Task> {
         experiment
             .cells
             .iter()
-            .filter(|cell| experiment.why_not_started(cell.variant).is_none())
-            .flat_map(|cell| remaining(experiment, cell, cell.wanted)),
+            .filter(|cell| !experiment.has_given_up(cell.variant))
+            .flat_map(|cell| remaining(experiment, cell, experiment.wanted_samples(cell))),
     );
     tasks.extend(deciding(experiment, &tasks));
     tasks.sort_by_cached_key(|task| turn(experiment, task));
@@ -135,8 +134,7 @@ fn numbered(experiment: &Experiment, cell: &Cell, number: u32, samples: u32) -> 
 fn remaining(experiment: &Experiment, cell: &Cell, wanted: u32) -> Vec<Task> {
     let planned = wanted.div_ceil(cell.per_trial);
     let max_trials = planned + (f64::from(planned) * EXTRA_TRIALS_SHARE).ceil() as u32;
-    let trials_left =
-        max_trials.saturating_sub(experiment.counted_trials_of(cell.number).count() as u32);
+    let trials_left = max_trials.saturating_sub(experiment.attempts(cell));
     let missing = wanted.saturating_sub(experiment.sample_count(cell));
     let count = missing
         .div_ceil(cell.per_trial)
@@ -167,9 +165,15 @@ fn deciding(experiment: &Experiment, planned: &[Task]) -> Vec<Task> {
     // One slow recovery must not rule out the last candidate.
     let is_begun_reserve =
         |cell: &Cell| cell.wanted == 0 && (1..MIN_SAMPLES).contains(&experiment.sample_count(cell));
-    let cells = experiment.cells.iter().filter(|cell| {
-        (open.contains(&cell.variant) || is_begun_reserve(cell)) && !planned.contains(cell)
-    });
+    // The optional cells of a reserve follow once it has been begun.
+    let is_optional_reserve = |cell: &&Cell| cell.wanted == 0 && cell.priority > 0;
+    let cells = experiment
+        .cells
+        .iter()
+        .filter(|cell| !is_optional_reserve(cell))
+        .filter(|cell| {
+            (open.contains(&cell.variant) || is_begun_reserve(cell)) && !planned.contains(cell)
+        });
     let tasks = cells.flat_map(|cell| {
         let count = experiment.sample_count(cell);
         let wanted = match cell.wanted {
@@ -318,31 +322,6 @@ pub(crate) fn by_need(experiment: &Experiment, tasks: Vec<Task>, precision: f64)
         .sorted_by(|a, b| b.0.total_cmp(&a.0))
         .map(|(_, task)| task)
         .collect()
-}
-
-/// Returns the half-width of the 95 % interval of a cell's mean recovery time, relative to the mean.
-pub(crate) fn relative_half_width(experiment: &Experiment, cell: &Cell) -> f64 {
-    let samples = Vec::from_iter(
-        experiment
-            .trials_of(cell.number)
-            .flat_map(|trial| trial.readings(Metric::recovery_from(cell.fault))),
-    );
-    let times = Vec::from_iter(samples.iter().filter_map(|sample| sample.value()));
-    // A mean without the recoveries that did not end would be too low.
-    let is_known =
-        times.len() >= MIN_PRECISION_SAMPLES && samples.iter().all(|sample| sample.is_measured());
-    match mean(&times).zip(bootstrap::interval(&times, 0.95, SEED, mean)) {
-        Some((mean, interval)) if is_known && mean > 0.0 => {
-            (interval.high - mean).max(mean - interval.low) / mean
-        }
-        _ => f64::INFINITY,
-    }
-}
-
-/// Returns whether a cell has the samples that it wants, or is precise enough.
-pub(crate) fn is_complete(experiment: &Experiment, cell: &Cell) -> bool {
-    let is_precise = |precision| relative_half_width(experiment, cell) <= precision;
-    experiment.sample_count(cell) >= cell.wanted || experiment.precision.is_some_and(is_precise)
 }
 
 #[cfg(test)]

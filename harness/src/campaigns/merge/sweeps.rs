@@ -4,8 +4,9 @@ use super::{BUILD_ONCE, copy_run, describe_machine};
 use crate::campaigns::sweep::spec::SweepSpec;
 use crate::campaigns::{descriptions, new_dir, same_program};
 use crate::exit::{At as _, Failure, Result};
+use results::conclusion::Subject;
 use results::experiment::Experiment;
-use results::sweep::{Repeat, Store, Sweep};
+use results::sweep::{Repeat, Store, Sweep, Target};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -31,6 +32,7 @@ pub fn sweep(dirs: &[PathBuf], runs: &Path) -> Result<Store> {
         same_program(dir, &first.program, &part.program, BUILD_ONCE)?;
         // The version decides whether the samples may be mixed with those of a later resumption.
         merged.version = merged.version.min(part.version.clone());
+        merged.target = strictest(merged.target, part.target);
         if without_part(part_spec) != without_part(spec) {
             let why = format!(
                 "its sweep.yaml differs from that of {}; give all parts the same file and the same --seed",
@@ -52,6 +54,10 @@ pub fn sweep(dirs: &[PathBuf], runs: &Path) -> Result<Store> {
         }
     }
     merged.cells.sort_by_key(|cell| cell.number);
+    let present = Vec::from_iter(parts.iter().filter_map(|(_, spec)| spec.part));
+    let count = spec.part.map_or(0, |part| part.count());
+    let all = (1..=count).map(|number| format!("{number}/{count}"));
+    let missing = all.filter(|name| present.iter().all(|part| part.to_string() != *name));
     let descriptions = descriptions::merge(dirs)?;
     let directory = new_dir(runs, "sweep", &first.name, first.seed, None)?;
     let path = directory.path;
@@ -98,11 +104,20 @@ pub fn sweep(dirs: &[PathBuf], runs: &Path) -> Result<Store> {
     if has_current_samples && experiment.has_earlier_samples() {
         experiment.supersede_earlier_samples();
     }
-    // A sweep that lacks parts can be resumed with all cells of its spec, so only a complete one has a fixed experiment.
-    if spec.part.is_none_or(|part| part.count() == dirs.len()) {
-        experiment.write(&path)?;
+    for part in missing {
+        experiment.omit(Subject::Part, part, "it is not among the inputs");
     }
+    experiment.write(&path)?;
     Ok(store)
+}
+
+/// Returns the targets that imply those of both parts.
+fn strictest(a: Target, b: Target) -> Target {
+    let min = |a: Option<f64>, b: Option<f64>| a.into_iter().chain(b).reduce(f64::min);
+    Target {
+        rto_ms: min(a.rto_ms, b.rto_ms),
+        rpo_s: min(a.rpo_s, b.rpo_s),
+    }
 }
 
 /// Adds the trials of a part, and what its machine knew about the store.
@@ -123,5 +138,7 @@ fn absorb(experiment: &mut Experiment, part: Experiment) {
         (variant.is_current, variant.config_lines) = (known.is_current, known.config_lines.clone());
     }
     (experiment.conditions, experiment.deviations) = (part.conditions, part.deviations);
+    // A part may itself have been merged from too few parts.
+    experiment.omissions.extend(part.omissions);
     experiment.trials.extend(part.trials);
 }

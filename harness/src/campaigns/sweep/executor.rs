@@ -1,6 +1,7 @@
 //! Executes the runs of sweeps and tunings, and extracts the record of each.
 
 use super::shared::SweepRun;
+use crate::campaigns::experiment::machine_error;
 use crate::campaigns::{ConsecutiveErrors, can_continue_with};
 use crate::exit::{Failure, Result};
 use crate::run::evaluation::CheckedRun;
@@ -137,8 +138,9 @@ impl RunExecutor {
             .unwrap_or(OVERHEAD + self.prefill)
     }
 
-    /// Executes a run and returns a record for each of its cells, or `None` if it was interrupted. A run that fails to
-    /// start is recorded without results; several such failures in a row are an error.
+    /// Executes a run and returns a record for each of its cells, or `None` if it was interrupted without a violation. A run
+    /// that fails to start is recorded without results; several such failures in a row are an error, and so is a failure of the
+    /// machine.
     pub(crate) async fn execute(
         &mut self,
         session: &Session,
@@ -149,28 +151,28 @@ impl RunExecutor {
         let checked = session
             .execute(spec, seed, self.binary.clone(), &self.runs)
             .await;
-        if session.interrupt().happened() {
-            return Ok(None);
-        }
+        let is_interrupted = session.interrupt().happened();
         let (records, failure_reason) = match checked {
-            Ok(ref checked)
-                if checked.results.valid != Validity::Invalid
-                    && let Some(why) = crate::run::tunnel::why_untimed(&checked.results) =>
-            {
-                session.progress().note(why);
-                (vec![None; planned.pieces.len()], why.to_owned())
-            }
             Ok(checked) => {
                 let overhead = started_at.elapsed().saturating_sub(planned.expected);
+                let (records, has_violation) =
+                    self.extract_records(session, planned, &checked, overhead)?;
+                if is_interrupted && !has_violation {
+                    return Ok(None);
+                }
+                if let Some(failure) = checked.results.machine_failure {
+                    return Err(machine_error(failure));
+                }
                 // The settings need not be the cause: a server may also fail to recover from an earlier fault.
                 let failure_reason = "the restart that applies the settings did not succeed";
-                (
-                    self.extract_records(session, planned, &checked, overhead)?,
-                    failure_reason.to_owned(),
-                )
+                (records, failure_reason.to_owned())
             }
-            Err(Failure::Harness(error)) if !self.errors.should_stop(false) => {
-                let failure_reason = format!("the run failed: {error:#}");
+            Err(_) if is_interrupted => return Ok(None),
+            Err(failure @ Failure::Harness(_)) => {
+                if failure.machine_failure().is_some() || self.errors.should_stop(false) {
+                    return Err(failure);
+                }
+                let failure_reason = format!("the run failed: {failure}");
                 session.progress().note(&failure_reason);
                 (vec![None; planned.pieces.len()], failure_reason)
             }
@@ -193,14 +195,14 @@ impl RunExecutor {
         Ok(Some(records.collect()))
     }
 
-    /// Extracts the record of each cell. `overhead` is the time that the run took beyond its load.
+    /// Extracts the record of each cell, and whether the run has proved a violation. `overhead` is the time that the run took beyond its load.
     fn extract_records(
         &mut self,
         session: &Session,
         planned: &SweepRun<'_>,
         checked: &CheckedRun,
         overhead: Duration,
-    ) -> Result<Vec<Option<CellRecord>>> {
+    ) -> Result<(Vec<Option<CellRecord>>, bool)> {
         self.errors = ConsecutiveErrors::default();
         // If the program was rebuilt during the campaign, the results would mix two builds.
         let (directory, now) = (checked.folder.path(), &checked.recorded.run.program);
@@ -213,7 +215,7 @@ impl RunExecutor {
             checked,
             &crate::run::evaluation::supplement(&checked.folder)?,
         );
-        let (mut recoveries, mut faults, mut is_allowed) = (0, 0, false);
+        let (mut recoveries, mut faults, mut has_violation) = (0, 0, false);
         for (segment, record) in planned.pieces.iter().zip(&mut records) {
             faults += segment.task.faults;
             if let Some(CellRecord { repeat, .. }) = record {
@@ -223,16 +225,17 @@ impl RunExecutor {
                     repeat.count_backups(&checked.results);
                 }
                 recoveries += repeat.recoveries.len();
-                is_allowed |= results::sweep::is_allowed(&segment.point.cell, repeat);
+                has_violation |= repeat.valid == Validity::Invalid
+                    && !results::sweep::is_allowed(&segment.point.cell, repeat);
             }
         }
         let (valid, reason) = (checked.results.valid, &checked.results.reason);
         session.progress().note(&format!(
             "{valid}: {reason}; recoveries measured: {recoveries} of {faults}"
         ));
-        if valid != Validity::Invalid || is_allowed {
+        if !has_violation {
             remove_data(directory)?;
         }
-        Ok(records)
+        Ok((records, has_violation))
     }
 }

@@ -15,11 +15,12 @@ use super::experiment::runs::{Planner, Runs, others_suffix, pair_with_points};
 use super::experiment::{self, Measure, Measured};
 use crate::exit::Result;
 use crate::run::session::Session;
+use checker::Validity;
 use executor::RunExecutor;
 use grid::{GridPoint, SweepGrid};
 use queue::Task;
 use results::Program;
-use results::experiment::{Experiment, Trial};
+use results::experiment::{Experiment, PREPARATION, Trial};
 use results::sweep::{CalibrationRun, Repeat, Scenario, Store, Sweep};
 use shared::MAX_LOAD_TIME;
 use spec::SweepSpec;
@@ -76,7 +77,11 @@ impl SweepRunner<'_> {
     /// Executes the remaining runs.
     pub async fn run(&self, session: &Session) -> Result<SweepEnd> {
         let (mut experiment, mut executor) = (self.experiment()?, self.executor());
-        if self.calibrate(session, &mut executor).await? == SweepEnd::Early {
+        if self
+            .calibrate(session, &mut executor, &mut experiment)
+            .await?
+            == SweepEnd::Early
+        {
             return Ok(SweepEnd::Early);
         }
         if !experiment::queue::due(&experiment).is_empty() {
@@ -117,13 +122,19 @@ impl SweepRunner<'_> {
         Ok(SweepEnd::Complete)
     }
 
-    /// Reads the experiment, and stores it if the directory has none yet.
+    /// Reads the experiment, and stores it if the directory has none yet, or was merged without some of the cells.
     fn experiment(&self) -> Result<Experiment> {
         let (directory, sweep) = (self.store.path(), Store::read(self.store.path())?);
-        if results::experiment::Store::exists_at(directory) {
-            return Ok(Experiment::read_sweep(directory, &sweep)?);
+        let stored = Experiment::read_sweep(directory, &sweep)?;
+        let has_all_cells = stored.cells.len() >= self.grid.points.len();
+        if results::experiment::Store::exists_at(directory) && has_all_cells {
+            return Ok(stored);
         }
-        let mut experiment = planned(&sweep, &self.grid.points);
+        let mut experiment = Experiment {
+            earlier_trials: stored.trials.len(),
+            trials: stored.trials,
+            ..planned(&sweep, &self.grid.points)
+        };
         let mut settings = self.grid.base.settings();
         // The default interval between backups is that of our tests, which is nobody's current one.
         if !self
@@ -176,7 +187,12 @@ impl SweepRunner<'_> {
     }
 
     /// Executes the remaining runs of the field `calibrate`. They are no cells, and serve only the predictions in `findings`.
-    async fn calibrate(&self, session: &Session, executor: &mut RunExecutor) -> Result<SweepEnd> {
+    async fn calibrate(
+        &self,
+        session: &Session,
+        executor: &mut RunExecutor,
+        experiment: &mut Experiment,
+    ) -> Result<SweepEnd> {
         loop {
             let done = self.store.calibrated()?;
             let is_done = |task: &Task| {
@@ -210,6 +226,19 @@ impl SweepRunner<'_> {
             };
             for (segment, record) in next.pieces.iter().zip(records) {
                 let (scenario, repeat) = (segment.point.cell.scenario, record.repeat);
+                // It belongs to no cell, but its violation counts like any other.
+                let check = Trial::from_run(&segment.point.cell, &repeat).check;
+                if check
+                    .as_ref()
+                    .is_some_and(|check| check.verdict == Validity::Invalid)
+                {
+                    let trial = Trial {
+                        check,
+                        ..Trial::new(PREPARATION, 0)
+                    };
+                    results::experiment::Store::at(self.store.path()).append(&trial)?;
+                    experiment.trials.push(trial);
+                }
                 self.store.append_calibration(&CalibrationRun {
                     scenario,
                     case: repeat.cell,

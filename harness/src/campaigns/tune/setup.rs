@@ -2,7 +2,7 @@
 
 use super::design::{Candidates, Capacity, MAX_CHECK_STATE_BYTES, Plan, Planner, Speed};
 use super::{Tuner, why_no_disks};
-use crate::campaigns::experiment::queue;
+use crate::campaigns::experiment::{is_lost_to_machine, queue};
 use crate::campaigns::sweep::schedule;
 use crate::exit::{Failure, Result};
 use crate::progress::Progress;
@@ -10,6 +10,7 @@ use crate::run::prepare::{self, ValidatedTest};
 use crate::run::{prefill, session};
 use crate::spec::{Span, TestSpec};
 use results::amounts::{count, duration, size};
+use results::conclusion::Subject;
 use results::experiment::{Experiment, MIN_SAMPLES, Method, released};
 use results::sweep::Scenario;
 use results::tune::{Design, Sizing, Store, Tuning};
@@ -135,9 +136,16 @@ pub fn sizing(
     for fault in &faults {
         match why_unavailable(*fault, checked, binary.clone(), &environment) {
             None => sizing.faults.push(*fault),
-            Some(why) if !listed.contains(fault) && *fault != Scenario::KillAll => sizing
-                .left_out
-                .push(format!("Left out {fault}: {}.", why.trim_end_matches('.'))),
+            Some(why) if !listed.contains(fault) && *fault != Scenario::KillAll => {
+                sizing
+                    .left_out
+                    .push(format!("Left out {fault}: {}.", why.trim_end_matches('.')));
+                let is_possible_in =
+                    |other: &str| why_unavailable(*fault, checked, binary.clone(), other).is_none();
+                if is_lost_to_machine(*fault, &checked.spec, &environment, is_possible_in) {
+                    sizing.skipped_faults.push((*fault, why));
+                }
+            }
             Some(why) => return Err(Failure::usage(format!("--after {fault}: {why}"))),
         }
     }
@@ -167,6 +175,9 @@ pub fn experiment(tuning: &Tuning, plan: &Plan, current: &ValidatedTest) -> Expe
         is_quick: sizing.is_quick,
         ..Experiment::from_tuning(&tuning, sizing)
     };
+    for (fault, why) in &sizing.skipped_faults {
+        experiment.omit(Subject::Fault, fault.name(), why);
+    }
     let state = if sizing.source.is_some() {
         "your data"
     } else {

@@ -4,17 +4,19 @@ use super::Compare;
 use crate::campaigns::compare::design;
 use crate::campaigns::compare::sides::{self, Common, SideSpec};
 use crate::campaigns::compare::trials::{self, Sides, SidesStore};
-use crate::campaigns::experiment::{Published, queue};
+use crate::campaigns::experiment::queue;
 use crate::campaigns::{self, descriptions};
+use crate::commands::experiment::{finish, why_stopped};
 use crate::commands::tune::sizing;
 use crate::exit::{self, Failure, Result};
 use crate::flags::Profile;
 use crate::run::prepare::{self, ValidatedTest};
 use crate::run::session::{self, Session};
+use crate::run_store::remove_data_of_unfinished;
 use crate::spec::{Size, Span};
 use clap::Args;
 use itertools::Itertools;
-use results::amounts::pluralize;
+use results::amounts::{pluralize, size};
 use results::experiment::{ComparedFault, Experiment, MIN_SAMPLES};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -22,6 +24,10 @@ use std::time::Duration;
 const DEFAULT_STATE: Size = Size(8 << 20);
 const DEFAULT_WRITE_RATE: u64 = 1_000;
 const DEFAULT_VALUE_SIZE: Size = Size(256);
+/// A run cannot load more than this.
+const MAX_STATE: Size = Size(16 << 30);
+/// Disk space of a server for each byte of the state: its log, its snapshot, and the next snapshot while that is written.
+const COPIES: u64 = 3;
 /// The estimate is rough, so only a budget below this share of it is refused.
 const MIN_BUDGET_SHARE: f64 = 0.75;
 
@@ -32,7 +38,7 @@ pub(super) struct SideFlags {
     #[arg(long, alias = "nemesis", value_name = "FAULTS", value_delimiter = ',', value_parser = fault)]
     after: Vec<ComparedFault>,
     /// Size of the data; default: 8MiB
-    #[arg(long, value_name = "SIZE", value_parser = sizing::state)]
+    #[arg(long, value_name = "SIZE", value_parser = state)]
     state: Option<Size>,
     /// The rate at which latency and CPU are compared; default: 1000/s
     #[arg(long, value_name = "RATE", value_parser = sizing::write_rate)]
@@ -86,6 +92,13 @@ impl SideFlags {
     }
 }
 
+fn state(text: &str) -> std::result::Result<Size, String> {
+    let size = sizing::state(text)
+        .ok()
+        .filter(|size| size.0 <= MAX_STATE.0);
+    size.ok_or_else(|| format!("expected a size from 1MiB to {MAX_STATE}, because every trial loads all of it. `shakedown tune` predicts the recovery of a larger state"))
+}
+
 fn fault(name: &str) -> std::result::Result<ComparedFault, String> {
     // `--nemesis` has these names without a target.
     let name = match name.trim() {
@@ -127,11 +140,17 @@ pub(super) fn begin(args: &Compare) -> Result<u8> {
     let mut experiment = design::experiment(
         &sides.sides,
         &args.sides.faults(),
+        &args.sides.after,
         rounds,
         &session::choose_environment(&first)?.name,
     )?;
     experiment.budget_s = args.time.map(|time| time.0.as_secs_f64());
-    let plan = plan(&experiment, rounds, args.sides.plan)?;
+    let mut plan = plan(&experiment, rounds, args.sides.plan)?;
+    plan.push(plan_disk_space(
+        &sides.sides,
+        &args.store.runs,
+        args.sides.plan,
+    )?);
     if args.sides.plan {
         session::preview(&first, args.output)?;
         args.output.print(&experiment, || {
@@ -186,6 +205,7 @@ pub(super) fn resume(args: &Compare, directory: &Path) -> Result<u8> {
                     .iter_mut()
                     .for_each(|cell| cell.wanted = rounds);
                 (experiment.budget_s, sides.fills_budget) = (None, false);
+                experiment.extra_rounds = 0;
             }
             if let Some(more) = args.time {
                 experiment.budget_s = Some(experiment.spent_s() + more.0.as_secs_f64());
@@ -199,6 +219,7 @@ pub(super) fn resume(args: &Compare, directory: &Path) -> Result<u8> {
             }
             results::experiment::Store::at(directory).write_header(&experiment)?;
             store.write_header(&sides)?;
+            remove_data_of_unfinished(directory)?;
             execute(args, session, &sides, directory, experiment).await
         },
     )
@@ -279,6 +300,41 @@ fn plan(experiment: &Experiment, rounds: u32, is_only_plan: bool) -> Result<Vec<
     Ok(lines)
 }
 
+/// Returns the line on the disk space that a comparison needs. Refuses one that does not fit, unless nothing is going to run.
+fn plan_disk_space(sides: &[SideSpec], runs: &Path, is_only_plan: bool) -> Result<String> {
+    let specs = || {
+        sides
+            .iter()
+            .filter(|side| side.error.is_none())
+            .map(|side| &side.spec)
+    };
+    let server_bytes = COPIES * specs().map(|spec| spec.prefill.0).max().unwrap_or(0);
+    if prepare::requested_environment_kind(&sides[0].spec)?.is_remote() {
+        return Ok(format!(
+            "It needs about {} of disk space on each machine.",
+            size(server_bytes)
+        ));
+    }
+    // Only one cluster exists at a time.
+    let needed_bytes = server_bytes * specs().map(|spec| spec.nodes as u64).max().unwrap_or(0);
+    let needs = format!("needs about {} of disk space", size(needed_bytes));
+    let runs = std::path::absolute(runs)?;
+    let disk = runs
+        .ancestors()
+        .find_map(|path| nix::sys::statvfs::statvfs(path).ok());
+    // Some file systems report no size at all.
+    let free_bytes = disk
+        .filter(|disk| disk.blocks() > 0)
+        .map(|disk| disk.blocks_available() * disk.fragment_size());
+    match free_bytes.filter(|free| *free < needed_bytes).map(size) {
+        None => Ok(format!("It {needs}.")),
+        Some(free) if is_only_plan => Ok(format!("It {needs}, but only {free} is free.")),
+        Some(free) => Err(Failure::usage(format!(
+            "this comparison {needs}, but only {free} is free. Free some space, pass --runs with a directory on a larger disk, or reduce --state"
+        ))),
+    }
+}
+
 async fn execute(
     args: &Compare,
     session: &Session,
@@ -289,18 +345,8 @@ async fn execute(
     session
         .progress()
         .note(&format!("if this is interrupted: {}", experiment.resume));
-    sides.run(session, directory, &mut experiment).await?;
+    let ran = sides.run(session, directory, &mut experiment).await;
     session.progress().finish();
-    let Published {
-        document,
-        json,
-        code,
-    } = trials::publish(directory)?;
-    crate::commands::print_result(
-        &document,
-        &json,
-        (args.output, &args.pages),
-        Some(&directory.join("report.html")),
-    )?;
-    Ok(code)
+    let reports = trials::reports(directory, why_stopped(session, &ran));
+    finish(ran, reports, (args.output, &args.pages))
 }

@@ -151,7 +151,7 @@ fn compared() {
         .output()
         .unwrap();
     let text = output_text(&compared);
-    assert!(compared.status.success(), "{text}");
+    assert_eq!(compared.status.code(), ssh_run.status.code(), "{text}");
     for expected in [
         "compared: environment ",
         " and ssh\n",

@@ -3,6 +3,7 @@
 use super::{Comparison, Entry, Side, Verdict};
 use crate::analysis::measure::Pacing;
 use crate::analysis::statistics::median;
+use crate::records::conclusion::Conclusion;
 use itertools::Itertools;
 use serde::Serialize;
 
@@ -22,6 +23,8 @@ pub struct Context {
     pub date: String,
     /// The reasons to trust the result less, one sentence each.
     pub caveats: Vec<String>,
+    /// It has no items if the comparison is only shown, and nothing was asked of it.
+    pub conclusion: Conclusion,
 }
 
 impl Context {
@@ -76,6 +79,7 @@ impl Context {
                 .dedup()
                 .join(" to "),
             caveats,
+            conclusion: Conclusion::default(),
         }
     }
 }

@@ -15,10 +15,13 @@ pub(super) struct Pair<'a> {
     pub new: Vec<&'a Entry>,
 }
 
-/// Returns the matching groups, and a sentence for each group without a counterpart.
-pub(super) fn matched<'a>(base: &'a [Entry], new: &'a [Entry]) -> (Vec<Pair<'a>>, Vec<String>) {
+/// Returns the matching groups, and the name and the side of each group without a counterpart.
+pub(super) fn matched<'a>(
+    base: &'a [Entry],
+    new: &'a [Entry],
+) -> (Vec<Pair<'a>>, Vec<(String, &'static str)>) {
     let varied: BTreeSet<String> = varied(base).union(&varied(new)).cloned().collect();
-    if varied.is_empty() {
+    if varied.is_empty() && !base.is_empty() {
         let pair = Pair {
             name: String::new(),
             base: base.iter().collect(),
@@ -28,19 +31,15 @@ pub(super) fn matched<'a>(base: &'a [Entry], new: &'a [Entry]) -> (Vec<Pair<'a>>
     }
     let (base_groups, mut new_groups) = (groups(base, &varied), groups(new, &varied));
     let mut pairs = Vec::new();
-    let mut left_out = Vec::new();
+    let mut unmatched = Vec::new();
     for (name, base) in base_groups {
         match new_groups.remove(&name) {
             Some(new) => pairs.push(Pair { name, base, new }),
-            None => left_out.push(format!("{name}: only in the base")),
+            None => unmatched.push((name, "the base")),
         }
     }
-    left_out.extend(
-        new_groups
-            .keys()
-            .map(|name| format!("{name}: only in the new runs")),
-    );
-    (pairs, left_out)
+    unmatched.extend(new_groups.into_keys().map(|name| (name, "the new runs")));
+    (pairs, unmatched)
 }
 
 fn properties(entry: &Entry) -> BTreeMap<String, String> {

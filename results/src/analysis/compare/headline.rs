@@ -81,6 +81,20 @@ pub fn shared_by(group: &Group) -> Vec<(&'static Headline, &Row)> {
     found
 }
 
+/// Returns a row of a headline that some run has measured, and none of whose metrics has a verdict.
+pub(super) fn without_verdict(group: &Group) -> Option<&Row> {
+    ALL.chunk_by(|a, b| a.on == b.on).find_map(|headlines| {
+        let is_own = |row: &&Row| {
+            headlines
+                .iter()
+                .any(|headline| headline.metric == row.metric)
+        };
+        let mut rows = group.rows.iter().filter(is_own);
+        let has_verdict = rows.clone().any(|row| row.verdict < Verdict::NotJudged);
+        if has_verdict { None } else { rows.next() }
+    })
+}
+
 impl Headline {
     pub fn effect<'a>(&self, comparison: &'a Comparison) -> Option<&'a Effect> {
         comparison
@@ -230,6 +244,7 @@ fn refusal(comparison: &Comparison) -> Option<String> {
 
 pub(super) fn sentence(comparison: &Comparison, context: &Context) -> String {
     let group = match &comparison.groups[..] {
+        [] => return "No runs could be compared.".into(),
         [group] if group.not_comparable.is_none() => group,
         _ => return refusal(comparison).unwrap_or_else(|| comparison.sentence()),
     };

@@ -2,16 +2,18 @@
 //!
 //! [`compare`] matches the runs of both sides into groups ([`grouping`]), finds differences in their [`circumstances`]
 //! or [`environments`], and tests each metric ([`row`]). [`aligned`] overlays their recoveries. `report::compare`
-//! renders the resulting [`Comparison`].
+//! renders the resulting [`Comparison`], and [`conclusion`] decides whether it passes.
 
 pub mod aligned;
 pub mod circumstances;
+mod conclusion;
 mod context;
 pub mod environments;
 mod grouping;
 pub mod headline;
 mod row;
 
+pub use conclusion::Request;
 pub use context::Context;
 #[doc(hidden)]
 pub use context::DEFAULTS_REPLACED;
@@ -58,6 +60,9 @@ pub struct Comparison {
     pub groups: Vec<Group>,
     /// What was omitted from the comparison, one sentence each.
     pub left_out: Vec<String>,
+    /// The names of the groups that only one side has.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unmatched: Vec<String>,
     /// The sentence at the top of the report, which states which side is better at what.
     #[serde(default)]
     pub sentence: String,
@@ -150,20 +155,6 @@ impl Comparison {
         Tally::from_groups(&self.groups)
     }
 
-    /// Returns whether the new side is free of regressions, as far as the comparison can tell.
-    #[doc(hidden)]
-    pub fn gate(&self) -> crate::records::measurement::TargetStatus {
-        let tally = self.tally();
-        let has_valid_run = |group: &Group| group.new.unknown < group.new.paths.len();
-        if tally.regressed > 0 {
-            crate::records::measurement::TargetStatus::Missed
-        } else if tally.improved + tally.within_noise > 0 && self.groups.iter().all(has_valid_run) {
-            crate::records::measurement::TargetStatus::Met
-        } else {
-            crate::records::measurement::TargetStatus::Undecided
-        }
-    }
-
     /// Summarizes the number of metrics with each verdict.
     pub fn sentence(&self) -> String {
         let counts = self.tally().to_string();
@@ -189,7 +180,7 @@ pub fn compare(base: &Side, new: &Side, intended: bool) -> Comparison {
 
 /// Like [`compare`], but with a family-wise error rate other than [`ALPHA`].
 pub fn compare_at(base: &Side, new: &Side, intended: bool, total_alpha: f64) -> Comparison {
-    let (pairs, left_out) = grouping::matched(&base.runs, &new.runs);
+    let (pairs, unmatched) = grouping::matched(&base.runs, &new.runs);
     // Bonferroni correction: divide the error rate among the groups.
     let alpha = total_alpha / pairs.len().max(1) as f64;
     let groups = pairs.iter().map(|pair| group(pair, intended, alpha));
@@ -198,7 +189,11 @@ pub fn compare_at(base: &Side, new: &Side, intended: bool, total_alpha: f64) -> 
         new: new.label.clone(),
         alpha: total_alpha,
         groups: groups.collect(),
-        left_out,
+        left_out: unmatched
+            .iter()
+            .map(|(name, side)| format!("{name}: only in {side}"))
+            .collect(),
+        unmatched: unmatched.into_iter().map(|(name, _)| name).collect(),
         sentence: String::new(),
         effects: Vec::new(),
         conditions: circumstances::common(base.runs.iter().chain(&new.runs)),

@@ -98,6 +98,17 @@ impl Advice {
             let may_decide = outcome == Outcome::Unsure || Some(**row) == current;
             may_decide && (is_borderline(row) || !row.has_samples())
         };
+        let open = undecided
+            .iter()
+            .filter(is_open)
+            .map(|row| row.variant)
+            .collect();
+        // More samples cannot help a variant whose correctness is unknown, so it opens no others.
+        let (outcome, chosen) = if chosen.is_some_and(Row::has_undecided_check) {
+            (Outcome::Unsure, None)
+        } else {
+            (outcome, chosen)
+        };
         Self {
             outcome,
             chosen: chosen.map(|row| row.variant),
@@ -116,11 +127,7 @@ impl Advice {
                 _ => None,
             },
             is_flat: advisor.is_flat(),
-            open: undecided
-                .iter()
-                .filter(is_open)
-                .map(|row| row.variant)
-                .collect(),
+            open,
         }
     }
 }

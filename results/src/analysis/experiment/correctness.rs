@@ -21,7 +21,8 @@ impl Correctness {
             .iter()
             .any(|trial| !trial.is_shared && trial.check.is_some());
         let counts = |trial: &&&Trial| {
-            !(has_own_run && trial.is_shared && is_due_to_others(experiment, trial))
+            let is_cleared = has_own_run && trial.is_shared && is_due_to_others(experiment, trial);
+            !is_cleared && !experiment.is_replaced(trial)
         };
         let checks = Vec::from_iter(
             trials
@@ -30,7 +31,9 @@ impl Correctness {
                 .filter_map(|trial| trial.check.as_ref()),
         );
         // Of equal verdicts, the last decides, because a run of the cell alone follows the shared one.
-        let deciding = *checks.iter().max_by_key(|check| check.verdict)?;
+        let deciding = *checks
+            .iter()
+            .max_by_key(|check| (check.verdict, check.is_undecided()))?;
         let sum = |count: fn(&Check) -> Option<u64>| {
             checks
                 .iter()

@@ -1,6 +1,9 @@
 //! Reduces the samples of one metric to the value that is checked against a target.
 
-use crate::analysis::statistics::{by_rank, mean, median, proportion, student, variance};
+use crate::analysis::statistics::{
+    bootstrap, by_rank, mean, median, proportion, student, variance,
+};
+use crate::records::experiment::{Cell, Experiment, Metric};
 use crate::records::measurement::{Measurement, TargetStatus};
 use serde::Serialize;
 
@@ -12,6 +15,9 @@ pub const MIN_SAMPLES: u32 = 3;
 const MARGIN_OF_FEW: f64 = 2.0;
 /// Two costs differ clearly if all samples of one exceed all of the other by this factor.
 const CLEAR_RATIO: f64 = 1.15;
+/// Minimum number of samples for a confidence interval, and the seed that makes it reproducible.
+const MIN_PRECISION_SAMPLES: usize = 5;
+const SEED: u64 = 11;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Estimate {
@@ -163,6 +169,26 @@ impl Estimate {
     /// Returns the samples that are no bounds.
     fn estimates(&self) -> impl Iterator<Item = f64> {
         self.samples.iter().filter_map(|sample| sample.estimate())
+    }
+}
+
+/// Returns the half-width of the 95 % interval of a cell's mean recovery time, relative to the mean.
+pub fn relative_half_width(experiment: &Experiment, cell: &Cell) -> f64 {
+    let samples = Vec::from_iter(
+        experiment
+            .trials_of(cell.number)
+            .filter(|trial| !trial.is_undecided())
+            .flat_map(|trial| trial.readings(Metric::recovery_from(cell.fault))),
+    );
+    let times = Vec::from_iter(samples.iter().filter_map(|sample| sample.value()));
+    // A mean without the recoveries that did not end would be too low.
+    let is_known =
+        times.len() >= MIN_PRECISION_SAMPLES && samples.iter().all(|sample| sample.is_measured());
+    match mean(&times).zip(bootstrap::interval(&times, 0.95, SEED, mean)) {
+        Some((mean, interval)) if is_known && mean > 0.0 => {
+            (interval.high - mean).max(mean - interval.low) / mean
+        }
+        _ => f64::INFINITY,
     }
 }
 

@@ -5,8 +5,10 @@
 //! [`sources`] builds an experiment from the records of a sweep or a tuning, and [`definitions`] keeps those of earlier releases apart.
 //!
 //! A comparison has [`standings`] in place of a summary, and a [`ranking`] in place of advice. [`failover`] extracts its samples from runs.
+//! For all of them, [`conclusion`] lists what was judged and what was not.
 
 mod advice;
+mod conclusion;
 mod correctness;
 mod definitions;
 mod estimate;
@@ -23,7 +25,7 @@ mod tests;
 
 pub use advice::{Advice, Outcome};
 pub use correctness::Correctness;
-pub use estimate::{Estimate, MIN_SAMPLES};
+pub use estimate::{Estimate, MIN_SAMPLES, relative_half_width};
 pub use prediction::Fit;
 pub(crate) use sources::rank;
 pub use standings::{CheckCounts, Standing, Standings, StandingsRow};

@@ -118,6 +118,7 @@ impl Experiment {
             ..store.header()?
         };
         experiment.supersede_synced_power_losses();
+        experiment.earlier_trials = experiment.trials.len();
         Ok(Some(experiment))
     }
 
@@ -174,6 +175,7 @@ impl Experiment {
             machine: sweep.machine.clone(),
             judged: faults.unique().collect(),
             precision: sweep.precision,
+            targets: sweep.target.into(),
             remarks: sweep
                 .left_out
                 .iter()
@@ -206,6 +208,7 @@ impl Experiment {
                 });
             }
         }
+        self.earlier_trials = self.trials.len();
     }
 
     /// Returns the variants and the targets of a tuning, without cells.
@@ -360,7 +363,7 @@ impl Trial {
             ..Check::default()
         };
         if repeat.valid == Validity::Invalid && is_allowed(cell, repeat) {
-            check.verdict = Validity::Unknown;
+            (check.verdict, check.permitted_losses) = (Validity::Unknown, repeat.lost);
             check.reason = "the power loss took writes that the settings do not protect, so the history cannot be checked".into();
         } else if repeat.valid == Validity::Valid
             && fault != Scenario::Control
@@ -368,6 +371,8 @@ impl Trial {
         {
             check.verdict = Validity::Unknown;
             check.reason = format!("{fault} did not take effect");
+        } else if repeat.valid == Validity::Valid {
+            check.permitted_losses = repeat.lost;
         }
         trial.check = Some(check);
         trial

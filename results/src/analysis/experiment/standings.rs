@@ -1,5 +1,6 @@
 //! What the samples of a comparison show about each side: a row for each metric, and the verdicts of its runs.
 
+use super::estimate::Estimate;
 use super::ranking;
 use crate::analysis::statistics::median;
 use crate::records::experiment::{Check, ComparedFault, Experiment, Metric, Trial};
@@ -60,6 +61,7 @@ pub struct StandingsRow {
 /// One metric of one side.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Standing {
+    /// For lost writes, it is the maximum instead, so that a loss in one round shows.
     pub median: Measurement,
     pub samples: Vec<Measurement>,
     /// The round of each sample, and the directory of its run if it had one.
@@ -119,12 +121,6 @@ impl Standings {
         }
     }
 
-    pub fn has_violation(&self) -> bool {
-        self.checks
-            .iter()
-            .any(|checks| !checks.violations.is_empty())
-    }
-
     pub fn row(&self, fault: ComparedFault, metric: Metric) -> Option<&StandingsRow> {
         self.rows
             .iter()
@@ -158,6 +154,10 @@ impl CheckCounts {
             .trials
             .iter()
             .filter(is_own)
+            .filter(|trial| {
+                !(trial.check.as_ref().is_some_and(Check::is_undecided)
+                    && experiment.is_replaced(trial))
+            })
             .filter_map(|trial| trial.check.as_ref());
         let mut counts = Self::default();
         for check in checks.unique_by(|check| &check.run) {
@@ -191,8 +191,12 @@ impl Standing {
             }
             standing.error = trial.error.clone().or(standing.error);
         }
-        // A sample without a value may have had any, so the others do not give the median.
-        standing.median = Measurement::combine(&standing.samples, median);
+        standing.median = if metric == Metric::LostWrites {
+            Estimate::worst(standing.samples.clone()).reading
+        } else {
+            // A sample without a value may have had any, so the others do not give the median.
+            Measurement::combine(&standing.samples, median)
+        };
         let unavailable = experiment.variants[side]
             .side
             .as_ref()

@@ -6,6 +6,7 @@ use super::estimate::Estimate;
 use super::prediction::Fit;
 use super::sources::rank;
 use crate::analysis::statistics::median;
+use crate::records::conclusion::Conclusion;
 use crate::records::experiment::{Cell, Check, Experiment, Method, Metric, Sample, Trial};
 use crate::records::measurement::{Measurement, TargetStatus};
 use crate::records::sweep::{Durability, Scenario};
@@ -35,6 +36,9 @@ pub struct Summary {
     pub advice: Advice,
     /// One check for each run that proved a violation.
     pub violations: Vec<Check>,
+    /// The JSON of every command has this at its top level.
+    #[serde(skip)]
+    pub conclusion: Conclusion,
 }
 
 /// The results of one variant.
@@ -50,6 +54,8 @@ pub struct Row {
     pub targets: Vec<TargetResult>,
     /// Whether it meets all targets. A variant with a violation does not.
     pub status: TargetStatus,
+    /// Whether all its cells were judged. Until then, its status and its verdicts are provisional.
+    pub is_complete: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -101,8 +107,10 @@ impl Summary {
         let violations = checks
             .filter(|check| check.verdict == Validity::Invalid)
             .unique_by(|check| &check.run);
+        let advice = Advice::new(experiment, &rows);
         Self {
-            advice: Advice::new(experiment, &rows),
+            conclusion: experiment.conclude_with_advice(&advice),
+            advice,
             violations: violations.cloned().collect(),
             rows,
         }
@@ -130,7 +138,11 @@ impl Row {
             .faults
             .iter()
             .filter_map(|result| Some(&result.correctness.as_ref()?.check));
-        checks.max_by_key(|check| check.verdict)
+        checks.max_by_key(|check| (check.verdict, check.is_undecided()))
+    }
+
+    pub fn has_undecided_check(&self) -> bool {
+        self.worst_check().is_some_and(Check::is_undecided)
     }
 
     pub fn has_violation(&self) -> bool {
@@ -220,6 +232,9 @@ impl Experiment {
             costs,
             targets: Vec::new(),
             status: TargetStatus::Met,
+            is_complete: self
+                .cells_of(variant)
+                .all(|cell| self.why_unjudged(cell).is_none()),
         };
         row.targets = self.check_targets(&row);
         let statuses = row.targets.iter().map(|target| target.status);

@@ -1,11 +1,13 @@
 //! Experiments with planted samples, for tests.
 
 use crate::records::experiment::{
-    Cell, Check, Experiment, Method, Metric, Targets, Trial, Variant,
+    Cell, Check, ComparedFault, Experiment, LoadStep, Method, Metric, Side, Targets, Timeline,
+    Trial, Variant,
 };
 use crate::records::measurement::Measurement::{self, Measured};
 use crate::records::sweep::{Interval, Scenario};
 use checker::Validity;
+use itertools::Itertools;
 
 pub const INTERVALS: [u64; 5] = [1_000, 3_000, 10_000, 30_000, 100_000];
 /// The factors by which the samples of three rounds differ from the truth.
@@ -60,6 +62,92 @@ pub fn tuning(rto_s: Option<f64>) -> Experiment {
                 (Metric::WritesAtStake, 200.0),
             ],
         );
+    }
+    experiment
+}
+
+/// Like [`tuning`], with a valid check of each variant.
+pub fn checked_tuning(rto_s: Option<f64>) -> Experiment {
+    let mut experiment = tuning(rto_s);
+    for variant in 0..INTERVALS.len() {
+        let number = experiment.cells.len() as u32 + 1;
+        experiment.cells.push(Cell {
+            wanted: 1,
+            priority: 1 + variant as u32,
+            ..Cell::new(number, variant, Scenario::KillAll, Method::Check)
+        });
+        experiment.trials.push(Trial {
+            check: check(Validity::Valid, &format!("runs/{number}")),
+            ..Trial::new(number, 1)
+        });
+    }
+    experiment
+}
+
+/// The cells of each side of a [`comparison`].
+pub const FAULTS: [ComparedFault; 3] = [
+    ComparedFault::PauseLeader,
+    ComparedFault::Lag,
+    ComparedFault::None,
+];
+
+/// Returns three rounds of sides whose times grow, and whose rates shrink, by a factor of three from one to the next.
+pub fn comparison(names: &[&str]) -> Experiment {
+    let variant = |name: &&str| Variant {
+        name: (*name).to_owned(),
+        side: Some(Side {
+            acknowledgement: "survives".into(),
+            ..Side::default()
+        }),
+        ..Variant::default()
+    };
+    let mut experiment = Experiment {
+        title: "Comparison".into(),
+        variants: names.iter().map(variant).collect(),
+        ..Experiment::default()
+    };
+    for (number, (side, fault)) in (1..).zip((0..names.len()).cartesian_product(FAULTS)) {
+        experiment.cells.push(Cell {
+            wanted: 3,
+            ..fault.cell(number, side)
+        });
+        for round in 1..=3 {
+            let scale = 3f64.powi(side as i32) * (0.9 + 0.05 * f64::from(round));
+            let mut trial = Trial::new(number, round);
+            if fault == ComparedFault::None {
+                trial.add(Metric::Throughput, Measured(9_000.0 / scale));
+                for metric in [
+                    Metric::P50,
+                    Metric::P99,
+                    Metric::Cpu,
+                    Metric::Memory,
+                    Metric::Disk,
+                ] {
+                    trial.add(metric, Measured(scale));
+                }
+                trial.steps = vec![LoadStep {
+                    offered_per_s: 500.0,
+                    acknowledged_per_s: 500.0,
+                    p50_s: scale,
+                    p99_s: scale,
+                    is_saturated: false,
+                }];
+            } else {
+                trial.add(Metric::recovery_from(fault.scenario()), Measured(scale));
+                trial.add(Metric::LostWrites, Measured(0.0));
+                trial.timeline = Some(Timeline {
+                    start_s: -1.0,
+                    window_s: 0.5,
+                    writes: vec![50, 50, 0, 0, 50],
+                });
+                trial.check = Some(Check {
+                    verdict: Validity::Valid,
+                    run: format!("runs/{side}-{round}"),
+                    ..Check::default()
+                });
+            }
+            experiment.trials.push(trial);
+        }
     }
     experiment
 }

@@ -368,6 +368,7 @@ fn the_same_samples_give_the_same_answer_in_a_tuning_and_in_a_sweep() {
                 Repeat {
                     cell: number,
                     number: trial.round,
+                    valid: Validity::Valid,
                     recoveries: vec![Recovered {
                         service,
                         ..Recovered::default()

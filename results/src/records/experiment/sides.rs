@@ -3,6 +3,7 @@
 use super::{Cell, Experiment, Method};
 use crate::records::recorded::Program;
 use crate::records::sweep::Scenario;
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -151,29 +152,40 @@ impl Experiment {
 
     /// Returns why a side of a comparison does not start, once that is certain enough to stop trying.
     pub fn why_not_started(&self, variant: usize) -> Option<&str> {
+        self.why_not_started_since(variant, 0)
+    }
+
+    /// Returns whether this command has stopped trying to start a side. A resume tries again.
+    pub fn has_given_up(&self, variant: usize) -> bool {
+        self.why_not_started_since(variant, self.earlier_trials)
+            .is_some()
+    }
+
+    /// Only the failures from the trial at position `first` on count.
+    fn why_not_started_since(&self, variant: usize, first: usize) -> Option<&str> {
         if let Some(error) = &self.variants.get(variant)?.side.as_ref()?.error {
             return Some(error);
         }
-        let cells = self.cells.iter().filter(|cell| cell.variant == variant);
-        let trials = Vec::from_iter(cells.flat_map(|cell| {
-            self.trials_of(cell.number)
-                .map(move |trial| (cell.method, trial))
-        }));
-        if trials
-            .iter()
-            .any(|(_, trial)| trial.error.is_none() || trial.check.is_some())
-        {
-            return None;
+        let mut failures = Vec::new();
+        for (position, trial) in self.trials.iter().enumerate() {
+            let Some(cell) = self.cell(trial.cell).filter(|cell| cell.variant == variant) else {
+                continue;
+            };
+            if trial.error.is_none() || trial.check.is_some() {
+                return None;
+            }
+            if position >= first {
+                failures.push((cell.method, trial));
+            }
         }
-        let attempts = itertools::Itertools::unique(
-            trials
-                .iter()
-                .map(|(method, trial)| (*method as u8, trial.round)),
-        )
-        .count();
-        let seconds: f64 = trials.iter().map(|(_, trial)| trial.seconds).sum();
+        // The cells that have one method share a trial.
+        let attempts = failures
+            .iter()
+            .unique_by(|(method, trial)| (*method as u8, trial.round))
+            .count();
+        let seconds: f64 = failures.iter().map(|(_, trial)| trial.seconds).sum();
         if attempts >= MAX_FAILED_STARTS || seconds >= MAX_FAILED_START_S {
-            trials.last()?.1.error.as_deref()
+            failures.last()?.1.error.as_deref()
         } else {
             None
         }

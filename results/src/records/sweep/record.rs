@@ -3,7 +3,7 @@
 //! `sweep.json` holds the grid and is written before anything runs. `repeats.jsonl` grows by a line as each run ends.
 //! All reports are derived from these files.
 
-use super::Measure;
+use super::{Measure, Target};
 use crate::records::reading::Reading;
 use crate::records::recorded::Program;
 use crate::records::run_interval::RunInterval;
@@ -288,6 +288,9 @@ pub struct Sweep {
     /// A cell stops early once the half-width of the interval of its mean is at most this share of the mean.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub precision: Option<f64>,
+    /// The targets that were given last. A resume and every report keep them.
+    #[serde(skip_serializing_if = "Target::is_empty")]
+    pub target: Target,
     /// Resolution of [`Recovered::service`] (between two probes) and of [`Recovered::restart`] (between two samples).
     pub probe_ms: f64,
     pub sample_ms: f64,

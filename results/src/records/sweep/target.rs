@@ -16,6 +16,18 @@ impl Target {
     pub fn is_given(&self) -> bool {
         self.rto_ms.is_some() || self.rpo_s.is_some()
     }
+
+    pub(super) fn is_empty(&self) -> bool {
+        !self.is_given()
+    }
+
+    /// Returns these targets, with those of `earlier` where they have none.
+    pub fn or(self, earlier: Self) -> Self {
+        Self {
+            rto_ms: self.rto_ms.or(earlier.rto_ms),
+            rpo_s: self.rpo_s.or(earlier.rpo_s),
+        }
+    }
 }
 
 /// One of the two durations of a recovery.

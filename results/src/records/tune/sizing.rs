@@ -48,6 +48,9 @@ pub struct Sizing {
     /// Why each default fault that is not among them was left out, or is injected in another way.
     #[doc(hidden)]
     pub left_out: Vec<String>,
+    /// The default faults that the store supports and the machine cannot inject, each with the reason.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub skipped_faults: Vec<(Scenario, String)>,
     /// A second setting, and the values that each give a curve.
     #[doc(hidden)]
     pub curves: Option<(String, Vec<String>)>,

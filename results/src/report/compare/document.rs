@@ -7,9 +7,12 @@ use crate::analysis::statistics::Interval;
 use crate::analysis::statistics::family::Design;
 use crate::compare::environments::Environments;
 use crate::compare::{Change, Comparison, Context, Group, Row, Summary, Verdict};
+use crate::records::conclusion::{Conclusion, Status, Subject};
 use crate::report::document::{
-    Block, Document, Facts, Rows, Section, Text, bad, code, explained, footer, good, heading, texts,
+    Block, Document, Facts, Rows, Section, Text, Tone, bad, code, explained, footer, good, heading,
+    texts,
 };
+use crate::report::experiment::first_line;
 use crate::report::plots::{changes, overlay};
 use itertools::Itertools;
 
@@ -36,9 +39,13 @@ pub fn document_with(comparison: &Comparison, context: &Context) -> Document {
         )))
         .push_details(headline::settings(comparison))
         .push_detail(method(comparison));
-    let sections = groups.chain([conditions]);
+    let sections = groups.chain([context.conclusion.not_judged_section(), conditions]);
     // Comparisons by older versions have no sentence, only the counts.
     let sentence = or_else(&comparison.sentence, &comparison.sentence());
+    let first_line = first_line::qualifications(&context.conclusion)
+        .into_iter()
+        .chain([sentence])
+        .join(" ");
     let describe = |side: usize, label: &String| {
         let name = context.names.iter().map(|names| &names[side]);
         let words = name
@@ -57,12 +64,30 @@ pub fn document_with(comparison: &Comparison, context: &Context) -> Document {
     Document {
         title: format!("{new} against {base}"),
         heading: "Comparison".into(),
-        said: texts(std::iter::once(&sentence).chain(&context.caveats)),
+        verdict: badge(&context.conclusion),
+        said: texts(std::iter::once(&first_line).chain(&context.caveats)),
         facts,
         sections: sections.collect(),
         footer: footer(::text::RELEASE, &[]),
         ..Document::default()
     }
+}
+
+/// Returns the badge. A valid comparison has none unless it was checked for regressions, because its figures may still be worse.
+fn badge(conclusion: &Conclusion) -> Option<(Tone, String)> {
+    let has_threshold = conclusion
+        .items
+        .iter()
+        .any(|item| item.subject == Subject::Threshold);
+    let word = match conclusion.status() {
+        _ if conclusion.items.is_empty() => return None,
+        Status::Invalid => "violation",
+        Status::Missed => "regression",
+        Status::Unknown => "incomplete",
+        Status::Valid if has_threshold => "no regression",
+        Status::Valid => return None,
+    };
+    Some((conclusion.status().tone(), word.to_owned()))
 }
 
 fn section(comparison: &Comparison, group: &Group, context: &Context) -> Section {

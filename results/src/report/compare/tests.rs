@@ -4,7 +4,9 @@ use crate::analysis::statistics::censored::Reading;
 use crate::analysis::statistics::family::Design;
 use crate::analysis::statistics::random::Random;
 use crate::compare::*;
+use crate::records::conclusion::{Item, Outcome, Status, Subject};
 use crate::{Recorded, measure};
+use checker::Validity;
 use std::collections::BTreeMap;
 
 /// Simulates a run on a noisy machine, with a write path that is slower by this factor.
@@ -514,4 +516,114 @@ fn a_side_without_its_stores_own_defaults_is_named_once() {
         Context::new(&base, &new).caveats,
         ["The new side does not have its store's own defaults: tick.ms=500 (stock: 2000)."]
     );
+}
+
+/// Returns two sides with the same valid runs of a test.
+fn equal_sides(name: &str, runs: usize) -> [Side; 2] {
+    let mut base = side(&mut Random::new(40), runs, 1.0);
+    for (seed, run) in base.runs.iter_mut().enumerate() {
+        (run.results.valid, run.results.seed) = (Validity::Valid, seed as u64);
+        (run.results.run.name, run.path) = (name.into(), format!("{name}/{seed}"));
+    }
+    [base.clone(), base]
+}
+
+fn status([base, new]: &[Side; 2], request: &Request) -> Status {
+    compare(base, new, false)
+        .conclude(base, new, request)
+        .status()
+}
+
+#[test]
+fn damaged_rounds_never_pass_and_never_hide_a_violation() {
+    const ROUNDS: usize = 6;
+    for seed in 0..16 {
+        let mut random = Random::new(seed);
+        let mut sides = equal_sides("test", ROUNDS);
+        let mut request = Request {
+            rounds: Some(ROUNDS),
+            forbids_regression: random.unit() < 0.5,
+            ..Request::default()
+        };
+        assert_eq!(status(&sides, &request), Status::Valid, "seed {seed}");
+        let has_violation = random.unit() < 0.5;
+        if has_violation {
+            sides[random.below(2)].runs[random.below(ROUNDS)]
+                .results
+                .valid = Validity::Invalid;
+        }
+        while !sides[0].runs.is_empty() {
+            let round = random.below(sides[0].runs.len());
+            let verdict = &mut sides[random.below(2)].runs[round].results.valid;
+            if *verdict == Validity::Valid && random.unit() < 0.5 {
+                *verdict = Validity::Unknown;
+            } else {
+                // An interrupted round has no pair, and only its violations are kept.
+                let runs = sides.each_mut().map(|side| side.runs.remove(round));
+                let invalid = runs
+                    .into_iter()
+                    .filter(|run| run.results.valid == Validity::Invalid);
+                request.further_items.extend(invalid.map(|run| Item {
+                    subject: Subject::Run,
+                    name: run.path,
+                    outcome: Outcome::Violated,
+                    reason: run.results.reason,
+                }));
+            }
+            let expected = if has_violation {
+                Status::Invalid
+            } else {
+                Status::Unknown
+            };
+            assert_eq!(status(&sides, &request), expected, "seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn no_regression_is_met_only_if_every_test_was_judged() {
+    let gate = Request {
+        forbids_regression: true,
+        ..Request::default()
+    };
+    let with_other = |other: [Side; 2]| {
+        let mut sides = equal_sides("judged", 8);
+        for (side, other) in sides.iter_mut().zip(other) {
+            side.runs.extend(other.runs);
+        }
+        assert_eq!(status(&sides, &Request::default()), Status::Valid);
+        status(&sides, &gate)
+    };
+    assert_eq!(with_other(equal_sides("other", 8)), Status::Valid);
+    assert_eq!(with_other(equal_sides("other", 1)), Status::Unknown);
+
+    let [base, mut new] = equal_sides("other", 8);
+    for run in &mut new.runs {
+        run.results.rto.all.first_write = Distribution::default();
+    }
+    assert_eq!(with_other([base.clone(), new.clone()]), Status::Unknown);
+    new.runs.clear();
+    assert_eq!(with_other([base, new]), Status::Unknown);
+}
+
+#[test]
+fn a_violation_comes_first_and_only_that_of_a_stored_baseline_is_tolerated() {
+    for (side, rounds, expected) in [
+        (1, None, "VIOLATION: test/0: Lost write."),
+        (0, Some(1), "VIOLATION: test/0: Lost write."),
+        (0, None, "The base had a violation."),
+    ] {
+        let mut sides = equal_sides("test", 1);
+        let results = &mut sides[side].runs[0].results;
+        (results.valid, results.reason) = (Validity::Invalid, "Lost write".into());
+        let [base, new] = &sides;
+        let (comparison, mut context) = (compare(base, new, false), Context::new(base, new));
+        let request = Request {
+            rounds,
+            ..Request::default()
+        };
+        context.conclusion = comparison.conclude(base, new, &request);
+        let text = document_with(&comparison, &context).terminal(false);
+        assert!(text.starts_with(expected), "{text}");
+    }
 }

@@ -6,6 +6,7 @@
 mod backups;
 mod comparison;
 mod figure;
+pub(super) mod first_line;
 mod samples;
 mod sentences;
 mod tables;
@@ -17,6 +18,7 @@ pub use comparison::ComparisonReport;
 
 use crate::amounts::{count, duration, pluralize, rate, size};
 use crate::analysis::experiment::{Outcome, Row, Summary};
+use crate::records::conclusion::Status;
 use crate::records::experiment::{Check, Experiment, Metric, PREPARATION, Unit, Variant};
 use crate::records::sweep::Scenario;
 use crate::report::document::{
@@ -48,13 +50,16 @@ impl<'a> Report<'a> {
     /// Returns the report. `further` sections follow the figure and the remarks.
     pub fn document(&self, further: Vec<Section>) -> Document {
         let (experiment, advice) = (self.experiment, &self.summary.advice);
-        let (tone, verdict) = match advice.outcome {
-            _ if !self.summary.violations.is_empty() => (Tone::Bad, "violation"),
-            Outcome::Keep => (Tone::Good, "keep"),
-            Outcome::Change => (Tone::Good, "change"),
-            Outcome::NoTarget => (Tone::Good, "measured"),
-            Outcome::NoSetting => (Tone::Bad, "no setting"),
-            Outcome::Unsure => (Tone::Doubt, "unsure"),
+        let status = self.summary.conclusion.status();
+        let verdict = match (status, advice.outcome) {
+            (Status::Invalid, _) => "violation",
+            (Status::Missed, _) => "no setting",
+            (Status::Unknown, Outcome::Unsure) => "unsure",
+            (Status::Unknown, Outcome::NoTarget) => "incomplete",
+            (Status::Unknown, _) => "provisional",
+            (Status::Valid, Outcome::Keep) => "keep",
+            (Status::Valid, Outcome::Change) => "change",
+            (Status::Valid, _) => "measured",
         };
         let mut said = vec![self.sentence().into()];
         match (self.summary.violations.first(), advice.chosen) {
@@ -73,6 +78,7 @@ impl<'a> Report<'a> {
                 .push_details(figure),
             Section::new("violations", "Violations")
                 .push_all(self.summary.violations.iter().map(violation)),
+            self.summary.conclusion.not_judged_section(),
             Section::new("remarks", "Remarks").push(Block::List(texts(self.remarks()))),
         ];
         sections.extend(further);
@@ -86,7 +92,7 @@ impl<'a> Report<'a> {
         let axis = crate::amounts::or_else(&experiment.axis, "setting");
         Document {
             title: experiment.title.clone(),
-            verdict: Some((tone, verdict.to_owned())),
+            verdict: Some((status.tone(), verdict.to_owned())),
             heading: format!("{}: correctness, RTO and RPO by {axis}", experiment.system).into(),
             said,
             sections,
@@ -189,35 +195,6 @@ fn violation(check: &Check) -> Card {
 }
 
 impl Metric {
-    /// Returns its name in a sentence or a table.
-    fn title(self) -> &'static str {
-        match self {
-            Self::Rto => "RTO",
-            Self::CatchUp => "catch-up",
-            Self::Rpo => "RPO",
-            Self::WritesAtStake => "writes at stake",
-            Self::BytesPerWrite => "bytes per write",
-            Self::CheckpointBytesPerWrite => "checkpoint bytes per write",
-            Self::LostWrites => "lost writes",
-            Self::P50 => "p50",
-            Self::P99 => "p99",
-            Self::Cpu => "CPU",
-            Self::HarnessCpuShare => "the harness's share of the CPU",
-            Self::Memory => "memory",
-            Self::Disk => "disk",
-            Self::Throughput => "throughput",
-            Self::Log => "log entries",
-            Self::LogBytes => "log size",
-            Self::LogFill => "share of a full log",
-            Self::Writes => "writes",
-            Self::Election => "election",
-            Self::WarmRto => "warm",
-            Self::RestartCpu => "CPU",
-            Self::RestartReads => "read",
-            Self::Transfers => "snapshot transfers",
-        }
-    }
-
     fn format(self, value: f64) -> String {
         match self.unit() {
             Unit::Seconds if value == 0.0 => "0".into(),

@@ -1,17 +1,33 @@
 //! Words the advice of an experiment, and the remarks that qualify it.
 
-use super::Report;
+use super::{Report, first_line};
 use crate::amounts::{count, listed, pluralize};
 use crate::analysis::experiment::{MIN_SAMPLES, Outcome, Row, TargetResult};
+use crate::records::conclusion::Status;
 use crate::records::experiment::Metric;
 use crate::records::measurement::{Measurement, MissingReason, TargetStatus};
 use crate::records::sweep::Scenario;
-use checker::Validity;
 use itertools::Itertools;
 
 impl Report<'_> {
-    /// Returns the answer in one sentence.
+    /// Returns the answer, followed by what was not judged and what was tolerated.
     pub fn sentence(&self) -> String {
+        let conclusion = &self.summary.conclusion;
+        // Any other answer gives its own reason.
+        let is_provisional = conclusion.status() == Status::Unknown
+            && self.summary.advice.outcome != Outcome::Unsure;
+        let qualifications = if is_provisional {
+            first_line::qualifications(conclusion)
+        } else {
+            Vec::from_iter(first_line::tolerated(conclusion))
+        };
+        std::iter::once(self.answer())
+            .chain(qualifications)
+            .join(" ")
+    }
+
+    /// Returns the answer in one sentence.
+    fn answer(&self) -> String {
         let (summary, advice) = (&self.summary, &self.summary.advice);
         if !summary.violations.is_empty() {
             let runs = pluralize(summary.violations.len(), "run");
@@ -46,6 +62,7 @@ impl Report<'_> {
             (Outcome::NoSetting, _, Some(targets)) => {
                 format!("No setting meets {targets}{}.", self.closest_miss())
             }
+            (Outcome::Unsure, ..) if let Some(why) = self.why_unchecked() => why,
             (Outcome::Unsure, _, Some(targets)) => self.why_unsure(&targets),
             (Outcome::Unsure, _, None) => {
                 "The time ran out before the current setting was measured.".into()
@@ -163,6 +180,17 @@ impl Report<'_> {
         closest.map_or(String::new(), |row| {
             format!(": even with {}, {}", row.name, self.shortfall(row))
         })
+    }
+
+    /// Says so if the times of a variant would do, but the verdict of its runs is unknown.
+    fn why_unchecked(&self) -> Option<String> {
+        let mut rows = self.current().into_iter().chain(&self.summary.rows);
+        let row = rows.find(|row| row.status == TargetStatus::Met && row.has_undecided_check())?;
+        let reason = row.worst_check()?.reason.trim_end_matches('.');
+        Some(format!(
+            "It is undecided whether the store is correct with {}: {reason}.",
+            row.name
+        ))
     }
 
     fn why_unsure(&self, targets: &str) -> String {
@@ -363,10 +391,9 @@ impl Report<'_> {
 
     fn incomplete(&self) -> Option<String> {
         let experiment = self.experiment;
-        let short = experiment
-            .cells
-            .iter()
-            .filter(|cell| experiment.sample_count(cell) < cell.wanted.min(MIN_SAMPLES));
+        let short = experiment.cells.iter().filter(|cell| {
+            experiment.sample_count(cell) < experiment.wanted_samples(cell).min(MIN_SAMPLES)
+        });
         let faults = Vec::from_iter(
             short
                 .map(|cell| (cell.fault, cell.variant))
@@ -392,36 +419,14 @@ impl Report<'_> {
         })
     }
 
-    /// Gives the first reason for the trials that failed, and for the checks that proved nothing.
-    fn failures(&self) -> Vec<String> {
-        let errors = Vec::from_iter(
-            self.experiment
-                .trials
-                .iter()
-                .filter_map(|trial| trial.error.as_ref())
-                .dedup(),
-        );
-        let results = self.summary.rows.iter().flat_map(|row| &row.faults);
-        let unknown = results
-            .filter_map(|result| result.correctness.as_ref())
-            .filter(|found| found.check.verdict == Validity::Unknown);
-        let unknown = Vec::from_iter(unknown.map(|found| &found.check.reason));
-        let failed = errors.first().map(|error| {
-            format!(
-                "{} failed, first because {error}",
-                pluralize(errors.len(), "trial")
-            )
-        });
-        let unproved = unknown.first().map(|reason| {
-            format!(
-                "The verdict is unknown in {}, first because {reason}",
-                pluralize(unknown.len(), "cell")
-            )
-        });
-        failed
-            .into_iter()
-            .chain(unproved)
-            .map(|remark| format!("{}.", remark.trim_end_matches('.')))
-            .collect()
+    /// Gives the first reason for the trials that failed.
+    fn failures(&self) -> Option<String> {
+        let trials = self.experiment.trials.iter();
+        let errors = Vec::from_iter(trials.filter_map(|trial| trial.error.as_ref()).dedup());
+        let first = errors.first()?.trim_end_matches('.');
+        Some(format!(
+            "{} failed, first because {first}.",
+            pluralize(errors.len(), "trial")
+        ))
     }
 }

@@ -31,7 +31,12 @@ impl Report<'_> {
         if !self.experiment.targets.limits().is_empty() {
             rows = rows.text("targets", |row| self.status(row));
         }
-        rows = rows.text("checks", |row| row.worst_check().map(verdict));
+        rows = rows.text("checks", |row| {
+            row.worst_check().map(|check| match check.verdict {
+                Validity::Valid if !row.is_complete => "incomplete".into(),
+                _ => verdict(check),
+            })
+        });
         for fault in self.faults() {
             rows = rows
                 .number(fault.name(), |row| {
@@ -97,7 +102,8 @@ impl Report<'_> {
             .join(", ");
         match row.status {
             _ if !missed.is_empty() => bad(format!("misses {missed}")),
-            TargetStatus::Met => good("met"),
+            TargetStatus::Met if row.is_complete => good("met"),
+            TargetStatus::Met => "provisional".into(),
             TargetStatus::Missed => bad("violation"),
             TargetStatus::Undecided => "undecided".into(),
         }
@@ -204,7 +210,8 @@ impl Report<'_> {
 fn verdict(check: &Check) -> Text {
     match check.verdict {
         Validity::Valid => good("valid"),
-        Validity::Unknown => "unknown".into(),
+        Validity::Unknown if check.is_undecided() => "unknown".into(),
+        Validity::Unknown => "permitted loss".into(),
         Validity::Invalid => {
             bad("violation").hint(Some(&check.reason)) + link(" (see below)", "#violations")
         }

@@ -1,9 +1,10 @@
 use super::Report;
 use super::samples::field;
 use crate::Measurement::{AtLeast, Measured};
-use crate::analysis::experiment::synthetic::{check, tuning};
+use crate::analysis::experiment::synthetic::{check, checked_tuning, tuning};
 use crate::records::experiment::{Experiment, Metric, Trial};
 use crate::records::sweep::Scenario;
+use crate::report::document::Tone;
 use checker::Validity;
 
 fn terminal(experiment: &Experiment) -> String {
@@ -147,5 +148,46 @@ fn an_experiment_without_samples_has_a_report() {
     assert!(
         terminal(&experiment).starts_with("UNSURE")
             && terminal(&Experiment::default()).contains("resume")
+    );
+}
+
+#[test]
+fn there_is_no_advice_if_the_checks_are_unknown() {
+    let mut experiment = checked_tuning(Some(0.9));
+    for check in experiment
+        .trials
+        .iter_mut()
+        .filter_map(|trial| trial.check.as_mut())
+    {
+        check.verdict = Validity::Unknown;
+    }
+    let text = terminal(&experiment);
+    assert!(
+        text.starts_with(
+            "UNSURE: It is undecided whether the store is correct with every=10000: a reason."
+        ) && !text.contains("--every="),
+        "{text}"
+    );
+}
+
+#[test]
+fn advice_is_provisional_and_not_green_while_a_fault_has_never_run() {
+    let mut experiment = checked_tuning(Some(0.9));
+    let lag = experiment.plant(2, Scenario::Lag, &[(Metric::CatchUp, 0.1)]);
+    experiment.cells.last_mut().unwrap().priority = 9;
+    assert!(terminal(&experiment).starts_with("KEEP"));
+    experiment.trials.retain(|trial| trial.cell != lag);
+    let document = Report::new(&experiment).document(Vec::new());
+    assert!(matches!(document.verdict, Some((Tone::Doubt, _))));
+    let text = document.terminal(false);
+    let first = text.lines().next().unwrap();
+    assert!(
+        first.starts_with("PROVISIONAL: Keep every=10000")
+            && first.ends_with("Not judged: cell lag with every=10000 (it has no sample)."),
+        "{text}"
+    );
+    assert!(
+        text.contains("10,000 (current)  provisional  incomplete"),
+        "{text}"
     );
 }

@@ -1,6 +1,6 @@
 use super::*;
 use results::Measurement::Measured;
-use results::experiment::{Check, Targets, Variant};
+use results::experiment::{Check, Metric, Targets, Variant};
 use results::sweep::Interval;
 
 /// Returns a tuning of three intervals, whose trials take 10 s each. The first is the current one, and only that is required.
@@ -150,4 +150,46 @@ fn the_cells_of_a_failed_shared_run_each_run_alone_before_anything_else() {
         [1, 2, 3].map(|cell| runs_alone(&experiment, cell)),
         [false, false, true]
     );
+}
+
+#[test]
+fn a_failed_or_unknown_trial_is_repeated_within_a_limit_and_again_after_a_resume() {
+    let failed = Trial {
+        error: Some("it failed".into()),
+        ..Trial::default()
+    };
+    let unknown = Trial {
+        check: Some(Check::default()),
+        ..Trial::default()
+    };
+    for trial in [failed, unknown] {
+        let mut experiment = tuning(Method::Check, 5.0);
+        (experiment.budget_s, experiment.cells[0].wanted) = (None, 1);
+        experiment.cells.truncate(1);
+        for resume in 1..=2 {
+            while let Some(task) = due(&experiment).first() {
+                experiment.trials.push(Trial {
+                    cell: task.cell,
+                    round: task.number,
+                    ..trial.clone()
+                });
+            }
+            assert_eq!(experiment.trials.len(), 2 * resume);
+            experiment.earlier_trials = experiment.trials.len();
+        }
+    }
+}
+
+#[test]
+fn the_checks_of_a_reserve_are_due_once_it_has_been_measured() {
+    let mut experiment = tuning(Method::Crash, 5.0);
+    (experiment.cells[2].wanted, experiment.cells[2].priority) = (0, 0);
+    experiment.cells.push(Cell {
+        priority: 9,
+        ..Cell::new(4, 2, Scenario::KillAll, Method::Check)
+    });
+    let is_due = |experiment: &Experiment| due(experiment).iter().any(|task| task.cell == 4);
+    assert!(!is_due(&experiment));
+    experiment.trials.push(Trial::new(3, 1));
+    assert!(is_due(&experiment));
 }

@@ -353,15 +353,9 @@ impl Planner<'_> {
                 match self.method(fault) {
                     Method::Crash => add(variant, fault, Method::Crash, answer, state_bytes),
                     _ if is_needed => add(variant, fault, Method::Run, answer, run_bytes),
-                    _ if Some(variant) != reserve => {
-                        add(variant, fault, Method::Run, others + position, run_bytes)
-                    }
-                    _ => {}
+                    _ => add(variant, fault, Method::Run, others + position, run_bytes),
                 }
-                if self.method(fault) == Method::Crash
-                    && fault != Scenario::Control
-                    && Some(variant) != reserve
-                {
+                if self.method(fault) == Method::Crash && fault != Scenario::Control {
                     let priority = if variant == BASELINE {
                         1
                     } else {

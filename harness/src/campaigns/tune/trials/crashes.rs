@@ -6,7 +6,7 @@
 
 use super::Trials;
 use super::loss::Search;
-use crate::campaigns::experiment::{Measured, queue};
+use crate::campaigns::experiment::{Measured, blame_store, queue};
 use crate::campaigns::sweep::queue::Task;
 use crate::campaigns::tune::design::{CYCLES_TO_ALIGN, WATCHED_SHARE, is_time};
 use crate::campaigns::tune::page_cache::PageCache;
@@ -109,7 +109,8 @@ impl Trials<'_> {
         match trial.run(&mut parts, has_bound).await {
             Ok(is_worst_before_sync) => self.is_worst_before_sync |= is_worst_before_sync,
             Err(failure) => {
-                let error = format!("with {name}, {failure}");
+                let closed = self.close().await;
+                let error = format!("with {name}, {}", blame_store(failure)?);
                 self.note(&format!("the trial failed: {error}"));
                 for part in parts.values_mut().filter(|part| {
                     !part
@@ -119,7 +120,7 @@ impl Trials<'_> {
                 }) {
                     part.error = Some(error.clone());
                 }
-                self.close().await?;
+                closed?;
             }
         }
         let time = |(fault, part): (&Scenario, &Trial)| {

@@ -8,9 +8,10 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-use super::{method, violation};
+use super::{first_line, method, violation};
 use crate::amounts::{listed, or_else};
-use crate::analysis::experiment::{MIN_SAMPLES, Standing, Standings};
+use crate::analysis::experiment::{Standing, Standings};
+use crate::records::conclusion::{Conclusion, Status};
 use crate::records::experiment::{ComparedFault, Experiment, LoadStep, Metric, Side};
 use crate::report::document::{
     Block, Card, Document, Facts, Rows, Section, Text, Tone, cited, footer, report_of, texts,
@@ -31,48 +32,29 @@ const METHOD: &str = "A round gives every side the same operations, data, faults
 pub struct ComparisonReport<'a> {
     pub experiment: &'a Experiment,
     pub standings: Standings,
+    pub conclusion: Conclusion,
 }
 
 impl<'a> ComparisonReport<'a> {
     pub fn new(experiment: &'a Experiment) -> Self {
+        let standings = Standings::new(experiment);
         Self {
             experiment,
-            standings: Standings::new(experiment),
+            conclusion: experiment.conclude_with_standings(&standings),
+            standings,
         }
-    }
-
-    /// Returns whether every side has started, has enough samples in each cell that applies, and has no run without a verdict.
-    pub fn is_complete(&self) -> bool {
-        let experiment = self.experiment;
-        let wanted = experiment
-            .cells
-            .iter()
-            .map(|cell| cell.wanted.min(MIN_SAMPLES))
-            .max()
-            .unwrap_or(0);
-        let has_samples = |standing: &Standing| {
-            standing.not_applicable.is_some() || standing.samples.len() >= wanted as usize
-        };
-        self.sides().all(|side| {
-            experiment.why_not_started(side).is_none()
-                && self.standings.checks[side].unknown.is_empty()
-        }) && self
-            .standings
-            .rows
-            .iter()
-            .flat_map(|row| &row.sides)
-            .all(has_samples)
     }
 
     pub fn document(&self) -> Document {
         let experiment = self.experiment;
-        let (tone, verdict) = if self.standings.has_violation() {
-            (Tone::Bad, "violation")
-        } else if self.is_complete() {
-            (Tone::Good, "measured")
-        } else {
-            (Tone::Doubt, "incomplete")
+        let status = self.conclusion.status();
+        let verdict = match status {
+            Status::Invalid | Status::Missed => "violation",
+            Status::Unknown => "incomplete",
+            Status::Valid => "measured",
         };
+        let first = Some(first_line::qualifications(&self.conclusion).join(" "))
+            .filter(|line| !line.is_empty());
         let plots = self.plots();
         let drawn = plots.iter().map(|(_, svg)| {
             Block::Drawn(PreEscaped(format!("<figure>{svg}</figure>")), Vec::new())
@@ -85,16 +67,18 @@ impl<'a> ComparisonReport<'a> {
         ]);
         Document {
             title: experiment.title.clone(),
-            verdict: Some((tone, verdict.to_owned())),
+            verdict: Some((status.tone(), verdict.to_owned())),
             heading: experiment.title.as_str().into(),
-            said: self
-                .sides()
-                .map(|side| self.sentence(side).into())
-                .collect(),
+            said: texts(
+                first
+                    .into_iter()
+                    .chain(self.sides().map(|side| self.sentence(side))),
+            ),
             sections: vec![
                 self.results(),
                 Section::new("plots", "Plots").push_details(drawn),
                 self.checks(),
+                self.conclusion.not_judged_section(),
                 Section::new("remarks", "Remarks").push(Block::List(texts(self.remarks()))),
                 self.conditions(),
                 self.loads(),

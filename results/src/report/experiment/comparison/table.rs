@@ -6,7 +6,7 @@ use crate::analysis::experiment::{CheckCounts, StandingsRow};
 use crate::records::experiment::{ComparedFault, Metric};
 use crate::report::document::{Block, Facts, Rows, Section, Text, bad, below, good, link, strong};
 
-const LEGEND: &str = "Each cell has the median, the range, and a link to each sample. ★ marks a side that was shown to be better than all others, and ≥ a lower bound.";
+const LEGEND: &str = "Each cell has the median, or the maximum of the lost writes, then the range, and a link to each sample. ★ marks a side that was shown to be better than all others, and ≥ a lower bound.";
 const BEST: &str = " ★";
 
 #[derive(Clone, Copy)]
@@ -117,7 +117,7 @@ impl ComparisonReport<'_> {
         }
         Section::new("results", "Results").push_detail(page.even()).explain(LEGEND).in_terminal([
             terminal.into(),
-            "These are medians. ★ marks a side that was shown to be the best, and ≥ a lower bound.".into(),
+            "These are medians, and the maximum of the lost writes. ★ marks a side that was shown to be the best, and ≥ a lower bound.".into(),
             Block::Heading("An acknowledged write".into()),
             acknowledgements.into(),
         ])

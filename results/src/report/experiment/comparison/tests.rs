@@ -1,74 +1,8 @@
 use super::*;
-use crate::records::experiment::{Cell, Check, Timeline, Trial, Variant};
+use crate::analysis::experiment::synthetic::{FAULTS, comparison};
+use crate::records::experiment::Trial;
 use crate::records::measurement::Measurement::{AtLeast, Measured};
 use checker::Validity;
-
-const FAULTS: [ComparedFault; 3] = [
-    ComparedFault::PauseLeader,
-    ComparedFault::Lag,
-    ComparedFault::None,
-];
-
-/// Returns three rounds of sides whose times grow, and whose rates shrink, by a factor of three from one to the next.
-fn comparison(names: &[&str]) -> Experiment {
-    let variant = |name: &&str| Variant {
-        name: (*name).to_owned(),
-        side: Some(Side {
-            acknowledgement: "survives".into(),
-            ..Side::default()
-        }),
-        ..Variant::default()
-    };
-    let mut experiment = Experiment {
-        title: "Comparison".into(),
-        variants: names.iter().map(variant).collect(),
-        ..Experiment::default()
-    };
-    for (number, (side, fault)) in (1..).zip((0..names.len()).cartesian_product(FAULTS)) {
-        experiment.cells.push(Cell {
-            wanted: 3,
-            ..fault.cell(number, side)
-        });
-        for round in 1..=3 {
-            let scale = 3f64.powi(side as i32) * (0.9 + 0.05 * f64::from(round));
-            let mut trial = Trial::new(number, round);
-            if fault == ComparedFault::None {
-                trial.add(Metric::Throughput, Measured(9_000.0 / scale));
-                for metric in [
-                    Metric::P50,
-                    Metric::P99,
-                    Metric::Cpu,
-                    Metric::Memory,
-                    Metric::Disk,
-                ] {
-                    trial.add(metric, Measured(scale));
-                }
-                trial.steps = vec![LoadStep {
-                    offered_per_s: 500.0,
-                    acknowledged_per_s: 500.0,
-                    p50_s: scale,
-                    p99_s: scale,
-                    is_saturated: false,
-                }];
-            } else {
-                trial.add(Metric::recovery_from(fault.scenario()), Measured(scale));
-                trial.add(Metric::LostWrites, Measured(0.0));
-                trial.timeline = Some(Timeline {
-                    start_s: -1.0,
-                    window_s: 0.5,
-                    writes: vec![50, 50, 0, 0, 50],
-                });
-                trial.check = Some(Check {
-                    verdict: Validity::Valid,
-                    run: format!("runs/{side}-{round}"),
-                    ..Check::default()
-                });
-            }
-            experiment.trials.push(trial);
-        }
-    }
-    experiment
-}
 
 fn trials(experiment: &mut Experiment, side: usize) -> impl Iterator<Item = &mut Trial> {
     experiment
@@ -81,7 +15,7 @@ fn trials(experiment: &mut Experiment, side: usize) -> impl Iterator<Item = &mut
 fn each_side_gets_a_sentence_and_a_column() {
     let experiment = comparison(&["fast", "slow"]);
     let report = ComparisonReport::new(&experiment);
-    assert!(report.is_complete());
+    assert_eq!(report.conclusion.status(), Status::Valid);
     assert_eq!(
         report.sentence(1),
         "slow passed its checks in 3 runs, lost no acknowledged write, replaced its leader in 3.00 s and sustained 3,000 writes per second."
@@ -119,7 +53,7 @@ fn a_documented_trade_off_is_no_violation_and_hides_none() {
         (check.verdict, check.trade_off) = (Validity::Invalid, Some("stale-leader".into()));
     }
     let report = ComparisonReport::new(&experiment);
-    assert!(!report.standings.has_violation());
+    assert_eq!(report.conclusion.status(), Status::Valid);
     assert!(
         report
             .sentence(0)
@@ -133,7 +67,7 @@ fn a_documented_trade_off_is_no_violation_and_hides_none() {
         check.trade_off = None;
     }
     let report = ComparisonReport::new(&experiment);
-    assert!(report.standings.has_violation());
+    assert_eq!(report.conclusion.status(), Status::Invalid);
     assert!(
         report
             .sentence(0)
@@ -158,7 +92,7 @@ fn a_side_that_does_not_start_keeps_its_column_and_leaves_the_others_ranked() {
     let report = ComparisonReport::new(&experiment);
     assert_eq!(report.sentence(0), "broken did not start: n1 exited.");
     assert_eq!(report.standings.rows[0].best, Some(1));
-    assert!(!report.is_complete());
+    assert_eq!(report.conclusion.status(), Status::Unknown);
 }
 
 #[test]
@@ -195,4 +129,40 @@ fn the_name_of_a_side_stays_text() {
     );
     assert!(!report.document().html().contains("<script>&"));
     assert!(experiment.samples_csv().contains("\n'=1+1,"));
+}
+
+#[test]
+fn the_first_line_names_a_violation_of_any_side() {
+    let mut experiment = comparison(&["a", "b"]);
+    let check = trials(&mut experiment, 1)
+        .find_map(|trial| trial.check.as_mut())
+        .unwrap();
+    (check.verdict, check.reason) = (Validity::Invalid, "Lost write".into());
+    let text = ComparisonReport::new(&experiment)
+        .document()
+        .terminal(false);
+    assert!(text.starts_with("VIOLATION: b: Lost write.\n"), "{text}");
+}
+
+#[test]
+fn a_loss_in_one_round_of_three_shows_in_its_row_and_in_the_first_line() {
+    let mut experiment = comparison(&["a", "b"]);
+    let trial = trials(&mut experiment, 1).next().unwrap();
+    trial
+        .samples
+        .iter_mut()
+        .find(|sample| sample.metric == Metric::LostWrites)
+        .unwrap()
+        .reading = Measured(12.0);
+    trial.check.as_mut().unwrap().permitted_losses = 12;
+    let report = ComparisonReport::new(&experiment);
+    let row = report
+        .standings
+        .row(ComparedFault::PauseLeader, Metric::LostWrites);
+    assert_eq!(row.unwrap().sides[1].median, Measured(12.0));
+    let text = report.document().terminal(false);
+    assert!(
+        text.starts_with("MEASURED: b lost 12 acknowledged writes"),
+        "{text}"
+    );
 }
