@@ -189,6 +189,9 @@ pub struct Status {
     /// server.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub broken: Option<String>,
+    /// What a server that started on an empty data directory is waiting for before it votes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub abstains: Option<String>,
     /// The status of each shard, if there are several. The fields above then describe the first shard, except that
     /// `keys`, `bytes` and `bytes_in_memory` are totals.
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -158,6 +158,10 @@ catalogue! {
         CommitBeyondMatchIndex, "commit-beyond-match-index",
             "a follower adopts the leader's commit index beyond the point where their logs are known to match",
             "Raft, figure 2, AppendEntries 5";
+        EmptyServerVotes, "empty-server-votes",
+            "a server that starts on an empty data directory votes and acknowledges at once", "strata until 0.3.0";
+        MajorityFoundsCluster, "majority-founds-cluster",
+            "a majority of empty servers forms a new cluster, although the others may have data", "strata until 0.3.0";
     }
 }
 

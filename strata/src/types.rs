@@ -67,7 +67,8 @@ pub struct Entry {
     pub data: Arc<[u8]>,
 }
 
-/// Raft's persistent state (Raft, figure 2), plus the commit index as a hint for restarts.
+/// Raft's persistent state (Raft, figure 2), plus the commit index as a hint for restarts. That index
+/// lies beyond the end of the log while a server that started without data catches up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HardState {
     pub term: Term,

@@ -157,6 +157,7 @@ pub fn raft_config(id: ServerId, members: BTreeSet<ServerId>) -> raft::Config {
         cluster: None,
         lease_ms: None,
         seed: 1,
+        nonce: 1,
         max_append_bytes: 1 << 20,
         max_inflight_messages: 256,
         max_inflight_bytes: 8 << 20,

@@ -30,6 +30,15 @@ pub const PATHS: &[(&str, &str)] = &[
         "suspected-wrongly",
         "a server wrongly suspected that the leader had exited",
     ),
+    (
+        "disk-lost",
+        "a member lost its disk and restarted on an empty one",
+    ),
+    ("mounts-failed", "a majority ran on empty disks for a while"),
+    (
+        "crash-after-admission",
+        "a server stopped between its admission and the end of its catch-up",
+    ),
     ("pause", "a server was paused and resumed"),
     (
         "isolation",

@@ -48,6 +48,8 @@ pub enum Event {
     /// A leader is isolated just after its election.
     Depose(ServerId),
     Restart(ServerId),
+    /// The disks whose mounts failed are back.
+    Remount,
     /// A server detects, or wrongly suspects, that a peer's process has exited.
     Suspect {
         by: ServerId,
@@ -106,6 +108,7 @@ impl World {
                 }
             }
             Event::SwarmFault => self.swarm_fault(),
+            Event::Remount => self.remount()?,
             Event::Depose(leader) => self.depose(leader),
             Event::Restart(id) => {
                 if !self.hosts[&id].is_running() {

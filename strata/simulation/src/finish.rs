@@ -112,6 +112,7 @@ impl World {
     }
 
     pub(super) fn heal(&mut self) -> Result<(), Violation> {
+        self.remount()?;
         self.network.healed = true;
         self.network.reconnect();
         for id in self.ids() {
@@ -150,7 +151,7 @@ impl World {
             Some(replica) => {
                 let status = replica.status();
                 format!(
-                    "{id} {} in term {}, log {}..={}, commit {}, applied {}, voters {:?}, replication {:?}",
+                    "{id} {} in term {}, log {}..={}, commit {}, applied {}, voters {:?}, replication {:?}{}",
                     status.role,
                     status.term,
                     status.first_index,
@@ -158,7 +159,8 @@ impl World {
                     status.commit,
                     status.applied,
                     status.members.voters,
-                    replica.raft().flows()
+                    replica.raft().flows(),
+                    status.abstains.map_or(String::new(), |why| format!(" ({why})"))
                 )
             }
         });

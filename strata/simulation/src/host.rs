@@ -64,6 +64,10 @@ pub struct Host {
     pub paused_until: u64,
     /// A checkpoint file with a flipped bit.
     pub(super) corrupt_file: Option<String>,
+    /// The real disk, while the server runs on an empty one because its mount has failed.
+    unmounted: Option<SimDisk>,
+    /// Whether the server counts as a member, but would abstain if it restarted now.
+    pub(super) is_recovering: bool,
 }
 
 /// The effects of one step, which the simulation must deliver.
@@ -114,6 +118,7 @@ impl Host {
         swarm: &Swarm,
     ) -> Self {
         let lease = options.lease;
+        let is_founder = !members.is_empty();
         let config = Config {
             raft: raft::Config {
                 id,
@@ -125,6 +130,7 @@ impl Host {
                 patience_ticks: 15,
                 lease_ms: lease.then_some(LEASE_MS),
                 seed,
+                nonce: 0,
                 max_append_bytes: swarm.max_append_bytes,
                 max_inflight_messages: 8,
                 max_inflight_bytes: options.inflight_bytes,
@@ -177,6 +183,8 @@ impl Host {
             ticked_ms: 0,
             paused_until: 0,
             corrupt_file: None,
+            unmounted: None,
+            is_recovering: is_founder,
         }
     }
 
@@ -207,6 +215,7 @@ impl Host {
         for (shard, recovered) in layout.all().zip(recovered.shards) {
             let mut config = self.config.clone();
             config.raft.seed ^= (self.incarnation << 32) ^ (u64::from(shard.0) << 16);
+            config.raft.nonce = self.incarnation;
             config.shard = (layout.shards() > 1).then_some(shard);
             if shard.0 > 0 {
                 config.raft.cluster = None;
@@ -248,6 +257,10 @@ impl Host {
     /// if the server was already down.
     pub fn stop(&mut self, power_loss: bool, seed: u64, coverage: &mut Coverage) -> bool {
         self.count_resent(coverage);
+        let catches_up = |replica: &Replica| replica.raft().abstains() && replica.raft().term() > 0;
+        if self.replicas.iter().any(catches_up) {
+            coverage.count("crash-after-admission");
+        }
         let replicas = std::mem::take(&mut self.replicas);
         let Some(replica) = replicas.first() else {
             // The server may have failed to start.
@@ -297,6 +310,31 @@ impl Host {
         self.disk = SimDisk::new();
         self.corrupt_file = None;
         self.config.raft.members.clear();
+        self.is_recovering = false;
+    }
+
+    /// Replaces a member's disk with an empty one. With `joins`, the server is started with `--join` from now on.
+    pub fn lose_disk(&mut self, joins: bool) {
+        self.disk = SimDisk::new();
+        self.is_recovering = true;
+        if joins {
+            self.config.raft.members.clear();
+        }
+    }
+
+    /// Hides the disk behind an empty one, until [`Host::remount`].
+    pub fn unmount(&mut self) {
+        self.unmounted = Some(std::mem::replace(&mut self.disk, SimDisk::new()));
+        self.is_recovering = true;
+    }
+
+    pub fn is_unmounted(&self) -> bool {
+        self.unmounted.is_some()
+    }
+
+    pub fn remount(&mut self) {
+        self.disk = self.unmounted.take().expect("the disk is unmounted");
+        self.is_recovering = false;
     }
 
     /// Makes the disk fail after this many mutations. `None` clears the fault.
@@ -313,6 +351,10 @@ impl Host {
             // The sync completes now. A crash before this point loses some or all of the appended entries.
             log.sync().map_err(StoreError::from)?;
             self.durable.clone_from(&self.written);
+            let abstains = |replica: &Replica| replica.raft().abstains();
+            if !self.is_unmounted() && !self.replicas.iter().any(abstains) {
+                self.is_recovering = false;
+            }
         }
         // Each step also loads a little more of the state in the background.
         self.background_loaders.retain(BackgroundLoader::load_next);

@@ -10,6 +10,7 @@
 //!   log.
 //! - Servers pause, their clocks drift, and their disks fail.
 //! - Members are added, removed and replaced.
+//! - Members start on an empty disk ([`empty_disks`]).
 //!
 //! Some clusters have several shards, with transfers between them ([`cross_shard`]). Each seed also enables its own
 //! subset of the faults in [`swarm`].
@@ -28,6 +29,7 @@ mod clients;
 mod compat;
 mod coverage;
 mod cross_shard;
+mod empty_disks;
 mod events;
 mod faults;
 mod finish;

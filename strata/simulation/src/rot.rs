@@ -42,10 +42,13 @@ impl Host {
 }
 
 impl World {
-    /// Occasionally corrupts a server, but only if no other is corrupt: two servers that lose their state may have held
-    /// the last copies of an entry. A restored cluster is exempt, because it may have a single server.
+    /// Occasionally corrupts a server, but only if no other is corrupt or has lost its disk: two servers that lose their
+    /// state may have held the last copies of an entry. A restored cluster is exempt, because it may have a single server.
     pub(super) fn maybe_corrupt(&mut self, id: ServerId) {
-        let all_intact = !self.hosts.values().any(Host::is_corrupt);
+        let all_intact = !self
+            .hosts
+            .values()
+            .any(|host| host.is_corrupt() || host.is_recovering);
         if self.network.healed || self.is_restored || !all_intact || self.random(ROT_ONE_IN) > 0 {
             return;
         }

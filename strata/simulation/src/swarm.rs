@@ -39,6 +39,10 @@ pub struct Swarm {
     message_filters: bool,
     /// Whether whole snapshot transfers are delivered a second time.
     snapshot_replay: bool,
+    /// Whether members start on empty disks.
+    empty_disks: bool,
+    /// When the first of the ordinary faults is injected. An early one hits the founding of the cluster.
+    pub first_fault_ms: u64,
 }
 
 impl Swarm {
@@ -54,6 +58,8 @@ impl Swarm {
             leader_churn: draw(4) == 0,
             message_filters: draw(3) == 0,
             snapshot_replay: draw(2) == 0,
+            empty_disks: draw(3) == 0,
+            first_fault_ms: [draw(30), draw(300), 500, 500][draw(4) as usize],
         }
     }
 }
@@ -72,6 +78,9 @@ impl World {
         self.schedule_within(200, 1_500, Event::SwarmFault);
         if self.swarm.message_filters {
             self.filter_messages();
+        }
+        if self.swarm.empty_disks && self.random(2) == 0 {
+            self.empty_disks();
         }
         if self.swarm.leader_churn
             && self.random(4) == 0

@@ -33,7 +33,7 @@ pub struct World {
     pub(super) clients_stopped: bool,
     pub(super) cross_shard: CrossShardTransfers,
     /// The invariant checker of each shard.
-    invariants: Vec<Invariants>,
+    pub(super) invariants: Vec<Invariants>,
     cuts: Cuts,
     pub report: Report,
     pub admin_tickets: u64,
@@ -93,7 +93,7 @@ impl World {
             self.report.coverage.count("lease-run");
         }
         self.start_all()?;
-        self.schedule(500, Event::Fault);
+        self.schedule(self.swarm.first_fault_ms, Event::Fault);
         self.schedule(700, Event::SwarmFault);
         let faulty_ms = self.options.faulty_ms;
         self.until(faulty_ms, |_| false)?;

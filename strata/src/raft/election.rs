@@ -16,7 +16,7 @@ impl Raft {
         if timer_running || self.is_bound_by_lease() || self.receiving.installing.is_some() {
             return Ok(());
         }
-        if !self.configs.may_campaign(self.config.id, self.log.commit) {
+        if self.abstains() || !self.configs.may_campaign(self.config.id, self.log.commit) {
             // This server cannot campaign, but it stops reporting a leader.
             self.become_follower(None);
             return Ok(());
@@ -236,8 +236,10 @@ impl Raft {
             return;
         };
         let last = (last_term, last_index);
-        let up_to_date =
+        let is_as_long =
             planted(Bug::VoteForShorterLog) || last >= (self.log.last_term(), self.log.last());
+        // The log of an abstaining server proves nothing, because it may lack entries that the server once acknowledged.
+        let up_to_date = is_as_long && !self.abstains();
         if pre {
             let granted = term > self.term && up_to_date && !self.has_live_leader();
             let term = if granted { term } else { self.term };

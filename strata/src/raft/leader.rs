@@ -191,8 +191,8 @@ impl Raft {
                     .log
                     .last_not_after(last.min(at.saturating_sub(1)), term);
                 if at <= follower.matched {
-                    // The follower lost entries that it had acknowledged, which is possible with sync policies other
-                    // than `always`. Lowering the match index is safe; keeping it would repeat the same request
+                    // The follower lost entries that it had acknowledged, with its disk or under a sync policy
+                    // other than `always`. Lowering the match index is safe; keeping it would repeat the same request
                     // forever.
                     follower.matched = follower.matched.min(possible_match);
                 }
@@ -243,7 +243,9 @@ impl Raft {
         let is_current_term = self.log.term(index) == Some(self.term)
             || InternalBug::EarlierTermCommitted.is_planted();
         if index > self.log.commit && is_current_term {
+            let previous_commit = self.log.commit;
             self.commit_to(index);
+            self.grant_admissions(previous_commit);
             self.admit_waiting_reads();
             // This includes removed servers, so that they learn of their removal.
             let followers: Vec<ServerId> = self.progress.keys().copied().collect();

@@ -85,6 +85,25 @@ pub enum Message {
         id: u64,
         index: Index,
     },
+    Admission(AdmissionMessage),
+}
+
+/// The messages by which a server with an empty data directory founds a cluster or is admitted to one. They are not
+/// subject to Raft's rules for terms. Each carries the [`super::Config::nonce`] of that server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AdmissionMessage {
+    /// Asks whether the receiver's log is empty. A server that knows of any data does not respond.
+    EmptyQuery { nonce: u64 },
+    /// Confirms that the sender's log is empty, and reports its term.
+    EmptyReply { nonce: u64, term: Term },
+    /// Asks a leader for admission.
+    Request { nonce: u64 },
+    /// The leader of `term` has committed the entry at `index`, which it appended after the request.
+    Grant {
+        nonce: u64,
+        term: Term,
+        index: Index,
+    },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -129,7 +148,8 @@ impl Message {
             | Message::TimeoutNow { term } => Some(*term),
             Message::Propose { .. }
             | Message::ReadIndex { .. }
-            | Message::ReadIndexReply { .. } => None,
+            | Message::ReadIndexReply { .. }
+            | Message::Admission(_) => None,
         }
     }
 

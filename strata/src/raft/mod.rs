@@ -8,11 +8,13 @@
 //! The modules are [`election`], [`leader`] (replication and commit), [`follower`] (accepting entries), [`read`]
 //! (ReadIndex), [`lease`] (lease reads), [`snapshot`] (InstallSnapshot), [`lost`] (recovery from a corrupt state),
 //! [`change`] and [`membership`] (membership changes and quorums), [`transfer`] (leadership transfer), [`suspicion`]
-//! (fast failover after a leader crash) and [`timeout`] (the adaptive election timeout).
+//! (fast failover after a leader crash), [`timeout`] (the adaptive election timeout) and [`admission`] (servers that start
+//! without data).
 //!
 //! Sources: Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm" (Raft), Ongaro's
 //! thesis for pre-vote (9.6), check-quorum (6.2), ReadIndex and leases (6.4), membership (4) and transfer (3.10).
 
+mod admission;
 mod change;
 mod election;
 mod follower;
@@ -30,7 +32,7 @@ mod timeout;
 mod transfer;
 
 pub use change::{Change, ChangeOutcome, MAX_LAG, Refused};
-pub use message::{AppendResult, Message, TransferResult};
+pub use message::{AdmissionMessage, AppendResult, Message, TransferResult};
 pub use snapshot::{ChunkData, ChunkRequest, SnapshotChunk, TransferStats};
 
 use crate::bugs::{Bug, planted};
@@ -38,6 +40,7 @@ use crate::types::{
     ClusterId, Entry, EntryKind, HardState, Index, Lineage, Membership, ServerId, SnapshotMeta,
     Term,
 };
+use admission::Standing;
 use log::Log;
 use progress::{Flow, Progress};
 use rand::SeedableRng;
@@ -74,6 +77,8 @@ pub struct Config {
     pub lease_ms: Option<u64>,
     /// Seed for randomizing election timeouts.
     pub seed: u64,
+    /// Distinguishes this process from all earlier ones of the same server, even if they used another disk.
+    pub nonce: u64,
     /// Maximum size of one Append message. The next two fields limit what is in flight to one follower.
     pub max_append_bytes: usize,
     pub max_inflight_messages: usize,
@@ -124,6 +129,9 @@ pub struct Batch {
     pub mark: Option<(Index, Term)>,
     pub hard_state: Option<HardState>,
     pub entries: Vec<Entry>,
+    /// Whether the batch must be synced under every sync policy. It changes whether the server may vote, and a majority
+    /// that lost such a batch could never elect a leader again.
+    pub must_sync: bool,
 }
 
 /// Work that the caller must do, in field order.
@@ -168,6 +176,7 @@ pub struct Raft {
     /// The newest checkpoint on this server's disk.
     snapshot: SnapshotMeta,
     lineage: Lineage,
+    standing: Standing,
 
     /// The caller's clock at the last tick.
     now_ms: u64,
@@ -197,6 +206,7 @@ pub struct Raft {
     lost: Option<lost::Lost>,
 
     hard_state_changed: bool,
+    standing_changed: bool,
     unsaved_mark: Option<(Index, Term)>,
     unsaved: Vec<Entry>,
     next_sequence: u64,
@@ -209,6 +219,7 @@ pub struct Raft {
 
 impl Raft {
     pub fn new(config: Config, restored: RecoveredLog) -> Result<Self, InvariantViolation> {
+        let standing = Standing::from_recovered(config.id, &config.members, &restored);
         let RecoveredLog {
             hard_state,
             lineage,
@@ -230,6 +241,7 @@ impl Raft {
             log,
             snapshot,
             lineage,
+            standing,
             now_ms: 0,
             ticks_since_election: 0,
             ticks_since_heartbeat: 0,
@@ -251,6 +263,7 @@ impl Raft {
             receiving: snapshot::Receiving::default(),
             lost: None,
             hard_state_changed: false,
+            standing_changed: false,
             unsaved_mark: None,
             unsaved: Vec::new(),
             next_sequence: 1,
@@ -261,6 +274,7 @@ impl Raft {
         };
         raft.reset_election_timer();
         raft.queue_committed();
+        raft.query_all_unconfirmed();
         Ok(raft)
     }
 
@@ -356,6 +370,7 @@ impl Raft {
 
     /// Returns the work that has accumulated since the last call.
     pub fn ready(&mut self) -> Ready {
+        self.finish_catching_up();
         self.flush_batch();
         std::mem::take(&mut self.ready)
     }
@@ -369,6 +384,7 @@ impl Raft {
         match self.role {
             Role::Leader => self.tick_leader(),
             _ => {
+                self.tick_founding();
                 self.tick_transfer();
                 self.tick_election()
             }
@@ -377,6 +393,13 @@ impl Raft {
 
     /// Processes a message. Messages may be lost, duplicated or delayed.
     pub fn receive(&mut self, from: ServerId, message: Message) -> Result<(), InvariantViolation> {
+        if let Message::Admission(message) = message {
+            return self.receive_admission(from, message);
+        }
+        if !self.standing.replicates() {
+            self.receive_before_admission(from, &message);
+            return Ok(());
+        }
         let is_vote_request = matches!(message, Message::VoteRequest { .. });
         if !message.is_leader_only() && !is_vote_request && !self.is_known_server(from) {
             return Ok(());
@@ -431,6 +454,7 @@ impl Raft {
             }
             Message::ReadIndex { id } => self.receive_read_index(from, id),
             Message::ReadIndexReply { id, index } => self.ready.reads.push((id, index)),
+            Message::Admission(_) => unreachable!("it was processed above"),
         }
         Ok(())
     }
@@ -456,6 +480,7 @@ impl Raft {
 
     /// Reports that all batches up to `sequence` are durable.
     pub fn stored(&mut self, sequence: u64) -> Result<(), InvariantViolation> {
+        self.standing_stored(sequence);
         while let Some((_, last)) = self.saving.pop_front_if(|(saved, _)| *saved <= sequence) {
             // Ignore a batch whose last entry has since been overwritten. The overwriting batch will advance the index.
             if let Some((index, term)) = last
@@ -540,7 +565,7 @@ impl Raft {
         let hard_state = HardState {
             term: self.term,
             vote: self.vote,
-            commit: self.log.commit,
+            commit: self.log.commit.max(self.standing.required_index()),
         };
         self.saving.push_back((self.next_sequence, last));
         self.ready.store = Some(Batch {
@@ -548,6 +573,7 @@ impl Raft {
             mark,
             hard_state: has_writes.then_some(hard_state),
             entries,
+            must_sync: std::mem::take(&mut self.standing_changed),
         });
         self.hard_state_changed = false;
         self.next_sequence += 1;

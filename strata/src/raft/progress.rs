@@ -1,5 +1,6 @@
 //! The leader's view of one follower's replication progress.
 
+use super::admission::Admission;
 use super::snapshot::SnapshotFlow;
 use crate::bugs::{Bug, planted};
 use crate::types::Index;
@@ -22,6 +23,11 @@ pub struct Progress {
     pub sent_commit: Index,
     /// A snapshot sent alongside normal replication, because the follower lost its state.
     pub snapshot_flow: Option<Box<SnapshotFlow>>,
+    /// Set if the follower has started on an empty data directory.
+    pub admission: Option<Admission>,
+    /// The match index that proves that the follower no longer abstains: that of its admission, or else an index of
+    /// this leader's term, which follows the admissions by earlier leaders.
+    pub promotable_at: Index,
 }
 
 /// The replication state of a follower.
@@ -52,6 +58,8 @@ impl Progress {
             round: 0,
             sent_commit: 0,
             snapshot_flow: None,
+            admission: None,
+            promotable_at: next,
         }
     }
 

@@ -53,6 +53,7 @@ impl Raft {
     /// Reports that `server` accepts connections, for the first time or after a crash. If there was no majority, there
     /// may be one now. An existing leader is not disturbed, because its followers reject the pre-vote.
     pub fn returned(&mut self, server: ServerId) -> Result<(), InvariantViolation> {
+        self.query_if_unconfirmed(server);
         let can_campaign = matches!(self.role, Role::Follower | Role::PreCandidate);
         let Some(leaderless) = self
             .leaderless

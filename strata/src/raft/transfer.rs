@@ -137,7 +137,9 @@ impl Raft {
         term: Term,
     ) -> Result<(), InvariantViolation> {
         let is_from_leader = self.role == Role::Follower && self.leader == Some(from);
-        let can_campaign = self.members().is_voter(self.config.id) && self.installing().is_none();
+        let can_campaign = self.members().is_voter(self.config.id)
+            && self.installing().is_none()
+            && !self.abstains();
         if term == self.term && is_from_leader && can_campaign {
             self.become_candidate(true)
         } else {

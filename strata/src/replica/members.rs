@@ -56,7 +56,7 @@ impl Replica {
                     Refused::NotReady => "not-ready",
                     Refused::UnderWay => "change-under-way",
                     Refused::Transferring => "transferring",
-                    Refused::Lags { .. } => "not-caught-up",
+                    Refused::Lags { .. } | Refused::NotCaughtUp(_) => "not-caught-up",
                     Refused::NotLearner(_) => "not-learner",
                     Refused::NotVoter(_) => "not-voter",
                     Refused::LastVoter(_) => "last-voter",

@@ -13,6 +13,7 @@ mod archiving;
 mod channels;
 mod checkpoints;
 mod config;
+mod earlier_leader;
 mod effects;
 mod lost;
 mod members;
@@ -55,6 +56,7 @@ pub struct Replica {
     archiving: archiving::Archiving,
     join: status::Join,
     peer_info: sender_info::PeerInfo,
+    earlier_leader: earlier_leader::EarlierLeader,
     spread: spread::Spread,
     channels: channels::Channels,
     /// `None` while the state is intact.
@@ -120,6 +122,7 @@ impl Replica {
             archiving: archiving::Archiving::default(),
             join: status::Join::default(),
             peer_info: sender_info::PeerInfo::default(),
+            earlier_leader: earlier_leader::EarlierLeader::default(),
             spread: spread::Spread::default(),
             channels: channels::Channels::default(),
             lost: None,
@@ -173,7 +176,9 @@ impl Replica {
                     self.propose_snapshot_marker()?;
                 }
             }
-            Input::Message { from, message } => self.receive_message(from, message)?,
+            Input::Message { from, message } => {
+                self.receive_with_sender_info(from, SenderInfo::default(), message)?
+            }
             Input::Introduced {
                 from,
                 standing: sender_info,
@@ -262,12 +267,10 @@ impl Replica {
         if let Some(batch) = ready.store {
             self.effects.push(Effect::Store(batch));
         }
-        self.effects.extend(
-            ready
-                .send
-                .into_iter()
-                .map(|(to, message)| Effect::Send { to, message }),
-        );
+        for (to, message) in ready.send {
+            let message = self.earlier_leader.outgoing(to, message);
+            self.effects.push(Effect::Send { to, message });
+        }
         self.apply(ready.apply)?;
         for (id, index) in ready.reads {
             self.admit_read(id, index);
@@ -287,7 +290,9 @@ impl Replica {
         }
         let caught_up = self.raft.role() == Role::Leader
             && self.raft.term_at(self.raft.commit()) == Some(self.raft.term());
-        self.join.advance(self.machine.applied(), caught_up);
+        if !self.raft.abstains() {
+            self.join.advance(self.machine.applied(), caught_up);
+        }
         Ok(())
     }
 

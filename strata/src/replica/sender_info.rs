@@ -2,7 +2,7 @@
 //!
 //! Raft compares logs by index and term, which are meaningless across lineages: the lineage with the higher term would
 //! overwrite entries that the other has committed. Servers of different lineages therefore ignore each other. A server
-//! with an empty data directory accepts all messages and joins the lineage of its first leader.
+//! with an empty data directory joins the lineage of the leader that admits it.
 
 use super::{Effect, Replica};
 use crate::raft::{InvariantViolation, Message, Role};
@@ -18,6 +18,8 @@ pub struct SenderInfo {
     pub cluster: Option<ClusterId>,
     /// Whether the sender is a leader that rejects writes because its log has reached the limit.
     pub overloaded: bool,
+    /// Whether the sender understands requests for admission, which releases up to 0.3.0 do not.
+    pub admits: bool,
 }
 
 impl fmt::Display for SenderInfo {
@@ -39,8 +41,6 @@ impl fmt::Display for SenderInfo {
 #[derive(Default)]
 pub struct PeerInfo {
     refused: BTreeMap<ServerId, Lineage>,
-    /// Whether any peer has a restored data directory.
-    restored: bool,
     overloaded: Option<ServerId>,
 }
 
@@ -51,6 +51,7 @@ impl Replica {
             lineage: (self.raft.last_index() > 0).then(|| self.raft.lineage()),
             cluster: self.cluster(),
             overloaded: self.raft.role() == Role::Leader && self.leader_is_overloaded(),
+            admits: true,
         }
     }
 
@@ -70,28 +71,32 @@ impl Replica {
         sender_info: SenderInfo,
         message: Message,
     ) -> Result<(), InvariantViolation> {
-        match (self.sender_info().lineage, sender_info.lineage) {
-            (Some(local_lineage), Some(peer_lineage)) if !local_lineage.fits(peer_lineage) => {
-                if self.peer_info.refused.insert(from, peer_lineage) != Some(peer_lineage) {
-                    self.effects.push(Effect::Refused {
-                        server: from,
-                        standing: sender_info,
-                    });
-                }
-                if matches!(message, Message::VoteRequest { .. }) {
-                    // Respond, so that the sender can report the mismatch to its operator too.
-                    self.effects.push(Effect::Send {
-                        to: from,
-                        message: Message::NOTHING,
-                    });
-                }
-                return Ok(());
+        if let (Some(local_lineage), Some(peer_lineage)) =
+            (self.sender_info().lineage, sender_info.lineage)
+            && !local_lineage.fits(peer_lineage)
+        {
+            if self.peer_info.refused.insert(from, peer_lineage) != Some(peer_lineage) {
+                self.effects.push(Effect::Refused {
+                    server: from,
+                    standing: sender_info,
+                });
             }
-            // Empty servers must not form a new cluster if they know of a restored one.
-            (None, None) if self.peer_info.restored => return Ok(()),
-            (None, Some(peer_lineage)) => self.peer_info.restored |= peer_lineage.is_restored(),
-            _ => {}
+            if matches!(message, Message::VoteRequest { .. }) {
+                // Respond, so that the sender can report the mismatch to its operator too.
+                self.effects.push(Effect::Send {
+                    to: from,
+                    message: Message::NOTHING,
+                });
+            }
+            return Ok(());
         }
+        let message = if sender_info.admits {
+            self.earlier_leader.upgraded(from);
+            message
+        } else {
+            self.earlier_leader
+                .incoming(from, message, self.config.raft.nonce)
+        };
         self.receive_message(from, message)?;
         if self.raft.leader() == Some(from) {
             self.peer_info.overloaded = sender_info.overloaded.then_some(from);
@@ -99,7 +104,7 @@ impl Replica {
         Ok(())
     }
 
-    pub(super) fn receive_message(
+    fn receive_message(
         &mut self,
         from: ServerId,
         message: Message,

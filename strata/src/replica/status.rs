@@ -74,6 +74,7 @@ impl Replica {
                 _ => "join".into(),
             },
             broken: self.corruption().map(str::to_owned),
+            abstains: self.raft.abstention(),
             ..Status::default()
         }
     }

@@ -4,7 +4,7 @@ use super::tests::{config, run_step};
 use super::*;
 use crate::api::{ApiError, ApiResponse, KvOp, Request};
 use crate::raft::RecoveredLog;
-use crate::types::ServerId;
+use crate::types::{HardState, ServerId};
 use std::collections::{BTreeMap, VecDeque};
 
 const ELECTION_TICKS: u64 = 10;
@@ -12,15 +12,33 @@ const ELECTION_TICKS: u64 = 10;
 struct Cluster {
     running: BTreeMap<ServerId, Replica>,
     now_ms: u64,
+    /// A server that behaves as release 0.3.0 does, which knows nothing of admission.
+    earlier_release: Option<ServerId>,
     responses: BTreeMap<Ticket, Result<ApiResponse, ApiError>>,
 }
 
 fn server(id: u64, lease: bool) -> Replica {
+    server_with_log(id, lease, RecoveredLog::default())
+}
+
+/// Returns a server that has taken part in the cluster, but has not received any entry.
+fn lagging_server(id: u64) -> Replica {
+    let log = RecoveredLog {
+        hard_state: HardState {
+            term: 1,
+            ..HardState::default()
+        },
+        ..RecoveredLog::default()
+    };
+    server_with_log(id, false, log)
+}
+
+fn server_with_log(id: u64, lease: bool, log: RecoveredLog) -> Replica {
     let mut config = config();
     config.raft.id = ServerId(id);
     config.raft.members = (1..=3).map(ServerId).collect();
     config.raft.lease_ms = lease.then_some(50);
-    Replica::new(config, RecoveredLog::default(), Machine::new(), vec![], id).unwrap()
+    Replica::new(config, log, Machine::new(), vec![], id).unwrap()
 }
 
 impl Cluster {
@@ -31,6 +49,7 @@ impl Cluster {
                 .map(|id| (ServerId(id), server(id, lease)))
                 .collect(),
             now_ms: 0,
+            earlier_release: None,
             responses: BTreeMap::new(),
         };
         while cluster.leader().is_none() {
@@ -75,11 +94,18 @@ impl Cluster {
             };
             for effect in run_step(replica, input) {
                 match effect {
+                    Effect::Send {
+                        to: peer,
+                        message: raft::Message::Admission(_),
+                    } if self.earlier_release == Some(peer) => {}
                     Effect::Send { to: peer, message } => inputs.push_back((
                         peer,
                         Input::Introduced {
                             from: to,
-                            standing: replica.sender_info(),
+                            standing: SenderInfo {
+                                admits: self.earlier_release != Some(to),
+                                ..replica.sender_info()
+                            },
                             message,
                         },
                     )),
@@ -214,7 +240,7 @@ fn a_leader_is_found_as_soon_as_there_is_a_majority_again() {
         assert_eq!(cluster.leader(), None);
         cluster
             .running
-            .insert(crashed[0], server(crashed[0].0, false));
+            .insert(crashed[0], lagging_server(crashed[0].0));
         cluster.step(survivor, Input::Returned { server: crashed[0] });
         let mut ticks = 0;
         while cluster.leader().is_none() {
@@ -224,6 +250,27 @@ fn a_leader_is_found_as_soon_as_there_is_a_majority_again() {
         // One tick for each server that might have campaigned first.
         assert!(ticks <= 3, "{ticks}");
         assert_eq!(cluster.leader(), Some(survivor));
+    }
+}
+
+#[test]
+fn a_leader_of_an_earlier_release_admits_an_empty_server_only_with_a_majority() {
+    for has_majority in [true, false] {
+        let mut cluster = Cluster::start(false);
+        let leader = cluster.leader().unwrap();
+        cluster.earlier_release = Some(leader);
+        let wiped = ServerId(leader.0 % 3 + 1);
+        cluster.running.insert(wiped, server(wiped.0, false));
+        if !has_majority {
+            cluster.running.remove(&ServerId(wiped.0 % 3 + 1));
+        }
+        for ticket in 0..ELECTION_TICKS {
+            cluster.put(leader, ticket);
+            cluster.tick();
+        }
+        let raft = cluster.running[&wiped].raft();
+        assert_eq!(raft.abstains(), !has_majority);
+        assert_eq!(raft.last_index() > 0, has_majority);
     }
 }
 

@@ -30,6 +30,7 @@ pub fn config() -> Config {
             cluster: None,
             lease_ms: None,
             seed: 1,
+            nonce: u64::MAX,
             max_append_bytes: 1 << 20,
             max_inflight_messages: 16,
             max_inflight_bytes: 1 << 20,

@@ -130,12 +130,13 @@ impl Config {
                     self.peers.keys().copied().chain([self.id]).collect()
                 },
                 // The first shard determines the cluster ID.
-                cluster: (shard.0 == 0).then(random_cluster_id),
+                cluster: (shard.0 == 0).then(|| ClusterId(random())),
                 election_ticks: ticks(self.election_timeout),
                 heartbeat_ticks: ticks(self.heartbeat),
                 patience_ticks: 3 * ticks(self.heartbeat),
                 lease_ms: (self.reads == Reads::Lease).then(|| self.lease().as_millis() as u64),
                 seed,
+                nonce: random(),
                 max_append_bytes: 1 << 20,
                 max_inflight_messages: 256,
                 max_inflight_bytes: 8 << 20,
@@ -188,9 +189,9 @@ impl Config {
     }
 }
 
-/// Returns a random cluster ID. The standard library's hashers are seeded by the operating system.
-fn random_cluster_id() -> ClusterId {
-    ClusterId(RandomState::new().hash_one(std::process::id()))
+/// Returns a random number. The standard library's hashers are seeded by the operating system.
+fn random() -> u64 {
+    RandomState::new().hash_one(std::process::id())
 }
 
 /// Parses `discard`, `trailing=N` or `keep-for-followers=SIZE`.

@@ -68,6 +68,8 @@ struct ShardSlot {
     installed_before: u64,
     /// Whether the corruption of the state has been logged.
     logged_corruption: bool,
+    /// The last logged reason for which the replica does not vote.
+    logged_abstention: Option<String>,
     failure_logger: archive::FailureLogger,
 }
 
@@ -89,6 +91,7 @@ pub fn start(
             transferring: false,
             installed_before: shared.lock(shard).install.installed_total,
             logged_corruption: false,
+            logged_abstention: None,
             failure_logger: archive::FailureLogger::default(),
         });
     }
@@ -245,6 +248,16 @@ impl ShardSlot {
         self.logged_corruption = !self.logged_corruption;
     }
 
+    fn log_abstention(&mut self, abstention: &Option<String>) {
+        if *abstention != self.logged_abstention {
+            let message = abstention
+                .as_deref()
+                .unwrap_or("this server votes from now on");
+            tracing::info!(shard = self.shard.0, "{message}");
+            self.logged_abstention.clone_from(abstention);
+        }
+    }
+
     /// Executes effects. Returns whether it had to block on one of them.
     fn execute(&mut self, sinks: &EffectSinks, effects: Vec<Effect>) -> bool {
         let (shard, mut waited) = (self.shard, false);
@@ -300,6 +313,7 @@ impl ShardSlot {
     /// Publishes the replica's status, together with the fields that only the server knows.
     fn publish(&mut self, shared: &Shared, started: Instant) {
         let mut status = self.replica.status();
+        self.log_abstention(&status.abstains);
         self.failure_logger
             .report(self.shard, &status.archive, Instant::now());
         status.install.installed_total += self.installed_before;

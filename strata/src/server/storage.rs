@@ -125,6 +125,7 @@ impl Writer {
     /// Does all pending work with a single sync. Returns true if the thread should stop.
     fn work(&mut self, waiting: impl Iterator<Item = LogWork>) -> Result<bool, LogError> {
         let (mut wrote, mut truncated, mut stop) = (false, false, None);
+        let mut must_sync = false;
         // The last batch of each shard.
         let mut stored: BTreeMap<ShardId, u64> = BTreeMap::new();
         for work in waiting {
@@ -136,6 +137,7 @@ impl Writer {
                             .append_to(shard, mark, &batch.entries, state, now_ms())?;
                         wrote = true;
                     }
+                    must_sync |= batch.must_sync;
                     stored.insert(shard, batch.sequence);
                 }
                 LogWork::Effect(
@@ -170,7 +172,7 @@ impl Writer {
             SyncPolicy::Interval(span) => self.last_sync.elapsed() >= span,
             SyncPolicy::Never => false,
         };
-        if self.unsynced && (due || stop.is_some()) {
+        if self.unsynced && (due || must_sync || stop.is_some()) {
             self.log.sync()?;
             self.unsynced = false;
             self.marked_synced = false;

@@ -12,7 +12,10 @@
 //! after a message.
 //!
 //! The sender's [`SenderInfo`] in a shard is sent the same way, before the first message and whenever it changes:
-//! `shard u16 | flags u8: 1 has a lineage, 2 has a cluster, 4 overloaded | lineage u64 | cluster u64`.
+//! `shard u16 | flags u8: 1 has a lineage, 2 has a cluster, 4 overloaded, 8 admits | lineage u64 | cluster u64`.
+//!
+//! Releases up to 0.3.0 would close the connection on a message about admission. Such a message therefore follows a
+//! no-op message and the tag [`EXTENSION`], so that they ignore it.
 //!
 //! A hello from and to server 0 queries the cluster ID. The response is the ID as a u64, or nothing if there is none.
 
@@ -30,6 +33,8 @@ const SHARDED_MAGIC: &[u8; 8] = b"STRATAP5";
 /// Maximum frame length. A longer one is treated as corrupt.
 const MAX_FRAME: usize = 64 << 20;
 const SENDER_INFO_BYTES: usize = 19;
+/// Longer than every trailer that earlier releases interpret, because they tell trailers apart by their length.
+const EXTENSION: &[u8; 20] = b"STRATA-EXTENSION-001";
 
 /// The first message on a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -100,6 +105,12 @@ pub enum Frame {
 
 /// Appends a frame to `out`.
 pub fn encode(shard: ShardId, message: &Message, out: &mut Vec<u8>) {
+    if let Message::Admission(_) = message {
+        let mut trailer =
+            postcard::to_extend(message, EXTENSION.to_vec()).expect("messages are plain data");
+        trailer.put_u16_le(shard.0);
+        return encode_with(&Message::NOTHING, &trailer, out);
+    }
     match shard.0 {
         0 => encode_with(message, &[], out),
         shard => encode_with(message, &shard.to_le_bytes(), out),
@@ -116,10 +127,14 @@ pub fn encode_sender_info(shard: ShardId, sender_info: SenderInfo, out: &mut Vec
         lineage,
         cluster,
         overloaded,
+        admits,
     } = sender_info;
     let mut trailer = shard.0.to_le_bytes().to_vec();
     trailer.put_u8(
-        u8::from(lineage.is_some()) | u8::from(cluster.is_some()) << 1 | u8::from(overloaded) << 2,
+        u8::from(lineage.is_some())
+            | u8::from(cluster.is_some()) << 1
+            | u8::from(overloaded) << 2
+            | u8::from(admits) << 3,
     );
     trailer.put_u64_le(lineage.unwrap_or_default().0);
     trailer.put_u64_le(cluster.map_or(0, |cluster| cluster.0));
@@ -132,6 +147,7 @@ fn decode_sender_info(mut trailer: &[u8]) -> Frame {
         lineage: (flags & 1 != 0).then_some(Lineage(trailer.get_u64_le())),
         cluster: (flags & 2 != 0).then_some(ClusterId(trailer.get_u64_le())),
         overloaded: flags & 4 != 0,
+        admits: flags & 8 != 0,
     };
     Frame::SenderInfo(shard, sender_info)
 }
@@ -161,8 +177,12 @@ pub async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Frame> {
     if crc32c::crc32c(&payload) != crc {
         return Err(invalid_data("frame checksum mismatch"));
     }
-    let (message, trailer) =
-        postcard::take_from_bytes(&payload).map_err(|error| invalid_data(&error.to_string()))?;
+    let decode =
+        |bytes| postcard::take_from_bytes(bytes).map_err(|error| invalid_data(&error.to_string()));
+    let (mut message, mut trailer) = decode(&payload)?;
+    if let Some(extension) = trailer.strip_prefix(EXTENSION) {
+        (message, trailer) = decode(extension)?;
+    }
     if let Ok(name) = trailer.try_into() {
         return Ok(Frame::Cluster(ClusterId(u64::from_le_bytes(name))));
     }
@@ -221,6 +241,7 @@ mod tests {
             lineage: None,
             cluster: Some(ClusterId(9)),
             overloaded: true,
+            admits: true,
         };
         encode_sender_info(ShardId(2), sender_info, &mut bytes);
         let mut stream = bytes.as_slice();
@@ -235,6 +256,20 @@ mod tests {
         }
         bytes[12] ^= 1;
         assert!(read(&mut bytes.as_slice()).await.is_err());
+    }
+
+    #[tokio::test]
+    async fn earlier_releases_take_a_message_about_admission_for_a_no_op() {
+        let request = Message::Admission(crate::raft::AdmissionMessage::Request { nonce: 5 });
+        for shard in [ShardId(0), ShardId(3)] {
+            let mut bytes = Vec::new();
+            encode(shard, &request, &mut bytes);
+            let frame = read(&mut bytes.as_slice()).await.unwrap();
+            assert_eq!(frame, Frame::Message(shard, request.clone()));
+            let (message, trailer) = postcard::take_from_bytes::<Message>(&bytes[8..]).unwrap();
+            assert_eq!(message, Message::NOTHING);
+            assert!(trailer.len() > SENDER_INFO_BYTES);
+        }
     }
 
     #[test]

@@ -85,6 +85,7 @@ impl World {
             cluster: None,
             lease_ms: Some(70),
             seed: self.rng.next_u64(),
+            nonce: self.now_ms,
             max_append_bytes: 300,
             max_inflight_messages: 4,
             max_inflight_bytes: 1_000,

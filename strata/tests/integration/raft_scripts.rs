@@ -2,7 +2,8 @@
 //!
 //! A block consists of commands, `---`, the expected output and an empty line. The commands are:
 //!
-//! - `cluster N [lease]`: start N servers, optionally with 70 ms leases.
+//! - `cluster N [lease]`: start N servers, optionally with 70 ms leases, and silently let them become founders.
+//! - `empty nX N`: start or restart a server on an empty disk, configured for a cluster of N servers.
 //! - `join nX`: start a server that waits to be added.
 //! - `tick nX T`: run T ticks of 10 ms.
 //! - `elect nX`: tick until the server requests votes, then deliver.
@@ -30,8 +31,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Write;
 use std::path::Path;
 use strata::raft::{
-    AppendResult, Batch, Change, ChunkData, Config, InvariantViolation, Message, Raft,
-    RecoveredLog, Role, TransferConfig, TransferResult,
+    AdmissionMessage, AppendResult, Batch, Change, ChunkData, Config, InvariantViolation, Message,
+    Raft, RecoveredLog, Role, TransferConfig, TransferResult,
 };
 use strata::types::{
     Entry, EntryKind, Index, Membership, ServerId, SnapshotMeta, StateChecksum, Term,
@@ -54,6 +55,8 @@ struct Cluster {
     clocks: BTreeMap<ServerId, u64>,
     lease_ms: Option<u64>,
     tickets: u64,
+    /// Number of starts of all servers together, which serves as the nonce.
+    starts: u64,
     out: String,
 }
 
@@ -67,6 +70,10 @@ impl Cluster {
                 self.cluster(count.parse().unwrap());
             }
             ["join", server] => self.start(id(server), BTreeSet::new()),
+            ["empty", server, count] => {
+                let members = (1..=count.parse().unwrap()).map(ServerId);
+                self.start(id(server), members.collect());
+            }
             ["tick", server, times] => {
                 for _ in 0..times.parse::<u32>().unwrap() {
                     self.tick(id(server));
@@ -199,6 +206,9 @@ impl Cluster {
         for &id in &members {
             self.start(id, members.clone());
         }
+        let printed = self.out.len();
+        self.deliver();
+        self.out.truncate(printed);
     }
 
     fn start(&mut self, id: ServerId, members: BTreeSet<ServerId>) {
@@ -208,7 +218,11 @@ impl Cluster {
     }
 
     fn boot(&mut self, id: ServerId, members: BTreeSet<ServerId>) {
-        let config = config(id, members, self.lease_ms);
+        self.starts += 1;
+        let config = Config {
+            nonce: self.starts,
+            ..config(id, members, self.lease_ms)
+        };
         let raft = Raft::new(config, self.disks[&id].clone()).unwrap();
         self.servers.insert(id, raft);
         self.applied.insert(id, BTreeMap::new());
@@ -388,12 +402,13 @@ impl Cluster {
                 .map_or("nobody".to_owned(), |leader| leader.to_string());
             writeln!(
                 self.out,
-                "{id} {:?} of term {}, follows {leader}, log {}..={}, commit {}",
+                "{id} {:?} of term {}, follows {leader}, log {}..={}, commit {}{}",
                 raft.role(),
                 raft.term(),
                 raft.first_index(),
                 raft.last_index(),
-                raft.commit()
+                raft.commit(),
+                if raft.abstains() { ", abstains" } else { "" }
             )
             .unwrap();
         }
@@ -411,6 +426,7 @@ fn config(id: ServerId, members: BTreeSet<ServerId>, lease_ms: Option<u64>) -> C
         cluster: None,
         lease_ms,
         seed: 1,
+        nonce: 0,
         max_append_bytes: 1_000,
         max_inflight_messages: 4,
         max_inflight_bytes: 10_000,
@@ -569,6 +585,16 @@ fn describe(message: &Message) -> String {
         Message::Propose { data } => format!("propose {}", String::from_utf8_lossy(data)),
         Message::ReadIndex { id } => format!("read {id}?"),
         Message::ReadIndexReply { id, index } => format!("read {id} at {index}"),
+        Message::Admission(message) => match message {
+            AdmissionMessage::EmptyQuery { nonce } => format!("empty? nonce {nonce}"),
+            AdmissionMessage::EmptyReply { nonce, term } => {
+                format!("empty in term {term}, nonce {nonce}")
+            }
+            AdmissionMessage::Request { nonce } => format!("admit? nonce {nonce}"),
+            AdmissionMessage::Grant { nonce, term, index } => {
+                format!("admitted at {index} term {term}, nonce {nonce}")
+            }
+        },
     }
 }
 

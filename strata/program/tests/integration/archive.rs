@@ -44,7 +44,7 @@ impl Site {
     /// Runs a three-server cluster until it has archived the key `old`, destroys it, and returns empty machines.
     fn after_loss(url: &str) -> Self {
         let mut lost = Self::new(url, 3);
-        lost.start(&[1, 2], &[]);
+        lost.start(&[1, 2, 3], &[]);
         lost.put_durably("old");
         Self::new(url, 3)
     }
@@ -303,10 +303,21 @@ fn servers_that_began_empty_or_were_restored_for_other_members_refuse_a_restored
         let (_dir, url) = temp_archive();
         let mut site = Site::after_loss(&url);
         site.restore(0, 1, &[]);
-        for id in [2, 3].into_iter().filter(|_| !is_empty) {
-            site.restore(0, id, &["--servers", "2,3"]);
+        if is_empty {
+            let restored = site.dir.path().join("restored");
+            fs::rename(site.data(1), &restored).unwrap();
+            site.start(&[1, 2, 3], &[]);
+            // A server that responds to a write has the log, so these two can go on without the first.
+            site.running.values().for_each(|server| server.put("new"));
+            site.running.remove(&1);
+            fs::remove_dir_all(site.data(1)).unwrap();
+            fs::rename(restored, site.data(1)).unwrap();
+        } else {
+            for id in [2, 3] {
+                site.restore(0, id, &["--servers", "2,3"]);
+            }
+            site.start(&[2, 3], &[]);
         }
-        site.start(&[2, 3], &[]);
         site.put("new");
         site.start(&[1], &[]);
         for id in [2, 3] {

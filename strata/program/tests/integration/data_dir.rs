@@ -69,12 +69,12 @@ fn servers_of_different_clusters_refuse_each_other_by_name() {
         let data = dir.path().join(format!("{cluster}{id}"));
         Server::start(id, &data, &peers)
     };
-    // Create two three-server clusters in turn. Only two servers of each ever run.
+    // Create two three-server clusters in turn.
     let name = |cluster: &str| {
-        let servers = [start(cluster, 1), start(cluster, 2)];
-        // The second write ensures that the initial membership is known to be committed.
+        let servers = [1, 2, 3].map(|id| start(cluster, id));
+        // The later writes ensure that every server knows the initial membership to be committed.
         servers[0].put(cluster);
-        servers[0].put(cluster);
+        servers.iter().for_each(|server| server.put(cluster));
         let names = servers.each_ref().map(Server::cluster);
         assert_eq!(names[0], names[1]);
         names[0].clone()

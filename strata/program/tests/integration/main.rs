@@ -4,6 +4,7 @@ mod api;
 mod archive;
 mod bench;
 mod data_dir;
+mod empty_server;
 mod old_data_dirs;
 mod shards;
 mod soak;

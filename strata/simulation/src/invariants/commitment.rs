@@ -37,7 +37,11 @@ impl Commitment {
         logs: &LogMatching,
     ) -> Result<(), Violation> {
         let id = raft.id();
-        self.durable.insert(id, durable);
+        // A server that has lost its disk counts as down, with its old log, for as long as it abstains. A leader may still
+        // receive acknowledgements of that log.
+        if !raft.abstains() {
+            self.durable.insert(id, durable);
+        }
         let before = self.configurations.get(&id);
         if raft.commit() > self.commit {
             self.commit = raft.commit();

@@ -2,9 +2,10 @@
 //!
 //! This file checks election safety, leader completeness and state machine safety (Raft, figure 3), and that leases are
 //! exclusive. A bug often violates those only after several more faults, so the submodules check the properties that
-//! they depend on: [`log_matching`], [`commitment`], [`promises`], [`monotonicity`] and [`reads`]. [`cuts`] checks all
-//! shards together.
+//! they depend on: [`log_matching`], [`commitment`], [`promises`], [`abstention`], [`monotonicity`] and [`reads`].
+//! [`cuts`] checks all shards together.
 
+mod abstention;
 mod commitment;
 mod cuts;
 mod log_matching;
@@ -15,6 +16,7 @@ mod reads;
 pub use cuts::Cuts;
 pub use log_matching::EntryId;
 
+use abstention::Abstention;
 use commitment::Commitment;
 use log_matching::LogMatching;
 use monotonicity::Monotonicity;
@@ -46,6 +48,7 @@ pub struct Invariants {
     logs: LogMatching,
     commitment: Commitment,
     promises: Promises,
+    abstention: Abstention,
     monotonicity: Monotonicity,
     reads: Reads,
 }
@@ -61,14 +64,22 @@ impl Invariants {
         self.monotonicity.started(id);
     }
 
-    /// Records that a server has lost its disk after it was removed from the cluster.
+    /// Records that a server has lost its disk.
     pub fn wiped(&mut self, id: ServerId) {
         self.promises.release(id);
+        self.abstention.wiped(id, self.commitment.commit());
+    }
+
+    /// Records that a server has the disk back that it had lost.
+    pub fn remounted(&mut self, id: ServerId) {
+        self.promises.release(id);
+        self.abstention.remounted(id);
     }
 
     /// Records a message that a server has sent, whether or not it arrives.
     pub fn sent(&mut self, from: ServerId, to: ServerId, message: &Message) {
         self.promises.record(from, to, message);
+        self.abstention.record(from, message);
     }
 
     /// Records the arrival of a client's request.
@@ -110,6 +121,7 @@ impl Invariants {
         self.logs.check(raft)?;
         self.promises
             .check(id, term, raft.vote(), raft.last_index())?;
+        self.abstention.check(id, raft.last_index())?;
         self.commitment.check(raft, durable, &self.logs)?;
         if raft.role() == Role::Leader {
             // Election safety: at most one leader in a term.

@@ -62,6 +62,8 @@ pub enum Refused {
     Transferring,
     #[error("{id} is {lag} entries behind; at most {MAX_LAG} are allowed")]
     Lags { id: ServerId, lag: u64 },
+    #[error("{0} has not caught up with this leader yet")]
+    NotCaughtUp(ServerId),
     #[error("{0} is not a learner")]
     NotLearner(ServerId),
     #[error("{0} is not a voter")]
@@ -237,6 +239,9 @@ impl Raft {
         if lag > MAX_LAG {
             return Ok(Err(Refused::Lags { id, lag }));
         }
+        if !self.is_able_to_vote(id) {
+            return Ok(Err(Refused::NotCaughtUp(id)));
+        }
         self.set_pending(ticket, None);
         self.append_voters(Some(id), None)?;
         Ok(Ok(()))
@@ -339,6 +344,13 @@ impl Raft {
         self.log.last() - self.matched(id)
     }
 
+    /// Returns whether a learner is known not to abstain. A voter that abstains could leave the cluster without a
+    /// majority for good.
+    fn is_able_to_vote(&self, id: ServerId) -> bool {
+        let follower = self.progress.get(&id);
+        follower.is_some_and(|follower| follower.matched >= follower.promotable_at)
+    }
+
     /// Returns a follower's match index.
     pub(super) fn matched(&self, id: ServerId) -> Index {
         let follower = self.progress.get(&id);
@@ -360,9 +372,8 @@ impl Raft {
         self.reconcile_progress();
         if let Some(pending) = &self.pending {
             match pending.learner {
-                // The lag is meaningful only after the learner has acknowledged something.
                 Some(learner)
-                    if self.lag(learner.id) <= MAX_LAG && self.matched(learner.id) > 0 =>
+                    if self.lag(learner.id) <= MAX_LAG && self.is_able_to_vote(learner.id) =>
                 {
                     self.set_pending(pending.ticket, None);
                     return self.append_voters(Some(learner.id), learner.replaces);

@@ -1,5 +1,5 @@
 use super::*;
-use crate::raft::{AppendResult, RecoveredLog};
+use crate::raft::{AdmissionMessage, AppendResult, RecoveredLog};
 
 fn single_node_leader() -> Raft {
     let config = Config {
@@ -11,6 +11,7 @@ fn single_node_leader() -> Raft {
         cluster: None,
         lease_ms: None,
         seed: 1,
+        nonce: 1,
         max_append_bytes: 1_000,
         max_inflight_messages: 4,
         max_inflight_bytes: 10_000,
@@ -70,6 +71,31 @@ fn a_lagging_learner_is_not_promoted_and_its_lag_is_reported() {
     assert_eq!(raft.change(3, promote).unwrap(), Ok(()));
     settle(&mut raft);
     assert!(raft.members().is_joint());
+}
+
+#[test]
+fn a_learner_that_lost_its_disk_is_not_promoted_on_its_earlier_acknowledgements() {
+    let (mut raft, id) = (single_node_leader(), ServerId(2));
+    let acknowledge_all = |raft: &mut Raft| {
+        let result = AppendResult::Matched {
+            index: raft.last_index(),
+        };
+        let term = raft.term();
+        raft.receive(id, Message::AppendReply { term, result })
+            .unwrap();
+    };
+    raft.change(1, Change::AddLearner { id, address: None })
+        .unwrap()
+        .unwrap();
+    settle(&mut raft);
+    acknowledge_all(&mut raft);
+    let request = AdmissionMessage::Request { nonce: 7 };
+    raft.receive(id, Message::Admission(request)).unwrap();
+    settle(&mut raft);
+    let refused = raft.change(2, Change::Promote { id }).unwrap();
+    assert_eq!(refused, Err(Refused::NotCaughtUp(id)));
+    acknowledge_all(&mut raft);
+    assert_eq!(raft.change(3, Change::Promote { id }).unwrap(), Ok(()));
 }
 
 #[test]
