@@ -8,6 +8,10 @@ pub use crate::compat::api_limits::*;
 
 /// Maximum bytes of a request body. Two maximal unescaped values fit, but a heavily escaped one may not.
 pub const MAX_BODY: usize = 2 << 20;
+/// Maximum bytes of memory for all request bodies together, apart from small ones.
+pub const MAX_ALL_BODIES: usize = 256 << 20;
+/// Maximum bytes of a body that does not count towards [`MAX_ALL_BODIES`]. A connection's own buffer is as large.
+pub const SMALL_BODY: usize = 8 << 10;
 /// Maximum bytes of a key, so that several fit in a checkpoint block and the block index stays small.
 pub const MAX_KEY: usize = 4 << 10;
 /// Maximum bytes of a value in a request, so that a log entry can be sent between two heartbeats.

@@ -341,6 +341,7 @@ async fn respond(
         ("PUT", "CREATE") => {
             assert!(body.is_empty(), "the name node takes no bytes");
             assert!(value("createflag").unwrap().contains("SYNC_BLOCK"));
+            assert_eq!(value("permission").unwrap(), "600");
             assert_eq!(value("blocksize").unwrap(), "1048576");
             Some(redirect())
         }
@@ -356,6 +357,7 @@ async fn respond(
         )),
         ("GET", "LISTSTATUS_BATCH") => hdfs.list(path, &value("startafter").unwrap_or_default()),
         ("PUT", "MKDIRS") => {
+            assert_eq!(value("permission").unwrap(), "700");
             hdfs.create_dir(path);
             Some(boolean_response(true))
         }

@@ -297,7 +297,8 @@ impl WebHdfs {
     async fn write_atomically(&self, name: &str, bytes: Bytes, replace: bool) -> Result<bool> {
         // Do this first, because it finds the active name node. A standby would accept the write.
         let directory = name.rsplit_once('/').map_or("", |(directory, _)| directory);
-        self.call("MKDIRS", directory, &[]).await?;
+        self.call("MKDIRS", directory, &[("permission", "700")])
+            .await?;
         let unfinished = format!("{UNFINISHED}/{:016x}", RandomState::new().hash_one(name));
         let block = bytes
             .len()
@@ -309,6 +310,7 @@ impl WebHdfs {
             name: &unfinished,
             params: &[
                 ("overwrite", "true"),
+                ("permission", "600"),
                 ("createflag", "CREATE,OVERWRITE,SYNC_BLOCK"),
                 ("blocksize", &block),
             ],

@@ -5,6 +5,7 @@ mod offline;
 mod serve;
 
 use crate::server;
+use crate::store::privacy;
 use clap::Subcommand;
 
 /// Exit code for invalid usage, the same as in `shakedown`.
@@ -56,6 +57,7 @@ impl From<String> for Failure {
 
 impl Command {
     pub fn run(self) -> Result<(), Failure> {
+        privacy::create_private_files();
         match self {
             Command::Serve(serve) => {
                 if let Some(bug) = serve.bug {

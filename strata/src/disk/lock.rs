@@ -8,7 +8,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-const NAME: &str = "LOCK";
+pub const NAME: &str = "LOCK";
 
 /// Returns whether the directory has no lock file yet.
 pub fn is_new(dir: &Path) -> bool {

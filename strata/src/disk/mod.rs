@@ -10,6 +10,7 @@ mod real;
 mod sim;
 mod subdirectory;
 
+pub use lock::NAME as LOCK;
 pub use power_loss::PowerLossDisk;
 pub use real::RealDisk;
 pub use sim::{CrashRng, SimDisk};

@@ -1,6 +1,7 @@
 //! The HTTP interface of [`crate::api`].
 
 use super::admin;
+use super::bodies::{BodyBudget, NoRoom, Share};
 use super::clients::{Activity, BusyGuard, ClientListener, Slots};
 use super::core::Job;
 use super::jobs::Jobs;
@@ -13,12 +14,13 @@ use crate::api::{ApiError, ApiResponse, OpName, Request, RequestError, Status};
 use crate::replica::{Input, Ticket};
 use crate::shards::Layout;
 use crate::types::ShardId;
-use axum::body::Bytes;
-use axum::extract::{ConnectInfo, DefaultBodyLimit, FromRequest, State};
+use axum::body::HttpBody;
+use axum::extract::{ConnectInfo, FromRequest, State};
 use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get, post};
 use axum::{Json, Router};
+use futures::StreamExt;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -30,6 +32,7 @@ pub(super) struct AppState {
     pub layout: Arc<Layout>,
     pub waiting: Waiting,
     pub slots: Arc<Slots>,
+    pub bodies: Arc<BodyBudget>,
 }
 
 impl AppState {
@@ -63,13 +66,20 @@ impl AppState {
     }
 }
 
-pub async fn serve(port: ClientListener, shared: Arc<Shared>, jobs: Jobs, layout: Arc<Layout>) {
+pub async fn serve(
+    port: ClientListener,
+    bodies: Arc<BodyBudget>,
+    shared: Arc<Shared>,
+    jobs: Jobs,
+    layout: Arc<Layout>,
+) {
     let app = AppState {
         shared,
         jobs,
         layout,
         waiting: Waiting::default(),
         slots: port.slots.clone(),
+        bodies,
     };
     let router = Router::new()
         .route("/v1/kv", requests(Request::read))
@@ -90,7 +100,6 @@ pub async fn serve(port: ClientListener, shared: Arc<Shared>, jobs: Jobs, layout
         .route("/admin/transfer", post(admin::transfer))
         .route("/admin/snapshot", post(admin::snapshot))
         .route("/admin/durable", post(admin::durable))
-        .layer(DefaultBodyLimit::max(MAX_BODY))
         .with_state(app)
         .into_make_service_with_connect_info::<Activity>();
     if let Err(error) = axum::serve(port, router).await {
@@ -102,18 +111,60 @@ pub async fn serve(port: ClientListener, shared: Arc<Shared>, jobs: Jobs, layout
 /// a restore never keeps that client's later write without its earlier one.
 const SNAPSHOT: HeaderName = HeaderName::from_static("strata-snapshot");
 
-/// A complete request body. The connection counts as busy while this value exists.
+/// A complete request body. While this value exists, the connection counts as busy and the body's memory as used.
 pub(super) struct Body {
-    pub bytes: Bytes,
+    pub bytes: Vec<u8>,
     /// The header [`SNAPSHOT`].
     seen_snapshot: Option<HeaderValue>,
+    _share: Share,
     _busy_guard: Option<BusyGuard>,
 }
 
-impl<S: Send + Sync> FromRequest<S> for Body {
+/// Why a request's body was not read.
+enum BodyError {
+    TooLarge,
+    NoRoom,
+    Broken(axum::Error),
+    TimedOut(Duration),
+}
+
+impl From<NoRoom> for BodyError {
+    fn from(_: NoRoom) -> Self {
+        BodyError::NoRoom
+    }
+}
+
+impl IntoResponse for BodyError {
+    fn into_response(self) -> Response {
+        let response = match self {
+            BodyError::TooLarge => {
+                let message = format!("the body has more than {MAX_BODY} bytes");
+                ApiError::new("too-large", true, message).into_response()
+            }
+            BodyError::NoRoom => {
+                let message = "the bodies of other requests need the memory";
+                ApiError::new("overloaded", true, message).into_response()
+            }
+            BodyError::Broken(error) => {
+                bad_request(format!("the body did not arrive: {error}")).into_response()
+            }
+            BodyError::TimedOut(limit) => {
+                let error = bad_request(format!("the body did not arrive within {limit:?}"));
+                (StatusCode::REQUEST_TIMEOUT, Json(error)).into_response()
+            }
+        };
+        // The rest of an unread body cannot be distinguished from the next request.
+        ([(header::CONNECTION, "close")], response).into_response()
+    }
+}
+
+impl FromRequest<AppState> for Body {
     type Rejection = Response;
 
-    async fn from_request(request: axum::extract::Request, state: &S) -> Result<Self, Response> {
+    async fn from_request(
+        request: axum::extract::Request,
+        app: &AppState,
+    ) -> Result<Self, Response> {
         let activity = request.extensions().get::<ConnectInfo<Activity>>();
         let activity = activity.map(|ConnectInfo(activity)| activity.clone());
         let timeouts = activity
@@ -122,31 +173,42 @@ impl<S: Send + Sync> FromRequest<S> for Body {
             .unwrap_or_default();
         let busy_guard = activity.map(|activity| activity.work());
         let seen_snapshot = request.headers().get(SNAPSHOT).cloned();
-        let (status, error) =
-            match timeout(timeouts.body, Bytes::from_request(request, state)).await {
-                Ok(Ok(bytes)) => {
-                    return Ok(Self {
-                        bytes,
-                        seen_snapshot,
-                        _busy_guard: busy_guard,
-                    });
-                }
-                Ok(Err(error)) if error.status() == StatusCode::PAYLOAD_TOO_LARGE => {
-                    let message = format!("the body has more than {MAX_BODY} bytes");
-                    (error.status(), ApiError::new("too-large", true, message))
-                }
-                Ok(Err(error)) => {
-                    let message = format!("the body did not arrive: {error}");
-                    (StatusCode::BAD_REQUEST, bad_request(message))
-                }
-                Err(_) => {
-                    let message = format!("the body did not arrive within {:?}", timeouts.body);
-                    (StatusCode::REQUEST_TIMEOUT, bad_request(message))
-                }
-            };
-        // The rest of an unread body cannot be distinguished from the next request.
-        let close = [(header::CONNECTION, "close")];
-        Err((status, close, Json(error)).into_response())
+        let mut share = app.bodies.share();
+        let bytes = timeout(timeouts.body, read_body(request.into_body(), &mut share))
+            .await
+            .unwrap_or(Err(BodyError::TimedOut(timeouts.body)))
+            .map_err(BodyError::into_response)?;
+        Ok(Self {
+            bytes,
+            seen_snapshot,
+            _share: share,
+            _busy_guard: busy_guard,
+        })
+    }
+}
+
+async fn read_body(body: axum::body::Body, share: &mut Share) -> Result<Vec<u8>, BodyError> {
+    // The hint is the declared length, if there is one.
+    if body.size_hint().lower() > MAX_BODY as u64 {
+        return Err(BodyError::TooLarge);
+    }
+    let mut chunks = body.into_data_stream();
+    let mut bytes = Vec::new();
+    loop {
+        let chunk = tokio::select! {
+            biased;
+            chunk = chunks.next() => chunk,
+            () = share.cancelled() => return Err(BodyError::NoRoom),
+        };
+        let Some(chunk) = chunk.transpose().map_err(BodyError::Broken)? else {
+            share.complete()?;
+            return Ok(bytes);
+        };
+        if bytes.len() + chunk.len() > MAX_BODY {
+            return Err(BodyError::TooLarge);
+        }
+        bytes.extend_from_slice(&chunk);
+        share.grow_to(bytes.capacity())?;
     }
 }
 

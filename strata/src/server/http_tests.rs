@@ -24,10 +24,15 @@ const LONG_TIMEOUTS: Timeouts = Timeouts {
     min_idle: LONG,
 };
 
+/// The memory for request bodies, which holds one or two of [`LARGE_BODY`] bytes.
+const BODY_BUDGET: usize = 250_000;
+const LARGE_BODY: usize = 100_000;
+
 struct TestServer {
     addr: std::net::SocketAddr,
     jobs: Receiver<(ShardId, Job)>,
     slots: Arc<Slots>,
+    bodies: Arc<BodyBudget>,
 }
 
 async fn test_server(clients: usize, timeouts: Timeouts) -> TestServer {
@@ -44,8 +49,14 @@ async fn test_server(clients: usize, timeouts: Timeouts) -> TestServer {
     shared.phase_done("replay", Instant::now(), "serving");
     let (sender, mut queues) = Jobs::new(1, 1);
     let jobs = queues.remove(0);
-    tokio::spawn(serve(port, shared, sender, Arc::default()));
-    TestServer { addr, jobs, slots }
+    let bodies = BodyBudget::new(BODY_BUDGET);
+    tokio::spawn(serve(port, bodies.clone(), shared, sender, Arc::default()));
+    TestServer {
+        addr,
+        jobs,
+        slots,
+        bodies,
+    }
 }
 
 impl TestServer {
@@ -188,6 +199,52 @@ async fn an_incomplete_body_and_an_unread_response_time_out() {
     // The client reads nothing, and the response does not fit in its socket buffers.
     wait_until(async || test_server.slots.taken() == 0).await;
     assert!(read_rest(&mut stream).await.len() < 32 << 20);
+}
+
+#[tokio::test]
+async fn a_declared_length_above_the_limit_is_refused_before_the_body_arrives() {
+    let test_server = test_server(10, LONG_TIMEOUTS).await;
+    for length in [MAX_BODY + 1, 1 << 40] {
+        let head = format!("POST /v1/kv HTTP/1.1\r\nhost: x\r\ncontent-length: {length}\r\n\r\n");
+        let response = exchange(&mut test_server.connect().await, &head).await;
+        assert!(response.starts_with("HTTP/1.1 413"), "{response}");
+    }
+}
+
+#[tokio::test]
+async fn stalled_uploads_stay_within_the_budget_and_give_way_to_other_requests() {
+    let test_server = test_server(30, LONG_TIMEOUTS).await;
+    let put = post(&format!(
+        r#"{{"op":"put","key":"a","value":"{}"}}"#,
+        "v".repeat(LARGE_BODY)
+    ));
+    let mut stalled = Vec::new();
+    for _ in 0..10 {
+        let mut stream = test_server.connect().await;
+        // This fails if the upload has already been cancelled.
+        let _ = stream.write_all(&put.as_bytes()[..LARGE_BODY]).await;
+        stalled.push(stream);
+    }
+    let mut responses: futures::stream::FuturesUnordered<_> =
+        stalled.iter_mut().map(read_rest).collect();
+    for _ in 0..8 {
+        let response = responses.next().await.unwrap();
+        assert!(response.starts_with("HTTP/1.1 503"), "{response}");
+        assert!(response.contains(r#""definite":true"#), "{response}");
+    }
+    assert!(test_server.bodies.used_bytes() <= BODY_BUDGET);
+
+    for request in [get(), put] {
+        let mut stream = test_server.connect().await;
+        stream.write_all(request.as_bytes()).await.unwrap();
+        test_server.request().await.send(Ok(ApiResponse::default()));
+        let mut head = [0; 12];
+        stream.read_exact(&mut head).await.unwrap();
+        assert_eq!(&head, b"HTTP/1.1 200");
+    }
+    drop(responses);
+    drop(stalled);
+    wait_until(async || test_server.bodies.used_bytes() == 0).await;
 }
 
 #[tokio::test]

@@ -31,6 +31,7 @@ macro_rules! metrics {
 
 const SERVER_METRICS: &[Metric] = metrics! { app, status:
     gauge requests_waiting = app.waiting.count(), "requests in progress";
+    gauge request_body_bytes = app.bodies.used_bytes(), "memory of the request bodies that count towards the limit";
     gauge client_connections = app.slots.taken(), "open client connections";
     gauge client_connections_limit = app.slots.limit, "maximum number of client connections";
     gauge uptime_ms = status.uptime_ms, "time since startup";
@@ -43,6 +44,7 @@ const SERVER_METRICS: &[Metric] = metrics! { app, status:
 const SHARD_METRICS: &[Metric] = metrics! { app, status:
     gauge term = status.term, "current term";
     gauge is_leader = u8::from(status.role == "leader"), "1 if this server is the leader";
+    gauge abstains = u8::from(status.abstains.is_some()), "1 if this server started without data and does not vote yet";
     gauge commit_index = status.commit, "last committed log index";
     gauge applied_index = status.applied, "last applied log index";
     gauge first_index = status.first_index, "first log index that is kept";

@@ -10,6 +10,7 @@
 
 mod admin;
 mod archive;
+mod bodies;
 mod checkpointing;
 mod clients;
 pub mod config;
@@ -114,6 +115,7 @@ pub fn run(config: Config) -> Result<(), ServerError> {
     runtime.spawn(
         http::serve(
             port,
+            bodies::BodyBudget::new(crate::api::limits::MAX_ALL_BODIES),
             shared.clone(),
             jobs.clone(),
             Arc::new(config.layout.clone()),
@@ -218,6 +220,9 @@ fn recover(config: &Config, shared: &Shared) -> Result<RecoveredParts, ServerErr
         config.threads,
     )
     .map_err(failed)?;
+    if let Err(error) = store::privacy::close_directory(&config.data) {
+        tracing::warn!(%dir, %error, "the data directory stays open to other users; new files in it are private");
+    }
     shared.phase_done("open", started, "load");
     let started = Instant::now();
     let recovered = if config.load_later {

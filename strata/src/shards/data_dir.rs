@@ -13,6 +13,8 @@ use std::sync::Arc;
 pub use crate::compat::shards_data_dir::*;
 
 pub const NAME: &str = "SHARDS";
+/// The start of the name of a shard's subdirectory.
+pub const SHARD_PREFIX: &str = "shard-";
 const VERSION: u32 = 1;
 
 #[derive(Serialize, Deserialize)]
@@ -86,7 +88,7 @@ pub fn view_shard(disk: &dyn Disk, shard: ShardId) -> Subdirectory<&dyn Disk> {
 }
 
 fn name(shard: ShardId) -> Option<String> {
-    (shard.0 > 0).then(|| format!("shard-{:04}", shard.0))
+    (shard.0 > 0).then(|| format!("{SHARD_PREFIX}{:04}", shard.0))
 }
 
 #[cfg(test)]

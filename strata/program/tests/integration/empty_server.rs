@@ -36,8 +36,11 @@ impl Machines {
     /// Starts a new cluster, and waits until all its servers vote.
     fn found(&self) -> [Server; 3] {
         let servers = [1, 2, 3].map(|id| self.start(id));
-        put(&servers[0], "old");
-        servers.iter().for_each(await_voting);
+        for server in &servers {
+            await_voting(server);
+            // The response shows that the server has stored what it knew before.
+            put(server, "old");
+        }
         servers
     }
 }

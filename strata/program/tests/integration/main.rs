@@ -6,6 +6,7 @@ mod bench;
 mod data_dir;
 mod empty_server;
 mod old_data_dirs;
+mod privacy;
 mod shards;
 mod soak;
 mod stopping;
