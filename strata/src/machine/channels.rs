@@ -16,7 +16,7 @@ use super::{Applied, Machine, Refusal, stored, transaction};
 use crate::bugs::{Bug, planted};
 use crate::types::{Index, ShardId};
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, RangeInclusive};
 
 /// Maximum number of messages that one log entry delivers, so that it does not delay other entries.
 pub const MAX_MESSAGES_PER_ENTRY: usize = 256;
@@ -92,6 +92,14 @@ impl Machine {
     /// Returns the number of the last message taken from a shard.
     pub fn taken_from(&self, shard: ShardId) -> u64 {
         self.numbers(shard).taken
+    }
+
+    /// Returns the values that [`Machine::taken_from`] can have in shard `to` at a consistent cut. That shard has taken
+    /// all messages that have left the outbox, and none that was not sent.
+    pub fn expected_taken(&self, to: ShardId) -> RangeInclusive<u64> {
+        let sent = self.numbers(to).sent;
+        let removed = self.outbox.get(&to).map_or(sent, |(first, _)| first - 1);
+        removed..=sent
     }
 
     /// Returns each shard with undelivered messages, and the first and last number of those messages.

@@ -2,8 +2,8 @@
 //!
 //! A restore loads the newest restore point at or before the target index or time, and replays the log, including
 //! archived segments, up to the target. The new directory starts a new lineage, so that its files cannot mix with those
-//! of the original history. It belongs to no server or cluster yet. To restore a cluster, give every server a copy, or
-//! give one server a copy and let the others join with empty directories.
+//! of the original history. It belongs to no server or cluster yet. To restore a cluster, give a majority of its
+//! servers a copy. The others can start with empty directories.
 
 use super::{OfflineError, join_or_none, manifest, whole_log};
 use crate::checkpoint::chain::Plan;
@@ -150,7 +150,27 @@ fn rebuild_all(
         let what = "there is nothing to restore: no entry is known to be committed";
         return Err(OfflineError::NotPossible(what.into()));
     }
+    check_consistent_cut(layout, &rebuilt)?;
     Ok(rebuilt)
+}
+
+/// Fails if two shards disagree on the messages between them. Each shard's log reaches a server at its own pace, so one
+/// may be restored with the arrival of a transfer, and the other without its departure. The amount would then exist twice,
+/// and the receiver would drop the next transfer as a duplicate.
+fn check_consistent_cut(layout: &Layout, rebuilt: &[Rebuilt]) -> Result<(), OfflineError> {
+    for (from, sender) in layout.all().zip(rebuilt) {
+        for (to, receiver) in layout.all().zip(rebuilt) {
+            let taken = receiver.machine.taken_from(from);
+            if !sender.machine.expected_taken(to).contains(&taken) {
+                return Err(OfflineError::NotPossible(format!(
+                    "at that point, shards {} and {} disagree on a transfer between them, so an amount would be lost or \
+                     doubled; choose a slightly earlier time, or the directory of another server",
+                    from.0, to.0
+                )));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Reconstructs one shard's state. `lost` describes the log's missing tail, if there is one.

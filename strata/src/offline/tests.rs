@@ -4,9 +4,10 @@ use crate::checkpoint::chain::{Mode, plan};
 use crate::checkpoint::{Captured, Policy, RetentionPolicy};
 use crate::disk::SimDisk;
 use crate::log::{DeltaLog, Segments};
-use crate::machine::{Command, Machine};
+use crate::machine::{ChannelOp, Command, Machine, Message};
+use crate::shards::Layout;
 use crate::store;
-use crate::types::{Entry, EntryKind, HardState, ServerId, SnapshotMeta};
+use crate::types::{Entry, EntryKind, HardState, ServerId, ShardId, SnapshotMeta};
 use std::sync::Arc;
 
 fn command(at: Index) -> Command {
@@ -275,5 +276,93 @@ fn verify_finds_a_flipped_bit_and_names_the_file() {
             errors.iter().any(|error| error.contains(&file)),
             "{file}: {errors:?}"
         );
+    }
+}
+
+#[test]
+fn shards_are_restored_only_to_a_point_at_which_they_agree_on_their_transfers() {
+    let (from, to, amount) = ("0".to_owned(), "z".to_owned(), 5);
+    let (sender, receiver) = (ShardId(0), ShardId(1));
+    let credit = Message::Credit {
+        from: from.clone(),
+        to: to.clone(),
+        amount,
+    };
+    let sender_log = [
+        KvOp::Put {
+            key: from.clone(),
+            value: "9".into(),
+        },
+        KvOp::Transfer {
+            from,
+            to,
+            amount,
+            shard: receiver,
+        },
+        KvOp::Channel(ChannelOp::Taken {
+            by: receiver,
+            up_to: 1,
+            snapshot: 0,
+        }),
+    ];
+    let receiver_log = [KvOp::Channel(ChannelOp::Take {
+        from: sender,
+        first: 1,
+        messages: vec![credit],
+        snapshot: 0,
+    })];
+    // The number of committed entries of each shard, and whether that is a consistent cut.
+    for (commits, is_consistent) in [
+        ([1, 0], true),
+        ([2, 0], true),
+        ([2, 1], true),
+        ([3, 1], true),
+        ([1, 1], false),
+        ([3, 0], false),
+    ] {
+        let disk = SimDisk::new();
+        let (layout, segments) = (Layout::even(2).unwrap(), Segments::with_size(1 << 20));
+        let shared = Arc::new(disk.clone());
+        let opened = store::open_shards_as(
+            ServerId(1),
+            &layout,
+            shared,
+            segments,
+            0,
+            Policy::default(),
+            1,
+        );
+        let mut log = opened.unwrap().load_shards().unwrap().log;
+        for (shard, ops) in [(sender, &sender_log[..]), (receiver, &receiver_log)] {
+            let entries = (1..).zip(ops).map(|(index, op)| {
+                let command = Command {
+                    origin: None,
+                    session: None,
+                    op: op.clone(),
+                };
+                Entry {
+                    term: 1,
+                    index,
+                    kind: EntryKind::Command,
+                    data: command.encode().into(),
+                }
+            });
+            let entries: Vec<Entry> = entries.collect();
+            let state = HardState {
+                term: 1,
+                vote: None,
+                commit: commits[shard.index()],
+            };
+            log.append_to(shard, None, &entries, Some(state), 1)
+                .unwrap();
+        }
+        log.sync().unwrap();
+        match restore(&disk, Arc::new(SimDisk::new()), Point::Latest, 1) {
+            Ok(_) => assert!(is_consistent, "{commits:?}"),
+            Err(error) => {
+                let is_refused = error.to_string().contains("disagree on a transfer");
+                assert!(is_refused && !is_consistent, "{commits:?}: {error}");
+            }
+        }
     }
 }
