@@ -40,7 +40,7 @@ pub enum StoreError {
     /// The log is missing. Every server creates a segment on startup, so it must have been deleted.
     #[error(
         "{}: all log segments are missing; nothing was changed. Restore them from a copy, \
-         or replace this server (remove it, empty its data directory, and add it again)",
+         or empty the data directory, so that the server fetches the data from the others",
         log::DIR
     )]
     NoLog,

@@ -71,7 +71,7 @@ pub enum LogError {
     /// The log's tail is missing although it had been durable. Only the separate end marker reveals this.
     #[error(
         "{file}: {}, but it was durable up to byte {bytes}: the log had reached entry {entry} or later. Restore the file \
-         from a copy, or replace this server (remove it, empty its data directory, and add it again)",
+         from a copy, or empty the data directory, so that the server fetches the data from the others",
         found.map_or("missing".into(), |end| format!("ends at byte {end}"))
     )]
     Lost {
