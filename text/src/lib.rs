@@ -5,6 +5,7 @@
 //! | [`input`] | decompresses and decodes input to UTF-8, or reports why it is not text |
 //! | [`yaml`] | parses configuration files, with errors that give the line, column, field and expected value |
 //! | [`shown`] | escapes text for terminals, XML, Markdown and GitHub workflow commands |
+//! | [`secrets`] | replaces secrets by references, and finds them in what servers write |
 //! | [`similar`] | suggests a known name for a misspelled one |
 //! | [`shell`] | splits and quotes command-line arguments |
 //! | [`units`] | parses sizes and durations with units |
@@ -14,6 +15,7 @@
 
 #[doc(hidden)]
 mod compat;
+pub mod secrets;
 pub mod shell;
 pub mod units;
 pub mod yaml;

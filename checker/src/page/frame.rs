@@ -52,5 +52,5 @@ pub fn around(head: Markup, body: Markup) -> String {
             body { (body) }
         }
     };
-    page.into_string()
+    shakedown_text::shown::page(&page.into_string()).into_owned()
 }

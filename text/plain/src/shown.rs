@@ -1,7 +1,8 @@
 //! Escapes untrusted text for display, so that it cannot inject markup, terminal escapes or CI commands.
 //!
 //! There is a function for each destination: [`inline`] and [`lines`] for terminals and logs, [`xml`], [`markdown`] and
-//! [`markdown_code`], and [`annotation`] for GitHub Actions. HTML pages use templates that escape automatically.
+//! [`markdown_code`], and [`annotation`] for GitHub Actions. HTML pages use templates that escape markup automatically,
+//! and then [`page`].
 
 use std::borrow::Cow;
 use std::fmt::Write;
@@ -68,6 +69,12 @@ pub fn lines(text: &str) -> Cow<'_, str> {
     Cow::Owned(safe)
 }
 
+/// Makes the invisible characters of a finished HTML or SVG document visible. Escaping markup leaves them alone, although
+/// they can reverse the text around them, or command a terminal that prints the file.
+pub fn page(markup: &str) -> Cow<'_, str> {
+    escape_matching(markup, |c| is_hidden(c) && !matches!(c, '\n' | '\r' | '\t'))
+}
+
 /// Returns whether a character is a control character, changes the text direction, or has zero width.
 fn is_hidden(c: char) -> bool {
     c.is_control()
@@ -89,7 +96,8 @@ fn escape_matching(text: &str, needs_escape: impl Fn(char) -> bool) -> Cow<'_, s
     Cow::Owned(shown)
 }
 
-/// Escapes text for an XML 1.0 attribute or element. Characters that XML cannot represent become U+FFFD.
+/// Escapes text for an XML 1.0 attribute or element. Characters that XML cannot represent become U+FFFD, and other
+/// invisible ones become escape sequences.
 pub fn xml(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
@@ -103,6 +111,7 @@ pub fn xml(text: &str) -> String {
                 let _ = write!(out, "&#{};", c as u32);
             }
             c if (c as u32) < 0x20 || matches!(c as u32, 0xfffe | 0xffff) => out.push('\u{fffd}'),
+            c if is_hidden(c) => out.extend(c.escape_default()),
             c => out.push(c),
         }
     }
@@ -204,6 +213,8 @@ mod tests {
 
     #[test]
     fn every_target_has_its_own_escapes() {
+        assert_eq!(page("<p>\x1b\u{202e}\n"), "<p>\\u{1b}\\u{202e}\n");
+        assert_eq!(xml("\u{202e}"), "\\u{202e}");
         assert_eq!(xml("a<b>&\"\n\x1b"), "a&lt;b&gt;&amp;&quot;&#10;\u{fffd}");
         assert_eq!(
             markdown("# a|b\n[x](y) <b>\x1b"),

@@ -131,14 +131,15 @@ impl Plot {
     }
 
     fn svg(&self, attributes: &str, above: i32, first: &str) -> String {
-        format!(
+        let svg = format!(
             "<svg {attributes} viewBox=\"0 -{above} {} {}\" aria-label=\"{}\" \
              font-family=\"system-ui,-apple-system,'Segoe UI',Roboto,'DejaVu Sans',sans-serif\">{first}{}</svg>",
             self.width,
             self.height + above,
             self.escaped_title(),
             self.body
-        )
+        );
+        shakedown_text::shown::page(&svg).into_owned()
     }
 
     fn escaped_title(&self) -> String {

@@ -8,7 +8,14 @@ use itertools::Itertools;
 use tabled::builder::Builder;
 use tabled::settings::object::Columns;
 use tabled::settings::{Alignment, Padding, Style};
-use text::shown::inline;
+use text::shown::{abbreviate, inline};
+
+/// A longer word is a value that would push everything else off the screen. The other formats show it whole.
+const MAX_WORD_CHARS: usize = 256;
+const ABBREVIATED_WORD_CHARS: usize = 60;
+/// The same for a value with spaces, and the sentence or the cell around it.
+const MAX_SPAN_CHARS: usize = 2_000;
+const ABBREVIATED_SPAN_CHARS: usize = 300;
 
 impl Document {
     pub fn terminal(&self, colour: bool) -> String {
@@ -30,6 +37,7 @@ impl Document {
             text += &render_command(what, command);
         }
         // It quotes the servers' logs, which a CI runner must not take for its commands.
+        let text = text::secrets::redact(&text);
         let text = text::shown::lines(&text);
         match &self.verdict {
             Some((tone, verdict)) => format!(
@@ -162,7 +170,21 @@ pub(super) fn plain(text: &Text) -> String {
         if span.style == SpanStyle::Below && !line.is_empty() {
             line += ", ";
         }
-        line += &inline(file.unwrap_or(&span.text));
+        line += &inline(&file.map_or_else(|| shortened(&span.text), str::to_owned));
     }
     line
+}
+
+/// Abbreviates the words that are too long, and then the whole text if it still is.
+fn shortened(text: &str) -> String {
+    let limit = |text: &str, max_chars: usize, kept_chars: usize| {
+        if text.chars().count() > max_chars {
+            abbreviate(text, kept_chars).into_owned()
+        } else {
+            text.to_owned()
+        }
+    };
+    let mut words =
+        (text.split(' ')).map(|word| limit(word, MAX_WORD_CHARS, ABBREVIATED_WORD_CHARS));
+    limit(&words.join(" "), MAX_SPAN_CHARS, ABBREVIATED_SPAN_CHARS)
 }

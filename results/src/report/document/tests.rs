@@ -27,6 +27,57 @@ fn document() -> Document {
 }
 
 #[test]
+fn invisible_characters_reach_no_page_and_no_plot() {
+    let hostile = "a\x1b[31m\u{202e}b";
+    let document = Document {
+        title: hostile.into(),
+        said: texts([hostile]),
+        sections: vec![Section::new("a", hostile).push(Block::folded(
+            hostile,
+            vec![Block::Verbatim(hostile.into())],
+        ))],
+        ..Document::default()
+    };
+    let plot = Plot::draw(
+        "a",
+        hostile,
+        checker::page::draw::Frame::new(10, 10, 10),
+        |_| {},
+    );
+    let served = crate::web::refused(hostile, hostile);
+    for page in [
+        document.html(),
+        document.markdown(),
+        served,
+        plot.document(),
+    ] {
+        assert!(
+            !page.contains(['\x1b', '\u{202e}']) && page.contains("u{202e}b"),
+            "{page}"
+        );
+    }
+}
+
+#[test]
+fn a_terminal_abbreviates_a_long_value_but_no_command() {
+    for value in ["x".repeat(3_000), "x ".repeat(1_500)] {
+        let table = Rows::new([&value]).text("setting", |value| *value);
+        let mut document = Document {
+            said: texts([format!("Use a={value}: it meets the RTO.")]),
+            sections: vec![Section::new("a", "A").push(table)],
+            ..Document::default()
+        };
+        let shown = document.terminal(false);
+        assert!(
+            shown.len() < 1_000 && shown.contains("it meets the RTO."),
+            "{shown}"
+        );
+        document.commands.push(("repeat with", value.clone()));
+        assert!(document.terminal(false).contains(&value));
+    }
+}
+
+#[test]
 fn recorded_text_is_escaped_in_every_format() {
     let [terminal, markdown, page] = [
         document().terminal(false),

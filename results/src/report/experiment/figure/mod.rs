@@ -311,7 +311,7 @@ pub(super) fn render(
     drop(root);
     let attributes =
         format!(r#"<svg role="img" aria-label="{label}" style="max-width:100%;height:auto" "#);
-    Some(svg.replacen("<svg ", &attributes, 1))
+    Some(text::shown::page(&svg).replacen("<svg ", &attributes, 1))
 }
 
 /// Returns the two lines of a verdict's tile.
