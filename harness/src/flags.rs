@@ -10,6 +10,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 use testbed::disk::Filesystem;
+use text::secrets::redact;
 
 #[doc(hidden)]
 pub use crate::compat::flags::*;
@@ -206,7 +207,7 @@ impl Output {
     /// Prints `value` as JSON with `--json`, and calls `text` otherwise.
     pub fn print(self, value: &impl Serialize, text: impl FnOnce()) -> Result<()> {
         if self.json {
-            println!("{}", serde_json::to_string_pretty(value)?)
+            println!("{}", redact(&serde_json::to_string_pretty(value)?))
         } else {
             text()
         }
@@ -216,7 +217,7 @@ impl Output {
     /// Like [`Self::print`], with the JSON on one line.
     pub fn print_line(self, value: &impl Serialize, text: impl FnOnce()) -> Result<()> {
         if self.json {
-            println!("{}", serde_json::to_string(value)?)
+            println!("{}", redact(&serde_json::to_string(value)?))
         } else {
             text()
         }

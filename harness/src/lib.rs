@@ -8,7 +8,7 @@
 //! | [`campaigns`] | resumable series of runs: suites, sweeps, tunings, A/B comparisons, shrinking |
 //! | runs | `run::execute` lists the phases of a run; a [`spec`] holds its settings, the [`interpreter`] performs its operations, and [`watch`] monitors availability |
 //!
-//! [`exit`] defines the exit codes, [`run_store`] walks the runs directory, and [`simulated`] runs workloads in
+//! [`exit`] defines the exit codes, [`run_store`] walks the runs directory, `secrets` keeps secrets out of it, and [`simulated`] runs workloads in
 //! strata's simulation.
 
 pub mod campaigns;
@@ -27,6 +27,7 @@ pub mod log;
 pub mod progress;
 pub mod run;
 pub mod run_store;
+mod secrets;
 pub mod serve;
 pub mod simulated;
 pub mod spec;

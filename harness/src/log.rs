@@ -51,7 +51,7 @@ impl Write for Target {
         let own = SCOPE.try_with(|scope| scope.get()?.0.get().cloned());
         if let Some(file) = own.ok().flatten().or_else(|| FILE.lock().clone()) {
             // If the disk is full, a more important write will fail the run.
-            let _ = (&*file).write_all(bytes);
+            let _ = (&*file).write_all(&text::secrets::redact_bytes(bytes));
         }
         Ok(bytes.len())
     }

@@ -48,6 +48,7 @@ const MAX_ERROR_LINE_CHARS: usize = 4_000;
 
 /// Prints an error. If that fails, the exit code still reports the failure.
 fn report(message: &str) {
+    let message = text::secrets::redact(message);
     let lines: Vec<_> = message
         .split('\n')
         .map(|line| shown::abbreviate(line, MAX_ERROR_LINE_CHARS))

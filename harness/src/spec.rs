@@ -297,11 +297,15 @@ impl TestSpec {
         }
     }
 
-    /// Applies each `--set key=value`.
+    /// Applies each `--set key=value`, and replaces the secrets among all settings by references.
     pub fn set_all(&mut self, assignments: &[String]) -> Result<()> {
-        assignments
-            .iter()
-            .try_for_each(|assignment| self.set(assignment))
+        self.conceal_secrets();
+        for assignment in assignments {
+            self.set(assignment)?;
+            // A value that a later flag replaces is still on the command line, which is stored.
+            self.conceal_secrets();
+        }
+        Ok(())
     }
 
     /// Checks what can be checked without an environment; an error names the field.

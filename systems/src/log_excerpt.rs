@@ -53,6 +53,7 @@ pub(crate) fn is_record(line: &str) -> bool {
 /// Returns the last lines of a log, preceded by the first lines of a crash report, because the end of a backtrace is
 /// uninformative.
 pub fn excerpt(log: &str) -> String {
+    let log = text::secrets::masked(log);
     let lines = Vec::from_iter(log.trim_end().lines().map(readable));
     let lines = Vec::from_iter(lines.iter().map(|line| &**line));
     let tail = lines.len().saturating_sub(LINES);

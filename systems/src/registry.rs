@@ -107,7 +107,11 @@ pub fn by_name(name: &str, options: Options) -> Result<Arc<dyn System>> {
             names().collect::<Vec<_>>().join(", ")
         )));
     };
-    (system.build)(options)
+    let settings = crate::described::reveal_settings(None, &options.settings)?;
+    (system.build)(Options {
+        settings,
+        ..options
+    })
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ use checker::{Op, Outcome, Reason, Ret};
 use std::fmt::Display;
 use std::net::SocketAddr;
 use std::time::Duration;
+use text::secrets::masked;
 use tokio::net::TcpStream;
 
 /// Connect timeout. A running server accepts immediately, so waiting longer does not help.
@@ -34,11 +35,11 @@ pub enum Failure {
 
 impl Failure {
     pub(crate) fn definite(why: impl Display) -> Self {
-        Self::Definite(Reason::new(why.to_string()))
+        Self::Definite(Reason::new(masked(why.to_string())))
     }
 
     pub(crate) fn indefinite(why: impl Display) -> Self {
-        Self::Indefinite(Reason::new(why.to_string()))
+        Self::Indefinite(Reason::new(masked(why.to_string())))
     }
 
     /// A malformed response, which leaves the outcome indefinite.

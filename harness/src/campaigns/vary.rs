@@ -111,6 +111,7 @@ pub(crate) fn apply_values(
     for (name, value) in values {
         let setting = name.strip_prefix("settings.").unwrap_or(name);
         if documented.iter().any(|known| known.key == setting) {
+            TestSpec::check_varied(&spec.system, setting, value)?;
             let value = Setting(value.clone());
             spec.settings.insert(setting.to_owned(), value);
         } else {

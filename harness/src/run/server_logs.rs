@@ -216,6 +216,7 @@ impl ServerLogs {
                 let next = restarts.get(restarts.partition_point(|each| each.bytes <= offset));
                 next.map_or(time, |restart| time.min(restart.time))
             });
+            text::secrets::mask(&mut bytes);
             line.text.clear();
             line.text
                 .push_str(String::from_utf8_lossy(&bytes).trim_end());

@@ -10,6 +10,7 @@ use crate::exit::{At as _, Failure, Result};
 use crate::flags::Output;
 use crate::interrupt::Interrupt;
 use crate::progress::Progress;
+use crate::secrets;
 use crate::spec::TestSpec;
 use futures::FutureExt;
 use nemesis::explore::Explorer;
@@ -222,13 +223,16 @@ impl Session {
     /// the spec's scenario with it.
     pub(crate) async fn run_with(
         &self,
-        spec: TestSpec,
+        mut spec: TestSpec,
         seed: u64,
         binary: Option<PathBuf>,
         runs: &Path,
         progress: &Progress,
         explorer: Option<Arc<Explorer>>,
     ) -> Result<CheckedRun> {
+        // A series of an earlier release has stored the values.
+        spec.conceal_secrets();
+        secrets::private_files::check_supplied(&spec.system)?;
         // Validate first, so that a rejected spec leaves no directory behind.
         let mut checked = if explorer.is_some() && spec.scenario_entry().is_none() {
             prepare::check_explorable(spec, binary)?
@@ -258,7 +262,15 @@ impl Session {
             .prepare(seed, self.choice.clone(), &nodes, progress)
             .await
             .map_err(Failure::attribute_shortage)?;
-        super::execute(prepared, directory, progress, &self.interrupt).await
+        text::secrets::keep_public(&std::path::absolute(runs)?.to_string_lossy());
+        let checked = super::execute(prepared, directory.clone(), progress, &self.interrupt).await;
+        // The verdict stands. Until a later command has redacted the run, it is only shared with its secrets at hand.
+        if let Err(failure) = secrets::redact_run(&directory) {
+            progress.note(&format!(
+                "cannot remove the secrets from the logs: {failure}"
+            ));
+        }
+        checked
     }
 }
 

@@ -16,6 +16,16 @@ const FILE_POLICY: &str =
 
 /// Returns a response with the first `length` bytes, which is the size that the file had when it was opened.
 pub fn file_response(name: &Name, file: File, length: u64) -> Response {
+    response(name, Body::from_stream(chunks(file, length)), length)
+}
+
+/// Returns a response with a file from which secrets have been removed.
+pub fn redacted_response(name: &Name, bytes: Vec<u8>) -> Response {
+    let length = bytes.len() as u64;
+    response(name, bytes.into(), length)
+}
+
+fn response(name: &Name, body: Body, length: u64) -> Response {
     let name = name.to_string();
     let extension = name.rsplit('.').next().unwrap_or_default();
     let kind = match extension {
@@ -38,7 +48,7 @@ pub fn file_response(name: &Name, file: File, length: u64) -> Response {
     let download = name
         .starts_with("history.")
         .then_some([(header::CONTENT_DISPOSITION, "attachment")]);
-    (headers, download, Body::from_stream(chunks(file, length))).into_response()
+    (headers, download, body).into_response()
 }
 
 fn chunks(file: File, length: u64) -> impl stream::Stream<Item = std::io::Result<Bytes>> {

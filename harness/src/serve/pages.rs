@@ -6,7 +6,9 @@ use super::suite_runs::{SuiteRuns, findings};
 use super::tail::Tails;
 use super::{files, guard, writer};
 use crate::campaigns::compare::subject;
+use crate::exit::At as _;
 use crate::run_store::Contents;
+use crate::secrets::{Redaction, SharedRun, learn_below};
 use axum::Router;
 use axum::extract::{FromRequestParts, Path, Query, State};
 use axum::http::{StatusCode, header};
@@ -90,7 +92,7 @@ impl IntoResponse for Refusal {
 }
 
 fn html_response(page: String) -> PageResult {
-    Ok(Html(page).into_response())
+    Ok(Html(text::secrets::redact(&page).into_owned()).into_response())
 }
 
 /// Returns the route for a page, which is read and rendered on a thread that may block.
@@ -411,10 +413,15 @@ fn file(site: &Shared, Path(path): Path<String>) -> PageResult {
     if let Some(report) = exploration_report(site, &path) {
         return Ok(report);
     }
-    let opened = Name::split(&path).and_then(|(id, name)| {
-        let (file, metadata) = site.store.open(&id, &name).ok()?;
-        Some(files::file_response(&name, file, metadata.len()))
-    });
+    if let Some((id, name)) = Name::split(&path)
+        && let Ok((file, metadata)) = site.store.open(&id, &name)
+    {
+        return match without_secrets(site, &id, &name) {
+            Ok(Some(bytes)) => Ok(files::redacted_response(&name, bytes)),
+            Ok(None) => Ok(files::file_response(&name, file, metadata.len())),
+            Err(failure) => Err(Refusal(StatusCode::FORBIDDEN, failure.to_string())),
+        };
+    }
     let removed = || {
         let run = Id::parse(path.strip_suffix("/report.html")?)?;
         let policy = [(header::CONTENT_SECURITY_POLICY, web::REPORT_POLICY)];
@@ -428,9 +435,31 @@ fn file(site: &Shared, Path(path): Path<String>) -> PageResult {
             .is_none()
             .then(|| page.into_response())
     };
-    opened
-        .or_else(removed)
-        .ok_or_else(|| missing("There is no such file, or files of this kind are not served."))
+    removed().ok_or_else(|| missing("There is no such file, or files of this kind are not served."))
+}
+
+/// Returns the contents of a file that may contain secrets without them, or `None` if it can be sent as it is.
+fn without_secrets(site: &Shared, id: &Id, name: &Name) -> crate::exit::Result<Option<Vec<u8>>> {
+    let directory = site.store.directory(id).unwrap_or_default();
+    let file = std::path::PathBuf::from(name.to_string());
+    let Some((run, stored)) = site.store.run(id).zip(rows::stored(&site.store, id).ok()) else {
+        learn_below(&directory)?;
+        if !text::secrets::any() {
+            return Ok(None);
+        }
+        let bytes = std::fs::read(directory.join(&file)).harness_at(&file)?;
+        return Ok(Some(text::secrets::redact_bytes(&bytes).into_owned()));
+    };
+    if stored.redaction() == Redaction::Complete {
+        return Ok(None);
+    }
+    let run = SharedRun::new(&run, stored);
+    run.require_secrets()?;
+    // A history may not fit into memory.
+    if !text::secrets::any() && !name.to_string().ends_with(".log") {
+        return Ok(None);
+    }
+    run.read(&file).map(Some)
 }
 
 async fn asset(Path(name): Path<String>) -> PageResult {

@@ -3,6 +3,7 @@
 
 use super::TestSpec;
 use crate::exit::{At as _, Result};
+use crate::secrets::private_files;
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -24,9 +25,18 @@ pub struct UsedFile {
     /// copied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy: Option<PathBuf>,
+    /// Whether other users could not read it, or it contains a secret. Its copy is then a link, and is never shared.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub private: bool,
 }
 
 impl UsedFile {
+    /// Returns where its copy belongs in a run directory, if it is private and not there.
+    pub(crate) fn absent_copy(&self, run: &Path) -> Option<PathBuf> {
+        let copy = run.join(self.copy.as_ref()?);
+        (self.private && !copy.exists()).then_some(copy)
+    }
+
     /// Returns a message if the file at `path` is missing or differs from this one.
     pub fn difference(&self, path: &Path) -> Option<String> {
         let how = match content::from_file(path) {
@@ -39,15 +49,14 @@ impl UsedFile {
 }
 
 /// Copies a description and the files that it names to `system/` in the run directory, preserving their relative paths.
+/// Secrets in the description become references.
 pub(crate) fn copy_description(
     description: &Description,
     spec: &TestSpec,
     run: &Path,
 ) -> Result<Vec<UsedFile>> {
-    let named = named_files(
-        description,
-        &description.resolve_settings(&spec.system_settings())?,
-    );
+    let settings = description.resolve_settings(&spec.system_settings())?;
+    let named = named_files(description, &settings);
     let (installed, adjacent): (Vec<_>, Vec<_>) =
         named.into_iter().partition(|path| path.is_absolute());
     let directory = description.folder.canonicalize().unwrap_or_default();
@@ -55,7 +64,15 @@ pub(crate) fn copy_description(
         adjacent.iter().map(|path| join(&directory, path)).collect();
     add_imports(&mut local_files);
     let name = systems::registry::file(&spec.system).and_then(Path::file_name);
-    local_files.splice(0..0, name.map(|name| directory.join(name)));
+    let own_path = name.map(|name| directory.join(name)).unwrap_or_default();
+    local_files.splice(0..0, name.map(|_| own_path.clone()));
+    // A later command may not know the secrets, so the files that contain one are recorded now.
+    let with_secrets = private_files::examine(description, &own_path, &settings).into_iter();
+    let with_secrets = with_secrets.filter_map(|path| path.canonicalize().ok());
+    local_files.extend(with_secrets.filter(|path| name.is_some() && path.starts_with(&directory)));
+    // The description is part of what was tested.
+    let (text, copy) = (description.shareable_text(), run.join("system.yaml"));
+    fs::write(&copy, &text).harness_at(&copy)?;
     let source = description.source();
     let image = source
         .as_ref()
@@ -80,10 +97,13 @@ pub(crate) fn copy_description(
             .filter(|_| local_files.contains(path))
             .and_then(|root| path.strip_prefix(root).ok());
         let copy = relative.map(|relative| Path::new("system").join(relative));
+        let private = copy.is_some() && private_files::is_private(path, &own_path);
         if let Some(copy) = &copy {
             let to = run.join(copy);
             fs::create_dir_all(to.parent().unwrap_or(run)).harness_at(&to)?;
-            let copied = if content.bytes <= MAX_COPIED_BYTES {
+            let copied = if *path == own_path && text != description.text {
+                fs::write(&to, &text)
+            } else if content.bytes <= MAX_COPIED_BYTES && !private {
                 fs::copy(path, &to).map(drop)
             } else {
                 std::os::unix::fs::symlink(path, &to)
@@ -94,6 +114,7 @@ pub(crate) fn copy_description(
             path: path.clone(),
             sha256: content.sha256,
             copy,
+            private,
         });
     }
     // A container image is identified by its digest, so a link is enough.

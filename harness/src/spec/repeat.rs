@@ -104,13 +104,19 @@ impl RepeatedRun {
             .filter_map(|(file, _)| file.difference(&file.path));
         let changed: Vec<String> = changed.collect();
         let original = self.find(named);
+        // A checkout on another machine has the private files that an export lacks.
+        let is_complete = (files.iter()).all(|file| file.absent_copy(&self.directory).is_none());
         let description = match copies.clone().next().filter(|(_, copy)| copy.exists()) {
-            Some((_, copy)) if !changed.is_empty() || original.is_none() => {
+            Some((_, copy)) if !changed.is_empty() && is_complete || original.is_none() => {
                 self.notes.extend(changed);
                 self.notes.push(format!(
                     "using the run's copy {} and the files next to it; use --system to override",
                     copy.display()
                 ));
+                // The copy of a description differs from the original if it refers to secrets.
+                let text = std::fs::read_to_string(&copy).unwrap_or_default();
+                let has_secrets = text::secrets::references(&text).next().is_some();
+                let copies = copies.skip(usize::from(has_secrets));
                 self.notes
                     .extend(copies.filter_map(|(file, copy)| file.difference(&copy)));
                 copy
@@ -164,9 +170,12 @@ impl RepeatedRun {
                 .files
                 .iter()
                 .map(|(name, text)| (format!("nodes/{name}"), *text));
-            for (name, current) in clients.chain([("system.yaml".to_owned(), &*description.text)]) {
+            let text = description.shareable_text();
+            for (name, current) in clients.chain([("system.yaml".to_owned(), &*text)]) {
                 let saved = self.directory.join(name);
-                if std::fs::read_to_string(&saved).is_ok_and(|previous| previous != current) {
+                if std::fs::read_to_string(&saved)
+                    .is_ok_and(|previous| previous != current && previous != description.text)
+                {
                     notes.push(format!("the current file differs from {}", saved.display()));
                 }
             }

@@ -1,6 +1,7 @@
 //! The `spec.yaml` of a run directory: the resolved settings and the metadata of the run.
 
 use crate::exit::{Failure, Result};
+use crate::secrets::Redaction;
 use crate::spec::TestSpec;
 use results::{Marks, Method, Run, RunDir};
 use serde::{Deserialize, Serialize};
@@ -14,11 +15,13 @@ pub use crate::compat::spec_stored::*;
 pub const BOOTS: &str = "boots";
 /// Key in [`SavedSpec::host`] for the source hash that the server program reports.
 pub const SOURCES: &str = "sources of the program";
+/// Key in [`SavedSpec::host`] for the [`Redaction`] of the run.
+const REDACTION: &str = "redaction";
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct SavedSpec {
     pub spec: TestSpec,
-    /// The command line as it was given.
+    /// The command line as it was given. In the file, references replace its secrets.
     pub argv: Vec<String>,
     /// The directory against which relative paths in `spec` are resolved. It is empty in runs of earlier versions.
     #[serde(default)]
@@ -48,8 +51,31 @@ impl SavedSpec {
         )
     }
 
+    /// Returns whether the files of the run may contain secrets.
+    pub fn redaction(&self) -> Redaction {
+        let name = self.host.get(REDACTION);
+        name.and_then(|name| serde_yaml::from_str(name).ok())
+            .unwrap_or_default()
+    }
+
+    pub fn set_redaction(&mut self, redaction: Redaction) {
+        let name = serde_yaml::to_string(&redaction).unwrap_or_default();
+        self.host.insert(REDACTION.into(), name.trim().into());
+    }
+
+    /// Returns the record of the description, if that is a file.
+    pub fn description_file(&self) -> Option<&super::files::UsedFile> {
+        systems::registry::file(&self.spec.system).and(self.files.first())
+    }
+
+    /// Returns the text of the file, without secrets.
     pub fn yaml(&self) -> Result<String> {
-        Ok(serde_yaml::to_string(self)?)
+        let mut stored = self.clone();
+        stored.argv = crate::secrets::redact_arguments(stored.argv.into_iter());
+        if stored.redaction() != Redaction::Complete {
+            stored.set_redaction(Redaction::Pending);
+        }
+        Ok(serde_yaml::to_string(&stored)?)
     }
 
     /// Writes the current state to the run directory. The write runs on a blocking thread, so clients and probes are

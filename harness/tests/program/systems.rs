@@ -1,6 +1,7 @@
 //! Tests third-party stores that a description file defines.
 
 mod inputs;
+mod secrets;
 
 use crate::runs::cluster_permit;
 use crate::sandbox::Sandbox;

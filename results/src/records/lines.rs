@@ -42,13 +42,14 @@ impl<T: Serialize> Lines<T> {
         })
     }
 
-    /// Appends one line in a single write. Once this returns, the line survives a crash of this process.
+    /// Appends one line, without secrets, in a single write. Once this returns, the line survives a crash of this process.
     pub fn append(&self, item: &T) -> Result<()> {
         let mut line = serde_json::to_vec(item).map_err(|source| Error::Document {
             path: self.path.clone(),
             source,
         })?;
         line.push(b'\n');
+        let line = text::secrets::redact_bytes(&line);
         let mut file = self.file.lock();
         file.write_all(&line).map_err(io_error("write", &self.path))
     }

@@ -200,14 +200,14 @@ pub fn create_new(parent: &Path, name: &str) -> Result<PathBuf> {
     unreachable!("the sequence of names is infinite")
 }
 
-/// Atomically replaces a file: writes a temporary file next to it, syncs that, and renames it.
+/// Atomically replaces a file: writes a temporary file next to it, syncs that, and renames it. Secrets become references.
 pub fn replace(path: &Path, bytes: &[u8]) -> Result<()> {
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(".tmp");
     let temporary = PathBuf::from(temporary);
     let write = || -> io::Result<()> {
         let mut file = File::create(&temporary)?;
-        file.write_all(bytes)?;
+        file.write_all(&text::secrets::redact_bytes(bytes))?;
         file.sync_all()?;
         fs::rename(&temporary, path)
     };

@@ -83,7 +83,8 @@ fn parse_outcome(op: &Op, response: &Json) -> std::result::Result<Outcome, Strin
         Json::String(text) => text.clone(),
         other => other.to_string(),
     });
-    let reason = Reason::new(message.unwrap_or_else(|| "no reason given".into()));
+    let reason =
+        Reason::new(message.map_or_else(|| "no reason given".into(), text::secrets::masked));
     Ok(match response.get("type").and_then(Json::as_str) {
         Some("ok") if op.has_no_result() => Outcome::Ok(Ret::Done),
         Some("ok") => {

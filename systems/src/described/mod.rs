@@ -15,6 +15,7 @@
 //! | `control`, `status` | readiness, status and admin requests; the status that servers report |
 //! | `steps`, `command`, `failed_steps` | an operator's procedure as a list of requests and commands; one command on a node; the procedures that have failed |
 //! | [`maintenance`], `snapshots`, `members`, `backups`, `durability` | the sections that consist of such procedures |
+//! | `secrets` | the settings that are secret, and a copy of the description that can be shared |
 //! | `object_storage` | the section `bucket` |
 //! | `operator` | performs tasks and traffic, and reads digests |
 
@@ -47,6 +48,7 @@ mod programs;
 mod redis;
 pub mod request;
 pub(crate) mod response;
+mod secrets;
 pub mod shipped;
 mod snapshots;
 mod status;
@@ -60,6 +62,8 @@ mod when;
 pub use description::Description;
 pub use helpers::HELPER_EXITS;
 pub use programs::{add_imports, join, named_files};
+pub(crate) use secrets::reveal_settings;
+pub use secrets::{conceal_setting, reveal_setting};
 
 use crate::durability::Storage;
 use crate::internal::Operator;
@@ -134,7 +138,10 @@ impl Described {
         options: Options,
         elsewhere: bool,
     ) -> Result<Self> {
-        let settings = description.resolve_settings(&options.settings)?;
+        if let Some(missing) = description.missing_secrets().first() {
+            return Err(Error::Setting(format!("{}: {missing}", description.system)));
+        }
+        let settings = description.revealed_settings(&options.settings)?;
         let binary = options.binary.map(|path| match std::path::absolute(&path) {
             Ok(absolute) if elsewhere => join(Path::new("/"), &absolute),
             // A relay or a shell may start the program, in the node's directory.
@@ -679,7 +686,12 @@ impl Servers for Described {
         }
         let mut settings = self.deployment.settings.lock();
         let mut chosen = settings.clone();
-        chosen.extend(changed.clone());
+        let mut changed = changed.clone();
+        for (name, value) in &mut changed {
+            // A scenario may bring a secret that no spec has had.
+            *value = conceal_setting(name, self.description.settings.get(name), value);
+        }
+        chosen.extend(reveal_settings(Some(self.description), &changed)?);
         *settings = self.description.resolve_settings(&chosen)?;
         Ok(())
     }

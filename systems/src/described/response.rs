@@ -119,7 +119,8 @@ impl ServerResponse {
 
     /// Returns a short summary for error reasons and logs.
     pub fn in_short(&self) -> String {
-        let text = self.text.split_whitespace().collect::<Vec<_>>().join(" ");
+        let text = text::secrets::masked(&*self.text);
+        let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
         let mut shown: String = text.chars().take(MAX_QUOTED_CHARS).collect();
         if shown.len() < text.len() {
             shown.push_str("...");

@@ -107,6 +107,27 @@ impl Template {
         }
     }
 
+    /// Returns the text before and after a placeholder on its line, up to the neighboring placeholders. Returns `None` unless
+    /// that is enough to find its value in the expanded template.
+    pub fn text_around(&self, name: &str) -> Option<(&str, &str)> {
+        let is_it = |segment: &Segment| matches!(segment, Segment::Name(found) if found.name == name && found.filters.is_empty());
+        let at = self.0.iter().position(is_it)?;
+        let before = match self.0[..at].last() {
+            Some(Segment::Text(text)) => text
+                .rsplit('\n')
+                .next()
+                .filter(|line| !line.trim().is_empty())?,
+            Some(Segment::Name(_)) => return None,
+            None => "",
+        };
+        let after = match self.0.get(at + 1) {
+            Some(Segment::Text(text)) => text.split('\n').next()?,
+            Some(Segment::Name(_)) => return None,
+            None => "",
+        };
+        Some((before, after))
+    }
+
     /// Returns the text if it has no placeholders.
     pub(super) fn literal(&self) -> Option<String> {
         self.fill(&|_: &Placeholder| None).ok()
@@ -174,6 +195,14 @@ impl FromStr for Template {
         plain.push_str(rest);
         if !plain.is_empty() {
             segments.push(Segment::Text(plain));
+        }
+        for segment in &mut segments {
+            // A secret that is missing is reported when the store is started.
+            if let Segment::Text(plain) = segment
+                && let Ok(revealed) = text::secrets::reveal(None, plain)
+            {
+                *plain = revealed;
+            }
         }
         Ok(Self(segments))
     }

@@ -172,7 +172,7 @@ pub(crate) fn resolve(arguments: &[String], common: &Common<'_>) -> Result<Vec<S
 }
 
 fn side(text: &str, common: &Common<'_>, shared: &BTreeMap<String, Setting>) -> Result<SideSpec> {
-    let argument = Argument::parse(text).map_err(Failure::usage)?;
+    let mut argument = Argument::parse(text).map_err(Failure::usage)?;
     let mut system = argument.system.clone();
     if let Some(file) = systems::registry::file(&argument.system) {
         if !file.exists() {
@@ -231,6 +231,11 @@ fn side(text: &str, common: &Common<'_>, shared: &BTreeMap<String, Setting>) -> 
             .iter()
             .map(|(key, value)| (key.clone(), Setting(value.clone()))),
     );
+    spec.conceal_secrets();
+    // They are part of its name.
+    for (key, value) in &mut argument.settings {
+        value.clone_from(&spec.settings[key].0);
+    }
     spec.validate()?;
     prepare::requested_environment_kind(&spec)?;
     if let Some(description) = description {

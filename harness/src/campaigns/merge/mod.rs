@@ -74,6 +74,7 @@ pub(crate) fn newest_parts(directories: &[PathBuf]) -> Result<(PartKind, Vec<Pat
         if all.contains(&newest) {
             return Err("listed twice").usage_at(&newest);
         }
+        crate::secrets::learn_below(&newest)?;
         all.push(newest);
     }
     found.ok_or_else(|| Failure::usage("no directory was given"))

@@ -1,4 +1,4 @@
-//! Copies a suite run to a directory that a CI job can upload: small, without this machine's paths, and enough to repeat each
+//! Copies a suite run to a directory that a CI job can upload: small, without secrets and this machine's paths, and enough to repeat each
 //! failure and to merge it with the other parts.
 //!
 //! The files are written to a staging directory, and replace those of an earlier export only when all of them are complete.
@@ -7,6 +7,8 @@ use crate::campaigns::explore;
 use crate::commands::evidence::replace_directory;
 use crate::exit::{At as _, Result};
 use crate::run_store::{self, Contents};
+use crate::secrets::{self, SharedRun};
+use results::RunDir;
 use results::explore::Store;
 use results::suite::Summary;
 use results::suite::store::SuiteRunDir;
@@ -139,6 +141,7 @@ impl Export {
         );
         fs::write(staging.join(README), readme).usage_at(directory)?;
 
+        secrets::learn_below(source)?;
         let (needed, mut explorations) = (needed_runs(suite_run, summary)?, Vec::new());
         for found in run_store::walk(source) {
             let (path, contents) = found?;
@@ -147,14 +150,19 @@ impl Export {
                 .iter()
                 .any(|parent| relative.starts_with(parent));
             match contents {
-                Contents::Run if needed.contains(relative) => export.copy_run(&path, relative)?,
+                Contents::Run if needed.contains(relative) => {
+                    let run = SharedRun::open(&RunDir::open(&path)?)?;
+                    run.require_secrets()?;
+                    export.copy_run(&run, &path, relative, |_| true)?;
+                }
                 Contents::Run if is_round => {}
-                Contents::Run => export.copy_files(&path, relative, |name| {
-                    FILES_OF_PASSED_RUN
-                        .iter()
-                        .any(|file| name == Path::new(file))
-                })?,
-                _ => export.copy_files(&path, relative, |_| true)?,
+                Contents::Run => {
+                    let run = SharedRun::open(&RunDir::open(&path)?)?;
+                    let is_wanted =
+                        |file: &Path| FILES_OF_PASSED_RUN.map(Path::new).contains(&file);
+                    export.copy_run(&run, &path, relative, is_wanted)?;
+                }
+                _ => export.copy_files(&path, relative)?,
             }
             explorations.extend(Store::exists_at(&path).then(|| relative.to_owned()));
         }
@@ -178,48 +186,50 @@ impl Export {
         })
     }
 
-    /// Copies a run without its servers' data.
-    fn copy_run(&self, from: &Path, relative: &Path) -> Result<()> {
-        self.copy_files(from, relative, |_| true)?;
-        let has_data = from
-            .parent()
-            .is_some_and(|parent| parent.ends_with("nodes"));
-        for entry in from.read_dir().harness_at(from)?.filter(|_| !has_data) {
+    /// Copies the wanted files of a run, without its secrets and its servers' data.
+    fn copy_run(
+        &self,
+        run: &SharedRun,
+        from: &Path,
+        relative: &Path,
+        is_wanted: impl Fn(&Path) -> bool,
+    ) -> Result<()> {
+        for file in run
+            .files()
+            .harness_at(from)?
+            .iter()
+            .filter(|file| is_wanted(file))
+        {
+            self.copy(&from.join(file), &relative.join(file), run.read(file)?)?;
+        }
+        Ok(())
+    }
+
+    /// Copies the files of a directory that is no run, without its subdirectories.
+    fn copy_files(&self, from: &Path, relative: &Path) -> Result<()> {
+        for entry in from.read_dir().harness_at(from)? {
             let entry = entry?;
-            if entry.file_type()?.is_dir() {
-                self.copy_run(&entry.path(), &relative.join(entry.file_name()))?;
+            if entry.file_type()?.is_file() {
+                let bytes = fs::read(entry.path()).harness_at(&entry.path())?;
+                let bytes = text::secrets::redact_bytes(&bytes).into_owned();
+                self.copy(&entry.path(), &relative.join(entry.file_name()), bytes)?;
             }
         }
         Ok(())
     }
 
-    fn copy_files(
-        &self,
-        from: &Path,
-        relative: &Path,
-        is_wanted: impl Fn(&Path) -> bool,
-    ) -> Result<()> {
-        for entry in from.read_dir().harness_at(from)? {
-            let entry = entry?;
-            let (name, to) = (
-                PathBuf::from(entry.file_name()),
-                self.directory.join(relative),
-            );
-            if !entry.file_type()?.is_file() || !is_wanted(&name) {
-                continue;
-            }
-            fs::create_dir_all(&to).usage_at(&to)?;
-            let to = to.join(name);
-            fs::copy(entry.path(), &to).usage_at(&to)?;
-            // The store's own files are identified by their hashes.
-            let is_of_store = relative
-                .components()
-                .any(|part| part.as_os_str() == "system");
-            if let Some(text) = fs::read_to_string(&to).ok().filter(|_| !is_of_store) {
-                fs::write(&to, self.portable(&text)).usage_at(&to)?;
-            }
-        }
-        Ok(())
+    /// Writes a file with the mode of `original`.
+    fn copy(&self, original: &Path, relative: &Path, bytes: Vec<u8>) -> Result<()> {
+        // The store's own files are identified by their hashes.
+        let is_of_store = relative.iter().any(|part| part == "system");
+        let bytes = match std::str::from_utf8(&bytes) {
+            Ok(text) if !is_of_store => self.portable(text).into_bytes(),
+            _ => bytes,
+        };
+        let to = self.directory.join(relative);
+        crate::flags::create_parent(&to)?;
+        fs::write(&to, bytes).usage_at(&to)?;
+        fs::set_permissions(&to, original.metadata()?.permissions()).usage_at(&to)
     }
 }
 

@@ -32,7 +32,7 @@ pub(super) fn summary(summary: &Summary, findings: &[FindingStatus]) -> String {
 
 pub(super) fn emit(annotations: &str, markdown: &str) -> Result<()> {
     if std::env::var("GITHUB_ACTIONS").is_ok_and(|value| value == "true") {
-        eprint!("{annotations}");
+        eprint!("{}", text::secrets::redact(annotations));
     }
     match std::env::var_os("GITHUB_STEP_SUMMARY") {
         Some(path) if !path.is_empty() => append(Path::new(&path), markdown),

@@ -46,6 +46,7 @@ pub fn open(runs: &Path, suite: &str) -> Result<SuiteDir> {
 
 /// Returns the given command line with `--resume` appended.
 pub fn resume_command(argv: impl Iterator<Item = String>) -> String {
+    let argv = crate::secrets::redact_arguments(argv).into_iter();
     let original_args = argv.skip(1).filter(|word| word != "--resume");
     let args = ["shakedown".to_owned()].into_iter().chain(original_args);
     let args: Vec<String> = args.chain(["--resume".to_owned()]).collect();

@@ -174,7 +174,8 @@ pub(crate) fn deliver(
             .map_or(text.clone(), |export| export.portable(&text))
     };
     if let Some(path) = junit_file {
-        fs::write(path, portable(junit::render_with(summary, &findings))).usage_at(path)?;
+        let report = portable(junit::render_with(summary, &findings));
+        fs::write(path, &*text::secrets::redact(&report)).usage_at(path)?;
     }
     super::github::emit(
         &portable(annotations::render_with(summary, &findings)),

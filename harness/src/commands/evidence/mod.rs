@@ -11,6 +11,7 @@ pub(crate) use paths::replace_directory;
 use crate::campaigns::shrink::search::invalid_checks;
 use crate::exit::{At as _, Failure, Result, VALID};
 use crate::flags::Output;
+use crate::secrets::{SharedRun, prepare_analysis, private_files};
 use crate::spec::stored::SavedSpec;
 use checker::history::faults::FaultRecord;
 use checker::{History, ProcessId};
@@ -18,10 +19,11 @@ use clap::Args;
 use flate2::write::GzEncoder;
 use results::explore::{MergedFinding, Store};
 use results::{Results, RunDir};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use systems::described::Description;
+use text::secrets;
 
 #[derive(Debug, Args)]
 pub struct Evidence {
@@ -39,6 +41,8 @@ struct Case {
     directory: PathBuf,
     /// The files to archive, relative to the run directory.
     files: Vec<PathBuf>,
+    /// Reads them without secrets.
+    shared: SharedRun,
     stored: SavedSpec,
     results: Results,
     history: History,
@@ -60,26 +64,17 @@ impl Case {
             ))
             .usage_at(run);
         }
-        let stored = SavedSpec::read(&directory)?;
+        prepare_analysis(&directory)?;
+        let shared = SharedRun::open(&directory)?;
+        let stored = shared.stored.clone();
         let described = Some(directory.path().join("system.yaml")).filter(|path| path.exists());
-        let description = described.map(|path| Description::open(&path)).transpose()?;
+        let description = described
+            .map(|path| Description::open(&path)?.shareable())
+            .transpose()?;
         let chosen = stored.spec.system_settings();
-        let mut files = Vec::new();
-        list(directory.path(), Path::new(""), &mut files).usage_at(run)?;
-        let configured = description
-            .iter()
-            .flat_map(|store| store.server.files.keys());
-        for name in configured.filter(|name| name.contains('/') && !name.contains("..")) {
-            let paths = stored
-                .run
-                .nodes
-                .iter()
-                .map(|node| PathBuf::from(format!("nodes/{node}/{name}")));
-            files.extend(paths.filter(|path| directory.path().join(path).is_file()));
-        }
-        files.sort();
-        Ok(Self {
-            files,
+        let mut case = Self {
+            files: shared.files().usage_at(run)?,
+            shared,
             home: paths::Home::find(&stored),
             finding: find_finding(directory.path()),
             settings: description
@@ -92,7 +87,50 @@ impl Case {
             stored,
             results,
             description,
-        })
+        };
+        case.withhold_adjacent_files().usage_at(run)?;
+        Ok(case)
+    }
+
+    /// Records the hashes of the private files among those next to the description.
+    fn withhold_adjacent_files(&mut self) -> io::Result<()> {
+        let description = self.stored.description_file().map(|file| file.path.clone());
+        for (file, copy) in self.adjacent_files().unwrap_or_default() {
+            if private_files::is_private(&file, description.as_deref().unwrap_or(&file)) {
+                self.shared.withhold(&file, &copy)?;
+            }
+        }
+        self.stored = self.shared.stored.clone();
+        Ok(())
+    }
+
+    /// Returns the paths in the archive at which the private files belong.
+    fn withheld_files(&self) -> Vec<String> {
+        let private = self.stored.files.iter().filter(|file| file.private);
+        let copies = private.filter_map(|file| file.copy.as_ref());
+        copies
+            .map(|copy| format!("run/{}", copy.display()))
+            .collect()
+    }
+
+    /// Returns the environment variables that supply its secrets.
+    fn secret_variables(&self) -> BTreeSet<String> {
+        let declared = self.description.iter().flat_map(|store| &store.settings);
+        let own =
+            declared.filter(|(name, setting)| setting.refers_to_variable(&self.settings[*name]));
+        let texts = self
+            .settings
+            .values()
+            .flat_map(|value| secrets::references(value));
+        let templates = self
+            .description
+            .iter()
+            .flat_map(|store| store.secret_variables());
+        own.filter_map(|(_, setting)| setting.variable.as_deref())
+            .chain(texts)
+            .map(str::to_owned)
+            .chain(templates)
+            .collect()
     }
 
     fn thread(&self, process: ProcessId) -> usize {
@@ -108,22 +146,6 @@ impl Case {
     }
 }
 
-/// Lists all files except those in the servers' data directories. Symbolic links may point anywhere, so they are
-/// skipped.
-fn list(run: &Path, relative: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
-    for entry in run.join(relative).read_dir()? {
-        let entry = entry?;
-        let (path, kind) = (relative.join(entry.file_name()), entry.file_type()?);
-        let is_data = relative.parent() == Some(Path::new("nodes"));
-        if kind.is_file() {
-            files.push(path);
-        } else if kind.is_dir() && !is_data && !path.ends_with("__pycache__") {
-            list(run, &path, files)?;
-        }
-    }
-    Ok(())
-}
-
 /// Returns the finding that a run shows, if it is the run of a finding in an exploration.
 fn find_finding(run: &Path) -> Option<MergedFinding> {
     let exploration = run.ancestors().find(|path| Store::exists_at(path))?;
@@ -136,12 +158,17 @@ fn find_finding(run: &Path) -> Option<MergedFinding> {
 
 type Archive = tar::Builder<GzEncoder<Vec<u8>>>;
 
-/// Adds a text file with the owner, mode and modification time of the file `template`.
+/// Adds a text file without secrets. See [`add_file`].
 fn add_text(archive: &mut Archive, path: &Path, text: &str, template: &Path) -> io::Result<()> {
+    add_file(archive, path, secrets::redact(text).as_bytes(), template)
+}
+
+/// Adds a file with the owner, mode and modification time of the file `template`.
+fn add_file(archive: &mut Archive, path: &Path, bytes: &[u8], template: &Path) -> io::Result<()> {
     let mut header = tar::Header::new_gnu();
     header.set_metadata(&template.metadata()?);
-    header.set_size(text.len() as u64);
-    archive.append_data(&mut header, path, text.as_bytes())
+    header.set_size(bytes.len() as u64);
+    archive.append_data(&mut header, path, bytes)
 }
 
 /// Adds a run and its texts as the directory `name`. Returns why it has no replay script, if it has none.
@@ -155,14 +182,12 @@ fn add_case(archive: &mut Archive, name: &Path, case: &Case) -> Result<Option<St
         add_text(archive, &name.join(file), &text, &spec).usage_at(&case.directory)?;
     }
     for file in &case.files {
-        archive
-            .append_path_with_name(case.directory.join(file), name.join("run").join(file))
-            .usage_at(&case.directory)?;
+        let (original, bytes) = (case.directory.join(file), case.shared.read(file)?);
+        add_file(archive, &name.join("run").join(file), &bytes, &original).usage_at(&original)?;
     }
     for (file, copy) in case.adjacent_files().unwrap_or_default() {
-        archive
-            .append_path_with_name(&file, name.join("run").join(copy))
-            .usage_at(&file)?;
+        let bytes = SharedRun::read_adjacent(&file)?;
+        add_file(archive, &name.join("run").join(copy), &bytes, &file).usage_at(&file)?;
     }
     Ok(no_replay)
 }
@@ -236,9 +261,6 @@ pub fn run(args: &Evidence) -> Result<u8> {
         for (run, why) in &no_replay {
             super::print_escaped(format_args!("{run} has no replay.py: {why}."));
         }
-        println!(
-            "It contains the servers' logs, their configuration and the files that the description names: check them for secrets before you send it."
-        );
     })?;
     Ok(VALID)
 }

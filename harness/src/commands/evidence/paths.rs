@@ -61,7 +61,11 @@ impl Case {
                 collect(&home.original.join(relative), &copy, &mut files);
             }
         }
-        files.retain(|(_, copy)| !self.files.contains(copy));
+        let is_withheld = |copy: &PathBuf| {
+            let mut private = self.stored.files.iter().filter(|file| file.private);
+            private.any(|file| file.copy.as_ref() == Some(copy))
+        };
+        files.retain(|(_, copy)| !self.files.contains(copy) && !is_withheld(copy));
         let files = Vec::from_iter(files.into_iter().unique_by(|(_, copy)| copy.clone()));
         let sizes = files
             .iter()

@@ -13,7 +13,6 @@ use results::explore::finding_section;
 use results::report::document::{Block, Document, Facts, Section, Text, code, link, strong};
 use results::suite::store::SuiteRunDir;
 use std::collections::BTreeSet;
-use std::io::{BufRead, BufReader};
 use systems::described::description::Settings;
 use systems::described::manual_commands::SentOperation;
 use systems::log_excerpt::{self, Severity};
@@ -114,9 +113,13 @@ fn log_excerpts(case: &Case) -> Vec<Block> {
                 .is_some_and(|kind| kind == "log" || kind == "err" || kind == "out")
     });
     let crashes = logs.filter_map(|log| {
-        let lines =
-            BufReader::new(std::fs::File::open(case.directory.join(log)).ok()?).split(b'\n');
-        let lines = lines.map_while(|line| Some(String::from_utf8_lossy(&line.ok()?).into_owned()));
+        let bytes = case.shared.read(log).ok()?;
+        let lines = bytes.split_inclusive(|byte| *byte == b'\n');
+        let lines = lines.map(|line| {
+            String::from_utf8_lossy(line)
+                .trim_end_matches('\n')
+                .to_owned()
+        });
         let crash = relevant_lines(lines);
         (!crash.is_empty()).then(|| {
             [
@@ -186,6 +189,7 @@ fn reproduction_section(case: &Case, no_replay: Option<&str>) -> Section {
     }
     let section = Section::new("again", "How to reproduce").push(&*frequency.join(" "));
     let section = section.push_all(case.adjacent_files().err().as_deref());
+    let section = section.push_all(secrets_to_supply(case).iter().map(String::as_str));
     let local = case.local_settings();
     let local = local
         .map(|(name, _)| format!(" --set {name}={}", paths::placeholder(name)))
@@ -205,6 +209,24 @@ fn reproduction_section(case: &Case, no_replay: Option<&str>) -> Section {
             finding_command(case)
                 .map(|command| Block::Command("the same faults, repeated for longer", command)),
         )
+}
+
+/// Returns a sentence for each kind of secret that the run needs and the archive lacks.
+fn secrets_to_supply(case: &Case) -> Vec<String> {
+    let lists = [
+        (
+            "Secrets are not included. Supply them in these environment variables",
+            case.secret_variables().iter().join(", "),
+        ),
+        (
+            "Private files are not included, only their hashes. Put your own at these paths",
+            case.withheld_files().join(", "),
+        ),
+    ];
+    let lists = lists.iter().filter(|(_, list)| !list.is_empty());
+    lists
+        .map(|(what, list)| format!("{what}: {list}."))
+        .collect()
 }
 
 /// Returns the command that runs the spec of a finding, with the copy of the description that the archive has.

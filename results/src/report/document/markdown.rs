@@ -36,7 +36,7 @@ impl Document {
         if !self.footer.is_empty() {
             text += &paragraph(&self.footer);
         }
-        text
+        text::secrets::redact(&text).into_owned()
     }
 }
 

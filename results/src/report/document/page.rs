@@ -234,7 +234,8 @@ fn framed(plot: &Plot, shared: bool) -> Markup {
 
 /// Renders a self-contained page. Its content security policy allows only `script`, which it identifies by its hash.
 pub(crate) fn page(title: &str, content: Markup, script: Option<&str>) -> String {
-    frame::document(title, content, script.map(|script| (script, hash(script))))
+    let page = frame::document(title, content, script.map(|script| (script, hash(script))));
+    text::secrets::redact(&page).into_owned()
 }
 
 /// Returns the hash by which a content security policy identifies a script.

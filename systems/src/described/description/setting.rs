@@ -22,6 +22,9 @@ pub struct Setting {
     pub(in crate::described) line: Option<Template>,
     /// An environment variable that overrides the default when it is set.
     pub variable: Option<String>,
+    /// Whether its value is kept out of all records and reports. By default, that depends on its name and on whether the
+    /// value comes from `variable`.
+    pub(in crate::described) secret: Option<bool>,
     /// The minimum. If `from` or `to` is set, the value must be an integer.
     pub from: Option<u64>,
     /// The maximum.
@@ -44,7 +47,7 @@ pub struct Setting {
     /// The programs that must be installed for those to be drawn.
     #[serde(default)]
     draw_needs: Vec<String>,
-    /// The effective default, with `{here}` expanded and `variable` applied.
+    /// The effective default, with `{here}` expanded, `variable` applied, and references in place of secrets.
     #[serde(skip)]
     pub(in crate::described) default_text: String,
     #[serde(skip)]
@@ -81,6 +84,7 @@ impl Setting {
             stock: None,
             line: None,
             variable: None,
+            secret: None,
             from: allowed.ok().map(|(from, _)| from),
             to: allowed.ok().map(|(_, to)| to),
             one_of: allowed
@@ -111,14 +115,22 @@ impl Setting {
             Some(SettingMeaning::IntervalSeconds) => Some(Unit::Seconds),
             _ => Unit::from_name(name),
         };
-        let mut result = self.variable.iter().flat_map(std::env::var);
-        let result = result.find(|value| !value.is_empty());
-        let default = result.or(self.default_in(here).ok()).unwrap_or_default();
+        let default = self.concealed_default(name, &self.default_in(here).unwrap_or_default());
         self.default_text = self.without_unit(&default);
         if let Some(stock) = self.stock_value().filter(|stock| !stock.is_empty()) {
             self.help += &format!("; the store's own default is {stock}");
         }
         self.allowed_text = self.allowed();
+    }
+
+    /// Returns whether any text is allowed as its value.
+    pub(in crate::described) fn is_free_text(&self) -> bool {
+        self.one_of.is_empty() && !self.is_numeric()
+    }
+
+    /// Returns whether this is the default that the description gives.
+    pub fn has_default(&self, value: &str) -> bool {
+        self.default.literal().as_deref() == Some(value)
     }
 
     fn is_numeric(&self) -> bool {
@@ -212,7 +224,10 @@ impl Setting {
                 number >= from.unwrap_or_default() && to.is_none_or(|to| number <= to)
             }),
         };
-        if is_allowed {
+        // The value of a secret is checked when it is revealed.
+        let is_reference =
+            self.refers_to_variable(value) || text::secrets::references(value).next().is_some();
+        if is_allowed || is_reference {
             Ok(())
         } else {
             Err(format!(

@@ -27,7 +27,8 @@ pub(crate) struct KnownFindings(Vec<(KnownFinding, Option<Reproducer>)>);
 
 impl Reproducer {
     pub fn read(path: &Path) -> Result<Self> {
-        let spec = TestSpec::read(path)?;
+        let mut spec = TestSpec::read(path)?;
+        spec.conceal_secrets();
         spec.validate().usage_at(path)?;
         spec.scenario()?;
         let file = spec.scenario_entry().and_then(scenario::file);

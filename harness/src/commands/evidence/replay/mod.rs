@@ -49,6 +49,7 @@ pub(super) fn files(case: &Case) -> Result<Vec<(&'static str, String)>, String> 
         .local_settings()
         .map(|(name, _)| name.as_str())
         .collect();
+    plan["private_files"] = case.withheld_files().into();
     plan["nodes"] = json!(case.stored.run.nodes);
     plan["deadline"] = case.stored.spec.deadline.0.as_secs_f64().into();
     files.push(("replay.json", plan.to_string()));

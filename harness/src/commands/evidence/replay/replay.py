@@ -42,6 +42,13 @@ def listed(value):
     return value if isinstance(value, list) else [value]
 
 
+def reveal(text, own_variable=None):
+    """A text with the values of the secrets that it refers to. Raises KeyError with the variable of one that is missing."""
+    if own_variable and text == f"${own_variable}":
+        return os.environ[own_variable]
+    return re.sub(r"\$(SHAKEDOWN_SECRET_[A-Z0-9_]+)", lambda match: os.environ[match[1]], text)
+
+
 def fill(template, names):
     """A text of the description, with values in the place of its names."""
     def value(match):
@@ -53,7 +60,7 @@ def fill(template, names):
         for each in filters:
             text = FILTERS[each](text)
         return text
-    return re.sub(r"\{\{|\}\}|\{([^{}]+)\}", value, plain(template))
+    return reveal(re.sub(r"\{\{|\}\}|\{([^{}]+)\}", value, plain(template)))
 
 
 def body(part, names):
@@ -314,6 +321,15 @@ def main():
             parser.error(f"unknown setting `{name}`; known: {', '.join(PLAN['settings'])}")
         is_path = name in PLAN["local_settings"] or PLAN["settings"][name].startswith("{here}")
         PLAN["settings"][name] = os.path.abspath(value) if is_path else value
+    try:
+        for name, value in PLAN["settings"].items():
+            PLAN["settings"][name] = reveal(value, STORE.get("settings", {}).get(name, {}).get("variable"))
+        reveal(json.dumps([part for field, part in STORE.items() if field not in ("settings", "defaults", "about")]))
+    except KeyError as missing:
+        parser.error(f"a secret is not included; supply it in the environment variable {missing.args[0]}")
+    for name in PLAN["private_files"]:
+        if not (HERE / name).exists():
+            parser.error(f"a private file is not included; supply it as {name}")
     for name in PLAN["local_settings"]:
         if not os.path.exists(PLAN["settings"][name]):
             parser.error(f"{PLAN['settings'][name]} does not exist here; pass --set {name}=PATH")

@@ -23,8 +23,10 @@ const INCOMPATIBLE_SETTINGS: [&str; 8] = [
 
 pub struct Client {
     pub port: u16,
-    /// The last part of the description, in YAML: the operations and the settings that they use.
+    /// The last part of the description, in YAML: the operations.
     pub requests: String,
+    /// The settings that they use.
+    pub settings: Mapping,
 }
 
 /// Copies the requests from the shipped description of the same store into `server`. `files` are the contents of
@@ -44,7 +46,11 @@ pub fn describe(
         notes.push("`port` and `operations` are guesses: describe how clients talk to this store, and add `server.ready`".into());
         let start = super::super::new::HTTP;
         let requests = start[start.find("# One request for each").unwrap_or_default()..].to_owned();
-        return Ok(Client { port, requests });
+        return Ok(Client {
+            port,
+            requests,
+            settings: Mapping::new(),
+        });
     };
     let settings = servers
         .iter()
@@ -62,8 +68,12 @@ pub fn describe(
             "the operations use no login, TLS or redirects, so they may not work with {incompatible}"
         ));
     }
-    let requests = requests(known, server).map_err(|error| error.to_string())?;
-    Ok(Client { port, requests })
+    let (requests, settings) = requests(known, server).map_err(|error| error.to_string())?;
+    Ok(Client {
+        port,
+        requests,
+        settings,
+    })
 }
 
 /// Returns environment variables and command-line options with their values, including options inside a script or a
@@ -165,7 +175,8 @@ fn port(
     default_port.or(declared.first().copied()).unwrap_or(8080)
 }
 
-fn requests(known: &Description, server: &mut Mapping) -> serde_yaml::Result<String> {
+/// Returns the operations in YAML, and the settings that they use.
+fn requests(known: &Description, server: &mut Mapping) -> serde_yaml::Result<(String, Mapping)> {
     // Servers keep the ids that the Compose file gives them, which need not be the names of their nodes.
     let known: Value =
         serde_yaml::from_str(&known.text.replace("\"{target}\"", "\"{target.id}\""))?;
@@ -183,10 +194,6 @@ fn requests(known: &Description, server: &mut Mapping) -> serde_yaml::Result<Str
     let text = serde_yaml::to_string(&(&fields, server))?;
     let used =
         entries(&known["settings"]).filter(|(name, _)| text.contains(&format!("{{set.{name}")));
-    put(
-        &mut fields,
-        "settings",
-        Mapping::from_iter(used.map(|(name, setting)| (name.into(), setting.clone()))),
-    );
-    serde_yaml::to_string(&fields)
+    let settings = Mapping::from_iter(used.map(|(name, setting)| (name.into(), setting.clone())));
+    Ok((serde_yaml::to_string(&fields)?, settings))
 }

@@ -9,6 +9,7 @@ mod mounts;
 mod project;
 mod roles;
 mod scalable;
+mod secrets;
 mod service;
 #[cfg(test)]
 mod tests;
@@ -64,7 +65,9 @@ pub fn describe(compose: &Path, server_names: &[String], to: &Path) -> Result<Dr
     }
     let image = image(&roles.servers, &mut notes).map_err(in_file)?;
     let mounts = mounts::translate(&project, &roles, &project::directory_of(to), &mut notes);
-    let files = Vec::from_iter(mounts.texts.iter().map(String::as_str));
+    // A name in a withheld value cannot be changed, as in a mounted file.
+    let withheld = project.withheld.values();
+    let files = Vec::from_iter(mounts.texts.iter().chain(&withheld).map(String::as_str));
     hosts::add_implicit_names(&mut roles.servers, &files);
     hosts::note_missing(&roles, &files, &mut notes);
     let servers = &roles.servers;
@@ -93,6 +96,12 @@ pub fn describe(compose: &Path, server_names: &[String], to: &Path) -> Result<Dr
     }
     put(&mut head, "server", layout.server);
     put(&mut head, "nodes", layout.nodes);
+    let mut settings = client.settings;
+    settings.extend(project.withheld.insert_settings(&mut head, &mut notes));
+    put(&mut head, "settings", settings);
+    for note in &mut notes {
+        *note = project.withheld.name_in(note);
+    }
     let mut text = "# Translated from a Compose file. The fields are described in docs/description.md and docs/images.md.\n".to_owned();
     text.extend(
         notes

@@ -4,9 +4,11 @@
 //! `depends_on` are maps, volumes are in the long syntax, and paths are absolute.
 
 use super::Result;
+use super::secrets::Withheld;
 use super::service::Service;
 use super::value::{entries, list, merge, resolve_merge_keys, scalar, strings, untagged, weight};
 use super::variables::{Interpolator, Variables};
+use crate::secrets::private_files::is_unreadable;
 use serde_yaml::{Mapping, Value};
 use std::cell::Cell;
 use std::path::{Path, PathBuf};
@@ -25,12 +27,16 @@ pub const UNSET: &str = "x-unset-variables";
 /// The key that marks a bind mount whose source is an absolute path outside the project.
 pub const FOREIGN: &str = "x-foreign";
 
+/// The fields of a service that become templates, and can therefore take the value of a variable from a setting.
+const TEMPLATE_FIELDS: [&str; 4] = ["command", "entrypoint", "environment", "healthcheck"];
+
 pub struct Project {
     pub directory: PathBuf,
     pub services: Vec<Service>,
     /// The values of `COMPOSE_PROFILES`.
     pub profiles: Vec<String>,
     pub budget: Budget,
+    pub withheld: Withheld,
 }
 
 /// Counts bytes up to [`MAX_BYTES`].
@@ -73,7 +79,8 @@ pub fn load(path: &Path, notes: &mut Vec<String>) -> Result<Project> {
     let mut variables = Variables::from_iter(own_values);
     // Files that use `${PWD}` are written to be started from their own directory.
     variables.insert("PWD".into(), directory.display().to_string());
-    let loader = Loader::new(directory.clone(), variables, &[], &budget)?;
+    let withheld = Withheld::default();
+    let loader = Loader::new(directory.clone(), variables, &[], &budget, &withheld)?;
     let mut files = vec![path.to_owned()];
     if let Some(file) = override_file(path) {
         let name = file.file_name().unwrap_or_default().display();
@@ -89,7 +96,7 @@ pub fn load(path: &Path, notes: &mut Vec<String>) -> Result<Project> {
     }
     let model = loader.model(&files, 0)?;
     let services = entries(&model["services"]).map(|(name, fields)| {
-        Service::new(&name, fields, &model, &loader.variables, &budget)
+        Service::new(&name, fields, &model, &loader.variables, &budget, &withheld)
             .map_err(|error| in_file(format!("services.{name}: {error}")))
     });
     let services: Vec<Service> = services.collect::<Result<_>>()?;
@@ -114,6 +121,7 @@ pub fn load(path: &Path, notes: &mut Vec<String>) -> Result<Project> {
         services,
         profiles,
         budget,
+        withheld,
     })
 }
 
@@ -134,6 +142,7 @@ struct Loader<'a> {
     /// Variables that the project's env files use although they are unset.
     unset: Vec<String>,
     budget: &'a Budget,
+    withheld: &'a Withheld,
 }
 
 impl<'a> Loader<'a> {
@@ -143,6 +152,7 @@ impl<'a> Loader<'a> {
         mut variables: Variables,
         env_files: &[PathBuf],
         budget: &'a Budget,
+        withheld: &'a Withheld,
     ) -> Result<Self> {
         let default =
             Some(directory.join(".env")).filter(|file| env_files.is_empty() && file.is_file());
@@ -164,6 +174,7 @@ impl<'a> Loader<'a> {
             variables: defaults,
             unset,
             budget,
+            withheld,
         })
     }
 
@@ -224,6 +235,7 @@ impl<'a> Loader<'a> {
             self.variables.clone(),
             &paths(&entry["env_file"]),
             self.budget,
+            self.withheld,
         )?
         .model(&files, depth)
     }
@@ -257,6 +269,27 @@ impl<'a> Loader<'a> {
         Ok(merged)
     }
 
+    /// Interpolates the fields of a definition. In `templates`, the values of variables are withheld.
+    fn interpolate<'i>(
+        &'i self,
+        definition: &mut Value,
+        templates: &[&str],
+        interpolator: &mut Interpolator<'i>,
+    ) -> Result<()> {
+        let Some(fields) = definition.as_mapping_mut() else {
+            return interpolator.value(definition);
+        };
+        for (name, value) in fields {
+            if templates.iter().any(|template| name == template) {
+                interpolator
+                    .withholding(self.withheld, |interpolator| interpolator.value(value))?;
+            } else {
+                interpolator.value(value)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Reads one file, whose relative paths start at `directory`.
     fn file(&self, path: &Path, directory: &Path) -> Result<Value> {
         let origin = path.display().to_string();
@@ -274,14 +307,17 @@ impl<'a> Loader<'a> {
             let Some(value) = file.get_mut(section) else {
                 continue;
             };
-            shared
-                .value(value)
-                .map_err(|error| in_file(format!("{section}: {error}")))?;
+            let in_section = |error| in_file(format!("{section}: {error}"));
+            if !value.is_mapping() {
+                shared.value(value).map_err(in_section)?;
+            }
             for definition in value
                 .as_mapping_mut()
                 .into_iter()
                 .flat_map(Mapping::values_mut)
             {
+                self.interpolate(definition, &["content"], &mut shared)
+                    .map_err(in_section)?;
                 make_absolute(definition.get_mut("file"), directory);
             }
         }
@@ -292,9 +328,9 @@ impl<'a> Loader<'a> {
             .flatten()
         {
             let mut interpolator = Interpolator::new(&self.variables, self.budget);
-            let normalized = interpolator
-                .value(service)
-                .and_then(|()| normalize(service, directory, &mut interpolator));
+            let normalized = self
+                .interpolate(service, &TEMPLATE_FIELDS, &mut interpolator)
+                .and_then(|()| normalize(service, directory, &mut interpolator, self.withheld));
             normalized.map_err(|error| {
                 in_file(format!(
                     "services.{}: {error}",
@@ -331,7 +367,12 @@ fn make_absolute(path: Option<&mut Value>, directory: &Path) {
 }
 
 /// Gives each field of a service that has several syntaxes a single one.
-fn normalize(service: &mut Value, directory: &Path, interpolator: &mut Interpolator) -> Result<()> {
+fn normalize<'i>(
+    service: &mut Value,
+    directory: &Path,
+    interpolator: &mut Interpolator<'i>,
+    withheld: &'i Withheld,
+) -> Result<()> {
     for (field, value) in service.as_mapping_mut().into_iter().flatten() {
         let value = untagged(value);
         match field.as_str().unwrap_or_default() {
@@ -352,11 +393,16 @@ fn normalize(service: &mut Value, directory: &Path, interpolator: &mut Interpola
                         &scalar(entry.get("path").unwrap_or(entry)).unwrap_or_default(),
                     );
                     if file.exists() || scalar(&entry["required"]).as_deref() != Some("false") {
-                        let read = interpolator.env_file(&file, entry["format"] == "raw")?;
-                        variables.extend(
-                            read.into_iter()
-                                .map(|(name, value)| (name.into(), value.into())),
-                        );
+                        let read = interpolator.withholding(withheld, |interpolator| {
+                            interpolator.env_file(&file, entry["format"] == "raw")
+                        })?;
+                        let is_private = is_unreadable(&file, directory);
+                        for (name, mut value) in read {
+                            if is_private {
+                                value = withheld.private_entry(&name, &value);
+                            }
+                            variables.insert(name.into(), value.into());
+                        }
                     }
                 }
                 *value = variables.into();

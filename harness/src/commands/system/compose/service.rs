@@ -1,6 +1,7 @@
 //! The fields of a service that matter to a test.
 
 use super::project::{Budget, FOREIGN, UNSET};
+use super::secrets::{Withheld, is_marker};
 use super::value::{entries, list, scalar, strings, weight};
 use super::variables::Variables;
 use super::{Result, words};
@@ -76,6 +77,7 @@ impl Service {
         model: &Value,
         variables: &Variables,
         budget: &Budget,
+        withheld: &Withheld,
     ) -> Result<Self> {
         let replicas = scalar(&fields["scale"]).or(scalar(&fields["deploy"]["replicas"]));
         let replicas = replicas
@@ -89,7 +91,7 @@ impl Service {
 
         let mut environment = BTreeMap::new();
         for (name, value) in entries(&fields["env_file"]).chain(entries(&fields["environment"])) {
-            match scalar(value).or_else(|| variables.get(&name).cloned()) {
+            match scalar(value).or_else(|| Some(withheld.variable(&name, variables.get(&name)?))) {
                 Some(value) => {
                     charge(value.len())?;
                     environment.insert(name, value)
@@ -104,7 +106,7 @@ impl Service {
         );
         for section in ["configs", "secrets"] {
             for entry in list(&fields[section]) {
-                let (target, mount) = config(section, entry, model, variables);
+                let (target, mount) = config(section, entry, model, variables, withheld);
                 if let Mount::Inline { content, .. } = &mount {
                     charge(content.len())?;
                 }
@@ -147,7 +149,7 @@ impl Service {
         let is_disabled =
             test == "NONE" || scalar(&health_check["disable"]).as_deref() == Some("true");
         let mut dropped = Vec::new();
-        Ok(Self {
+        let mut service = Self {
             health_check: Some(test).filter(|test| !test.is_empty() && !is_disabled),
             name: name.to_owned(),
             image: scalar(&fields["image"]),
@@ -178,7 +180,9 @@ impl Service {
                 .chain(deploy.map(|(field, _)| format!("deploy.{field}")))
                 .chain(dropped)
                 .collect(),
-        })
+        };
+        withheld.take_from(&mut service);
+        Ok(service)
     }
 
     /// Returns the name of its store: that of its image, or else its own.
@@ -283,7 +287,13 @@ fn volume(entry: &Value, model: &Value) -> Option<(String, Mount)> {
 }
 
 /// Returns the path and the content of an entry of `configs` or `secrets`.
-fn config(section: &str, entry: &Value, model: &Value, variables: &Variables) -> (String, Mount) {
+fn config(
+    section: &str,
+    entry: &Value,
+    model: &Value,
+    variables: &Variables,
+    withheld: &Withheld,
+) -> (String, Mount) {
     let name = scalar(entry.get("source").unwrap_or(entry)).unwrap_or_default();
     let directory = PathBuf::from(if section == "secrets" {
         "/run/secrets"
@@ -292,11 +302,18 @@ fn config(section: &str, entry: &Value, model: &Value, variables: &Variables) ->
     });
     let target = directory.join(entry["target"].as_str().unwrap_or(&name));
     let definition = &model[section][&name];
-    let from_variable = || variables.get(definition["environment"].as_str()?).cloned();
-    let mount = match (
-        definition["file"].as_str(),
-        scalar(&definition["content"]).or_else(from_variable),
-    ) {
+    let from_variable = || {
+        let variable = definition["environment"].as_str()?;
+        Some(withheld.marker(variable, variables.get(variable)?))
+    };
+    let written = scalar(&definition["content"]).map(|content| {
+        if section == "secrets" && !content.contains(is_marker) {
+            withheld.marker(&name.to_uppercase(), &content)
+        } else {
+            content
+        }
+    });
+    let mount = match (definition["file"].as_str(), written.or_else(from_variable)) {
         (Some(file), _) => Mount::Bind {
             source: file.into(),
             is_read_only: true,

@@ -1,4 +1,5 @@
 use super::*;
+use std::os::unix::fs::PermissionsExt;
 use tempfile::TempDir;
 
 /// A description that parses, and its notes.
@@ -43,7 +44,13 @@ fn attempt(compose: &str, files: &[(&str, &str)], server_names: &[&str]) -> Resu
     for (name, text) in files.iter().chain([&("compose.yaml", compose)]) {
         let path = directory.path().join(name);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
-        std::fs::write(path, text).unwrap();
+        std::fs::write(&path, text).unwrap();
+        let mode = if name.starts_with("private") {
+            0o600
+        } else {
+            0o644
+        };
+        std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).unwrap();
     }
     let server_names = Vec::from_iter(server_names.iter().map(|name| name.to_string()));
     let draft = describe(
@@ -137,7 +144,7 @@ fn commands_of_unequal_length_need_no_shell() {
     assert_eq!(db.start(0), "--cluster :6222 --http 8222");
     assert_eq!(
         db.start(2),
-        "--cluster :6222 --routes=q://user:word@queue:6222"
+        "--cluster :6222 --routes=q://user:{set.URL_PASSWORD}@queue:6222"
     );
     assert!(db.is_scalable() && db.yaml["nodes"][0]["aliases"][0] == "queue");
 }
@@ -258,6 +265,51 @@ fn env_files_are_interpolated_and_unset_variables_are_empty() {
 }
 
 #[test]
+fn variables_and_secrets_become_settings() {
+    let compose = r#"
+services:
+  db:
+    image: 'db:${DB_TAG}'
+    entrypoint: [sh, -c, 'exec db --requirepass "made-up 1" --user me']
+    command: db --port ${DB_PORT} --region=${DB_REGION} --password made-up-2 --x=${DB_TOKEN:-made-up-3}
+    environment: {DB_PASSWORD: made-up-4, ALLOW_EMPTY_PASSWORD: 'yes', DB_INHERITED: , UP: 'q://me:made-up-5@up/'}
+    env_file: [private.env, public.env]
+    healthcheck: {test: db -a made-up-4 ping}
+    configs: [conf]
+    secrets: [inline, variable]
+configs: {conf: {content: "size 1\nmasterauth made-up-6\nzone ${DB_REGION}\n"}}
+secrets: {inline: {content: made-up-7}, variable: {environment: DB_KEY}}"#;
+    let variables =
+        "DB_TAG=7\nDB_PORT=7000\nDB_REGION=made-up-8\nDB_INHERITED=made-up-9\nDB_KEY=made-up-10";
+    let files = [
+        (".env", variables),
+        ("private.env", "A=made-up-11"),
+        ("public.env", "B=b\nB_SECRET=made-up-12"),
+    ];
+    let db = translate(compose, &files);
+    let text = serde_yaml::to_string(&db.yaml).unwrap() + &db.notes;
+    assert!(
+        !text.contains("made-up") && !text.contains(secrets::is_marker),
+        "{text}"
+    );
+    assert!(db.yaml["image"] == "db:7" && db.yaml["port"] == 7000);
+    assert_eq!(
+        db.start(0),
+        "db --port 7000 --region={set.DB_REGION} --password {set.PASSWORD} --x={set.DB_TOKEN}"
+    );
+    assert_eq!(
+        db.yaml["server"]["entrypoint"][2],
+        r#"exec db --requirepass "{set.REQUIREPASS}" --user me"#
+    );
+    assert!(db.variable(0, "B") == "b" && db.variable(0, "ALLOW_EMPTY_PASSWORD") == "yes");
+    assert_eq!(db.yaml["settings"]["DB_REGION"]["variable"], "DB_REGION");
+    db.assert_notes(&[
+        "export them before a run: A, B_SECRET, DB_INHERITED,",
+        "db -a ${DB_PASSWORD} ping",
+    ]);
+}
+
+#[test]
 fn profiles_and_replicas_decide_which_containers_there_are() {
     let compose = cluster("db#", "image: db")
         + "  debug: {image: db, profiles: [tools]}\n  off: {image: db, scale: 0}";
@@ -298,7 +350,7 @@ fn include_and_extends_keep_their_own_paths_and_variables() {
         ],
     );
     let nodes = "
-        - {aliases: [db2], start: [--two], mounts: {/etc/c: ../more/c}}
+        - {aliases: [db2], start: ['{set.DB_ARG}'], mounts: {/etc/c: ../more/c}}
         - {aliases: [db1], environment: {A: a, B: own}, mounts: {/etc/c: ../base/c}}";
     assert_eq!(db.yaml["nodes"], yaml(nodes));
 }
@@ -464,7 +516,7 @@ fn expansion_is_limited() {
         (with_image("a"), &doubling, "16 MiB"),
         (with_image(&"$DB_A".repeat(30_000)), &long, "16 MiB"),
         (
-            format!("services:\n  a: {{image: a, command: $DB_A}}\n{extending}"),
+            format!("services:\n  a: {{image: a, hostname: $DB_A}}\n{extending}"),
             &long,
             "16 MiB",
         ),

@@ -2,6 +2,7 @@
 
 use super::Result;
 use super::project::Budget;
+use super::secrets::Withheld;
 use super::value::untagged;
 use serde_yaml::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,6 +21,8 @@ pub struct Interpolator<'a> {
     /// Variables that were used without a value or a default, and so became empty.
     pub unset: BTreeSet<String>,
     budget: &'a Budget,
+    /// If present, the values of variables become markers.
+    withheld: Option<&'a Withheld>,
 }
 
 impl<'a> Interpolator<'a> {
@@ -29,6 +32,28 @@ impl<'a> Interpolator<'a> {
             earlier: Variables::new(),
             unset: BTreeSet::new(),
             budget,
+            withheld: None,
+        }
+    }
+
+    /// Runs `work` with markers in place of the values of variables.
+    pub fn withholding<T>(
+        &mut self,
+        withheld: &'a Withheld,
+        work: impl FnOnce(&mut Self) -> T,
+    ) -> T {
+        self.withheld = Some(withheld);
+        let result = work(self);
+        self.withheld = None;
+        result
+    }
+
+    /// Returns the value of a variable as it is inserted. An earlier line of an env file is no variable of the environment.
+    fn inserted(&self, name: &str, value: &str) -> String {
+        match self.withheld {
+            Some(withheld) if self.variables.contains_key(name) => withheld.variable(name, value),
+            Some(withheld) => withheld.if_named_secret(name, value),
+            None => value.to_owned(),
         }
     }
 
@@ -83,9 +108,16 @@ impl<'a> Interpolator<'a> {
         let rest = rest.strip_prefix(':').unwrap_or(rest);
         let (operator, argument) = rest.split_at(rest.chars().next().map_or(0, char::len_utf8));
         match (operator, value) {
-            ("-", None) | ("+", Some(_)) => self.text(argument),
+            ("-", None) => self.text(argument).map(|default| match self.withheld {
+                Some(withheld) => withheld.if_named_secret(name, &default),
+                None => default,
+            }),
+            ("+", Some(_)) => self.text(argument),
             ("+", None) => Ok(String::new()),
-            ("" | "-" | "?", Some(value)) => self.budget.spend(value.len()).map(|()| value.clone()),
+            ("" | "-" | "?", Some(value)) => self
+                .budget
+                .spend(value.len())
+                .map(|()| self.inserted(name, value)),
             ("", None) => {
                 self.unset.insert(name.to_owned());
                 Ok(String::new())
@@ -120,7 +152,7 @@ impl<'a> Interpolator<'a> {
         let (name, written) = line.split_once(['=', ':']).unzip();
         let name = name.unwrap_or(line).trim_start_matches("export ").trim();
         let value = match written {
-            None => self.get(name).cloned(),
+            None => self.get(name).map(|value| self.inserted(name, value)),
             Some(raw) if is_raw => Some(raw.trim_end_matches('\r').to_owned()),
             Some(quoted) if quoted.trim_start().starts_with(['"', '\'']) => {
                 let from_quote = &text[line.len() - quoted.trim_start().len()..];
