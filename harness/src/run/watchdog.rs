@@ -17,8 +17,8 @@ pub use crate::compat::run_watchdog::*;
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A history and the budget of its checks may each be this fraction of what the process may allocate. The events of a history take
-/// several times the size of its text, and the allocator reserves more than it uses.
-const ALLOCATION_LIMIT_DIVISOR: u64 = 8;
+/// up to three times the size of its text, their vector is copied when it doubles, and the allocator reserves more than it uses.
+const ALLOCATION_LIMIT_DIVISOR: u64 = 20;
 
 /// The limits that the watchdog enforces.
 #[derive(Clone, Copy, Debug)]

@@ -134,3 +134,29 @@ fn shrink_and_bisect_record_no_run_that_the_machine_has_failed() {
     assert!(printed.contains("a disk is full"), "{printed}");
     assert!(!printed.contains("skipped"), "{printed}");
 }
+
+#[test]
+fn a_history_that_does_not_fit_under_the_limit_of_the_address_space_is_unknown() {
+    const LIMIT: &str = "-v 400000";
+    if !has(&["python3"]) {
+        return;
+    }
+    let sandbox = Sandbox::new();
+    test(&sandbox, "none", VALID);
+    let run = sandbox.dir.path().join("runs/latest");
+    let (code, printed) = run_limited(&sandbox, LIMIT, "check runs/latest/history.jsonl");
+    assert_eq!(code, VALID, "{printed}");
+
+    let mut history = String::new();
+    for value in 0..800_000 {
+        for phase in ["invoke", "ok"] {
+            let event = format!(r#"{{"process":0,"type":"{phase}","f":"write","value":{value}}}"#);
+            history.extend([&event, "\n"]);
+        }
+    }
+    std::fs::write(run.join("history.jsonl"), history).unwrap();
+    let check = "check runs/latest/history.jsonl --model register";
+    let (code, printed) = run_limited(&sandbox, LIMIT, check);
+    assert_eq!(code, UNKNOWN, "{printed}");
+    assert!(printed.contains("ulimit -v"), "{printed}");
+}
