@@ -17,6 +17,17 @@ impl Sandbox {
         }
     }
 
+    /// Returns one in which a restart can be cold, even if the system's temporary directory is in memory.
+    pub fn on_disk() -> Self {
+        use nix::sys::statfs::{TMPFS_MAGIC, statfs};
+        if statfs(&std::env::temp_dir()).unwrap().filesystem_type() != TMPFS_MAGIC {
+            return Self::new();
+        }
+        Self {
+            dir: tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap(),
+        }
+    }
+
     pub fn command(&self, args: &[&str]) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_shakedown"));
         command

@@ -59,7 +59,7 @@ fn data_that_redis_does_not_load_are_refused_before_anything_is_measured() {
     if !has(&["redis-server"]) || !can_inject("kill") {
         return;
     }
-    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::on_disk());
     let manifest = b"file cache.aof.1.base.rdb seq 1 type b\n";
     for (name, content) in [
         ("renamed/appendonlydir/cache.aof.1.base.rdb", RDB),
@@ -100,7 +100,7 @@ fn slow_postgresql_starts_on_a_directory_as_initdb_creates_it() {
     if !has(&["python3"]) || !can_inject("kill") {
         return;
     }
-    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::on_disk());
     let original = sandbox.dir.path().join("pg/postgresql");
     // initdb refuses to run as root. Its superuser is not called `postgres`.
     let created = Command::new("unshare")
@@ -138,7 +138,7 @@ fn slow_no_maintenance_changes_the_users_data() {
     if !has(&["python3"]) || !can_inject("kill") {
         return;
     }
-    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::on_disk());
     let stores = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stores");
     let read = |name| fs::read_to_string(stores.join(name)).unwrap();
     sandbox.write("planted.py", &read("planted.py"));

@@ -49,7 +49,7 @@ fn slow_a_killed_tuning_resumes_and_finds_the_setting_that_matters() {
         return;
     }
     let _permit = cluster_permit();
-    let sandbox = Sandbox::new();
+    let sandbox = Sandbox::on_disk();
     let maintenance_log = sandbox.dir.path().join("upkeep.txt");
     let set = format!("told={}", maintenance_log.display());
     let flags = "tune --env loopback --nodes 1 --rto 20s --vary every --values 5000 --writes 5000 --prefill 64KiB --for 3m";
@@ -94,7 +94,7 @@ fn slow_a_killed_tuning_resumes_and_finds_the_setting_that_matters() {
 fn tune_planted(flags: &str) -> Value {
     let flags = format!("tune --nodes 1 --vary every {flags} --json --system");
     let (code, stdout, stderr) =
-        Sandbox::new().run(&Vec::from_iter(flags.split(' ').chain([PLANTED])));
+        Sandbox::on_disk().run(&Vec::from_iter(flags.split(' ').chain([PLANTED])));
     assert_eq!(code, 0, "{stdout}{stderr}");
     serde_json::from_str(&stdout).unwrap()
 }
@@ -134,7 +134,7 @@ fn planted_recoveries_of_a_larger_state_are_predicted_within_a_fifth() {
 #[ignore = "slow: CONTRIBUTING.md"]
 fn slow_a_tuning_fills_the_logs_restarts_cold_and_warm_and_caches_its_base_state() {
     let _permit = cluster_permit();
-    let sandbox = Sandbox::new();
+    let sandbox = Sandbox::on_disk();
     let flags = "tune --env loopback --rto 20s --state 1MiB --write-rate 500/s --set checkpoint.every=1000 --vary checkpoint.every --values 3000 --after kill-all --for 4m --json";
     let (_, stdout, stderr) = sandbox.run(&Vec::from_iter(flags.split(' ')));
     let results: Value = serde_json::from_str(&stdout).expect(&stderr);
@@ -173,7 +173,7 @@ fn slow_a_tuning_starts_from_a_backup_and_measures_what_a_power_loss_takes() {
     if !has(&["redis-server"]) || !crate::faults::can_inject("power-loss") {
         return;
     }
-    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::on_disk());
     // An RDB file with one string. A checksum of zero is not verified.
     let backup = b"REDIS0009\xfe\x00\x00\x04name\x0cconfidential\xff\0\0\0\0\0\0\0\0";
     let original = sandbox.dir.path().join("monday.rdb");
@@ -214,7 +214,7 @@ fn slow_a_bug_in_snapshot_transfers_marks_only_the_cells_of_lag() {
     if !crate::faults::can_inject("lag") {
         return;
     }
-    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::on_disk());
     let flags = "tune --set bug=image-without-data --state 1MiB --write-rate 300/s --after kill-all,lag --for 3m --json \
                  --set checkpoint.every=300 --vary checkpoint.every --values 1000";
     let (code, stdout, stderr) = sandbox.run(&Vec::from_iter(flags.split_whitespace()));
@@ -249,7 +249,7 @@ fn first_crash(setting: &str) -> Option<[Trial; 2]> {
     if !has(&["python3"]) || !crate::faults::can_inject("power-loss") {
         return None;
     }
-    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::on_disk());
     let store = crate::systems::store("durable.yaml");
     let flags = "tune --state 1MiB --write-rate 100 --vary every --values 100 --for 3m";
     let args = Vec::from_iter(
@@ -291,7 +291,7 @@ fn a_tuning_has_no_rpo_for_a_log_outside_the_disk() {
     if !has(&["python3"]) || !crate::faults::can_inject("power-loss") {
         return;
     }
-    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::on_disk());
     let store = crate::systems::store("durable.yaml");
     let flags = "tune --state 1MiB --write-rate 100 --vary every --values 100 --for 3m --set log=wal --system";
     let args = Vec::from_iter(flags.split(' ').chain([store.as_str()]));
@@ -306,7 +306,7 @@ fn a_tuning_has_no_rpo_for_a_log_outside_the_disk() {
 /// The fixture is a tuning of `durable.yaml` with `mode=wrong-file`, for which 0.3.0 has reported an RPO of 0.
 #[test]
 fn the_power_losses_that_an_earlier_release_has_synced_are_not_reported() {
-    let sandbox = Sandbox::new();
+    let sandbox = Sandbox::on_disk();
     let fixture = concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/tests/program/fixtures/synced-power-loss"
@@ -348,7 +348,7 @@ fn the_power_losses_that_an_earlier_release_has_synced_are_not_reported() {
 
 #[test]
 fn a_quick_tuning_of_strata_has_power_losses_without_simulated_disks() {
-    let sandbox = Sandbox::new();
+    let sandbox = Sandbox::on_disk();
     let quick = ["tune", "--quick", "--plan", "--env", "loopback"];
     let (code, plan, stderr) = sandbox.run(&quick);
     assert_eq!(code, 0, "{stderr}");
@@ -361,7 +361,7 @@ fn a_quick_tuning_of_strata_has_power_losses_without_simulated_disks() {
 
 #[test]
 fn a_quick_tuning_plans_three_intervals_and_takes_no_target() {
-    let sandbox = Sandbox::new();
+    let sandbox = Sandbox::on_disk();
     let (code, stdout, stderr) = sandbox.run(&["tune", "--quick", "--plan"]);
     assert_eq!(code, 0, "{stderr}");
     assert_eq!(stdout.matches("checkpoint.every=").count(), 3, "{stdout}");
@@ -376,7 +376,7 @@ fn a_quick_tuning_plans_three_intervals_and_takes_no_target() {
 #[test]
 fn a_state_beyond_the_prefill_of_a_run_is_planned_as_a_prediction() {
     let _permit = cluster_permit();
-    let sandbox = Sandbox::new();
+    let sandbox = Sandbox::on_disk();
     let flags = "tune --env loopback --nodes 1 --rto 60s --state 50GB --for 2m";
     let args = Vec::from_iter(flags.split(' '));
     let directory = killed_at(
@@ -398,7 +398,7 @@ fn a_state_beyond_the_prefill_of_a_run_is_planned_as_a_prediction() {
 #[test]
 fn a_killed_comparison_resumes_with_complete_pairs() {
     let _permit = cluster_permit();
-    let sandbox = Sandbox::new();
+    let sandbox = Sandbox::on_disk();
     let side = "--system null --nemesis none --time 1s --quiet-period 0s --min-ops 10";
     let args = [
         "compare",
@@ -441,7 +441,7 @@ fn more_time_counts_from_the_end_of_a_trial_that_ran_over() {
 
 #[test]
 fn invalid_arguments_are_rejected_by_name() {
-    let sandbox = Sandbox::new();
+    let sandbox = Sandbox::on_disk();
     std::fs::create_dir(sandbox.dir.path().join("empty")).unwrap();
     std::fs::create_dir(sandbox.dir.path().join("data")).unwrap();
     sandbox.write("data/file", "text");
@@ -558,9 +558,28 @@ fn invalid_arguments_are_rejected_by_name() {
     assert!(!sandbox.dir.path().join("runs").exists());
 }
 
+#[test]
+fn a_limit_for_a_cost_is_checked_on_the_whole_cluster() {
+    let sandbox = Sandbox::new();
+    for (flags, is_single_server) in [
+        ("--rto 5s", true),
+        ("--memory 1GiB", false),
+        ("--p99 1s", false),
+        ("--disk 1GiB", false),
+        ("--nodes 1", false),
+    ] {
+        let line = format!("tune --env loopback {flags} --plan --json");
+        let (code, stdout, stderr) = sandbox.run(&Vec::from_iter(line.split(' ')));
+        assert_eq!(code, 0, "{stderr}");
+        let plan: Value = serde_json::from_str(&stdout).unwrap();
+        let understates_costs = plan["understated"].to_string().contains("memory");
+        assert_eq!(understates_costs, is_single_server, "{flags}");
+    }
+}
+
 /// Creates the directory `started` as earlier versions left it after one run that took `seconds`.
 fn started_earlier(seconds: f64, design: &Value) -> Sandbox {
-    let sandbox = Sandbox::new();
+    let sandbox = Sandbox::on_disk();
     std::fs::create_dir(sandbox.dir.path().join("started")).unwrap();
     sandbox.write(
         "started/tune.yaml",
@@ -605,7 +624,7 @@ fn setting_count(tuning: &str) -> usize {
 
 #[test]
 fn a_plan_names_the_stock_interval_and_the_faults_that_are_left_out() {
-    let sandbox = Sandbox::new();
+    let sandbox = Sandbox::on_disk();
     let (code, plan, stderr) = sandbox.run(&["tune", "--plan", "--env", "loopback"]);
     assert_eq!(code, 0, "{stderr}");
     assert!(
@@ -624,7 +643,7 @@ fn a_setting_that_the_description_depends_on_is_named_but_not_changed() {
         return;
     }
     let flags = "tune --plan --env loopback --system redis-sentinel";
-    let (code, plan, stderr) = Sandbox::new().run(&Vec::from_iter(flags.split(' ')));
+    let (code, plan, stderr) = Sandbox::on_disk().run(&Vec::from_iter(flags.split(' ')));
     assert_eq!(code, 0, "{stderr}");
     assert!(
         plan.contains("own defaults: appendonly=yes (stock: no)\n"),

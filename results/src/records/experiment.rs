@@ -65,6 +65,9 @@ pub struct Experiment {
     /// What was asked for and has no cell, such as a fault that the machine cannot inject.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub omissions: Vec<Item>,
+    /// The metrics that the setup makes lower than they are in production. They can miss a target, but cannot meet one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub understated: Vec<Metric>,
     /// Number of rounds that spare time has added to what each cell wants.
     pub extra_rounds: u32,
     #[serde(skip)]

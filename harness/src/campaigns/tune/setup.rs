@@ -11,7 +11,7 @@ use crate::run::{prefill, session};
 use crate::spec::{Span, TestSpec};
 use results::amounts::{count, duration, size};
 use results::conclusion::Subject;
-use results::experiment::{Experiment, MIN_SAMPLES, Method, released};
+use results::experiment::{Experiment, MIN_SAMPLES, Method, Metric, released};
 use results::sweep::Scenario;
 use results::tune::{Design, Sizing, Store, Tuning};
 use std::path::{Path, PathBuf};
@@ -202,6 +202,21 @@ pub fn experiment(tuning: &Tuning, plan: &Plan, current: &ValidatedTest) -> Expe
     experiment
         .conditions
         .push(("restarts".into(), restarts.into()));
+    if sizing.is_isolated && current.spec.nodes > 1 {
+        experiment
+            .understated
+            .extend([Metric::P99, Metric::Memory, Metric::Disk]);
+        experiment.remarks.push("The costs are those of one server that does not replicate, so they cannot meet a limit. \
+            A tuning that is started with a limit, or with --shared-machine, measures the cluster.".into());
+    }
+    if sizing.is_in_memory && !sizing.is_throttled() {
+        experiment.understated.push(Metric::Rto);
+        experiment.remarks.push(
+            "The data were on a file system in memory, so the restarts cannot meet an RTO. \
+            Put the directory of the runs, or that of the inventory, on a disk."
+                .into(),
+        );
+    }
     if sizing.is_throttled() {
         let bandwidth = sizing
             .disk_bytes_per_s

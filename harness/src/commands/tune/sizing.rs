@@ -147,6 +147,23 @@ pub fn new(args: &TuneArgs, checked: &ValidatedTest, setting: IntervalSetting) -
         args.binary.clone(),
         setting.key,
     )?;
+    if let Some(why) = crate::run::prefill::why_no_texts(spec, checked.system.as_ref()) {
+        let load_flags = [
+            ("--state", flags.state.is_some()),
+            (
+                "--prefill",
+                args.deployment.prefill.is_some_and(|size| size.0 > 0),
+            ),
+            ("--write-rate", flags.write_rate.is_some()),
+            ("--value-size", flags.value_size.is_some()),
+        ];
+        if let Some((flag, _)) = load_flags.iter().find(|(_, is_given)| *is_given) {
+            return Err(Failure::usage(format!("{flag}: {why}")));
+        }
+        sizing.left_out.push(format!(
+            "The store got no state and no background writes, because {why}."
+        ));
+    }
     if let Some(flag) = flags.restart_flag() {
         let has_restart = sizing
             .faults
@@ -180,7 +197,10 @@ pub fn new(args: &TuneArgs, checked: &ValidatedTest, setting: IntervalSetting) -
     }
     sizing.is_quick = args.quick;
     sizing.curves.clone_from(&args.curves);
-    sizing.is_isolated &= !flags.shared_machine || spec.nodes == 1;
+    // One server does not replicate, so its costs say too little about a limit. The user's data may start only one.
+    let limits_costs = args.memory.is_some() || args.p99.is_some() || args.disk.is_some();
+    let needs_cluster = flags.shared_machine || limits_costs && flags.source.is_none();
+    sizing.is_isolated &= !needs_cluster || spec.nodes == 1;
     if let Some(source) = &flags.source {
         sizing.source = Some(check_source(source, &sizing, args, checked)?);
     }

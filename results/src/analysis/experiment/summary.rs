@@ -262,12 +262,20 @@ impl Experiment {
             if estimates.is_empty() {
                 estimates.push((None, &missing));
             }
-            results.extend(estimates.into_iter().map(|(fault, estimate)| TargetResult {
-                metric,
-                fault,
-                reading: estimate.reading,
-                status: estimate.against(limit),
-            }));
+            for (fault, estimate) in estimates {
+                let (mut reading, mut status) = (estimate.reading, estimate.against(limit));
+                // Of the recoveries, only a restart depends on how the disk is read.
+                if self.understated.contains(&metric) && fault.is_none_or(Scenario::hits_all) {
+                    reading = reading.as_lower_bound();
+                    status = status.max(TargetStatus::Undecided);
+                }
+                results.push(TargetResult {
+                    metric,
+                    fault,
+                    reading,
+                    status,
+                });
+            }
         }
         results
     }

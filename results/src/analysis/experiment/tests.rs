@@ -44,6 +44,20 @@ fn a_recovery_time_is_decided_only_beyond_its_noise() {
 }
 
 #[test]
+fn a_metric_that_the_setup_understates_can_miss_its_target_but_not_meet_it() {
+    for (rto_s, understated, expected) in [
+        (1e3, Metric::Memory, Met),
+        (1e3, Metric::Rto, Undecided),
+        (1e-3, Metric::Rto, Missed),
+    ] {
+        let mut experiment = tuning(Some(rto_s));
+        experiment.understated = vec![understated];
+        let summary = Summary::new(&experiment);
+        assert_eq!(summary.rows[0].status, expected, "{rto_s} {understated:?}");
+    }
+}
+
+#[test]
 fn a_loss_is_exact_only_if_the_worst_moment_lost_most() {
     for (samples, reading) in [
         (
