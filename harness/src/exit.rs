@@ -1,15 +1,14 @@
 //! The exit codes of all commands, and the errors that abort a command without a verdict.
 
-use checker::Validity;
 use results::MachineFailure;
 use std::fmt;
 use std::path::Path;
 
-/// The history is valid and every gate passed.
+/// Everything that was asked for was judged, and passed.
 pub const VALID: u8 = 0;
 /// A violation was proved.
 pub const INVALID: u8 = 1;
-/// The verdict is unknown: a limit was reached, or too little was tested.
+/// Something that was asked for did not run, or was not decided.
 pub const UNKNOWN: u8 = 2;
 /// A stated threshold was missed.
 pub const THRESHOLD: u8 = 3;
@@ -20,13 +19,13 @@ pub const HARNESS: u8 = 255;
 
 /// The list of exit codes in `--help`.
 pub const HELP: &str = "Exit codes:
-  0    valid
+  0    valid: everything that was asked for was judged, and passed
   1    invalid: a violation was proved
-  2    unknown: a limit was reached, or too little was tested
+  2    unknown: something that was asked for was not judged
   3    a stated threshold was missed
   254  bad usage: command line, spec or input file
   255  the harness itself failed
-If several apply, the order of precedence is 255, 1, 3, 2, 0.";
+If several apply, the order of precedence is 1, 255, 3, 2, 0.";
 
 /// An error that aborts a command without a verdict.
 #[derive(Debug)]
@@ -119,23 +118,23 @@ impl fmt::Display for Failure {
     }
 }
 
-pub fn code_of(validity: Validity) -> u8 {
-    match validity {
-        Validity::Valid => VALID,
-        Validity::Invalid => INVALID,
-        Validity::Unknown => UNKNOWN,
+/// Returns the result of a command, unless it failed after it had recorded a violation. The error is then only reported, because a
+/// proved violation outranks it.
+pub fn unless_violated(result: Result<u8>, is_violated: impl FnOnce() -> bool) -> Result<u8> {
+    match result {
+        Err(failure) if is_violated() => {
+            let message = failure.to_string();
+            eprintln!("shakedown: {}", text::shown::lines(&message));
+            eprintln!("shakedown: a violation had been proved before this error");
+            Ok(INVALID)
+        }
+        other => other,
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn each_verdict_has_its_documented_exit_code() {
-        let codes = [Validity::Valid, Validity::Invalid, Validity::Unknown].map(code_of);
-        assert_eq!(codes, [0, 1, 2]);
-    }
 
     #[test]
     fn a_cause_is_printed_once_whether_or_not_its_error_quotes_it() {
@@ -149,6 +148,15 @@ mod tests {
         assert_eq!(failure.to_string(), "run 1: cannot write a: disk on fire");
         let failure = Failure::from(anyhow::Error::from(cause()).context("cannot write a"));
         assert_eq!(failure.to_string(), "cannot write a: disk on fire");
+    }
+
+    #[test]
+    fn a_violation_outranks_a_later_error() {
+        let code = |is_violated| {
+            let result = unless_violated(Err(Failure::harness("disk full")), || is_violated);
+            result.unwrap_or_else(|failure| failure.code())
+        };
+        assert_eq!([code(true), code(false)], [INVALID, HARNESS]);
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! `shakedown analyze`: checks and measures a recorded run again.
 
-use crate::exit::{Result, code_of};
+use crate::exit::Result;
 use crate::flags::{CheckLimits, Output, ReportFiles, RunsDir};
 use crate::progress::Progress;
 use crate::run::evaluation;
@@ -32,5 +32,5 @@ pub fn run(args: &Analyze) -> Result<u8> {
     let checked = evaluation::evaluate(directory, &spec, &progress)?;
     progress.finish();
     super::print_run_result(&checked, args.output, &args.pages)?;
-    Ok(code_of(checked.results.valid))
+    Ok(checked.results.conclusion.status().exit_code())
 }

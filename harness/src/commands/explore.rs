@@ -4,7 +4,7 @@ use crate::campaigns::explore::known::file::KnownFindings;
 use crate::campaigns::explore::{self, library};
 use crate::campaigns::part::Part;
 use crate::campaigns::{can_continue_with, descriptions, lock, new_dir};
-use crate::exit::{At as _, Failure, Result, VALID, code_of};
+use crate::exit::{At as _, Failure, Result, VALID, unless_violated};
 use crate::flags::{
     CheckLimits, Deployment, LoadFlags, Output, ReportFiles, RunsDir, filesystem_parser,
     override_with,
@@ -23,7 +23,6 @@ use testbed::disk::Filesystem;
 
 const DEFAULT_TIME: Duration = Duration::from_secs(600);
 const MAX_TIME_TO_COVER: Duration = Duration::from_secs(7 * 86_400);
-const DEFAULT_MIN_COVERAGE: u32 = 25;
 
 #[derive(Debug, Args)]
 #[non_exhaustive]
@@ -210,15 +209,20 @@ pub fn run(args: &Explore) -> Result<u8> {
             header.seed,
             store.path().display()
         ));
-        let (summary, document) = explore::search(&store, args.binary.clone(), session).await?;
+        let searched = explore::search(&store, args.binary.clone(), session).await;
         session.progress().finish();
-        super::print_result(
-            &document,
-            &summary,
-            (args.output, &args.pages),
-            Some(&store.report()),
-        )?;
-        Ok(code_of(summary.valid))
+        let code = searched.and_then(|(summary, document)| {
+            super::print_result(
+                &document,
+                &summary,
+                (args.output, &args.pages),
+                Some(&store.report()),
+            )?;
+            Ok(summary.conclusion.status().exit_code())
+        });
+        unless_violated(code, || {
+            (store.summary()).is_ok_and(|summary| !summary.findings.is_empty())
+        })
     })
 }
 
@@ -306,10 +310,7 @@ impl Explore {
         let seed = spec.seed.unwrap_or_else(prepare::fresh_seed);
         let mut header = explore::header(spec, checked.system.as_ref(), seed);
         header.without = without;
-        header.min_coverage = self.min_coverage.unwrap_or(DEFAULT_MIN_COVERAGE);
-        if header.min_coverage == 0 {
-            header.min_injections = 0;
-        }
+        explore::require_coverage(&mut header, self.min_coverage);
         header.only.clone_from(&self.only);
         header.own_scenarios = own
             .iter()

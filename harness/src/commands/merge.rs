@@ -2,7 +2,7 @@
 
 use crate::campaigns::merge::{self, PartKind};
 use crate::campaigns::{explore, suite};
-use crate::exit::{Failure, Result, code_of};
+use crate::exit::{Failure, Result};
 use crate::flags::{Output, ReportFiles, RunsDir, heading};
 use clap::Args;
 use results::sweep::Target;
@@ -52,7 +52,7 @@ pub fn run(args: &Merge) -> Result<u8> {
                 (args.output, &args.pages),
                 Some(&suite_run.report()),
             )?;
-            Ok(super::suite::code_of(summary.outcome))
+            Ok(summary.conclusion.status().exit_code())
         }
         PartKind::Exploration => {
             let store = merge::exploration(&directories, &args.store.runs)?;
@@ -63,7 +63,7 @@ pub fn run(args: &Merge) -> Result<u8> {
                 (args.output, &args.pages),
                 Some(&store.report()),
             )?;
-            Ok(code_of(summary.valid))
+            Ok(summary.conclusion.status().exit_code())
         }
         PartKind::Sweep => {
             let store = merge::sweep(&directories, &args.store.runs)?;

@@ -4,7 +4,7 @@ use crate::campaigns::shrink::attempts::Rule;
 use crate::campaigns::shrink::search::{invalid_checks, summarize_size};
 use crate::campaigns::shrink::{SearchLimits, ShrinkOutcome, ShrinkSearch, StopReason, storage};
 use crate::campaigns::{can_continue_with, explore, lock};
-use crate::exit::{At as _, Failure, INVALID, Result, UNKNOWN, code_of};
+use crate::exit::{At as _, Failure, INVALID, Result, UNKNOWN};
 use crate::flags::{Output, ReportFiles, RunsDir, heading};
 use crate::run::{prepare, session};
 use crate::spec::{Span, TestSpec};
@@ -121,7 +121,7 @@ fn reduce_findings(args: &Shrink) -> Result<u8> {
         session.progress().finish();
         let output = (args.output, &ReportFiles::default());
         super::print_result(&document, &summary, output, Some(&store.report()))?;
-        Ok(code_of(summary.valid))
+        Ok(summary.conclusion.status().exit_code())
     })
 }
 

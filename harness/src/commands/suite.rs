@@ -12,7 +12,7 @@ use crate::run::{machine, prepare, session};
 use crate::spec::Span;
 use clap::Args;
 use results::suite::store::{Corpus, History, SuiteDir, SuiteRunDir, peek};
-use results::suite::{FailingSeed, Links, Outcome, Plan, overview, table};
+use results::suite::{FailingSeed, Links, Plan, RunOutcome, overview, table};
 use results::{Program, run_dir};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -53,7 +53,7 @@ pub struct SuiteArgs {
     /// Resume the newest suite run if it did not finish
     #[arg(long)]
     pub resume: bool,
-    /// Time budget, for example 6h; the tests with the fewest runs so far go first
+    /// Time budget, for example 6h; every test must run once, and then those with the fewest runs go first
     #[arg(
         long = "for",
         alias = "time",
@@ -224,27 +224,33 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
             copies,
             keep_data: args.keep_data,
         };
-        let FinishedSuiteRun {
-            mut summary,
-            history,
-        } = runner
-            .run(session, args.attempts, jobs.unwrap_or(1))
-            .await?;
-        session.progress().finish();
-        let report_document = suite::conclude(&suite_run, &mut summary, &history)?;
-        suite::deliver(
-            &suite_run,
-            &summary,
-            args.junit.as_deref(),
-            args.export.as_deref(),
-        )?;
-        super::print_result(
-            &report_document,
-            &summary,
-            (args.output, &args.pages),
-            Some(&suite_run.report()),
-        )?;
-        Ok(code_of(summary.outcome))
+        let executed = async {
+            let FinishedSuiteRun {
+                mut summary,
+                history,
+            } = runner
+                .run(session, args.attempts, jobs.unwrap_or(1))
+                .await?;
+            session.progress().finish();
+            let report_document = suite::conclude(&suite_run, &mut summary, &history)?;
+            suite::deliver(
+                &suite_run,
+                &summary,
+                args.junit.as_deref(),
+                args.export.as_deref(),
+            )?;
+            super::print_result(
+                &report_document,
+                &summary,
+                (args.output, &args.pages),
+                Some(&suite_run.report()),
+            )?;
+            Ok(summary.conclusion.status().exit_code())
+        };
+        exit::unless_violated(executed.await, || {
+            let runs = suite_run.lines().unwrap_or_default();
+            runs.iter().any(|run| run.ended == RunOutcome::Invalid)
+        })
     })
 }
 
@@ -274,6 +280,7 @@ fn resume_or_start(
         started: now.strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
         machine: machine::facts(),
         budget_s: args.time.map(|time| time.0.as_secs()),
+        part: args.part.map(|part| part.to_string()),
         resume: suite::resume_command(std::env::args()),
         program,
         ..runner::plan_runs(suite, seed, &corpus.failing, &history.runs)?
@@ -355,7 +362,7 @@ fn print_plan(args: &SuiteArgs, suite: &TestSuite) -> Result<u8> {
         let tests = plan.tests.iter();
         let all: f64 = tests.map(|test| runs(test) as f64 * test.takes_s).sum();
         match args.time {
-            Some(time) => println!("tests with the fewest runs so far go first, for {time}"),
+            Some(time) => println!("each test once, and then those with the fewest runs so far, for {time}"),
             None => println!(
                 "{} runs, about {}; a violation adds {} reruns of its seed, and the time to shrink it",
                 plan.tests.iter().map(runs).sum::<usize>(),
@@ -368,33 +375,4 @@ fn print_plan(args: &SuiteArgs, suite: &TestSuite) -> Result<u8> {
         }
     })?;
     Ok(exit::VALID)
-}
-
-/// Returns the exit code for an outcome. The order of precedence is 255, 1, 3, 2, 0.
-pub(super) fn code_of(outcome: Outcome) -> u8 {
-    match outcome {
-        Outcome::Valid => exit::VALID,
-        Outcome::Unknown => exit::UNKNOWN,
-        Outcome::Missed => exit::THRESHOLD,
-        Outcome::Invalid => exit::INVALID,
-        Outcome::Broken => exit::HARNESS,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_outcome_has_its_documented_exit_code() {
-        let codes = [
-            Outcome::Broken,
-            Outcome::Invalid,
-            Outcome::Missed,
-            Outcome::Unknown,
-            Outcome::Valid,
-        ]
-        .map(code_of);
-        assert_eq!(codes, [255, 1, 3, 2, 0]);
-    }
 }

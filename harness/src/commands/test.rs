@@ -1,14 +1,15 @@
 //! `shakedown test`: builds a spec from a file and flags, and runs it.
 
-use crate::exit::{Failure, Result, VALID, code_of};
+use crate::exit::{Failure, Result, VALID, unless_violated};
 use crate::flags::{
     CheckLimits, Deployment, LoadFlags, Output, ReportFiles, RunsDir, filesystem_parser, heading,
     override_with,
 };
 use crate::run::{prepare, session};
 use crate::spec::{Span, TestSpec};
-use checker::Validity;
 use clap::Args;
+use itertools::Itertools;
+use results::conclusion::{Conclusion, Outcome, Status, Subject};
 use std::path::PathBuf;
 use testbed::disk::Filesystem;
 
@@ -207,25 +208,54 @@ pub fn run(args: &Test) -> Result<u8> {
     }
     session::with_session(&checked, args.output.quiet, async |session| {
         report_differences();
-        let mut worst = Validity::Valid;
+        let mut conclusion = Conclusion::default();
+        let mut failure = None;
         for seed in seeds {
-            let checked_run = session
-                .execute(spec.clone(), seed, args.binary.clone(), &args.store.runs)
-                .await?;
-            session.progress().finish();
-            let pages = if args.count > 1 {
-                args.pages.with_seed(seed)
-            } else {
-                args.pages.clone()
-            };
-            super::print_run_result(&checked_run, args.output, &pages)?;
-            worst = worst.max(checked_run.results.valid);
-            if session.interrupt().happened() {
-                break;
+            let name = format!("with seed {seed}");
+            if failure.is_some() || session.interrupt().happened() {
+                conclusion.add(Subject::Run, name, Outcome::NotJudged, "it did not run");
+                continue;
             }
+            let executed = session
+                .execute(spec.clone(), seed, args.binary.clone(), &args.store.runs)
+                .await;
+            session.progress().finish();
+            let printed = executed.and_then(|run| {
+                let results = &run.results;
+                conclusion.add(Subject::Run, name, results.valid.into(), &results.reason);
+                let pages = if args.count > 1 {
+                    args.pages.with_seed(seed)
+                } else {
+                    args.pages.clone()
+                };
+                super::print_run_result(&run, args.output, &pages)
+            });
+            failure = printed.err();
         }
-        Ok(code_of(worst))
+        let status = conclusion.status();
+        if let Some(failure) = failure {
+            return unless_violated(Err(failure), || status == Status::Invalid);
+        }
+        if args.count > 1 && !args.output.json {
+            println!("\n{}", sum_up(&conclusion));
+        }
+        Ok(status.exit_code())
     })
+}
+
+/// Returns the last line of a test with several runs.
+fn sum_up(conclusion: &Conclusion) -> String {
+    let outcomes = [Outcome::Violated, Outcome::NotJudged, Outcome::Passed];
+    let counts = outcomes.map(|outcome| (conclusion.with_outcome(outcome).count(), outcome));
+    let counts = counts.iter().filter(|(count, _)| *count > 0);
+    format!(
+        "{}: of {} runs, {}",
+        conclusion.status().to_string().to_uppercase(),
+        conclusion.items.len(),
+        counts
+            .map(|(count, outcome)| format!("{count} {outcome}"))
+            .join(", ")
+    )
 }
 
 #[cfg(test)]

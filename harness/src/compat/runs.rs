@@ -93,10 +93,11 @@ pub struct Prepared {
     pub choice: Choice,
     binary: Binary,
     missing: Vec<String>,
+    skipped_faults: BTreeMap<String, String>,
     explorer: Option<Arc<Explorer>>,
 }
 
-convert_fields!(Prepared, PreparedRun: spec seed system workload plan probes environment choice binary missing explorer);
+convert_fields!(Prepared, PreparedRun: spec seed system workload plan probes environment choice binary missing skipped_faults explorer);
 
 impl Prepared {
     pub fn nodes(&self) -> Vec<NodeId> {
@@ -113,6 +114,7 @@ impl Prepared {
 
     pub fn stored(&self, directory: &RunDir) -> Result<StoredSpec> {
         let run = PreparedRun {
+            skipped_faults: self.skipped_faults.clone(),
             spec: self.spec.current(),
             seed: self.seed,
             system: self.system.clone(),

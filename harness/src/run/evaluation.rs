@@ -41,6 +41,33 @@ pub(crate) fn evaluate(
     spec: &TestSpec,
     progress: &Progress,
 ) -> Result<CheckedRun> {
+    let (recorded, results) = check_and_measure(directory.clone(), spec, progress)?;
+    publish(directory, recorded, results)
+}
+
+/// Evaluates a run that an error has ended, if its history proves a violation. The checks of the servers do not count, because
+/// the error may have left them broken.
+pub(crate) fn evaluate_if_violated(
+    directory: RunDir,
+    spec: &TestSpec,
+    progress: &Progress,
+) -> Option<CheckedRun> {
+    let (recorded, results) = check_and_measure(directory.clone(), spec, progress).ok()?;
+    let checkers = super::workload::checkers(&spec.workloads).ok()?;
+    let mut verdicts = checkers
+        .iter()
+        .filter_map(|checker| results.checks.get(checker.name()));
+    if !verdicts.any(|verdict| verdict.valid == Validity::Invalid) {
+        return None;
+    }
+    publish(directory, recorded, results).ok()
+}
+
+fn check_and_measure(
+    directory: RunDir,
+    spec: &TestSpec,
+    progress: &Progress,
+) -> Result<(Recorded, Results)> {
     let stored = SavedSpec::read(&directory)?;
     let history = read_history(&directory.history())?;
     progress.phase("check", &format!("{} events", history.events.len()));
@@ -115,6 +142,7 @@ pub(crate) fn evaluate(
         // The last requests never reached the history, so it would seem to fall short of its rate.
         supplement.rate = None;
         recorded.complete_marks();
+        recorded.run.is_cut_short = true;
         recorded.run.remarks.push(format!(
             "The run was cut short: the verdict and the metrics cover the first {:.1} s.",
             recorded.marks.end as f64 / 1e9
@@ -142,6 +170,10 @@ pub(crate) fn evaluate(
     progress.phase("measure", "outages, recovery times, latency");
     let mut results = results::measure::measure_with(&recorded, &supplement);
     machine_failure::name_in(&mut results);
+    Ok((recorded, results))
+}
+
+fn publish(directory: RunDir, recorded: Recorded, results: Results) -> Result<CheckedRun> {
     directory.write_results(&results)?;
     let summary = write_reports(&directory, &recorded, &results)?;
     Ok(CheckedRun {

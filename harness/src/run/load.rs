@@ -320,6 +320,9 @@ impl<'a> RunState<'a> {
             super::episodes::store(self.stored, explorer, &summary, self.directory)?;
         } else {
             faults::write_replay(self.stored, &summary, self.directory)?;
+            let skipped =
+                super::skipped_faults::by_delay(spec, &self.prepared.plan, summary.left_out);
+            self.stored.run.skipped_faults.extend(skipped);
         }
         Ok(summary)
     }

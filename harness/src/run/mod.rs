@@ -41,6 +41,7 @@ mod server_load;
 pub(crate) mod server_logs;
 pub mod servers;
 pub mod session;
+mod skipped_faults;
 mod suspect;
 pub(crate) mod traffic;
 pub(crate) mod tunnel;
@@ -151,6 +152,9 @@ async fn run_phases(
             .map(|()| Vec::new()),
     };
     machine.stop();
+    // A search stops its rounds whenever it sees fit.
+    let is_round = prepared.explorer.is_some() && prepared.scenario().is_none();
+    stored.run.is_cut_short = recorded.is_err() || interrupt.happened() && !is_round;
     let mut torn_down = prepared.teardown().await;
     let recorded = recorded.map(|remarks| stored.run.remarks = remarks);
     if prepared.remote_environment().is_some() {
@@ -163,13 +167,25 @@ async fn run_phases(
             torn_down = Ok(());
         }
     }
+    let failure = recorded.and(torn_down).err();
+    let has_history = stored.marks.load_start > 0;
+    let remark = failure
+        .iter()
+        .map(|failure| format!("The run failed: {failure}"));
+    stored.run.remarks.extend(remark);
     stored.save(&directory).await?;
-    recorded?;
-    torn_down?;
 
     // Checking is CPU-bound and must not block the runtime's threads.
     let progress = progress.clone();
-    testbed::blocking::spawn(move || evaluation::evaluate(directory, &spec, &progress))
+    let evaluate = move || match failure {
+        None => evaluation::evaluate(directory, &spec, &progress),
+        // A proved violation outranks the error.
+        Some(failure) if has_history => {
+            evaluation::evaluate_if_violated(directory, &spec, &progress).ok_or(failure)
+        }
+        Some(failure) => Err(failure),
+    };
+    testbed::blocking::spawn(evaluate)
         .await
         .map_err(|error| Failure::harness(format!("checking was aborted: {error}")))?
 }

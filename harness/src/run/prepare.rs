@@ -1,6 +1,7 @@
 //! Prepares a validated spec for a run: creates the environment, with the disks and clocks that its faults need.
 
 use super::program::Binary;
+use super::skipped_faults::{self, SkippedFaults};
 use super::{crash_points, filesystem, machines, prefill, workload};
 use crate::exit::{Failure, Result};
 use crate::progress::Progress;
@@ -43,6 +44,8 @@ pub(crate) struct PreparedRun {
     pub binary: Binary,
     /// For each default fault that is unavailable, the reason.
     pub missing: Vec<String>,
+    /// The faults that were asked for, and that the plan lacks.
+    pub skipped_faults: SkippedFaults,
     /// Present if the run is a round of an exploration, or repeats a scenario. `plan` then has only the faults that are
     /// mixed in.
     pub explorer: Option<Arc<Explorer>>,
@@ -86,6 +89,10 @@ impl ValidatedTest {
                 "skipping a fault that is unavailable here: {fault}"
             ));
         }
+        let mut skipped_faults = SkippedFaults::new();
+        if self.explorer.is_none() {
+            skipped_faults = skipped_faults::by_environment(&self, &choice.name)?;
+        }
         let ValidatedTest {
             mut spec,
             system,
@@ -126,6 +133,12 @@ impl ValidatedTest {
             Some(_) => super::plan::other_faults(&spec, &kinds, seed, system.as_ref())?,
             None => plan_for(&spec, &kinds, seed, system.as_ref())?,
         };
+        if explorer.is_none() {
+            for (name, why) in skipped_faults::by_plan(&spec, &plan) {
+                progress.note(&format!("the verdict will be unknown: {name}: {why}"));
+                skipped_faults.insert(name, why);
+            }
+        }
         // Crash points need simulated disks, whatever the faults are.
         if scenario.map_or(explorer.is_some(), |scenario| scenario.uses_crash_points()) {
             kinds.push(Kind::DiskError);
@@ -167,6 +180,7 @@ impl ValidatedTest {
             choice,
             binary,
             missing,
+            skipped_faults,
             explorer,
         })
     }

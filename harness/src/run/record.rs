@@ -81,6 +81,7 @@ impl PreparedRun {
             operations_floor: spec.min_ops,
             clients: spec.clients as u64,
             unprobed: self.probes.is_none(),
+            skipped_faults: self.skipped_faults.clone(),
             ..Run::default()
         };
         // Each kind of connection has its own probe schedule, which covers all nodes.

@@ -255,28 +255,22 @@ pub(crate) fn validate(mut spec: TestSpec, binary: Option<PathBuf>) -> Result<Va
             "nemesis: cannot run the scenario `{name}`: {why}"
         )));
     }
-    let is_default_set = is_default_set(&spec.nemesis, &TestSpec::default().nemesis);
     let skips_unavailable_faults =
-        described.is_some() && spec.schedule.is_empty() && is_default_set;
+        described.is_some() && spec.schedule.is_empty() && spec.is_automatic(Adaptable::Nemesis);
     let mut missing = Vec::new();
     if skips_unavailable_faults {
         (kinds, missing) = nemesis::available(&kinds, &capabilities, system.as_ref());
-        if !spec.is_automatic(Adaptable::Nemesis) {
-            missing
-                .iter()
-                .for_each(|why| warn(&format!("skipping the fault {why}")));
-        }
         let has_indexes = system
             .monitor()
             .is_some_and(|monitor| monitor.tells_log_start());
-        if spec.is_automatic(Adaptable::Nemesis) && kinds.contains(&Kind::Lag) && !has_indexes {
+        if kinds.contains(&Kind::Lag) && !has_indexes {
             kinds.retain(|kind| *kind != Kind::Lag);
             missing.push(format!(
                 "lag: {} does not report where its log begins, so this fault needs many writes; enable it with --nemesis lag",
                 system.name()
             ));
         }
-        if spec.is_automatic(Adaptable::Nemesis) && is_maelstrom(described) {
+        if is_maelstrom(described) {
             kinds.retain(|kind| *kind != Kind::Kill);
             missing.push(format!(
                 "kill: {} is a Maelstrom program, which need not keep its state on disk; if it does, enable this fault with --nemesis",
@@ -307,12 +301,6 @@ pub(crate) fn validate(mut spec: TestSpec, binary: Option<PathBuf>) -> Result<Va
         binary,
         explorer: scenario.map(|scenario| Arc::new(Explorer::repeating(scenario))),
     })
-}
-
-/// Returns whether a list has the entries of the default, in any order. What a store cannot do of such a list is left out with a
-/// warning, because released commands have accepted it.
-fn is_default_set(given: &[String], default: &[String]) -> bool {
-    given.iter().sorted().eq(default.iter().sorted())
 }
 
 /// Gives a described store the workloads that it supports, unless others were chosen.
@@ -437,9 +425,7 @@ impl ValidatedTest {
         if !self.skips_unavailable_faults {
             return Ok((kinds, missing));
         }
-        if self.spec.is_automatic(Adaptable::Nemesis)
-            && let Some(why) = why_lag_is_unavailable(&self.spec, self.system.as_ref())
-        {
+        if let Some(why) = why_lag_is_unavailable(&self.spec, self.system.as_ref()) {
             kinds.retain(|kind| *kind != Kind::Lag);
             missing.push(why);
         }

@@ -35,7 +35,15 @@ fn sqlite_loses_only_what_it_declares() {
     let Some(results) = run("sqlite", command, VALID) else {
         return;
     };
-    assert!(results["rpo"]["lost"].as_u64().unwrap() > 0);
+    let lost = results["rpo"]["lost"].as_u64().unwrap();
+    let items = results["conclusion"]["items"].as_array().unwrap();
+    let tolerated = items.iter().find(|item| item["outcome"] == "tolerated");
+    let reason = tolerated.unwrap()["reason"].as_str().unwrap();
+    let (count, _) = reason.split_once(" acknowledged write").unwrap();
+    assert!(
+        lost > 0 && count.replace(',', "").parse::<u64>().unwrap() >= lost,
+        "{reason}"
+    );
     for check in ["durability", "integrity", "batches", "ledger"] {
         assert_eq!(results["checks"][check]["valid"], "valid", "{check}");
     }

@@ -110,7 +110,7 @@ fn serve_shows_an_exploration_that_has_written_no_report() {
     let id = "explore/toy/1";
     record(&site.runs().join(id), false, json!({"finished": false}));
     let list = site.get("/collections").body;
-    assert_has(&list, &["<td>exploration</td>", "VALID SO FAR", id]);
+    assert_has(&list, &["<td>exploration</td>", "UNKNOWN", id]);
     let report = format!("/files/{id}/report.html");
     assert_has(&site.get(&format!("/collection/{id}")).body, &[&report]);
     let report = site.get(&report);

@@ -361,12 +361,12 @@ fn a_short_search_obeys_its_list_of_faults_and_says_what_it_lacked() {
     let flags = "explore --system store.yaml --json --for 4s --min-coverage 100 --nemesis kill,lag --nodes 3";
     let (code, _, refusal) = sandbox.run(&Vec::from_iter(flags.split(' ')));
     assert!(code == USAGE && refusal.contains("`lag`"), "{refusal}");
-    // As in `test`, the list of all default faults stands for those that the store allows.
+    // Faults that are named must all be possible, even if they are the default ones.
     let flags = "explore --system store.yaml --plan --nemesis kill,pause,partition,lag --nodes 3";
-    let (code, _, warning) = sandbox.run(&Vec::from_iter(flags.split(' ')));
+    let (code, _, refusal) = sandbox.run(&Vec::from_iter(flags.split(' ')));
     assert!(
-        code == 0 && warning.contains("skipping the fault lag"),
-        "{warning}"
+        code == USAGE && refusal.contains("cannot inject `lag`"),
+        "{refusal}"
     );
 
     let flags = "explore --system store.yaml --json --for 6s --min-coverage 100";

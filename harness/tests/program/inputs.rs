@@ -90,8 +90,8 @@ fn the_order_of_the_faults_does_not_change_which_are_planned() {
         )
     };
     assert_eq!(
-        kinds("--nemesis kill,pause,partition,lag"),
-        kinds("--nemesis lag,kill,pause,partition")
+        kinds("--nemesis kill,pause,partition"),
+        kinds("--nemesis partition,kill,pause")
     );
 
     let explored = |flag: &str| plan(&sandbox, &format!("explore {flag}"))["explicit"].clone();

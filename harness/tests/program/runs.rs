@@ -244,7 +244,7 @@ fn a_killed_harness_leaves_nothing_and_its_history_can_be_checked() {
 }
 
 #[test]
-fn an_interrupted_run_is_healed_checked_and_saved() {
+fn an_interrupted_run_is_healed_and_checked_but_does_not_pass() {
     let _permit = cluster_permit();
     let sandbox = Sandbox::new();
     let mut child = sandbox
@@ -258,8 +258,14 @@ fn an_interrupted_run_is_healed_checked_and_saved() {
     nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGINT).unwrap();
     let status = child.wait().unwrap();
     let gates = sandbox.results()["gates"].clone();
-    assert_eq!(status.code(), Some(0), "{gates}");
-    assert_eq!(sandbox.results()["valid"], "valid");
+    assert_eq!(status.code(), Some(2), "{gates}");
+    let failed = gates.as_object().unwrap().iter();
+    let failed = failed.filter(|(_, gate)| gate["passed"] == false);
+    assert_eq!(Vec::from_iter(failed.map(|(name, _)| name)), ["completed"]);
+    assert_eq!(
+        sandbox.results()["checks"]["linearizable"]["valid"],
+        "valid"
+    );
     assert_eq!(servers_of(&sandbox), Vec::<String>::new());
 }
 

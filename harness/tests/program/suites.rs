@@ -309,7 +309,10 @@ fn an_interrupted_suite_run_reports_missing_runs_and_how_to_resume() {
     let suite_run = suite_run(&sandbox, "quick");
     assert_eq!(document(&suite_run.join("results.json"))["finished"], false);
     let junit = fs::read_to_string(suite_run.join("junit.xml")).unwrap();
-    assert!(junit.contains("<skipped"), "{junit}");
+    assert!(
+        junit.contains("<error type=\"unknown\"") && !junit.contains("<skipped"),
+        "{junit}"
+    );
 }
 
 #[test]
@@ -322,7 +325,7 @@ fn a_time_budget_goes_to_the_tests_with_the_fewest_runs() {
     assert_eq!(code, 2, "{stderr}");
     assert!(stdout.contains("no run was executed"), "{stdout}");
     for _ in 0..2 {
-        let (code, _, stderr) = sandbox.run(&[&args[..], &["8s"]].concat());
+        let (code, _, stderr) = sandbox.run(&[&args[..], &["10s"]].concat());
         assert_eq!(code, 0, "{stderr}");
     }
     let runs = lines(&sandbox.dir.path().join("runs/suites/quick/history.jsonl"));

@@ -1,5 +1,6 @@
 //! Derives the verdict, the coverage and the merged findings of an exploration from its records.
 
+mod conclusion;
 mod functions;
 mod groups;
 mod identity;
@@ -17,7 +18,7 @@ pub use status::{FIXED_CHANCE, FindingState, FindingStatus};
 pub use triggers::Trigger;
 
 use self::groups::merge;
-use crate::amounts::pluralize;
+use crate::records::conclusion::Conclusion;
 use crate::records::explore::{
     Entry, Exploration, Finding, Injection, Outcome, Round, ScenarioRecord, Site, SiteCoverage,
     StepTime, Store, Tally,
@@ -25,19 +26,18 @@ use crate::records::explore::{
 use crate::records::known::{FindingHistory, KnownFinding};
 use crate::records::run_dir::Result;
 use checker::Validity;
-use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-
-/// Maximum share of undecided injections in a valid exploration.
-const MAX_UNDECIDED_SHARE: f64 = 0.1;
 
 /// `results.json` of an exploration.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Summary {
+    /// The status of `conclusion`.
     pub valid: Validity,
     pub reason: String,
+    #[serde(default)]
+    pub conclusion: Conclusion,
     pub exploration: Exploration,
     /// The time that rounds and reductions have taken.
     pub seconds: f64,
@@ -150,6 +150,7 @@ impl Summary {
         let mut summary = Self {
             valid: Validity::Unknown,
             reason: String::new(),
+            conclusion: Conclusion::default(),
             exploration: Exploration {
                 earlier: Vec::new(),
                 earlier_functions: Default::default(),
@@ -189,7 +190,7 @@ impl Summary {
         summary.add_findings(exploration, &rounds, &findings);
         summary.violations = findings;
         rounds.into_iter().for_each(|round| summary.add(round));
-        (summary.valid, summary.reason) = summary.verdict();
+        summary.conclude();
         summary
     }
 
@@ -323,179 +324,6 @@ impl Summary {
         }
         self.seconds += round.share_s.unwrap_or(round.seconds);
         self.rounds.push(round);
-    }
-
-    fn verdict(&self) -> (Validity, String) {
-        if let [first, rest @ ..] = &self.findings[..] {
-            let reason = match rest.len() {
-                0 => first.finding.reason.clone(),
-                more => format!(
-                    "{} (and {})",
-                    first.finding.reason,
-                    pluralize(more, "other finding")
-                ),
-            };
-            return (Validity::Invalid, reason);
-        }
-        let mut undecided = self
-            .rounds
-            .iter()
-            .filter(|round| round.reproduces.is_none())
-            .filter(|round| !matches!(round.valid, Some(Validity::Valid | Validity::Invalid)));
-        if let Some(round) = undecided.clone().find(|round| round.bypassed) {
-            return (Validity::Unknown, round.reason.clone());
-        }
-        if let Some(round) = self.rounds_to_repeat().next() {
-            let reason = format!("a failure could not be repeated alone: {}", round.reason);
-            return (Validity::Unknown, reason);
-        }
-        let why = undecided
-            .next()
-            .map(|round| format!(": {}", round.reason))
-            .unwrap_or_default();
-        let injections = pluralize(self.injections, "injection");
-        if let Some(why) = self.why_nothing_can_run() {
-            return (Validity::Unknown, why);
-        }
-        let sum = |field: fn(&ScenarioCoverage) -> u32| {
-            self.scenarios.iter().map(field).sum::<u32>() as usize
-        };
-        // An episode that has failed was matched with a known finding.
-        let (episodes, decided) = (
-            sum(|each| each.episodes),
-            sum(|each| each.survived + each.failed),
-        );
-        let reached = self
-            .situations
-            .iter()
-            .filter(|situation| situation.survived > 0)
-            .count();
-        // With `--only`, the scenarios may have no crash points.
-        let has_completed =
-            !self.exploration.only.is_empty() && episodes > sum(|each| each.abandoned);
-        if self.injections == 0 && !has_completed {
-            return (
-                Validity::Unknown,
-                format!("nothing was injected at any crash point{why}"),
-            );
-        }
-        if self.undecided as f64 > MAX_UNDECIDED_SHARE * self.injections as f64 {
-            return (
-                Validity::Unknown,
-                format!("{} of {injections} are undecided{why}", self.undecided),
-            );
-        }
-        if (episodes - decided) as f64 > MAX_UNDECIDED_SHARE * episodes as f64 {
-            let reason = format!(
-                "{} of {} are undecided{why}",
-                episodes - decided,
-                pluralize(episodes, "episode")
-            );
-            return (Validity::Unknown, reason);
-        }
-        let (tried, all) = (self.sites_tried(|_| true), self.injectable().count());
-        let new = if self.statuses.iter().any(|status| status.rounds > 0) {
-            "new "
-        } else {
-            ""
-        };
-        let mut reason = match self.injections {
-            0 => format!("no {new}violation in {}", pluralize(episodes, "episode")),
-            _ => format!(
-                "no {new}violation in {injections} at {tried} of {}",
-                pluralize(all, "crash point")
-            ),
-        };
-        if !self.functions.tried.is_empty() {
-            reason += &format!(" and {}", pluralize(self.functions.tried.len(), "function"));
-        }
-        if self.undecided > 0 {
-            reason += &format!(", of which {} could not be decided", self.undecided);
-        }
-        let states = self.statuses.iter().map(|status| status.state);
-        for (count, state) in states.dedup_with_count() {
-            reason += &format!("; {}", pluralize(count, &state.noun()));
-        }
-        let possible = self
-            .situations
-            .iter()
-            .filter(|situation| situation.unavailable.is_none())
-            .count();
-        if possible > 0 {
-            reason += &format!(
-                "; {reached} of {} reached",
-                pluralize(possible, "situation")
-            );
-        }
-        reason.extend(self.progress().map(|progress| format!("; {progress}")));
-        match self.shortfall() {
-            Some(needed) => (
-                Validity::Unknown,
-                format!("too little was tried ({needed}): {reason}"),
-            ),
-            None => (Validity::Valid, reason),
-        }
-    }
-
-    /// Returns what a valid verdict needs, if the search has done less. Selected scenarios are not meant to cover the store.
-    fn shortfall(&self) -> Option<String> {
-        let exploration = &self.exploration;
-        if !exploration.only.is_empty() {
-            let mut scenarios = self.scenarios.iter();
-            let needed = scenarios.find_map(Self::missing_evidence)?;
-            return Some(format!("a valid verdict needs {needed}"));
-        }
-        // An earlier search may have tried every action, but not on this build.
-        let mut tallies = self.sites.iter().flat_map(|site| site.actions.values());
-        if self.injections >= self.actions_tried().1 && tallies.all(Tally::is_decided) {
-            return None;
-        }
-        let parts = exploration
-            .part
-            .as_ref()
-            .and_then(|part| part.split_once('/')?.1.parse().ok());
-        let min_points = (self.injectable().count() * exploration.min_coverage as usize)
-            .div_ceil(100 * parts.unwrap_or(1usize).max(1));
-        let needed = if self.sites_tried(|_| true) < min_points {
-            pluralize(min_points, "crash point")
-        } else if self.injections < exploration.min_injections {
-            pluralize(exploration.min_injections, "injection")
-        } else {
-            return None;
-        };
-        Some(format!("a valid verdict needs {needed}"))
-    }
-
-    /// Returns what a selected scenario has not shown. The requirements are those of a test that repeats the scenario.
-    fn missing_evidence(coverage: &ScenarioCoverage) -> Option<String> {
-        let ScenarioRecord {
-            name,
-            situations,
-            unavailable,
-            ..
-        } = &coverage.scenario;
-        if coverage.failed > 0 {
-            return None;
-        }
-        if coverage.completed == 0 {
-            let why = unavailable.as_ref().or(coverage.last_abandoned.as_ref());
-            let why = why.map(|why| format!("; {why}")).unwrap_or_default();
-            return Some(format!("a complete episode of `{name}`{why}"));
-        }
-        (!situations.is_empty() && coverage.with_situation == 0).then(|| {
-            let names = Vec::from_iter(situations.iter().map(|name| format!("`{name}`")));
-            format!("an episode of `{name}` that reaches {}", names.join(" or "))
-        })
-    }
-
-    /// Describes how many of the known actions were tried, and how long the others would take.
-    fn progress(&self) -> Option<String> {
-        let ((tried, all), minutes) = (self.actions_tried(), self.minutes_to_cover()?);
-        let mut text = format!("{tried} of {} tried", pluralize(all, "action"));
-        if tried < all {
-            text += &format!(", the rest take at least {minutes} min");
-        }
-        Some(text)
     }
 
     /// Returns how many of the known actions were tried, and their number.

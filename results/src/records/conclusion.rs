@@ -158,6 +158,17 @@ impl From<Validity> for Outcome {
     }
 }
 
+/// A run or an exploration has no thresholds, so its status is its verdict.
+impl From<Status> for Validity {
+    fn from(status: Status) -> Self {
+        match status {
+            Status::Valid => Self::Valid,
+            Status::Unknown => Self::Unknown,
+            Status::Missed | Status::Invalid => Self::Invalid,
+        }
+    }
+}
+
 impl From<TargetStatus> for Outcome {
     fn from(status: TargetStatus) -> Self {
         match status {

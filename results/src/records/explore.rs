@@ -54,6 +54,9 @@ pub struct Exploration {
     pub reduces: bool,
     /// The part, such as `2/8`, if the search is split across machines.
     pub part: Option<String>,
+    /// If it was merged from parts, those that were not among them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub missing_parts: Vec<String>,
     pub program: Option<Program>,
     /// The phases that the store and the cluster allow.
     pub phases: Vec<String>,

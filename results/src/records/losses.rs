@@ -1,6 +1,7 @@
 //! The writes that a store has lost within its declared durability.
 
-use crate::amounts::{duration, percent, pluralize};
+use super::conclusion::{Conclusion, Outcome, Subject};
+use crate::amounts::{count, duration, percent, pluralize};
 use checker::{Validity, Verdict};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -9,7 +10,6 @@ use std::fmt;
 /// The measured RPO of one or more runs, beside the declared bound.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct PermittedLosses {
     /// Number of faults that were permitted to take writes, and of those that did.
     pub faults: usize,
@@ -23,6 +23,46 @@ pub struct PermittedLosses {
     /// to last. Both are 0 in the results of earlier releases.
     pub operations: usize,
     pub excused_operations: usize,
+    /// Number of appends that all faults together have taken.
+    #[serde(skip_serializing_if = "super::recorded::is_zero")]
+    pub appends: u64,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub bounds: Bounds,
+}
+
+/// For each declared bound, such as `the last 2s`, whether any fault came late enough that a loss could have exceeded it.
+pub type Bounds = BTreeMap<String, bool>;
+
+/// Combines the bounds of several faults or runs. One that any of them has tested counts as tested.
+pub fn merge_bounds<'a>(all: impl IntoIterator<Item = (&'a String, &'a bool)>) -> Bounds {
+    let mut merged = Bounds::new();
+    for (bound, is_tested) in all {
+        *merged.entry(bound.clone()).or_default() |= is_tested;
+    }
+    merged
+}
+
+/// Lists the bounds in a conclusion, each with a name that begins with `prefix`.
+pub(crate) fn add_bounds(conclusion: &mut Conclusion, prefix: &str, bounds: &Bounds) {
+    for (bound, is_tested) in bounds {
+        let name = format!("{prefix}{bound}");
+        if *is_tested {
+            conclusion.add(Subject::Bound, name, Outcome::Passed, "");
+        } else {
+            let why =
+                "the store never ran for that long before a fault, so no loss could exceed it";
+            conclusion.add(Subject::Bound, name, Outcome::NotTested, why);
+        }
+    }
+}
+
+/// Returns the clause with which a valid result reports its lost writes.
+pub(crate) fn describe_permitted(lost: u64) -> String {
+    let writes = match lost {
+        1 => "1 acknowledged write was".to_owned(),
+        _ => format!("{} acknowledged writes were", count(lost)),
+    };
+    format!("{writes} lost, as the store permits")
 }
 
 impl PermittedLosses {
@@ -35,11 +75,19 @@ impl PermittedLosses {
         let verdict = checks
             .get(Self::CHECK)
             .filter(|verdict| verdict.valid == Validity::Valid)?;
-        Self::deserialize(verdict.details.get(Self::DETAIL)?).ok()
+        let mut losses = Self::deserialize(verdict.details.get(Self::DETAIL)?).ok()?;
+        let at_each_fault = verdict.details.get("losses").and_then(|all| all.as_array());
+        let at_each_fault = at_each_fault.into_iter().flatten();
+        losses.appends = at_each_fault
+            .filter_map(|loss| loss["writes"].as_u64())
+            .sum();
+        Some(losses)
     }
 
     pub(crate) fn merge(self, other: Self) -> Self {
         Self {
+            appends: self.appends + other.appends,
+            bounds: merge_bounds(self.bounds.iter().chain(&other.bounds)),
             faults: self.faults + other.faults,
             faults_with_loss: self.faults_with_loss + other.faults_with_loss,
             operations: self.operations + other.operations,

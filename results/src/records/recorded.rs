@@ -130,6 +130,12 @@ pub struct Run {
     /// Whether the run had no probes, because the system has no suitable operation.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub unprobed: bool,
+    /// Whether it was interrupted or killed before it had lasted as long as it was asked to.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_cut_short: bool,
+    /// The faults that were asked for and never injected, each with the reason.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub skipped_faults: BTreeMap<String, String>,
 }
 
 impl Run {

@@ -5,11 +5,10 @@
 //! `testsuites` has name, tests, failures, errors and time; `testsuite` also has skipped and timestamp; and `testcase`
 //! has classname, name and time.
 //!
-//! A single run has one test case per check and per gate. A violation is a failure. An unknown verdict or a failed gate
+//! A single run has one test case for each item of its conclusion. A violation is a failure, and whatever was not judged
 //! is an error.
 
 use crate::analysis::measure::Results;
-use checker::Validity;
 use itertools::Itertools;
 use std::fmt::Write;
 use text::shown::xml as escape;
@@ -53,21 +52,14 @@ pub(crate) enum Severity {
 }
 
 pub fn render(results: &Results) -> String {
-    let checks = results.checks.iter().map(|(name, verdict)| {
-        let severity = match verdict.valid {
-            Validity::Valid => None,
-            Validity::Invalid => Some(Severity::Failure),
-            Validity::Unknown => Some(Severity::Error),
-        };
-        let mut case = Case::new("check", name, severity, verdict.first_line());
-        if let Some((problem, details)) = case.problem.as_mut().zip(verdict.second_line()) {
+    let cases = results.conclusion.items.iter().map(|item| {
+        let mut case = Case::from(item);
+        let verdict = results.checks.get(&item.name);
+        let details = verdict.and_then(|verdict| verdict.second_line());
+        if let Some((problem, details)) = case.problem.as_mut().zip(details) {
             problem.text = format!("{}\n{details}", problem.message);
         }
         case
-    });
-    let gates = results.gates.iter().map(|(name, gate)| {
-        let severity = (!gate.passed).then_some(Severity::Error);
-        Case::new("gate", name, severity, &gate.reason)
     });
     Document {
         name: results.run.name.clone(),
@@ -80,7 +72,7 @@ pub fn render(results: &Results) -> String {
             ("valid", results.valid.to_string()),
             ("repeat", results.run.repeat.clone()),
         ],
-        cases: checks.chain(gates).collect(),
+        cases: cases.collect(),
     }
     .render()
 }
@@ -255,6 +247,7 @@ pub(crate) mod tests {
         let verdict = Verdict::invalid("read \"x\" & \u{1b}[31m");
         results.checks.insert("linearizable".into(), verdict);
         results.checks.insert("stats".into(), Verdict::unknown("?"));
+        results.conclude();
         let xml = render(&results);
         assert_matches_schema(&xml);
         assert!(xml.contains("<testsuite name=\"a&lt;b\""), "{xml}");

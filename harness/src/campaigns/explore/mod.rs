@@ -63,6 +63,17 @@ use systems::described::Described;
 
 /// A search with fewer injections is unknown. It was too short, or its machine was overloaded.
 const MIN_INJECTIONS: usize = 10;
+/// The percentage of the crash points that a search must have tried for a valid verdict.
+const DEFAULT_MIN_COVERAGE: u32 = 25;
+
+/// Sets how much a new exploration must try for a valid verdict. A coverage of 0 lifts both requirements.
+pub(crate) fn require_coverage(header: &mut Exploration, percent: Option<u32>) {
+    header.min_coverage = percent.unwrap_or(DEFAULT_MIN_COVERAGE);
+    header.min_injections = match header.min_coverage {
+        0 => 0,
+        _ => MIN_INJECTIONS,
+    };
+}
 
 /// Returns the header of a new exploration. The caller adds the user's options.
 pub(crate) fn header(spec: &TestSpec, system: &dyn System, seed: u64) -> Exploration {
@@ -97,7 +108,6 @@ pub(crate) fn header(spec: &TestSpec, system: &dyn System, seed: u64) -> Explora
         .not_described
         .extend(crate::run::record::stock_settings(system));
     header.workloads = variation::workloads::drawable(spec, system);
-    header.min_injections = MIN_INJECTIONS;
     header.version = text::RELEASE.to_owned();
     header.started = jiff::Timestamp::now().to_string();
     header.phases = Phase::ALL

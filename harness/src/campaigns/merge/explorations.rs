@@ -2,6 +2,7 @@
 
 use super::{BUILD_ONCE, copy_run};
 use crate::campaigns::explore::{known, library};
+use crate::campaigns::part::{self, Part};
 use crate::campaigns::{descriptions, new_dir, same_program};
 use crate::exit::{At as _, Failure, Result};
 use crate::spec;
@@ -130,6 +131,16 @@ fn merge_headers(directories: &[PathBuf]) -> Result<Exploration> {
             .earlier_functions
             .extend(header.earlier_functions.iter().cloned());
     }
+    let parts = headers.iter().filter_map(|header| header.part.as_ref());
+    let parts: Vec<Part> =
+        (parts.map(|part| part.parse()).try_collect()).map_err(Failure::usage)?;
+    let missing = part::missing(&parts).map_err(Failure::usage)?;
+    // An input may itself be the result of a merge.
+    let inherited = headers
+        .iter()
+        .flat_map(|header| header.missing_parts.clone());
+    let missing = missing.iter().map(Part::to_string).chain(inherited);
+    merged.missing_parts = missing.unique().collect();
     merged.part = None;
     Ok(merged)
 }

@@ -1,6 +1,7 @@
 //! Merges the parts of a suite run whose tests were distributed over several machines.
 
 use super::{BUILD_ONCE, copy_run, describe_machine, explorations};
+use crate::campaigns::part::{self, Part};
 use crate::campaigns::suite::exploring;
 use crate::campaigns::suite::spec::SPREAD;
 use crate::campaigns::{self, explore, same_program};
@@ -19,6 +20,7 @@ pub fn suite(dirs: &[PathBuf], runs: &Path) -> Result<(SuiteRunDir, Summary, Doc
     let plans = suite_runs.iter().map(SuiteRunDir::header).try_collect();
     let plans: Vec<Plan> = plans.map_err(Failure::usage)?;
     let mut plan = merge_plans(&plans, dirs)?;
+    plan.incomplete_parts = incomplete_parts(&suite_runs, &plans)?;
     let suite_dir = campaigns::suite::open(runs, &plan.name)?;
     let mut history = suite_dir.history().map_err(Failure::usage)?;
     let suite_run = suite_dir.begin(&campaigns::stamp(jiff::Timestamp::now()))?;
@@ -84,6 +86,44 @@ pub fn suite(dirs: &[PathBuf], runs: &Path) -> Result<(SuiteRunDir, Summary, Doc
     Ok((suite_run, summary, document))
 }
 
+/// Returns the parts that are missing or have not finished, each with the reason.
+fn incomplete_parts(
+    suite_runs: &[SuiteRunDir],
+    plans: &[Plan],
+) -> Result<BTreeMap<String, String>> {
+    let (mut incomplete, mut present) = (BTreeMap::new(), Vec::new());
+    for (suite_run, plan) in suite_runs.iter().zip(plans) {
+        let part = part_of(plan);
+        present.extend(part);
+        // This input may itself be the result of a merge.
+        incomplete.extend(plan.incomplete_parts.clone());
+        let is_finished = suite_run.summary().map_err(Failure::usage)?.finished;
+        if !is_finished && plan.incomplete_parts.is_empty() {
+            let name = part.map_or(plan.night.clone(), |part| part.to_string());
+            incomplete.insert(name, "it has not finished".to_owned());
+        }
+    }
+    for part in part::missing(&present).map_err(Failure::usage)? {
+        let why = "it is not among the merged directories, so its tests are not listed";
+        incomplete.insert(part.to_string(), why.to_owned());
+    }
+    Ok(incomplete)
+}
+
+/// Returns the part that a suite run has executed. Releases up to 0.3.0 stored it only in the command that resumes it.
+fn part_of(plan: &Plan) -> Option<Part> {
+    if let Some(part) = &plan.part {
+        return part.parse().ok();
+    }
+    let args = shell::split(&plan.resume)?;
+    let words = args.iter().flat_map(|arg| arg.splitn(2, '='));
+    words
+        .skip_while(|word| *word != "--part")
+        .nth(1)?
+        .parse()
+        .ok()
+}
+
 /// Returns whether a test is an exploration that runs in every part.
 fn is_spread(test: &Test) -> bool {
     test.spec.get(SPREAD).is_some()
@@ -140,6 +180,9 @@ fn merge_plans(plans: &[Plan], dirs: &[PathBuf]) -> Result<Plan> {
     let mut merged = Plan {
         tests: Vec::new(),
         machine: Vec::new(),
+        part: None,
+        // Only the parts can be resumed.
+        resume: String::new(),
         ..first.clone()
     };
     for (plan, dir) in plans.iter().zip(dirs) {

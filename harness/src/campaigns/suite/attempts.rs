@@ -15,7 +15,7 @@ const MISSES: &str = "misses.jsonl";
 /// Returns whether a run neither found the violation that its test expects, nor any other.
 pub(super) fn is_miss(test: &TestCase, run: &Run) -> bool {
     let found_nothing = match run.ended {
-        RunOutcome::Unknown => true,
+        RunOutcome::Unknown => !run.needs_retry(),
         RunOutcome::Invalid => run.blame == Some(Blame::Test),
         RunOutcome::Valid | RunOutcome::Broken => false,
     };

@@ -2,7 +2,7 @@
 //!
 //! Reruns of a new violation come first, then the seeds that failed in earlier suite runs, then the planned runs. Every
 //! test runs once before any test runs twice, so that an interrupted suite run has still covered all tests. With a time
-//! budget, the next run uses the test and the seed that have been run least often over all suite runs.
+//! budget, the runs after that use the test and the seed that have been run least often over all suite runs.
 
 use super::spec::{Seeds, TestCase, TestSuite};
 use crate::campaigns::expected_time;
@@ -34,7 +34,7 @@ pub(crate) struct Scheduler<'a> {
     pub plan: &'a Plan,
     /// The runs so far in this suite run.
     pub made: &'a [Run],
-    /// How many of `made` predate the current invocation. The broken ones among them are retried.
+    /// How many of `made` predate the current invocation. Those among them that say nothing about the store are retried.
     pub earlier: usize,
     /// The runs of all suite runs, including this one.
     pub history: &'a [Run],
@@ -48,6 +48,7 @@ impl Scheduler<'_> {
         let fits = |next: &NextRun| self.fits(next.test);
         let rarest = self.least_run();
         self.reruns()
+            .chain(self.retries())
             .chain(self.corpus())
             .chain(self.planned())
             .chain(rarest)
@@ -87,6 +88,21 @@ impl Scheduler<'_> {
         })
     }
 
+    fn retries(&self) -> impl Iterator<Item = NextRun> {
+        let earlier = self.made.iter().enumerate().take(self.earlier);
+        earlier.filter_map(|(at, run)| {
+            let is_retried = self.made[at + 1..]
+                .iter()
+                .any(|later| later.is_same_as(run));
+            let is_due = run.needs_retry() && run.because != RunReason::Rerun && !is_retried;
+            is_due.then_some(NextRun {
+                test: self.position(&run.test)?,
+                seed: run.seed,
+                because: run.because,
+            })
+        })
+    }
+
     fn corpus(&self) -> impl Iterator<Item = NextRun> {
         let tests = self.plan.tests.iter();
         let seeds = tests.flat_map(|test| test.corpus.iter().map(|seed| (&test.name, *seed)));
@@ -111,10 +127,8 @@ impl Scheduler<'_> {
     }
 
     fn pending(&self, test: &str, seed: u64, because: RunReason) -> Option<NextRun> {
-        let made = self.made.iter().enumerate().any(|(at, run)| {
-            (run.test.as_str(), run.seed, run.because) == (test, seed, because)
-                && !(run.ended == RunOutcome::Broken && at < self.earlier)
-        });
+        let made = (self.made.iter())
+            .any(|run| (run.test.as_str(), run.seed, run.because) == (test, seed, because));
         let test = self.position(test)?;
         (!made).then_some(NextRun {
             test,
@@ -123,13 +137,18 @@ impl Scheduler<'_> {
         })
     }
 
-    /// Returns a run for each test, ordered by how often the test has run. Empty unless there is a time budget.
+    /// Returns a run for each test: first for those that this suite run still lacks, and then by how often the test has run.
+    /// Empty unless there is a time budget.
     fn least_run(&self) -> Vec<NextRun> {
         if self.left.is_none() {
             return Vec::new();
         }
+        let has_run = |test: usize| {
+            let name = self.suite.tests[test].name();
+            (self.made.iter()).any(|run| run.test == name && run.because == RunReason::Planned)
+        };
         (0..self.suite.tests.len())
-            .sorted_by_key(|test| self.runs_of(*test).count())
+            .sorted_by_key(|test| (has_run(*test), self.runs_of(*test).count()))
             .map(|test| NextRun {
                 test,
                 seed: self.least_run_seed(test),
@@ -334,6 +353,14 @@ mod tests {
         };
         let next = state.next().unwrap();
         assert_eq!((next.test, next.seed), (2, 6));
+
+        // A test that is far behind still waits until the others have run once.
+        let made = [run("c", 6, RunReason::Planned, RunOutcome::Valid)];
+        let state = Scheduler {
+            made: &made,
+            ..state
+        };
+        assert_eq!(state.next().unwrap().test, 0);
     }
 
     #[test]

@@ -34,6 +34,7 @@ pub async fn explore(
     let checked = prepare::check_explorable(spec.clone(), binary.clone())?;
     let mut header = explore::header(&spec, checked.system.as_ref(), run.seed);
     let options = test.exploration.clone().unwrap_or_default();
+    explore::require_coverage(&mut header, options.min_coverage);
     header.own_scenarios = options.scenario_names();
     (header.without, header.only) = (options.without, options.only);
     header.part = options.part.map(|part| part.to_string());
@@ -124,6 +125,8 @@ pub(crate) fn record(
     let absolute = std::path::absolute(directory).harness_at(directory)?;
     run.repeat = results::explore::repeat_command(summary, &absolute).unwrap_or_default();
     run.reason.clone_from(&summary.reason);
+    let losses = summary.permitted_losses().unwrap_or_default();
+    (run.permitted_losses, run.bounds) = (losses.appends, losses.bounds);
     if let Some(first) = summary.findings.first() {
         let results = RunDir::open(&directory.join(&first.finding.run))?.read_results()?;
         run.checks = invalid_checks(&results).into_iter().collect();

@@ -75,6 +75,7 @@ struct Extras {
     only: Vec<String>,
     known: Option<PathBuf>,
     strict: bool,
+    min_coverage: Option<u32>,
     spread: bool,
     finds: Option<String>,
     signature: Vec<String>,
@@ -120,7 +121,7 @@ impl Extras {
 }
 
 /// The field names of [`Extras`].
-const EXTRAS: [&str; 23] = [
+const EXTRAS: [&str; 24] = [
     "name",
     "repeats",
     "seeds",
@@ -131,6 +132,7 @@ const EXTRAS: [&str; 23] = [
     "only",
     "known",
     "strict",
+    "min_coverage",
     "spread",
     "finds",
     "signature",
@@ -257,6 +259,7 @@ impl File<'_> {
                 ("only", !extras.only.is_empty()),
                 ("known", extras.known.is_some()),
                 ("strict", extras.strict),
+                ("min_coverage", extras.min_coverage.is_some()),
                 ("spread", extras.spread),
             ];
             if extras.explore.is_none()
@@ -530,6 +533,10 @@ impl File<'_> {
         let scenarios =
             library::read_own(&files).map_err(|error| error.context(format_args!("scenarios")))?;
         library::check_names("only", &extras.only, &scenarios)?;
+        if extras.min_coverage > Some(100) {
+            let why = "min_coverage: expected a percentage from 0 to 100";
+            return Err(crate::exit::Failure::usage(why));
+        }
         // Avoiding what the suite knows could hide the bug that a test has to find.
         let of_suite = self
             .document
@@ -544,6 +551,7 @@ impl File<'_> {
             tolerates_others: extras.release.is_some()
                 || extras.control.is_some()
                 || extras.is_control,
+            min_coverage: extras.min_coverage,
             is_spread: extras.spread,
             part: self.overrides.part.filter(|_| extras.spread),
             without: explore::excluded_faults(&extras.without, spec)?,

@@ -14,6 +14,7 @@ use crate::run_store::{remove_data, remove_data_of_unfinished};
 use checker::{Validity, Verdict};
 use futures::future::join_all;
 use itertools::Itertools;
+use results::PermittedLosses;
 use results::suite::failures::NOT_FOUND;
 use results::suite::store::{Corpus, History, SuiteRunDir};
 use results::suite::summary::{Violation, outcome_of};
@@ -87,6 +88,14 @@ pub(crate) fn plan_runs(
     })
 }
 
+/// The runs of a batch that are not recorded yet, each with its result unless it must be repeated alone. Violations come first.
+type Batch = VecDeque<(choice::NextRun, Option<Run>)>;
+
+fn has_violation(batch: &Batch) -> bool {
+    let mut results = batch.iter().filter_map(|(_, run)| run.as_ref());
+    results.any(|run| run.ended == RunOutcome::Invalid)
+}
+
 /// The result of a suite run.
 pub struct FinishedSuiteRun {
     pub summary: Summary,
@@ -114,9 +123,8 @@ impl SuiteRunner<'_> {
         let explorations = self.suite.tests.iter().filter(|test| test.is_exploration());
         let mut shrunk = BTreeSet::from_iter(explorations.map(|test| test.name().to_owned()));
         report_cleanup(session, self.clean_up_after_kill());
-        // The runs of a batch that are not recorded yet, each with its result unless it must be repeated alone.
-        let mut batch = VecDeque::new();
-        while !interrupted {
+        let mut batch = Batch::new();
+        while !interrupted || has_violation(&batch) {
             let mut partial_summary = Summary::new(self.plan, completed.clone(), true, Vec::new());
             super::publish::complete(self.directory, &mut partial_summary, &self.history.runs);
             super::write_reports(self.directory, &partial_summary, &[])?;
@@ -217,7 +225,12 @@ impl SuiteRunner<'_> {
             self.remarks
                 .push("The suite run was interrupted.".to_owned());
         }
-        let summary = Summary::new(self.plan, completed, interrupted, self.remarks);
+        let mut summary = Summary::new(self.plan, completed, interrupted, self.remarks);
+        if !interrupted {
+            let tests = summary.missing.iter().map(|run| &run.test).unique();
+            let remarks = Vec::from_iter(tests.map(|test| describe_shortage(self.plan, test)));
+            summary.remarks.extend(remarks);
+        }
         Ok(FinishedSuiteRun {
             summary,
             history: self.history.runs,
@@ -263,11 +276,7 @@ impl SuiteRunner<'_> {
     }
 
     /// Executes runs side by side. Returns each with its result, if that does not depend on the load of the machine.
-    async fn execute_batch(
-        &self,
-        session: &Session,
-        runs: Vec<choice::NextRun>,
-    ) -> Result<VecDeque<(choice::NextRun, Option<Run>)>> {
+    async fn execute_batch(&self, session: &Session, runs: Vec<choice::NextRun>) -> Result<Batch> {
         if !runs.is_empty() {
             let names = runs.iter().map(|next| self.suite.tests[next.test].name());
             session
@@ -373,6 +382,9 @@ impl SuiteRunner<'_> {
         run.reason = results.reason.clone();
         run.trouble = results.run.machine_problems.iter().join("; ");
         run.checks = invalid_checks(results).into_iter().collect();
+        run.permitted_losses = results.permitted_losses();
+        let declared = PermittedLosses::from_checks(&results.checks);
+        run.bounds = declared.unwrap_or_default().bounds;
         let finds = test.finds.as_ref();
         let missed =
             finds.and_then(|check| expect_violation(run, check, results.checks.get(check)));
@@ -418,6 +430,16 @@ impl SuiteRunner<'_> {
         let tests = missing.filter_map(|missing| state.position(&missing.test));
         tests.map(|test| state.takes(test)).sum()
     }
+}
+
+/// Returns the remark on a test for which the time budget had no room.
+fn describe_shortage(plan: &Plan, name: &str) -> String {
+    let test = plan.tests.iter().find(|test| test.name == name);
+    let takes = Duration::from_secs_f64(test.map_or(0.0, |test| test.takes_s));
+    format!(
+        "A run of test {name} takes about {}, and did not fit into the time that was left. Raise --for.",
+        approximate_duration(takes)
+    )
 }
 
 /// Reports a failed cleanup as a note, because leftover data is no reason to abort a suite run.

@@ -71,6 +71,8 @@ pub(crate) struct ExplorationOptions {
     pub known: KnownFindings,
     /// Whether the store's documented trade-offs fail it too.
     pub is_strict: bool,
+    /// The percentage of the crash points that a valid verdict needs, if it is not the default.
+    pub min_coverage: Option<u32>,
     /// Whether it runs in every part of the suite, and in which one it does now.
     pub is_spread: bool,
     pub part: Option<Part>,

@@ -190,20 +190,20 @@ impl Losses {
             None => Verdict::valid(),
         };
         let (losses, events) = (&analysis.losses, history.events.iter());
-        let mut rpo = PermittedLosses::default();
-        rpo.faults = faults;
-        rpo.faults_with_loss = losses.len();
-        rpo.max_appends = losses.iter().map(|loss| loss.writes).max().unwrap_or(0);
-        rpo.max_seconds = losses.iter().map(|loss| loss.seconds).fold(0.0, f64::max);
-        rpo.operations = events
-            .filter(|event| matches!(event.phase, Phase::Ok(_)))
-            .count();
-        rpo.excused_operations = excused;
-        rpo.bound = declared
-            .iter()
-            .map(ToString::to_string)
-            .unique()
-            .join(", or ");
+        let mut bounds = declared.iter().map(ToString::to_string).unique();
+        let rpo = PermittedLosses {
+            faults,
+            faults_with_loss: losses.len(),
+            max_appends: losses.iter().map(|loss| loss.writes).max().unwrap_or(0),
+            max_seconds: losses.iter().map(|loss| loss.seconds).fold(0.0, f64::max),
+            bound: bounds.join(", or "),
+            operations: events
+                .filter(|event| matches!(event.phase, Phase::Ok(_)))
+                .count(),
+            excused_operations: excused,
+            appends: losses.iter().map(|loss| loss.writes as u64).sum(),
+            bounds: analysis.bounds.clone(),
+        };
         Some(
             verdict
                 .with(PermittedLosses::DETAIL, json!(rpo))

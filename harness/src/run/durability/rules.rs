@@ -9,7 +9,7 @@ use crate::run::recovery::seconds;
 use checker::Key;
 use itertools::Itertools;
 use serde::Serialize;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::ops::Range;
 use systems::durability::Remainder;
@@ -51,6 +51,8 @@ pub(super) struct Analysis {
     pub undoes_from: Vec<u64>,
     /// Whether any append was seen or missed.
     pub has_evidence: bool,
+    /// For each bound that applied at a crash, whether a loss could have exceeded it.
+    pub bounds: BTreeMap<String, bool>,
 }
 
 struct Rules<'a> {
@@ -110,6 +112,7 @@ pub(super) fn analyze(observations: &Observations, timeline: &Timeline) -> Analy
         has_evidence: fates
             .iter()
             .any(|fate| fate.last_seen.or(fate.first_missed).is_some()),
+        bounds: rules.tested_bounds(),
         losses: losses.collect(),
         violation,
     }
@@ -259,6 +262,21 @@ impl Rules<'_> {
             _ => format!("but the store may only lose {}", crash.permits),
         };
         Some((*anomaly, why))
+    }
+
+    /// Returns, for each bound that applied at a crash, whether it ever was the promise that covered the most writes. Otherwise
+    /// the store would have passed without keeping it.
+    fn tested_bounds(&self) -> BTreeMap<String, bool> {
+        let mut bounds = BTreeMap::new();
+        for (crash, promises) in self.timeline.crashes.iter().zip(&self.promises) {
+            if crash.permits.is_bounded() {
+                let strongest = promises.iter().max().map(|(_, anomaly)| *anomaly);
+                let is_tested =
+                    matches!(strongest, Some(Anomaly::BeyondCount | Anomaly::BeyondTime));
+                *bounds.entry(crash.permits.to_string()).or_default() |= is_tested;
+            }
+        }
+        bounds
     }
 
     /// Returns the time from which a crash may have undone operations.

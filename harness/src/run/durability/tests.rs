@@ -301,3 +301,15 @@ fn only_a_lack_of_data_is_expected_before_the_last_period() {
         &TooLittleData.verdict("time ran out")
     ));
 }
+
+#[test]
+fn a_bound_is_tested_only_if_a_fault_came_late_enough_to_exceed_it() {
+    let is_tested = |seconds: u32, script| {
+        let declared = format!("{{at: [kill], max_seconds: {seconds}}}");
+        Vec::from_iter(analyze(&declared, script).bounds.into_values())
+    };
+    assert_eq!(is_tested(2, "a1 a2 a3 a4 kill a=1,2,3"), [true]);
+    assert_eq!(is_tested(120, "a1 a2 a3 a4 kill a=1,2,3"), [false]);
+    // The sync covers more than the bound does.
+    assert_eq!(is_tested(2, "a1 a2 a3 sync a4 kill a=1,2,3"), [false]);
+}

@@ -2,7 +2,7 @@
 
 use super::faults::{FaultLifecycle, FaultSummary};
 use super::{Ops, returns};
-use crate::amounts::{count, pluralize};
+use crate::amounts::{count, duration, pluralize};
 use crate::records::recorded::Recorded;
 use checker::history::faults::RUN_STOPPED;
 use checker::{Validity, Verdict};
@@ -11,6 +11,10 @@ use std::collections::BTreeMap;
 
 /// The gates that fail if one fault has tested less than it should. That takes nothing from what the other faults have tested.
 pub(super) const OF_SINGLE_FAULTS: [&str; 2] = ["every-fault-effective", "lag-installs-snapshot"];
+
+/// These gates are listed only if they fail.
+const COMPLETED: &str = "completed";
+pub(super) const NO_FAULT_SKIPPED: &str = "no-fault-skipped";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gate {
@@ -114,9 +118,33 @@ pub(super) fn gates(
     ];
     gates
         .into_iter()
+        .chain(departures_from_plan(recorded))
         .chain(probe_gates.into_iter().filter(|_| !recorded.run.unprobed))
         .map(|(name, gate)| (name.to_owned(), gate))
         .collect()
+}
+
+/// Returns a failed gate for each way in which the run has done less than it was asked to.
+fn departures_from_plan(recorded: &Recorded) -> Vec<(&'static str, Gate)> {
+    let mut gates = Vec::new();
+    if recorded.run.is_cut_short {
+        let marks = &recorded.marks;
+        let load_ms = super::ms_between(marks.load_start, marks.load_end);
+        let reason = format!("the run was stopped after {} of load", duration(load_ms));
+        gates.push((
+            COMPLETED,
+            Gate {
+                passed: false,
+                reason,
+            },
+        ));
+    }
+    if !recorded.run.skipped_faults.is_empty() {
+        let skipped = recorded.run.skipped_faults.iter();
+        let skipped = skipped.map(|(fault, why)| format!("{fault} was not injected: {why}"));
+        gates.push((NO_FAULT_SKIPPED, Gate::from_problems(skipped, "")));
+    }
+    gates
 }
 
 fn enough_operations(recorded: &Recorded, ops: &Ops) -> Gate {

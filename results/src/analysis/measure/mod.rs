@@ -5,6 +5,7 @@
 
 mod availability;
 mod checkpoints;
+mod conclusion;
 mod exercise;
 mod faults;
 mod gates;
@@ -45,6 +46,7 @@ pub use rpo::Rpo;
 pub use rto::{KindRto, Recovery, Rto, RtoReport};
 pub use steady::Rate;
 
+use crate::records::conclusion::Conclusion;
 use crate::records::machine_failure::MachineFailure;
 use crate::records::recorded::{Marks, Method, Recorded, Run};
 use crate::records::run_interval::RunInterval;
@@ -66,6 +68,9 @@ pub struct Results {
     /// series neither uses its metrics nor counts it as an attempt. It is set only if `valid` is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine_failure: Option<MachineFailure>,
+    /// What the run was asked to judge. It is derived from the checks and the gates, and `valid` is its status.
+    #[serde(default)]
+    pub conclusion: Conclusion,
     pub seed: u64,
     pub system: String,
     pub workload: String,
@@ -131,6 +136,7 @@ pub fn measure_with(recorded: &Recorded, supplement: &Supplement) -> Results {
         valid: overall(recorded.verdicts.values(), gates.values()),
         reason: overall_reason(&recorded.verdicts, &gates, &faults),
         machine_failure: None,
+        conclusion: Conclusion::default(),
         seed: recorded.run.seed,
         system: recorded.run.system.clone(),
         workload: recorded.run.workload.clone(),
@@ -150,6 +156,7 @@ pub fn measure_with(recorded: &Recorded, supplement: &Supplement) -> Results {
         method: recorded.method,
     };
     results.sum_up_faults();
+    results.conclude();
     results
 }
 
@@ -159,6 +166,7 @@ impl Results {
     pub fn parse(json: &str) -> serde_json::Result<Self> {
         let mut results: Self = serde_json::from_str(json)?;
         results.sum_up_faults();
+        results.conclude();
         Ok(results)
     }
 
@@ -219,14 +227,16 @@ impl RunInterval {
                 reason = overall_reason(&whole.checks, &gates, &own.faults);
             }
         }
-        Results {
+        let mut results = Results {
             valid,
             reason,
             machine_failure: whole.machine_failure.clone(),
             gates,
             checkpoints: checkpoints_since(part, self.from),
             ..own
-        }
+        };
+        results.conclusion = results.list_items(&whole.checks);
+        results
     }
 }
 

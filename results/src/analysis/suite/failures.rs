@@ -3,6 +3,7 @@
 
 use super::summary::{Outcome, Summary, Violation, outcome_of};
 use crate::analysis::explore::FindingStatus;
+use crate::records::conclusion::Status;
 use crate::records::suite::{Blame, Run, RunOutcome};
 use itertools::Itertools;
 use std::cmp::Reverse;
@@ -63,15 +64,24 @@ impl Summary {
                     .find(|candidate| (&candidate.test, candidate.seed) == (&run.test, run.seed)),
             })
         });
-        let regressed = self.regressed().map(|watch| TestFailure {
-            test: &watch.test,
-            outcome: Outcome::Missed,
-            blame: Blame::Store,
-            reason: format!("{} {}", watch.metric, watch.sentence),
-            run: None,
-            violation: None,
+        let trends = self.watched.iter().filter_map(|watch| {
+            let (outcome, blame) = match watch.outcome().status()? {
+                Status::Missed => (Outcome::Missed, Blame::Store),
+                Status::Unknown if self.has_valid_run(&watch.test) => {
+                    (Outcome::Unknown, Blame::Test)
+                }
+                _ => return None,
+            };
+            Some(TestFailure {
+                test: &watch.test,
+                outcome,
+                blame,
+                reason: format!("{} {}", watch.metric, watch.sentence),
+                run: None,
+                violation: None,
+            })
         });
-        let mut failures: Vec<TestFailure> = failed_runs.chain(regressed).collect();
+        let mut failures: Vec<TestFailure> = failed_runs.chain(trends).collect();
         // Violations come before broken runs, and shrunk violations before the others.
         failures.sort_by_key(|failure| {
             Reverse((
@@ -82,6 +92,10 @@ impl Summary {
             ))
         });
         failures
+    }
+
+    fn has_valid_run(&self, test: &str) -> bool {
+        (self.original_runs()).any(|run| run.test == test && run.ended == RunOutcome::Valid)
     }
 }
 

@@ -23,18 +23,27 @@ impl Run {
         }
     }
 
+    /// Returns whether it met a threshold. What was measured on a failed machine decides nothing.
+    pub fn status_of(&self, threshold: &ThresholdResult) -> TargetStatus {
+        if self.needs_retry() {
+            TargetStatus::Undecided
+        } else {
+            threshold.status()
+        }
+    }
+
     /// Returns the thresholds that it certainly missed.
     pub fn missed(&self) -> impl Iterator<Item = &ThresholdResult> {
         self.gates
             .iter()
-            .filter(|gate| gate.status() == TargetStatus::Missed)
+            .filter(|gate| self.status_of(gate) == TargetStatus::Missed)
     }
 
     /// Returns the thresholds that it was shown neither to meet nor to miss.
     pub fn undecided(&self) -> impl Iterator<Item = &ThresholdResult> {
         self.gates
             .iter()
-            .filter(|gate| gate.status() == TargetStatus::Undecided)
+            .filter(|gate| self.status_of(gate) == TargetStatus::Undecided)
     }
 
     /// Returns whether it was recorded before [some metrics were corrected](Metric::was_corrected). Every later run that
@@ -45,19 +54,20 @@ impl Run {
 
     /// Describes the thresholds that were not met, or returns an empty string if there are none.
     pub fn misses(&self) -> String {
-        let describe = |gate: &ThresholdResult| match gate.found {
-            None => gate.to_string(),
-            Some(found) => {
-                let found = self
-                    .resolution
-                    .format_in_sentence(Reading::new(found, gate.at_least), &gate.metric);
-                format!("{} is {found}, expected {}", gate.metric, gate.expected)
-            }
-        };
         self.missed()
             .chain(self.undecided())
-            .map(describe)
+            .map(|gate| self.describe(gate))
             .join("; ")
+    }
+
+    /// Describes a threshold together with the value that this run has measured.
+    pub(super) fn describe(&self, gate: &ThresholdResult) -> String {
+        let Some(found) = gate.found else {
+            return gate.to_string();
+        };
+        let reading = Reading::new(found, gate.at_least);
+        let found = self.resolution.format_in_sentence(reading, &gate.metric);
+        format!("{} is {found}, expected {}", gate.metric, gate.expected)
     }
 
     /// Returns the exact value or the lower bound of the named metric.

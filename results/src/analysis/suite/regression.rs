@@ -18,6 +18,7 @@ use crate::analysis::metrics::{Better, Metric};
 use crate::analysis::statistics::censored::Reading;
 use crate::analysis::statistics::family::FLOOR;
 use crate::analysis::statistics::{mean, median, student, variance};
+use crate::records::conclusion::Outcome;
 use crate::records::suite::{Run, RunOutcome, RunReason};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -55,7 +56,25 @@ pub struct RegressionStatus {
     pub nights: usize,
     /// Approximately the smallest regression that three suite runs detect with 90 % probability. 0.2 means 20 %.
     pub finds: Option<f64>,
+    /// Whether this suite run has not measured the metric, or its values are too noisy to show a regression.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_undecided: bool,
     pub sentence: String,
+}
+
+impl RegressionStatus {
+    pub fn outcome(&self) -> Outcome {
+        if self.since.is_some() {
+            Outcome::Missed
+        } else if self.is_undecided {
+            Outcome::NotJudged
+        } else if self.finds.is_none() {
+            // The history is still too short.
+            Outcome::NotTested
+        } else {
+            Outcome::Passed
+        }
+    }
 }
 
 /// The values of one metric over suite runs. They are logarithms, with the sign chosen so that higher is worse.
@@ -279,6 +298,9 @@ fn evaluate(
         .finds()
         .map(|min| (sign(metric) * min).exp_m1().abs());
     let (usual, count) = (format_level(&series.usual), series.usual.len());
+    let is_measured = (suite_runs.last()).is_some_and(|(suite_run, _)| *suite_run == current);
+    // The first values of a real regression widen the spread too, so they do not count as noise.
+    let is_too_noisy = series.suspect().is_none() && series.finds() > Some(3f64.ln());
     let sentence = match (&since, finds) {
         (Some(since), _) => format!(
             "regressed from {usual} ({}) to {} ({}, since {since})",
@@ -286,10 +308,7 @@ fn evaluate(
             format_level(&series.regressed_values),
             pluralize(series.regressed_values.len(), "suite run")
         ),
-        _ if suite_runs
-            .last()
-            .is_none_or(|(suite_run, _)| *suite_run != current) =>
-        {
+        _ if !is_measured => {
             "not evaluated: no valid planned run measured it in this suite run".to_owned()
         }
         (None, None) => format!(
@@ -302,7 +321,7 @@ fn evaluate(
             format_level(base),
             pluralize(latest.len(), "suite run")
         ),
-        (None, Some(_)) if series.finds() > Some(3f64.ln()) => format!(
+        (None, Some(_)) if is_too_noisy => format!(
             "too noisy to detect even a factor of 3: {usual} over {count} suite runs; increase `repeats`"
         ),
         (None, Some(finds)) => format!(
@@ -322,6 +341,7 @@ fn evaluate(
         usual: (count > 0).then(|| level(&series.usual)),
         nights: count,
         finds,
+        is_undecided: !is_measured || is_too_noisy,
         sentence,
     }
 }

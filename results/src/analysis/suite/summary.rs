@@ -8,6 +8,8 @@ use crate::analysis::explore::FindingStatus;
 use crate::analysis::metrics;
 use crate::analysis::statistics::censored::{self, Reading};
 use crate::analysis::statistics::{median, proportion};
+use crate::records::conclusion::{Conclusion, Status};
+use crate::records::losses::describe_permitted;
 use crate::records::measurement::TargetStatus;
 use crate::records::recorded::Program;
 use crate::records::run_dir::{Result, read_document, write_document};
@@ -34,17 +36,22 @@ pub struct Summary {
     pub started: String,
     pub version: String,
     pub program: Option<Program>,
+    /// The status of `conclusion`.
     pub outcome: Outcome,
     /// The outcome in one sentence.
     pub sentence: String,
-    /// Whether all planned runs were executed or the time budget was used up.
+    pub conclusion: Conclusion,
+    /// Whether it ran to its end, and has left nothing for a resume to do.
     pub finished: bool,
     /// The command that resumes an unfinished suite run.
     pub resume: String,
     pub tests: Vec<TestSummary>,
     pub violations: Vec<Violation>,
-    /// Planned runs that were not executed.
+    /// Planned runs that were not executed. With a time budget, one run of each test is planned.
     pub missing: Vec<Missing>,
+    /// The parts that a merge lacked, or that had not finished, each with the reason.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub incomplete_parts: BTreeMap<String, String>,
     /// Additional remarks, one sentence each.
     pub remarks: Vec<String>,
     /// Change points of metrics over the suite's history. They do not affect the outcome.
@@ -58,7 +65,7 @@ pub struct Summary {
     pub removed: BTreeSet<String>,
 }
 
-/// The outcome of a suite run. The variants are ordered from best to worst.
+/// The outcome of a suite run, or of one of its runs. The variants are ordered from best to worst.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
@@ -67,12 +74,23 @@ pub enum Outcome {
     /// A run was inconclusive, a threshold was undecided, or a planned run was not executed.
     #[default]
     Unknown,
+    /// A run could not be executed. That makes its suite run unknown.
+    Broken,
     /// A threshold was missed.
     Missed,
     /// A violation was found.
     Invalid,
-    /// A run could not be executed.
-    Broken,
+}
+
+impl From<Status> for Outcome {
+    fn from(status: Status) -> Self {
+        match status {
+            Status::Valid => Self::Valid,
+            Status::Unknown => Self::Unknown,
+            Status::Missed => Self::Missed,
+            Status::Invalid => Self::Invalid,
+        }
+    }
 }
 
 /// The results of one test in a suite run. Reruns are excluded, because they are biased toward failing seeds.
@@ -127,6 +145,9 @@ impl Summary {
     pub fn new(plan: &Plan, runs: Vec<Run>, interrupted: bool, remarks: Vec<String>) -> Self {
         let runs = without_superseded(runs);
         let missing = missing(plan, &runs);
+        let needs_retry = |run: &Run| run.needs_retry() && run.because != RunReason::Rerun;
+        let is_complete =
+            missing.is_empty() && plan.incomplete_parts.is_empty() && !runs.iter().any(needs_retry);
         let mut summary = Self {
             name: plan.name.clone(),
             night: plan.night.clone(),
@@ -135,7 +156,8 @@ impl Summary {
             version: plan.version.clone(),
             program: plan.program.clone(),
             resume: plan.resume.clone(),
-            finished: !interrupted && missing.is_empty(),
+            finished: !interrupted && is_complete,
+            incomplete_parts: plan.incomplete_parts.clone(),
             tests: plan.tests.iter().map(|test| tested(test, &runs)).collect(),
             violations: violations(&runs),
             missing,
@@ -143,8 +165,7 @@ impl Summary {
             runs,
             ..Self::default()
         };
-        summary.outcome = summary.worst();
-        summary.sentence = summary.describe();
+        summary.derive_verdict();
         summary
     }
 
@@ -154,7 +175,12 @@ impl Summary {
         let restart = super::trend::restart_remark(self, history);
         self.remarks
             .extend(restart.filter(|remark| !self.remarks.contains(remark)));
-        self.outcome = self.worst();
+        self.derive_verdict();
+    }
+
+    fn derive_verdict(&mut self) {
+        self.conclusion = self.conclude();
+        self.outcome = self.conclusion.status().into();
         self.sentence = self.describe();
     }
 
@@ -174,20 +200,6 @@ impl Summary {
             0 => size,
             reruns => format!("{size} and {}", pluralize(reruns, "rerun")),
         }
-    }
-
-    fn worst(&self) -> Outcome {
-        let regressed = self.regressed().map(|_| Outcome::Missed);
-        let missing = self.missing.iter().map(|_| Outcome::Unknown);
-        // A violation counts even if only a rerun found it.
-        let proved = self.violations.iter().map(|_| Outcome::Invalid);
-        let all = self
-            .original_runs()
-            .map(outcome_of)
-            .chain(regressed)
-            .chain(missing);
-        // Without any run, the outcome is unknown.
-        all.chain(proved).max().unwrap_or_default()
     }
 
     /// Returns the number of runs with this outcome, excluding reruns.
@@ -259,24 +271,48 @@ impl Summary {
             "planned run was not executed",
             "planned runs were not executed",
         );
+        part(
+            (self.watched.iter())
+                .filter(|watch| watch.outcome().status() == Some(Status::Unknown))
+                .count(),
+            "regression threshold was not judged",
+            "regression thresholds were not judged",
+        );
         let all = self.original_runs().count();
-        match (parts.is_empty(), all) {
+        let unrun = self.tests.iter().filter(|test| test.runs == 0).count();
+        if all > 0 {
+            part(unrun, "test never ran", "tests never ran");
+        }
+        part(
+            self.incomplete_parts.len(),
+            "part is missing or unfinished",
+            "parts are missing or unfinished",
+        );
+        if all == 0 {
+            parts.clear();
+        } else if parts.is_empty() && !self.finished {
+            parts.push("all are valid so far, but the suite run has not finished".to_owned());
+        }
+        let sentence = match (parts.is_empty(), all) {
             (true, 0) => "no run was executed".to_owned(),
             (true, 1) => "the only run is valid and met its thresholds".to_owned(),
             (true, _) => format!("all {all} runs are valid and met their thresholds"),
             (false, 1) => format!("of 1 run: {}", parts.join(", ")),
             (false, _) => format!("of {all} runs: {}", parts.join(", ")),
+        };
+        match self.original_runs().map(|run| run.permitted_losses).sum() {
+            0 => sentence,
+            lost => format!("{sentence}; {}", describe_permitted(lost)),
         }
     }
 }
 
-/// Removes the broken runs that were retried when the suite run was resumed.
+/// Removes the runs that were retried when the suite run was resumed.
 fn without_superseded(runs: Vec<Run>) -> Vec<Run> {
-    let key = |run: &Run| (run.test.clone(), run.seed, run.because);
     let superseded = |at: usize, run: &Run| {
-        run.ended == RunOutcome::Broken
+        run.needs_retry()
             && run.because != RunReason::Rerun
-            && runs[at + 1..].iter().any(|later| key(later) == key(run))
+            && runs[at + 1..].iter().any(|later| later.is_same_as(run))
     };
     let without_superseded = (0..).zip(&runs).filter(|(at, run)| !superseded(*at, run));
     without_superseded.map(|(_, run)| run.clone()).collect()
@@ -290,7 +326,7 @@ pub fn outcome_of(run: &Run) -> Outcome {
         RunOutcome::Unknown => Outcome::Unknown,
         RunOutcome::Broken => Outcome::Broken,
     };
-    let thresholds = run.gates.iter().map(|gate| match gate.status() {
+    let thresholds = run.gates.iter().map(|gate| match run.status_of(gate) {
         TargetStatus::Met => Outcome::Valid,
         TargetStatus::Undecided => Outcome::Unknown,
         TargetStatus::Missed => Outcome::Missed,
@@ -299,19 +335,20 @@ pub fn outcome_of(run: &Run) -> Outcome {
 }
 
 fn missing(plan: &Plan, runs: &[Run]) -> Vec<Missing> {
-    // With a time budget, there is no fixed set of runs that could be missing.
-    if plan.budget_s.is_some() {
-        return Vec::new();
-    }
+    // A time budget chooses its own seeds, so any run of a test will do.
+    let has_budget = plan.budget_s.is_some();
     let completed = |expected: &Missing| {
-        let same = |run: &Run| {
-            (&run.test, run.seed, run.because) == (&expected.test, expected.seed, expected.because)
-        };
-        runs.iter().any(same)
+        let is_any_seed = has_budget && expected.because == RunReason::Planned;
+        runs.iter().any(|run| {
+            (&run.test, run.because) == (&expected.test, expected.because)
+                && (is_any_seed || run.seed == expected.seed)
+        })
     };
+    let max_seeds = if has_budget { 1 } else { usize::MAX };
     let planned = plan.tests.iter().flat_map(|test| {
         let corpus = test.corpus.iter().map(|seed| (RunReason::Corpus, *seed));
-        let seeds = corpus.chain(test.seeds.iter().map(|seed| (RunReason::Planned, *seed)));
+        let seeds = test.seeds.iter().take(max_seeds);
+        let seeds = corpus.chain(seeds.map(|seed| (RunReason::Planned, *seed)));
         seeds.map(|(because, seed)| Missing {
             test: test.name.clone(),
             seed,
@@ -365,9 +402,7 @@ fn violations(runs: &[Run]) -> Vec<Violation> {
         let invalid = run.ended == RunOutcome::Invalid;
         match known {
             // A rerun that could not be executed says nothing about the failure rate.
-            Some(violation)
-                if run.because == RunReason::Rerun && run.ended != RunOutcome::Broken =>
-            {
+            Some(violation) if run.because == RunReason::Rerun && !run.needs_retry() => {
                 violation.reruns += 1;
                 violation.failed_again += u32::from(invalid);
             }
@@ -456,11 +491,13 @@ impl SuiteRunDir {
     /// Reads `results.json`, or returns `None` if it does not exist yet.
     pub fn read_results(&self) -> Result<Option<Summary>> {
         let path = self.results();
-        if path.exists() {
-            read_document(&path).map(Some)
-        } else {
-            Ok(None)
+        if !path.exists() {
+            return Ok(None);
         }
+        // The verdict follows from the other fields, also in the results of releases that stored no conclusion.
+        let mut summary: Summary = read_document(&path)?;
+        summary.derive_verdict();
+        Ok(Some(summary))
     }
 }
 

@@ -36,6 +36,12 @@ pub struct Plan {
     pub budget_s: Option<u64>,
     /// How often a seed that found a violation is rerun.
     pub reruns: u32,
+    /// The part of the suite that it runs, such as `2/8`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub part: Option<String>,
+    /// If it was merged from parts: those that are missing or unfinished, each with the reason.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub incomplete_parts: BTreeMap<String, String>,
     pub tests: Vec<Test>,
 }
 
@@ -98,6 +104,36 @@ pub struct Run {
     /// comparable.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub load: String,
+    /// Number of acknowledged writes that a valid run has lost, as the store permits.
+    #[serde(skip_serializing_if = "crate::records::recorded::is_zero")]
+    pub permitted_losses: u64,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub bounds: crate::records::losses::Bounds,
+}
+
+impl Run {
+    /// Returns whether it says nothing about the store, because it could not be executed or its machine failed. A resume
+    /// repeats such a run.
+    pub fn needs_retry(&self) -> bool {
+        // No failure of the machine excuses a lost write.
+        let has_lost_too_much = self
+            .gates
+            .iter()
+            .any(|gate| gate.metric.starts_with("rpo.") && gate.found.is_some() && !gate.passed);
+        match self.ended {
+            RunOutcome::Broken => true,
+            // A valid run has a blame only if it has not met its thresholds.
+            RunOutcome::Valid | RunOutcome::Unknown => {
+                self.blame == Some(Blame::Machine) && !has_lost_too_much
+            }
+            RunOutcome::Invalid => false,
+        }
+    }
+
+    /// Returns whether both are runs of one test with the same seed, for the same reason.
+    pub fn is_same_as(&self, other: &Run) -> bool {
+        (&self.test, self.seed, self.because) == (&other.test, other.seed, other.because)
+    }
 }
 
 /// The likely cause of a failure, and thus where to look first.

@@ -5,8 +5,8 @@
 use super::{Commands, Phase, finding};
 use crate::amounts::pluralize;
 use crate::analysis::explore::Summary;
+use crate::records::conclusion::{Outcome, Subject};
 use crate::report::junit::{Case, Document, Problem, Severity};
-use checker::Validity;
 use std::path::Path;
 
 /// Returns the JUnit file of the exploration in `directory`.
@@ -63,16 +63,22 @@ pub fn junit(summary: &Summary, directory: &Path) -> String {
     let statuses = super::statuses(summary, directory);
     let others = statuses.iter().filter(|status| !status.state.is_failure());
     cases.extend(others.map(|status| crate::report::findings::case(&class, status)));
-    if summary.valid == Validity::Unknown {
-        cases.push(case("verdict", Some(Severity::Error), &summary.reason));
-    }
-    if !exploration.finished {
-        let advice = format!("resume it with: {}", commands.resume());
-        cases.push(case(
-            "the exploration finished",
-            Some(Severity::Error),
-            &advice,
-        ));
+    for item in &summary.conclusion.items {
+        match (item.subject, item.outcome) {
+            (Subject::Finding, _) | (_, Outcome::Passed | Outcome::Violated) => {}
+            (Subject::Run, _) => {
+                let advice = format!("resume it with: {}", commands.resume());
+                let name = "the exploration finished";
+                cases.push(case(name, Some(Severity::Error), &advice));
+            }
+            (Subject::Check, Outcome::NotJudged) => {
+                cases.push(case("verdict", Some(Severity::Error), &item.reason));
+            }
+            _ => cases.push(Case {
+                class: format!("{class}.{}", item.subject),
+                ..item.into()
+            }),
+        }
     }
     Document {
         name: exploration.name.clone(),

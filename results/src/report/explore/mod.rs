@@ -151,12 +151,9 @@ pub fn statuses(summary: &Summary, directory: &Path) -> Vec<FindingStatus> {
     statuses
 }
 
-/// Returns the verdict to display. An unfinished exploration is never shown as passed.
+/// Returns the verdict to display.
 pub(crate) fn verdict(summary: &Summary) -> (Tone, String) {
-    match summary.valid {
-        Validity::Valid if !summary.exploration.finished => (Tone::Doubt, "valid so far".into()),
-        valid => (valid.into(), valid.to_string()),
-    }
+    summary.conclusion.status().badge()
 }
 
 /// Builds command lines with the current path of the directory, which may have been moved since the exploration ran.
@@ -257,14 +254,7 @@ fn facts(summary: &Summary) -> Facts {
         .with("injections", injections)
         .with("crash points", points)
         .with_any("functions", functions::share(summary))
-        .with_any(
-            "RPO",
-            summary
-                .rounds
-                .iter()
-                .filter_map(|round| round.losses.clone())
-                .reduce(crate::PermittedLosses::merge),
-        )
+        .with_any("RPO", summary.permitted_losses())
         .with_any("machine", time::machine_use(summary))
         .with_any("other faults", unless_empty(other_faults.join(", ")))
         .with_any(

@@ -105,7 +105,10 @@ fn an_unfinished_exploration_does_not_look_passed() {
         ..header()
     });
     let resume = "resume: shakedown explore 'my runs/x' --binary /bin/store";
-    assert_has(&terminal(&summary), &["VALID SO FAR", resume]);
+    assert_has(
+        &terminal(&summary),
+        &["UNKNOWN: not finished; so far, no violation", resume],
+    );
     assert_has(&junit(&summary, directory()), &["errors=\"1\""]);
 }
 

@@ -37,6 +37,10 @@ pub(super) fn check(name: &str) -> Option<&'static str> {
 /// Returns the reason why a gate exists, or `None` for an unknown name.
 pub(super) fn gate(name: &str) -> Option<&'static str> {
     Some(match name {
+        "completed" => "A run that was stopped early has not tested what it was asked to.",
+        "no-fault-skipped" => {
+            "A fault that was asked for and never injected has not been survived."
+        }
         "enough-operations" => "A run with too few successful operations is inconclusive.",
         "faults-injected" => {
             "If no requested fault takes effect, the run does not test fault tolerance."

@@ -15,6 +15,7 @@ mod times;
 use crate::amounts::{count, duration, optional, percent, pluralize};
 use crate::analysis::measure::{Lane, Pacing, Quantiles, Results, STALLED};
 use crate::analysis::metrics::Metric;
+use crate::records::conclusion::Outcome;
 use crate::report::document::{
     Block, Document, Facts, KeyMetric, Rows, Section, Text, code, footer, texts,
 };
@@ -60,14 +61,14 @@ pub fn document(results: &Results, plots: &Plots, spec: &str) -> Document {
         Some(circumstances(results, spec)),
     ];
     let faults = crate::amounts::listed(&results.nemesis).unwrap_or("no faults".into());
-    let conclusions = std::iter::once(&results.reason).chain(&run.remarks);
+    let conclusions = std::iter::once(results.first_line()).chain(run.remarks.iter().cloned());
     let start_note = match run.started.as_str() {
         "" => String::new(),
         started => format!(", run started {started}"),
     };
     Document {
         title: format!("{} {} seed {}", results.system, run.name, results.seed),
-        verdict: Some((results.valid.into(), results.valid.to_string())),
+        verdict: Some(results.conclusion.status().badge()),
         heading: format!("{} under {faults}", results.system).into(),
         said: texts(conclusions),
         facts: facts(results),
@@ -336,7 +337,9 @@ fn availability(results: &Results) -> Section {
 
 /// Lists what the run did not test, so that the absence of a failure is not mistaken for evidence.
 fn not_exercised(results: &Results) -> Section {
-    let left_out = &results.run.not_exercised;
+    let bounds = results.conclusion.with_outcome(Outcome::NotTested);
+    let bounds = bounds.map(|item| format!("The declared bound, {}: {}.", item.name, item.reason));
+    let left_out = &Vec::from_iter(bounds.chain(results.run.not_exercised.iter().cloned()));
     let section = Section::new("not-exercised", "Not exercised");
     if left_out.is_empty() {
         section.push_detail("The run exercised everything that shakedown tracks.")

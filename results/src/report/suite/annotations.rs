@@ -4,6 +4,7 @@
 use crate::explore::FindingStatus;
 use crate::report::findings;
 use crate::suite::{Outcome, Summary};
+use itertools::Itertools;
 use text::shown::annotation;
 
 /// Returns the workflow commands, one per line.
@@ -28,6 +29,17 @@ pub fn render_with(summary: &Summary, findings: &[FindingStatus]) -> String {
         };
         let title = format!("{}: {what} {}", summary.name, failure.test);
         text += &annotation(level, &title, &failure.lines());
+    }
+    for test in summary.missing.iter().map(|run| &run.test).unique() {
+        let title = format!("{}: not executed: {test}", summary.name);
+        text += &annotation("warning", &title, "a planned run was not executed");
+    }
+    for item in summary.conclude_whole().items {
+        let title = format!(
+            "{}: not judged: {} {}",
+            summary.name, item.subject, item.name
+        );
+        text += &annotation("warning", &title, &item.reason);
     }
     for shift in summary.shifts.iter().filter(|shift| shift.worse) {
         let title = format!("{}: {} became worse", summary.name, shift.metric);

@@ -5,6 +5,7 @@ use super::Links;
 use crate::amounts::duration;
 use crate::analysis::metrics::{self, Metric};
 use crate::explore::FindingStatus;
+use crate::records::conclusion;
 use crate::report::document::{
     Block, Card, Document, Facts, Rows, Section, Text, Tone, bad, below, footer, good, strong,
     texts,
@@ -25,17 +26,14 @@ pub fn document(summary: &Summary, trends: Option<&[Trend]>) -> Document {
 fn tone(outcome: Outcome) -> Tone {
     match outcome {
         Outcome::Valid => Tone::Good,
-        Outcome::Unknown => Tone::Doubt,
-        Outcome::Missed | Outcome::Invalid | Outcome::Broken => Tone::Bad,
+        Outcome::Unknown | Outcome::Broken => Tone::Doubt,
+        Outcome::Missed | Outcome::Invalid => Tone::Bad,
     }
 }
 
-/// Returns the verdict to display. An unfinished suite run is never shown as passing.
+/// Returns the verdict to display.
 pub(crate) fn verdict(summary: &Summary) -> (Tone, String) {
-    match summary.outcome {
-        Outcome::Valid if !summary.finished => (Tone::Doubt, "valid so far".into()),
-        outcome => (tone(outcome), outcome.to_string()),
-    }
+    summary.conclusion.status().badge()
 }
 
 /// Like [`document`], with the findings of the suite run's explorations, and with links for another place.
@@ -82,7 +80,7 @@ pub fn document_with(
         listed("missed", "Thresholds missed", Outcome::Missed),
         listed("broken", "Could not be executed", Outcome::Broken),
         listed("unknown", "Inconclusive", Outcome::Unknown),
-        missing(summary),
+        not_judged(summary),
         tests(summary),
         watched(summary),
         trend_section(summary, trends),
@@ -172,19 +170,27 @@ pub(super) fn card(summary: &Summary, failure: &TestFailure, links: Links) -> Ca
     }
 }
 
-/// Lists the `no regression` thresholds that have not regressed. The others are among the missed thresholds.
+/// Lists the `no regression` thresholds that have not failed. The others are among the failures.
 fn watched(summary: &Summary) -> Section {
-    let watched = summary.watched.iter().filter(|watch| watch.since.is_none());
+    let watched = summary.watched.iter();
+    let watched = watched.filter(|watch| watch.since.is_none() && !watch.is_undecided);
     let lines = watched
         .map(|watch| strong(&watch.test) + format!(", {}: {}", watch.metric, watch.sentence));
     Section::new("watched", "Compared with earlier suite runs").push(Block::List(lines.collect()))
 }
 
-fn missing(summary: &Summary) -> Section {
+/// Lists the parts and the runs that are missing, and the bounds that were not tested. Other sections have the rest of the conclusion.
+fn not_judged(summary: &Summary) -> Section {
+    let parts = summary.incomplete_parts.iter();
+    let parts = parts.map(|(part, why)| format!("part {part}: {why}"));
     let runs = summary.missing.iter();
-    let runs = runs.map(|run| format!("{}, seed {}", run.test, run.seed).into());
-    Section::new("missing", "Not executed because the suite run ended early")
-        .push(Block::List(runs.collect()))
+    let runs = runs.map(|run| format!("{}, seed {}: not executed", run.test, run.seed));
+    let bounds = summary
+        .conclusion
+        .with_outcome(conclusion::Outcome::NotTested);
+    let bounds = bounds.filter(|item| item.subject == conclusion::Subject::Bound);
+    let lines = parts.chain(runs).chain(bounds.map(ToString::to_string));
+    Section::new("missing", "Not judged").push(Block::List(texts(lines)))
 }
 
 /// The metrics that are shown whenever they were measured, because stores are commonly compared by them.
@@ -329,8 +335,8 @@ fn runs(summary: &Summary, links: Links) -> Section {
 }
 
 fn method() -> Section {
-    Section::new("method", "Method").explain("The worst run determines the outcome. From worst to best, these are: a run that could not be executed, a violation, \
-    a missed threshold, and an inconclusive run. A metric that a run did not measure misses its threshold. A seed that \
+    Section::new("method", "Method").explain("The worst run determines the outcome. From worst to best, these are: a violation, a missed threshold, \
+    and anything that was not judged. That includes a test that did not run, and a threshold on a metric that was not measured. A seed that \
     found a violation is rerun to estimate its failure rate, with a Clopper-Pearson interval; passing reruns do not change \
     the outcome. A trend has one value per suite run, the median of the test's planned runs. A change point must be at \
     least 2 % and pass Pettitt's test, at 5 % for all series on the page together but no stricter than 1 in 1,000 each. \

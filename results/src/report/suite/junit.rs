@@ -1,10 +1,11 @@
 //! The `junit.xml` of a suite run. It has one test case per test, with a stable name so that CI servers can track it.
 //!
-//! Violations and missed thresholds are failures. An inconclusive or broken run is an error, not a skipped test,
-//! because CI servers show skipped tests as passing. A test is skipped if some of its runs were not executed, and an
-//! unfinished suite run gets an additional test case with an error.
+//! Violations and missed thresholds are failures. Whatever was not judged is an error, not a skipped test,
+//! because CI servers show skipped tests as passing. A missing part and an unfinished suite run each get an additional
+//! test case with an error.
 
 use crate::explore::FindingStatus;
+use crate::records::conclusion::{self, Status, Subject};
 use crate::report::findings;
 use crate::report::junit::{Case, Document, Problem, Severity};
 use crate::suite::failures::TestFailure;
@@ -25,20 +26,28 @@ pub fn render_with(summary: &Summary, findings: &[FindingStatus]) -> String {
         .tests
         .iter()
         .map(|test| case(summary, test, &failures));
-    let unfinished = (!summary.finished).then(|| Case {
-        class: summary.name.clone(),
-        name: "the suite run finished".into(),
-        seconds: None,
-        problem: Some(Problem {
-            severity: Severity::Error,
-            kind: "unfinished",
-            message: format!(
-                "suite run {} did not finish; resume with: {}",
-                summary.night, summary.resume
+    let of_whole = summary.conclude_whole().items.into_iter();
+    let unfinished = of_whole.map(|item| {
+        let (name, message) = match item.subject {
+            Subject::Part => (format!("part {}", item.name), item.reason),
+            _ if summary.resume.is_empty() => ("the suite run finished".into(), item.reason),
+            _ => (
+                "the suite run finished".into(),
+                format!("{}; resume with: {}", item.reason, summary.resume),
             ),
-            text: String::new(),
-        }),
-        output: summary.remarks.join("\n"),
+        };
+        Case {
+            class: summary.name.clone(),
+            name,
+            seconds: None,
+            problem: Some(Problem {
+                severity: Severity::Error,
+                kind: "unfinished",
+                message,
+                text: String::new(),
+            }),
+            output: summary.remarks.join("\n"),
+        }
     });
     Document {
         name: summary.name.clone(),
@@ -65,27 +74,25 @@ fn case(summary: &Summary, test: &TestSummary, failures: &[TestFailure]) -> Case
         .iter()
         .filter(|failure| failure.test == test.name)
         .collect();
-    let failed = failures.first().map(|worst| {
-        let (severity, kind) = match worst.outcome {
-            Outcome::Invalid => (Severity::Failure, "violation"),
-            Outcome::Missed => (Severity::Failure, "threshold"),
-            Outcome::Broken => (Severity::Error, "broken"),
-            Outcome::Unknown | Outcome::Valid => (Severity::Error, "unknown"),
+    let conclusion = summary.conclude_test(&test.name);
+    let problem = conclusion.decisive().map(|item| {
+        let is_broken = (failures.first()).is_some_and(|worst| worst.outcome == Outcome::Broken);
+        let (severity, kind) = match conclusion.status() {
+            Status::Invalid => (Severity::Failure, "violation"),
+            Status::Missed => (Severity::Failure, "threshold"),
+            Status::Unknown | Status::Valid if is_broken => (Severity::Error, "broken"),
+            Status::Unknown | Status::Valid => (Severity::Error, "unknown"),
         };
-        let text = failures.iter().map(|failure| failure.lines()).join("\n\n");
         Problem {
             severity,
             kind,
-            message: worst.to_string(),
-            text,
+            message: (failures.first()).map_or(item.reason.clone(), ToString::to_string),
+            text: failures.iter().map(|failure| failure.lines()).join("\n\n"),
         }
     });
-    let skipped = (test.runs == 0 || missing().next().is_some()).then(|| Problem {
-        severity: Severity::Skipped,
-        kind: "",
-        message: "the suite run ended before all runs of this test were executed".into(),
-        text: String::new(),
-    });
+    let remarks = (conclusion.with_outcome(conclusion::Outcome::Tolerated))
+        .chain(conclusion.with_outcome(conclusion::Outcome::NotTested))
+        .map(ToString::to_string);
     let executed = runs().map(|run| {
         let before = if run.because == RunReason::Corpus {
             " (failed before)"
@@ -99,8 +106,8 @@ fn case(summary: &Summary, test: &TestSummary, failures: &[TestFailure]) -> Case
         class: format!("{}.{}", summary.name, test.name),
         name: test.name.clone(),
         seconds: runs().map(|run| run.took_s).reduce(|a, b| a + b),
-        problem: failed.or(skipped),
-        output: Vec::from_iter(seeds).join("\n"),
+        problem,
+        output: remarks.chain(seeds).join("\n"),
     }
 }
 
@@ -151,7 +158,7 @@ mod tests {
     fn violations_and_missed_thresholds_fail_and_unknown_is_an_error() {
         let xml = render(&suite_run());
         assert!(
-            xml.contains("tests=\"6\" failures=\"2\" errors=\"3\" skipped=\"1\" time=\"62.500\""),
+            xml.contains("tests=\"6\" failures=\"2\" errors=\"4\" skipped=\"0\" time=\"62.500\""),
             "{xml}"
         );
         crate::report::junit::tests::assert_matches_schema(&xml);
@@ -162,7 +169,7 @@ mod tests {
         assert!(xml.contains("<failure type=\"threshold\" message=\"[store] rto.steady_p95 is 6.10 s, expected &lt; 5s\">"), "{xml}");
         assert!(xml.contains("<error type=\"unknown\""));
         assert!(xml.contains("<error type=\"broken\""));
-        assert!(xml.contains("name=\"e\">\n      <skipped"));
+        assert!(xml.contains("name=\"e\">\n      <error"));
         assert!(xml.contains("<error type=\"unfinished\""));
         assert!(xml.contains("classname=\"nightly.a\" name=\"a\" "));
         assert_eq!(xml.matches("<testcase").count(), 6);

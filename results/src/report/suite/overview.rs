@@ -113,7 +113,8 @@ pub fn document_with(
             .with("executed", summary.size())
             .with_any("program", summary.program.as_ref()),
         commands: Vec::from_iter(
-            (!summary.finished).then(|| ("resume with", summary.resume.clone())),
+            (!summary.finished && !summary.resume.is_empty())
+                .then(|| ("resume with", summary.resume.clone())),
         ),
         sections: vec![
             findings_section(with_findings.unwrap_or(summary), findings, links),

@@ -89,7 +89,11 @@ fn the_worst_run_determines_the_outcome() {
             run_with(RunOutcome::Invalid),
             run_with(RunOutcome::Broken)
         ]),
-        Outcome::Broken
+        Outcome::Invalid
+    );
+    assert_eq!(
+        outcome(vec![run_with(RunOutcome::Broken)]),
+        Outcome::Unknown
     );
     assert_eq!(outcome(Vec::new()), Outcome::Unknown);
 }
@@ -186,5 +190,6 @@ fn a_broken_run_is_superseded_by_its_retry() {
     let summary = Summary::new(&plan(&[("a", &[1, 2])]), runs, false, Vec::new());
     assert_eq!(summary.count(RunOutcome::Broken), 1);
     assert_eq!(summary.original_runs().count(), 2);
-    assert_eq!(summary.outcome, Outcome::Broken);
+    assert_eq!(summary.outcome, Outcome::Unknown);
+    assert!(!summary.finished);
 }
