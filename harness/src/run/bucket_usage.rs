@@ -10,6 +10,10 @@ use systems::System;
 pub(super) fn start(system: &dyn System) -> impl FnOnce(&RunDir) -> Result<()> + use<> {
     let began = Instant::now();
     let measured = systems::internal::bucket(system).map(|bucket| (bucket.usage(), bucket));
+    if let Some((_, bucket)) = &measured {
+        // The uploads of the prefill do not count.
+        bucket.take_longest_upload();
+    }
     move |directory| {
         let Some((before, bucket)) = measured else {
             return Ok(());
@@ -21,6 +25,7 @@ pub(super) fn start(system: &dyn System) -> impl FnOnce(&RunDir) -> Result<()> +
             other_requests: after.other_requests - before.other_requests,
             uploaded_bytes: after.uploaded_bytes - before.uploaded_bytes,
             stored_bytes: after.stored_bytes,
+            longest_upload_s: bucket.take_longest_upload().map(|time| time.as_secs_f64()),
         };
         Ok(Lines::open(directory.path().join(BucketUsage::FILE))?.append(&usage)?)
     }

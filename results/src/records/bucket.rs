@@ -15,6 +15,9 @@ pub struct BucketUsage {
     pub uploaded_bytes: u64,
     /// The size of all objects at the end of the load.
     pub stored_bytes: u64,
+    /// The duration of the slowest upload during the load.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub longest_upload_s: Option<f64>,
 }
 
 impl BucketUsage {

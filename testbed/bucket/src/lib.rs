@@ -102,6 +102,7 @@ struct State {
     outage: Option<Outage>,
     affected_by_outage: u64,
     usage: Usage,
+    longest_upload: Option<Duration>,
     limitations: BTreeSet<String>,
     log: Option<File>,
 }
@@ -116,6 +117,7 @@ impl Bucket {
             outage: None,
             affected_by_outage: 0,
             usage: Usage::default(),
+            longest_upload: None,
             limitations: BTreeSet::new(),
             log: options.log.as_ref().map(File::create).transpose()?,
         };
@@ -227,6 +229,11 @@ impl Bucket {
             stored_bytes: state.objects.stored_bytes(),
             ..state.usage
         }
+    }
+
+    /// Returns the longest time from the start of a successful upload to its response, among those since the last call.
+    pub fn take_longest_upload(&self) -> Option<Duration> {
+        self.shared.state.lock().longest_upload.take()
     }
 
     /// Describes the requests that were refused only because this endpoint is not the real S3.

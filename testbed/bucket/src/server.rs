@@ -92,6 +92,7 @@ impl Shared {
         request: axum::extract::Request,
         connection: &Connection,
     ) -> Result<axum::response::Response> {
+        let start = std::time::Instant::now();
         let (head, body) = request.into_parts();
         let (body, _reserved) = self.receive(body).await?;
         let request = Request::parse(head, body)?;
@@ -128,6 +129,10 @@ impl Shared {
             response.body.len()
         })
         .await;
+        if request.is_write() && !request.body.is_empty() && response.status.is_success() {
+            let longest = &mut self.state.lock().longest_upload;
+            *longest = (*longest).max(Some(start.elapsed()));
+        }
         if matches!(fault, Some(RequestFault::Reset | RequestFault::LateEffect)) {
             return Ok(connection.reset());
         }

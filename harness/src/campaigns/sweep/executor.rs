@@ -221,6 +221,8 @@ impl RunExecutor {
             if let Some(CellRecord { repeat, .. }) = record {
                 repeat.again = checked.recorded.run.repeat.clone();
                 repeat.run = relative.display().to_string();
+                repeat.cost.longest_upload_s =
+                    results::BucketUsage::read(directory).and_then(|usage| usage.longest_upload_s);
                 if segment.point.cell.backup_interval_s().is_some() {
                     repeat.count_backups(&checked.results);
                 }

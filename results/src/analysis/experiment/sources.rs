@@ -117,7 +117,7 @@ impl Experiment {
             trials: store.lines()?,
             ..store.header()?
         };
-        experiment.supersede_synced_power_losses();
+        experiment.correct_unrecorded_definitions();
         experiment.earlier_trials = experiment.trials.len();
         Ok(Some(experiment))
     }
@@ -444,6 +444,10 @@ fn rpo(cell: &sweep::Cell, repeat: &Repeat) -> Option<Measurement> {
         // The worst moment is just before the next backup has finished. Backups cannot overlap.
         (Scenario::LoseEverything, Some(interval_s), _) => {
             checkpoint_s.map(|backup_s| interval_s.max(backup_s) + backup_s)
+        }
+        // The same holds for uploads.
+        (Scenario::LoseEverything, None, Some(Durability::WithinSeconds(interval_s))) => {
+            (repeat.cost.longest_upload_s).map(|upload_s| interval_s.max(upload_s) + upload_s)
         }
         (_, _, Some(Durability::WithinSeconds(seconds))) => Some(seconds),
         // A checkpoint holds the state at the time when it started.

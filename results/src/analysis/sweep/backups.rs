@@ -26,6 +26,8 @@ pub(crate) struct BackupCell<'a> {
     /// Means over all backups with these settings.
     pub backup_bytes: Option<f64>,
     pub backup_ms: Option<f64>,
+    /// The duration of the slowest upload in the runs with a loss.
+    longest_upload_s: Option<f64>,
     /// The usage of the bucket in a run without faults.
     pub bucket: Option<BucketUsage>,
 }
@@ -133,6 +135,9 @@ impl<'a> BackupCell<'a> {
             cell,
             interval_s: sweep.restore_interval_s(cell)?,
             bucket,
+            longest_upload_s: (sweep.repeats_of(cell.number))
+                .filter_map(|run| run.cost.longest_upload_s)
+                .reduce(f64::max),
             lost: runs.map(|run| (run.lost, run.lost_seconds)).collect(),
 
             phases_ms: RESTORE_PHASES.map(|name| mean(&Vec::from_iter(phase(name)))),
@@ -151,7 +156,7 @@ impl<'a> BackupCell<'a> {
         Some(self.interval_s.max(self.backup_ms? / 1e3))
     }
 
-    /// Returns the worst-case RPO: that of a loss just before the next backup has finished, or before the next upload. A few losses at random
+    /// Returns the worst-case RPO: that of a loss just before the next backup or upload has finished. A few losses at random
     /// times usually underestimate it.
     pub fn worst_rpo_s(&self) -> Option<f64> {
         let worst_observed = self
@@ -161,7 +166,10 @@ impl<'a> BackupCell<'a> {
             .reduce(f64::max)?;
         let bound = match (self.cell.backup_interval_s(), self.cell.durability) {
             (Some(_), _) => self.period_s()? + self.backup_ms? / 1e3,
-            (None, Some(Durability::WithinSeconds(seconds))) => seconds,
+            (None, Some(Durability::WithinSeconds(seconds))) => {
+                let upload_s = self.longest_upload_s?;
+                seconds.max(upload_s) + upload_s
+            }
             // Without a bound, a loss at a random time says too little.
             (None, _) if worst_observed > 0.0 => return None,
             (None, _) => 0.0,

@@ -253,6 +253,7 @@ fn cost(recorded: &Recorded, results: &Results) -> Cost {
     let (entries, entries_per_s) = rate(before, load_samples()).unwrap_or_default();
     Cost {
         written_bytes: None,
+        longest_upload_s: None,
         entries_per_s,
         entries,
         p50_ms: operations.map(|quantiles| quantiles.p50_ms),

@@ -113,6 +113,7 @@ impl Synthetic {
             recoveries,
             cost: Cost {
                 written_bytes: None,
+                longest_upload_s: None,
                 entries_per_s: noisy(WRITES_PER_S * (1.0 - share.min(0.6))),
                 entries: 100_000,
                 p50_ms: Some(noisy(4.0)),

@@ -223,6 +223,9 @@ pub struct Cost {
     /// Bytes that all servers wrote to disk, according to the kernel.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub written_bytes: Option<u64>,
+    /// The duration of the run's slowest upload to its bucket.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub longest_upload_s: Option<f64>,
 }
 
 /// The parameters of the predictions, measured in separate runs before the cells. One that could not be measured is

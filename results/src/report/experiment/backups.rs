@@ -12,8 +12,8 @@ use std::collections::BTreeMap;
 const BACKUP_METHOD: &str = "Each run loses everything once, at a random age of its newest backup. The worst case is a loss just before the next \
          backup has finished: the interval plus the mean duration of a backup. The RPO target applies to that case. RTO runs from the \
          loss to the first successful write, and includes the planned wait before the restore.";
-const BUCKET_METHOD: &str = "Each run loses all disks once, at a random moment. The worst case is the largest loss, or the interval between \
-         uploads if that is longer. The RPO target applies to that case. RTO runs from the start on an empty disk to the first successful request.";
+const BUCKET_METHOD: &str = "Each run loses all disks once, at a random moment. The worst case is a loss just before the next upload has \
+         finished: the interval plus the slowest upload, or the largest loss if that is longer. The RPO target applies to that case. RTO runs from the start on an empty disk to the first successful request.";
 
 /// `buckets` has the usage of each run that had a bucket, by its directory. Any other sweep gets no section.
 pub fn backup_sections(sweep: &Sweep, buckets: &BTreeMap<String, BucketUsage>) -> Vec<Section> {
