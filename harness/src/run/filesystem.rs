@@ -5,10 +5,11 @@ use crate::exit::{Failure, Result};
 use crate::spec::TestSpec;
 use nemesis::Kind;
 use systems::System;
+use testbed::disk::Filesystem;
 
-/// Rejects a `filesystem` if the system simulates power losses itself.
+/// Rejects the level `posix` if the system simulates power losses itself.
 pub fn check(spec: &TestSpec, system: &dyn System) -> Result<()> {
-    if spec.filesystem.is_some() && system.guarantees().kill_loses_unsynced {
+    if spec.filesystem == Some(Filesystem::Posix) && system.guarantees().kill_loses_unsynced {
         return Err(Failure::usage(format!(
             "filesystem: {} is set to simulate power losses itself, so the simulated disk cannot undo its directory operations. Remove that \
              setting or `filesystem`",
@@ -18,9 +19,9 @@ pub fn check(spec: &TestSpec, system: &dyn System) -> Result<()> {
     Ok(())
 }
 
-/// Returns a warning if the spec has a `filesystem` that none of these faults uses.
+/// Returns a warning if the spec asks for a stricter level than the default, and none of these faults uses it.
 pub fn unused(spec: &TestSpec, kinds: &[Kind]) -> Option<&'static str> {
-    (spec.filesystem.is_some() && !kinds.contains(&Kind::PowerLoss))
+    (spec.filesystem == Some(Filesystem::Posix) && !kinds.contains(&Kind::PowerLoss))
         .then_some("filesystem: this has no effect without the fault power-loss")
 }
 

@@ -61,6 +61,7 @@ fn the_documented_defaults_are_those_of_the_code() {
         ) {
             (_, Some(value)) => format_value(value),
             ("overlap", None) => "1".into(),
+            ("filesystem", None) => "ordered".into(),
             ("schedule" | "load", None) => "[]".into(),
             ("compare_replicas", None) => "true".into(),
             ("bulk_writes" | "fail_fast" | "strict_logs" | "upgrade_once", None) => "false".into(),

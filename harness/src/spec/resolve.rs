@@ -9,6 +9,7 @@ use crate::exit::{Failure, Result};
 use serde::{Deserialize, Serialize};
 use serde_yaml::{Mapping, Value};
 use std::path::Path;
+use testbed::disk::Filesystem;
 
 /// A field whose default is adapted to the store, or to an exploration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -148,9 +149,13 @@ pub(crate) fn is_resolved(fields: &Mapping) -> bool {
     fields.contains_key("spec") || ALWAYS_WRITTEN.iter().all(|name| fields.contains_key(name))
 }
 
-/// Returns the `defaults` of a system's description, except for the fields that are given.
+/// Returns the `defaults` of a system's description and the default file system, except for the fields that are given.
 fn store_defaults(system: &str, given: &Mapping) -> Result<Mapping> {
     let mut defaults = Mapping::new();
+    // This is not the default of the field itself, because a stored spec without it must repeat as it ran.
+    if !given.contains_key("filesystem") {
+        defaults.insert("filesystem".into(), Filesystem::Ordered.name().into());
+    }
     // An invalid system is reported later, when the run is validated.
     let Ok(Some(description)) = systems::registry::described(system) else {
         return Ok(defaults);
@@ -210,6 +215,26 @@ mod tests {
             (5, Some(1), 100)
         );
         assert!(!spec.is_automatic(Adaptable::Workloads) && spec.is_automatic(Adaptable::Nemesis));
+    }
+
+    #[test]
+    fn names_can_be_lost_unless_the_spec_or_the_store_says_otherwise() {
+        assert_eq!(read("nodes: 3", None).filesystem, Some(Filesystem::Ordered));
+        assert_eq!(
+            read("filesystem: immediate", None).filesystem,
+            Some(Filesystem::Immediate)
+        );
+        let stored = serde_yaml::to_string(&TestSpec::default()).unwrap();
+        assert_eq!(read(&stored, None).filesystem, None);
+
+        let directory = tempfile::tempdir().unwrap();
+        let store = directory.path().join("store.yaml");
+        let description = "{system: a, port: 1, defaults: {filesystem: posix}, server: {start: [a]}, operations: {read: {get: /, value: json}}}";
+        std::fs::write(&store, description).unwrap();
+        assert_eq!(
+            read("nodes: 3", store.to_str()).filesystem,
+            Some(Filesystem::Posix)
+        );
     }
 
     #[test]

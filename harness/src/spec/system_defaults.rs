@@ -60,7 +60,8 @@ mod tests {
             let mut spec = TestSpec::default()
                 .with_defaults_of(Some(&description.system))
                 .unwrap();
-            assert_eq!(spec == TestSpec::default(), description.defaults.is_empty());
+            let built_in = TestSpec::default().with_defaults_of(None).unwrap();
+            assert_eq!(spec == built_in, description.defaults.is_empty());
             spec.adapt_to(Some(description)).unwrap();
             spec.validate().unwrap();
             let plan = crate::run::prepare::fault_plan(&spec, &[nemesis::Kind::Kill], 1).unwrap();

@@ -8,7 +8,8 @@ pub const LOSES_ALL_NAMES: &str = "1";
 
 #[test]
 fn a_missing_directory_sync_loses_writes_only_if_names_can_be_lost() {
-    Run::with_toy_store("no-directory-sync", &[POWER_LOSS], &[], VALID);
+    let immediate = ["--filesystem", "immediate"];
+    Run::with_toy_store("no-directory-sync", &[POWER_LOSS], &immediate, VALID);
     let posix = ["--filesystem", "posix", "--seed", LOSES_ALL_NAMES];
     let Some(run) = Run::with_toy_store("no-directory-sync", &[POWER_LOSS], &posix, INVALID) else {
         return;
@@ -16,6 +17,19 @@ fn a_missing_directory_sync_loses_writes_only_if_names_can_be_lost() {
     let lost = run.effects()[0]["proof"]["lost_operations"].to_string();
     assert!(lost.contains(".new -> state.json"), "{lost}");
     assert!(run.read("replay.yaml").contains("filesystem: posix"));
+}
+
+#[test]
+fn a_power_loss_undoes_a_rename_by_default() {
+    // The sync of the next temporary file would protect the rename. The store is correct, because it has not yet responded.
+    let fault = at("power-loss", "all", 1500, "before sync-dir .");
+    let seed = ["--seed", LOSES_ALL_NAMES];
+    let Some(run) = Run::with_toy_store("none", &[&fault], &seed, VALID) else {
+        return;
+    };
+    let lost = run.effects()[0]["proof"]["lost_operations"].to_string();
+    assert!(lost.contains(".new -> state.json"), "{lost}");
+    assert!(run.read("replay.yaml").contains("filesystem: ordered"));
 }
 
 #[test]

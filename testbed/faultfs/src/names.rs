@@ -43,6 +43,8 @@ pub const MAX_REMOVED_BYTES: u64 = 64 << 20;
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Filesystem {
+    /// Every operation is durable at once, which no common file system promises.
+    Immediate,
     /// A prefix of the operations survives, as on ext4 and xfs.
     Ordered,
     /// Only the operations that a directory sync has protected are certain to survive. The others are not ordered.
@@ -51,11 +53,12 @@ pub enum Filesystem {
 
 impl Filesystem {
     /// All levels, mildest first.
-    pub const ALL: &[Self] = &[Self::Ordered, Self::Posix];
+    pub const ALL: &[Self] = &[Self::Immediate, Self::Ordered, Self::Posix];
 
     /// Returns its name in specs and flags.
     pub fn name(self) -> &'static str {
         match self {
+            Self::Immediate => "immediate",
             Self::Ordered => "ordered",
             Self::Posix => "posix",
         }
@@ -223,9 +226,11 @@ impl Journal {
     pub fn directory_synced(&mut self, directory: u64) {
         self.commit_xattrs(directory);
         match self.filesystem {
-            Filesystem::Ordered => self.commit_through_last(|Pending { operation, .. }| {
-                operation.subject == directory || operation.change.is_in(directory)
-            }),
+            Filesystem::Immediate | Filesystem::Ordered => {
+                self.commit_through_last(|Pending { operation, .. }| {
+                    operation.subject == directory || operation.change.is_in(directory)
+                })
+            }
             Filesystem::Posix => self.commit_each(|operation| operation.change.is_in(directory)),
         }
     }
@@ -240,6 +245,7 @@ impl Journal {
     pub fn lose(&mut self) -> Vec<NameOperation> {
         self.commit_written_back();
         match self.filesystem {
+            Filesystem::Immediate => self.write_back(),
             Filesystem::Ordered => {
                 if self.random.random_ratio(1, PARTIAL_LOSS_ODDS) {
                     let survivors = self.random.random_range(0..=self.pending.len());

@@ -233,6 +233,11 @@ fn circumstances(stored: &SavedSpec) -> Result<BTreeMap<String, String>> {
             .iter()
             .any(|sentence| sentence.starts_with(&missing))
     });
+    let may_lose_power =
+        |kind: &String| kind.starts_with("power-loss") || kind == crate::spec::scenario::STORED;
+    if !kinds.iter().any(may_lose_power) {
+        facts.remove("filesystem");
+    }
     facts.insert("faults".into(), faults(kinds.iter()));
     Ok(facts)
 }

@@ -29,7 +29,8 @@ fn subject((directory, name): Name<'_>) -> Subject<'_> {
 
 impl DiskState {
     pub fn set_filesystem(&self, filesystem: Filesystem, seed: u64) {
-        *self.journal.lock() = Some(Journal::new(filesystem, seed));
+        let loses_names = filesystem != Filesystem::Immediate;
+        *self.journal.lock() = loses_names.then(|| Journal::new(filesystem, seed));
     }
 
     /// Accesses the journal after any writeback that has become due. Returns `None` if names are durable at once.

@@ -116,6 +116,11 @@ impl Restarts {
         if self.environment().nodes().len() > 1 {
             self.settle(checked).await;
         }
+        if let Some(filesystem) = checked.spec.filesystem {
+            for (index, disk) in (0..).zip(self.disks.borrow().iter()) {
+                disk.set_filesystem(filesystem, tail.seed ^ index)?;
+            }
+        }
         Ok(Writer::new(self, tail, checked))
     }
 
