@@ -120,7 +120,8 @@ pub(crate) struct TestSpec {
     #[serde(rename(serialize = "stretch"), alias = "stretch")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fault_time_scale: Option<u32>,
-    /// Which directory operations a power loss may undo. If `None`, they are durable at once.
+    /// Which directory operations a power loss may undo. [`resolve`] makes it `ordered` unless it is given. It is `None` in the
+    /// stored spec of a run whose directory operations were durable at once.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub filesystem: Option<Filesystem>,
     /// Length of the main phase.

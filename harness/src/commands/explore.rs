@@ -48,7 +48,7 @@ pub struct Explore {
     pub name: Option<String>,
     #[command(flatten)]
     pub deployment: Deployment,
-    /// Which creates, renames and unlinks a power loss undoes: those that ext4 and xfs can lose, or all that no
+    /// Which creates, renames and unlinks a power loss undoes: none, those that ext4 and xfs can lose, or all that no
     /// directory sync protects [default: ordered]
     #[arg(long, value_name = "LEVEL", value_parser = filesystem_parser())]
     pub filesystem: Option<Filesystem>,

@@ -78,7 +78,8 @@ pub struct Test {
     /// With --upgrade-to: do not roll back to the old release
     #[arg(long, help_heading = heading::FAULTS)]
     pub upgrade_once: bool,
-    /// Let a power loss undo creates, renames and unlinks: `ordered` as ext4 and xfs can, `posix` all that no directory sync has made durable
+    /// Which creates, renames and unlinks a power loss undoes: none, those that ext4 and xfs can lose, or all that no
+    /// directory sync protects [default: ordered]
     #[arg(long, value_name = "LEVEL", value_parser = filesystem_parser(), help_heading = heading::FAULTS)]
     filesystem: Option<Filesystem>,
     /// Print the fault plan and exit

@@ -203,6 +203,10 @@ impl TestCase {
         if let Some(release) = &self.release {
             super::releases::remove_directory(&mut spec, release);
         }
+        // The default is left out, so that a test keeps its history and an earlier suite run can be resumed.
+        if !self.is_exploration() && spec.filesystem == Some(testbed::disk::Filesystem::Ordered) {
+            spec.filesystem = None;
+        }
         let mut fields = serde_json::to_value(spec)?;
         let Some(options) = &self.exploration else {
             return Ok(fields);
