@@ -25,6 +25,7 @@ pub struct Analyze {
 pub fn run(args: &Analyze) -> Result<u8> {
     let directory = super::open_run(&args.run, &args.store.runs)?;
     let stored = SavedSpec::read(&directory)?;
+    crate::secrets::prepare_analysis(&directory)?;
     let mut spec = stored.spec;
     spec.check_time = args.limits.check_time.unwrap_or(spec.check_time);
     spec.check_memory = args.limits.check_memory.unwrap_or(spec.check_memory);

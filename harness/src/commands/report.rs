@@ -25,6 +25,7 @@ pub struct Report {
 }
 
 pub fn run(args: &Report) -> Result<u8> {
+    crate::secrets::learn_below(&args.run.clone().unwrap_or(args.store.runs.join("latest")))?;
     let campaign = args.run.as_deref().map(campaign).transpose()?.flatten();
     let (document, report) = match campaign {
         Some(written) => written,

@@ -199,9 +199,6 @@ async fn begin(
     let mut stored = prepared.stored(directory)?;
     describe_machines(prepared, &mut stored).await;
     if let Some(description) = systems::registry::described(&prepared.spec.system)? {
-        // The description is part of what was tested.
-        let copy = directory.path().join("system.yaml");
-        std::fs::write(copy, &description.text).context("keep the system's description")?;
         stored.files = files::copy_description(description, &prepared.spec, directory.path())?;
     }
     if let Some(scenario) = prepared.scenario() {

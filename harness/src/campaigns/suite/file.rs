@@ -479,6 +479,14 @@ impl File<'_> {
                 } else {
                     format!("settings.{name}")
                 };
+                if let Some(setting) = name.strip_prefix("settings.") {
+                    let system = spec
+                        .get("system")
+                        .and_then(Value::as_str)
+                        .unwrap_or_default();
+                    TestSpec::check_varied(system, setting, &vary::text(value))
+                        .map_err(|why| self.refuse(entry, why))?;
+                }
                 if !vary::assign(&mut spec, &name, resolve_field(&name, value, self.origin)) {
                     return Err(refuse(format!("vary: {name}: a test has no such field")));
                 }

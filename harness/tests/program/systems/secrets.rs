@@ -381,6 +381,18 @@ fn a_killed_run_is_shown_only_after_its_secrets_have_been_supplied() {
     assert!(fs::read_to_string(&log).unwrap().contains(REGION));
 
     assert_eq!(assert_served_clean(&project.path("runs")), 0);
+    assert!(
+        project
+            .run("shakedown analyze", &[], &[USAGE])
+            .contains("VAULT_REGION")
+    );
+    project.run(
+        "shakedown analyze",
+        &[&GIVEN[..], &ENVIRONMENT].concat(),
+        &[0, 1, 2],
+    );
+    assert_all_clean(&project.path("runs"));
+    assert!(assert_served_clean(&project.path("runs")) > 0);
 }
 
 #[test]
@@ -423,6 +435,20 @@ fn a_series_resumes_with_its_secrets_and_does_not_vary_them() {
     );
     project.run(resume, &GIVEN, &[INVALID]);
     assert_all_clean(&project.path("runs"));
+}
+
+#[test]
+fn a_suite_does_not_name_its_tests_after_secrets() {
+    let project = Project::new();
+    project.0.write(
+        "suite.yaml",
+        "{name: s, tests: [{system: vault.yaml, vary: {pin: [zq7-a-12]}}]}",
+    );
+    assert!(
+        project
+            .run("shakedown suite suite.yaml --plan", &[], &[USAGE])
+            .contains("a value has a secret")
+    );
 }
 
 #[test]
