@@ -224,6 +224,14 @@ fn resolve_base(args: &SweepArgs, spec: &mut SweepSpec) -> Result<()> {
     let fields = serde_json::json!({
         "system": flags.system, "env": flags.env, "inventory": inventory, "nodes": flags.nodes, "prefill": flags.prefill,
     });
+    // Either flag alone overrides what contradicts it in the file.
+    match (flags.env.as_deref(), &inventory) {
+        (None, Some(_)) => drop(spec.base.remove("env")),
+        (Some(env), None) if crate::run::machines::is_local(env) => {
+            drop(spec.base.remove("inventory"))
+        }
+        _ => {}
+    }
     for (name, value) in fields.as_object().into_iter().flatten() {
         if !value.is_null() {
             spec.base

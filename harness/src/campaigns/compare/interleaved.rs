@@ -123,7 +123,7 @@ impl VariantPair {
 
     /// Returns the variant that determines the environment: the one with servers, if only one has any.
     pub fn decisive(&self) -> Result<ValidatedTest> {
-        let [env, other] = [&self.a, &self.b].map(|variant| &variant.spec.env);
+        let [env, other] = [&self.a, &self.b].map(|variant| variant.spec.environment());
         if env != other {
             return Err(Failure::usage(format!(
                 "--ab: env {env} and {other} differ; both variants must run in the same environment"
