@@ -203,7 +203,11 @@ pub fn create_new(parent: &Path, name: &str) -> Result<PathBuf> {
 /// Atomically replaces a file: writes a temporary file next to it, syncs that, and renames it. Secrets become references.
 pub fn replace(path: &Path, bytes: &[u8]) -> Result<()> {
     let mut temporary = path.as_os_str().to_owned();
-    temporary.push(".tmp");
+    // The name is random, because the directory may be a user's.
+    temporary.push(format!(
+        ".{:08x}.tmp",
+        RandomState::new().hash_one(()) as u32
+    ));
     let temporary = PathBuf::from(temporary);
     let write = || -> io::Result<()> {
         let mut file = File::create(&temporary)?;
@@ -245,9 +249,26 @@ fn holds_suite_runs(path: &Path) -> bool {
 
 fn point_latest(root: &Path, target: &Path) -> Result<()> {
     let link = root.join("latest");
+    // A link of ours leads to a run, or to where one has been.
+    let is_replaceable = match fs::read_link(&link) {
+        Ok(run) => is_run_name(&run) || !link.exists(),
+        Err(error) => error.kind() == io::ErrorKind::NotFound,
+    };
+    if !is_replaceable {
+        let why =
+            "shakedown has not created it; move it away, or name another directory with --runs";
+        return Err(io_error("replace", &link)(io::Error::other(why)));
+    }
     let temporary = root.join(temporary_link_name());
     std::os::unix::fs::symlink(target, &temporary).map_err(io_error("link", &temporary))?;
     fs::rename(&temporary, &link).map_err(io_error("link", &link))
+}
+
+/// Returns whether a path ends in a name such as `20261122T000000Z-7`.
+fn is_run_name(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let (time, _) = name.split_once('-').unwrap_or_default();
+    jiff::civil::DateTime::strptime("%Y%m%dT%H%M%SZ", time).is_ok()
 }
 
 /// Returns a name that no concurrent run uses. A process id would not do: each run in `netns` has its own PID namespace.
@@ -264,6 +285,20 @@ pub(crate) fn io_error(verb: &'static str, path: &Path) -> impl FnOnce(io::Error
 mod tests {
     use super::*;
     use checker::history::observed::Connection;
+
+    #[test]
+    fn files_of_the_user_are_not_mistaken_for_the_link_or_a_temporary_file() {
+        let root = tempfile::tempdir().unwrap();
+        let files = ["latest", "junit.xml.tmp"].map(|name| root.path().join(name));
+        for file in &files {
+            fs::write(file, "mine").unwrap();
+        }
+        assert!(RunDir::create(root.path(), "a", 1).is_err());
+        replace(&root.path().join("junit.xml"), b"").unwrap();
+        for file in &files {
+            assert_eq!(fs::read_to_string(file).unwrap(), "mine");
+        }
+    }
 
     #[test]
     fn runs_with_the_same_process_and_thread_ids_use_different_temporary_links() {
@@ -371,13 +406,12 @@ mod tests {
     #[test]
     fn a_failed_write_names_the_file_and_keeps_what_was_there() {
         let root = tempfile::tempdir().unwrap();
-        let directory = RunDir::create(root.path(), "full", 1).unwrap();
-        directory.write_report("old").unwrap();
-        // A directory in place of the temporary file makes the write fail on any machine, even for root.
-        fs::create_dir(directory.path().join("report.html.tmp")).unwrap();
-        let error = directory.write_report("new").unwrap_err().to_string();
+        // The name of the temporary file is too long, so the write fails on any machine, even for root.
+        let path = root.path().join("x".repeat(240) + "report.html");
+        fs::write(&path, "old").unwrap();
+        let error = replace(&path, b"new").unwrap_err().to_string();
         assert!(error.contains("report.html"), "{error}");
-        assert_eq!(fs::read_to_string(directory.report()).unwrap(), "old");
+        assert_eq!(fs::read_to_string(&path).unwrap(), "old");
     }
 
     #[test]

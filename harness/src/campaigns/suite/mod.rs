@@ -29,7 +29,7 @@ pub(crate) use publish::{deliver, latest_findings, rewrite};
 pub(crate) use spec::{TestCase, TestSuite};
 
 use crate::exit::{At as _, Result};
-use results::suite::store::SuiteDir;
+use results::suite::store::{self, SuiteDir};
 use std::path::Path;
 use text::shell;
 
@@ -38,10 +38,22 @@ pub use crate::compat::campaigns_suite::*;
 
 /// Opens and locks the directory of a suite.
 pub fn open(runs: &Path, suite: &str) -> Result<SuiteDir> {
+    let path = SuiteDir::path_of(runs, suite);
+    let names = testbed::owned::names(&path).usage_at(&path)?;
+    if let Some(name) = names.first()
+        && !names.contains(store::HISTORY)
+        && !names.contains(store::CORPUS)
+        && store::suite_runs(&path)?.is_empty()
+    {
+        let why = format!(
+            "the suite's results would go here, but this directory contains `{name}`; name another one with --runs"
+        );
+        return Err(why).usage_at(&path);
+    }
     let suite_dir = SuiteDir::open(runs, suite)?;
     suite_dir
         .ok_or("another shakedown process is running this suite")
-        .usage_at(&SuiteDir::path_of(runs, suite))
+        .usage_at(&path)
 }
 
 /// Returns the given command line with `--resume` appended.
