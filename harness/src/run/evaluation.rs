@@ -9,10 +9,13 @@ use crate::exit::{Failure, Result};
 use crate::progress::Progress;
 use crate::spec::TestSpec;
 use crate::spec::stored::SavedSpec;
+use checker::formats::{self, Format};
 use checker::history::rollback;
 use checker::{Budget, Checker, History, Validity, Verdict, explain};
+use results::amounts::size;
 use results::report::Document;
 use results::{LedgerMetrics, Recorded, Results, RunDir, RunInterval, Supplement};
+use results::{MachineFailure, MachineFailureKind};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
@@ -72,7 +75,7 @@ fn check_and_measure(
     let history = read_history(&directory.history())?;
     progress.phase("check", &format!("{} events", history.events.len()));
     let checkers = super::workload::checkers(&stored.spec.workloads)?;
-    let budget = spec.check_budget();
+    let budget = super::watchdog::within_allocation_limit(spec.check_budget());
     let started_at = Instant::now();
     let faults = directory.read_faults()?.items;
     let samples = directory.read_status()?.items;
@@ -137,6 +140,7 @@ fn check_and_measure(
         ledgers,
         method: stored.method,
     };
+    recorded.run.deadline_s = stored.spec.deadline.0.as_secs_f64();
     let mut supplement = supplement(&directory)?;
     if recorded.marks.end == 0 {
         // The last requests never reached the history, so it would seem to fall short of its rate.
@@ -269,9 +273,21 @@ pub fn explain(
     explain::explain_all_within(history, checkers, verdicts, budget);
 }
 
-/// Reads a history. An error is a usage error that names the file, line and column.
+/// Reads the history of a run. If it is malformed, that is a usage error that names the file, line and column.
 pub fn read_history(path: &Path) -> Result<History> {
-    History::from_path(path).map_err(Failure::usage)
+    let options = formats::Options {
+        format: Some(Format::Jsonl),
+        nil_reads: None,
+        text_max: super::watchdog::max_affordable_bytes(),
+    };
+    let parsed = formats::read_path(path, options).map_err(Failure::usage)?;
+    // The results of a prefix must not replace those of the whole run.
+    if let (true, Some(max)) = (parsed.cut, options.text_max) {
+        let failure = Failure::harness(format!("{} is larger than {}", path.display(), size(max)));
+        let cause = "too little memory to check this run (ulimit -v, -d)";
+        return Err(failure.caused_by(MachineFailure::new(MachineFailureKind::OutOfMemory, cause)));
+    }
+    Ok(parsed.history)
 }
 
 fn any_invalid(verdicts: &BTreeMap<String, Verdict>) -> bool {

@@ -115,12 +115,6 @@ impl Metric {
         }
     }
 
-    /// Returns whether its definition was corrected after 0.2.0, so that earlier values cannot be compared with later ones.
-    #[doc(hidden)]
-    pub fn was_corrected(&self) -> bool {
-        CORRECTED.contains(&self.name)
-    }
-
     /// Returns the version that introduced the definition which it has in `version`. Two values can be compared if this is equal.
     pub fn definition_in(&self, version: Definitions) -> Definitions {
         if version >= Definitions::WithTimeouts && self.name.starts_with("latency.") {

@@ -155,6 +155,11 @@ fn a_history_that_does_not_fit_under_the_limit_of_the_address_space_is_unknown()
         }
     }
     std::fs::write(run.join("history.jsonl"), history).unwrap();
+    let results = sandbox.results();
+    let (code, printed) = run_limited(&sandbox, LIMIT, "analyze");
+    assert_eq!(code, UNKNOWN, "{printed}");
+    assert!(printed.contains("ulimit -v"), "{printed}");
+    assert_eq!(sandbox.results(), results);
     let check = "check runs/latest/history.jsonl --model register";
     let (code, printed) = run_limited(&sandbox, LIMIT, check);
     assert_eq!(code, UNKNOWN, "{printed}");

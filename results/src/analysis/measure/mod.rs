@@ -47,6 +47,7 @@ pub use rto::{KindRto, Recovery, Rto, RtoReport};
 pub use steady::Rate;
 
 use crate::records::conclusion::Conclusion;
+use crate::records::definitions::Definitions;
 use crate::records::machine_failure::MachineFailure;
 use crate::records::recorded::{Marks, Method, Recorded, Run};
 use crate::records::run_interval::RunInterval;
@@ -175,11 +176,9 @@ impl Results {
         self.marks.load_end.saturating_sub(self.marks.load_start) as f64 / 1e9
     }
 
-    /// Returns whether it was measured by 0.2.0 or earlier, whose definitions of [some metrics](crate::analysis::metrics::Metric::was_corrected)
-    /// were wrong.
-    #[doc(hidden)]
+    /// Returns whether the definition of a metric has changed since it was measured.
     pub fn has_earlier_definitions(&self) -> bool {
-        self.latency.pacing().is_none()
+        self.latency.definitions() < Definitions::CURRENT
     }
 
     fn sum_up_faults(&mut self) {
@@ -230,7 +229,9 @@ impl RunInterval {
         let mut results = Results {
             valid,
             reason,
-            machine_failure: whole.machine_failure.clone(),
+            machine_failure: (valid == Validity::Unknown)
+                .then(|| whole.machine_failure.clone())
+                .flatten(),
             gates,
             checkpoints: checkpoints_since(part, self.from),
             ..own

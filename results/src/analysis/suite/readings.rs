@@ -5,6 +5,7 @@ use crate::amounts::{duration, percent};
 use crate::analysis::measure::Results;
 use crate::analysis::metrics::{self, Metric};
 use crate::analysis::statistics::censored::Reading;
+use crate::records::definitions::Definitions;
 use crate::records::measurement::TargetStatus;
 use crate::records::suite::{Resolution, Run, ThresholdResult};
 use itertools::Itertools;
@@ -14,6 +15,7 @@ impl Run {
     /// Records every metric that the results provide.
     pub fn measured(&mut self, results: &Results) {
         self.resolution = Resolution::from_results(results);
+        self.definitions = Some(results.latency.definitions());
         for metric in metrics::ALL {
             // JSON cannot represent infinity.
             let reading = metric.reading(results);
@@ -46,10 +48,17 @@ impl Run {
             .filter(|gate| self.status_of(gate) == TargetStatus::Undecided)
     }
 
-    /// Returns whether it was recorded before [some metrics were corrected](Metric::was_corrected). Every later run that
-    /// measured anything has `ops.fail`.
-    pub(super) fn has_earlier_definitions(&self) -> bool {
-        !self.metrics.is_empty() && !self.metrics.contains_key("ops.fail")
+    /// Returns the definitions of its metrics, or `None` if it has none. Every run of 0.3.0 that measured anything has `ops.fail`.
+    fn metric_definitions(&self) -> Option<Definitions> {
+        if self.metrics.is_empty() {
+            return None;
+        }
+        self.definitions
+            .or(Some(if self.metrics.contains_key("ops.fail") {
+                Definitions::FromDueTime
+            } else {
+                Definitions::Original
+            }))
     }
 
     /// Describes the thresholds that were not met, or returns an empty string if there are none.
@@ -133,15 +142,11 @@ pub(super) fn with_one_definition<'a>(
     metric: &Metric,
 ) -> (Vec<&'a Run>, usize) {
     let runs = Vec::from_iter(history.iter().filter(|run| run.test == test));
-    let has_current = runs
-        .iter()
-        .any(|run| !run.metrics.is_empty() && !run.has_earlier_definitions());
-    if !has_current || !metric.was_corrected() {
-        return (runs, 0);
-    }
+    let definition = |run: &Run| Some(metric.definition_in(run.metric_definitions()?));
+    let newest = runs.iter().filter_map(|run| definition(run)).max();
     let (earlier, current): (Vec<_>, Vec<_>) = runs
         .into_iter()
-        .partition(|run| run.has_earlier_definitions());
+        .partition(|run| definition(run).is_some_and(|own| Some(own) < newest));
     let earlier = earlier
         .iter()
         .filter(|run| run.reading(metric.name).is_some());
@@ -160,4 +165,40 @@ pub(super) fn keep(
         at_least
     };
     values.insert(metric.to_owned(), reading.known());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_latency_without_timeouts_is_not_compared_with_one_that_has_them() {
+        let run = |night: &str, definitions| Run {
+            night: night.into(),
+            metrics: [
+                "ops.fail",
+                "latency.p99",
+                "latency.write_p50",
+                "outage.total",
+            ]
+            .map(|name| (name.to_owned(), 1.0))
+            .into(),
+            definitions,
+            ..Run::default()
+        };
+        let history = [
+            run("1", None),
+            run("2", None),
+            run("3", Some(Definitions::CURRENT)),
+        ];
+        for (name, expected) in [
+            ("latency.p99", (1, 2)),
+            ("latency.write_p50", (1, 2)),
+            ("outage.total", (3, 0)),
+        ] {
+            let metric = Metric::by_name(name).unwrap();
+            let (runs, left_out) = with_one_definition(&history, "", metric);
+            assert_eq!((runs.len(), left_out), expected, "{name}");
+        }
+    }
 }

@@ -148,7 +148,7 @@ pub(super) fn restart_remark(summary: &Summary, history: &[Run]) -> Option<Strin
     });
     let names = Vec::from_iter(restarted.map(|metric| metric.name.to_owned()).unique());
     Some(format!(
-        "The trends of {} have started again, because their definitions were corrected after 0.2.0.",
+        "The trends of {} have started again, because their definitions were corrected.",
         crate::amounts::listed(&names)?
     ))
 }

@@ -4,6 +4,7 @@
 //! and `suite.jsonl` gets a line as each run finishes. The parent directory has `history.jsonl`, with the same lines
 //! for all suite runs, and `corpus.jsonl`, with the failing seeds.
 
+use crate::records::definitions::Definitions;
 use crate::records::recorded::Program;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -86,6 +87,9 @@ pub struct Run {
     /// Lower bounds of the censored metrics.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub at_least: BTreeMap<String, f64>,
+    /// The definitions of these metrics. 0.3.0 and earlier did not record them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub definitions: Option<Definitions>,
     /// The run directory, relative to that of the suite run. It is empty if the run produced nothing to check.
     pub run: String,
     /// The command that repeats this run.
