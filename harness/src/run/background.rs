@@ -1,7 +1,7 @@
 //! Background writes that grow the store's log and change its state. They are neither recorded nor checked; their cost
 //! shows in the operations of the history.
 
-use super::prefill::{VALUE, filler};
+use super::prefill::{VALUE, filler, why_no_texts};
 use super::prepare::PreparedRun;
 use super::recovering::Recovering;
 use crate::spec::load::RECOVERING;
@@ -9,6 +9,7 @@ use crate::spec::{Background, Size};
 use checker::{Key, Op, Outcome, Value};
 use futures::FutureExt;
 use nemesis::scenario::LoadControl;
+use parking_lot::Mutex;
 use rand::RngExt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,10 +27,18 @@ const MAX_BACKLOG: Duration = Duration::from_millis(100);
 /// Minimum number of keys if the spec does not set one.
 const MIN_KEYS: u64 = 1_000;
 
+/// Why the store has no background write, until one has succeeded.
+pub(super) type Shortfall = Arc<Mutex<Option<String>>>;
+
 /// Starts the writers that the spec requests. They stop when the returned set is dropped.
-pub(super) fn start(prepared: &PreparedRun, recovering: &Recovering) -> JoinSet<()> {
-    let mut tasks = JoinSet::new();
+pub(super) fn start(prepared: &PreparedRun, recovering: &Recovering) -> (JoinSet<()>, Shortfall) {
+    let (mut tasks, shortfall) = (JoinSet::new(), Shortfall::default());
     if let Some(background) = &prepared.spec.background {
+        if let Some(why) = why_no_texts(&prepared.spec, prepared.system.as_ref()) {
+            *shortfall.lock() = Some(format!("Background writes: skipped, because {why}."));
+            return (tasks, shortfall);
+        }
+        *shortfall.lock() = Some("No background write succeeded.".into());
         for number in 0..background.clients {
             let writer = Writer {
                 system: prepared.system.clone(),
@@ -42,11 +51,12 @@ pub(super) fn start(prepared: &PreparedRun, recovering: &Recovering) -> JoinSet<
                 bytes: background.value.0 as usize,
                 is_bulk: prepared.spec.bulk_writes,
                 seed: workloads::seed::derive(prepared.seed, &format!("background {number}")),
+                shortfall: shortfall.clone(),
             };
             tasks.spawn(writer.run().boxed());
         }
     }
-    tasks
+    (tasks, shortfall)
 }
 
 pub(crate) fn keys(background: &Background, prefill: Size) -> u64 {
@@ -103,6 +113,7 @@ struct Writer {
     bytes: usize,
     is_bulk: bool,
     seed: u64,
+    shortfall: Shortfall,
 }
 
 impl Writer {
@@ -134,6 +145,7 @@ impl Writer {
                 if !matches!(client.invoke(&op, self.deadline).await, Outcome::Ok(_)) {
                     break;
                 }
+                self.shortfall.lock().take();
             }
             self.next_node().await;
         }

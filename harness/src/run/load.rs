@@ -17,6 +17,7 @@ use crate::exit::{Failure, Result};
 use crate::interpreter::{Clock, Interpreter, NemesisNote, Recorder};
 use crate::interrupt::Interrupt;
 use crate::progress::{Progress, ProgressState};
+use crate::spec::Adaptable;
 use crate::spec::stored::SavedSpec;
 use crate::watch::recent::Recent;
 use checker::history::Header;
@@ -89,7 +90,11 @@ pub async fn run(
         done = before => done?,
         () = interrupt.wait() => {}
     }
-    stored.run.not_exercised.extend(prefill_shortfall);
+    if prepared.spec.is_automatic(Adaptable::Prefill) {
+        stored.run.not_exercised.extend(prefill_shortfall);
+    } else {
+        record_undelivered(prepared, stored, prefill_shortfall);
+    }
     let mut run =
         RunState::begin(prepared, directory, processes, stored, progress, interrupt).await?;
     machine.set_clock(run.clock);
@@ -114,6 +119,21 @@ pub async fn run(
     match summary.aborted {
         Some(why) => Err(Failure::harness(why)),
         None => Ok(remarks),
+    }
+}
+
+/// Records load that the spec asked for and the store did not get. That fails a gate, except in the rounds of an exploration and
+/// their replays, whose load was drawn.
+fn record_undelivered(
+    prepared: &PreparedRun,
+    stored: &mut SavedSpec,
+    sentences: impl IntoIterator<Item = String>,
+) {
+    for sentence in sentences {
+        if prepared.explorer.is_none() {
+            stored.run.undelivered_load.push(sentence.clone());
+        }
+        stored.run.not_exercised.push(sentence);
     }
 }
 
@@ -258,7 +278,8 @@ impl<'a> RunState<'a> {
         self.stored.marks.load_start = clock.now();
         let mut load_stopped = stop_load.subscribe();
         let recovering = Recovering::new(self.control.clone());
-        let mut background = super::background::start(self.prepared, &recovering);
+        let (mut background, background_shortfall) =
+            super::background::start(self.prepared, &recovering);
         let traffic = super::traffic::start(self.prepared, &recovering, &mut background);
         let operations = generator(self.prepared, &active, &self.watchers.recent, &recovering);
         let mut generator = WriteTracker {
@@ -310,7 +331,9 @@ impl<'a> RunState<'a> {
         background_tasks.abort_all();
         save_bucket_usage(self.directory)?;
         let failed_traffic = super::traffic::save(&traffic, self.directory)?;
-        self.stored.run.not_exercised.extend(failed_traffic);
+        let background_shortfall = background_shortfall.lock().take();
+        let undelivered = background_shortfall.into_iter().chain(failed_traffic);
+        record_undelivered(self.prepared, self.stored, undelivered);
         self.stored.marks.load_end = clock.now();
         self.stored.marks.all_healed = clock.now();
         self.stored.save(self.directory).await?;

@@ -97,6 +97,14 @@ pub(crate) fn takes_texts(system: &dyn System) -> bool {
     system.supports(&Writes::filling(VALUE, Duration::ZERO).op(0))
 }
 
+/// Removes the prefill and the background writes that a command has added to a spec, if the store cannot take them.
+pub(crate) fn remove_unsupported(spec: &mut TestSpec, system: &dyn System) {
+    if !takes_texts(system) {
+        spec.prefill.0 = 0;
+        spec.background = None;
+    }
+}
+
 /// Returns why there can be no prefill and no background writes, if that is so.
 pub(crate) fn why_no_texts(spec: &TestSpec, system: &dyn System) -> Option<String> {
     if takes_texts(system) {

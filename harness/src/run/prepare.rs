@@ -94,7 +94,7 @@ impl ValidatedTest {
             skipped_faults = skipped_faults::by_environment(&self, &choice.name)?;
         }
         let ValidatedTest {
-            mut spec,
+            spec,
             system,
             binary,
             explorer,
@@ -116,7 +116,7 @@ impl ValidatedTest {
             progress.note(warning);
         }
         if let Some(why) = prefill::why_no_texts(&spec, system.as_ref())
-            && spec.background.take().is_some()
+            && spec.background.is_some()
         {
             progress.note(&format!("background: skipped, because {why}"));
         }

@@ -84,11 +84,26 @@ fn partial_replication_does_not_excuse_a_missing_replica() {
 }
 
 #[test]
-fn traffic_that_always_fails_is_reported() {
+fn traffic_that_always_fails_makes_the_run_unknown() {
     assert_reports(
         "settings: {state: on-two, replicas: 2}, traffic: [renamed]",
-        VALID,
-        "`renamed` never succeeded",
+        UNKNOWN,
+        "load-delivered: The traffic `renamed` never succeeded",
+    );
+}
+
+#[test]
+fn a_prefill_or_background_writes_that_the_store_cannot_take_make_the_run_unknown() {
+    let Some(sandbox) = sandbox("background: {rate: 50}") else {
+        return;
+    };
+    let _permit = cluster_permit();
+    let (code, stdout, stderr) = sandbox.run(&["test", "spec.yaml", "--prefill", "1MiB"]);
+    assert_eq!(code, UNKNOWN, "{stdout}{stderr}");
+    let reason = sandbox.results()["gates"]["load-delivered"]["reason"].to_string();
+    assert!(
+        reason.contains("Prefill: skipped") && reason.contains("Background writes: skipped"),
+        "{reason}"
     );
 }
 

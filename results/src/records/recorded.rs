@@ -92,6 +92,9 @@ pub struct Run {
     pub machine_problems: Vec<MachineFailure>,
     /// What the run could have exercised but did not, one sentence each.
     pub not_exercised: Vec<String>,
+    /// The prefill, background writes and traffic that the spec asked for and the store did not get, one sentence each.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub undelivered_load: Vec<String>,
     /// Size of the largest node directory at the end of the run, including data and logs.
     pub data_bytes: Option<u64>,
     /// Deviations from the plan, one sentence each.

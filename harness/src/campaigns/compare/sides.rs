@@ -303,7 +303,8 @@ fn align(sides: &mut [SideSpec]) -> Result<()> {
         ));
     }
     let specs = Vec::from_iter(sides.iter().map(|side| side.spec.clone()));
-    for spec in sides.iter_mut().map(|side| &mut side.spec) {
+    for (spec, system) in sides.iter_mut().map(|side| &mut side.spec).zip(&systems) {
+        crate::run::prefill::remove_unsupported(spec, system.as_ref());
         spec.workloads.clone_from(&workloads);
         spec.make_explicit(Adaptable::Workloads);
         for other in &specs {

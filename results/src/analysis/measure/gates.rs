@@ -144,6 +144,11 @@ fn departures_from_plan(recorded: &Recorded) -> Vec<(&'static str, Gate)> {
         let skipped = skipped.map(|(fault, why)| format!("{fault} was not injected: {why}"));
         gates.push((NO_FAULT_SKIPPED, Gate::from_problems(skipped, "")));
     }
+    if !recorded.run.undelivered_load.is_empty() {
+        let undelivered = recorded.run.undelivered_load.iter();
+        let undelivered = undelivered.map(|sentence| sentence.trim_end_matches('.').to_owned());
+        gates.push(("load-delivered", Gate::from_problems(undelivered, "")));
+    }
     gates
 }
 

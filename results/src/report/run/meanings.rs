@@ -50,6 +50,9 @@ pub(super) fn gate(name: &str) -> Option<&'static str> {
         "lag-installs-snapshot" => {
             "A lagging server must need a snapshot. Otherwise the log was not compacted, and snapshot transfer was not tested."
         }
+        "load-delivered" => {
+            "Without the state and the load of its spec, a run is easier than the one that was asked for."
+        }
         "checkers-ran" => "A checker that did not run cannot find a violation.",
         "probes-recorded" => "Outages cannot be measured without probes.",
         "recovery-observed" => {

@@ -133,6 +133,7 @@ impl Trials<'_> {
         if let Some(background) = &mut base.background {
             background.rate = (self.sizing.run_writes_per_s as u64).max(1);
         }
+        crate::run::prefill::remove_unsupported(&mut base, current.system.as_ref());
         // A crash trial times the return of a follower that was killed.
         let fault = if (cell.fault, cell.method) == (Scenario::Lag, Method::Check) {
             Scenario::KillFollower
