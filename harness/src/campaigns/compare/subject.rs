@@ -175,7 +175,8 @@ fn entry(path: &Path, recoveries: bool, origin: &Origin) -> Result<Entry> {
             ..results
         };
     }
-    let stored = SavedSpec::read(&directory)?;
+    // A comparison shows the settings, among which an earlier release has stored secrets.
+    let stored = crate::secrets::SharedRun::open(&directory)?.stored;
     let recoveries = if recoveries && !results.faults.is_empty() && directory.history().exists() {
         aligned::recoveries(&recorded(&directory, &results)?)
     } else {
