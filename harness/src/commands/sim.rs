@@ -1,6 +1,7 @@
 //! `shakedown sim`: runs strata's replicas on simulated disks, network and clocks, once for each seed.
 
-use crate::exit::{Failure, INVALID, Result, UNKNOWN, VALID};
+use crate::exit::{Failure, Result, UNKNOWN, VALID};
+use results::conclusion::{Conclusion, Outcome, Subject};
 use crate::flags::Output;
 use crate::simulated::Simulated;
 use crate::spec::Span;
@@ -144,11 +145,14 @@ fn run_one(args: &Sim, seed: u64) -> Result<u8> {
             Some(violation) => println!("VIOLATION at {simulated:.3} s: {violation}"),
         }
     })?;
-    Ok(match (&report.violation, report.undecided) {
-        (Some(_), _) => INVALID,
-        (None, true) => UNKNOWN,
-        (None, false) => VALID,
-    })
+    let outcome = match (&report.violation, report.undecided) {
+        (Some(_), _) => Outcome::Violated,
+        (None, true) => Outcome::NotJudged,
+        (None, false) => Outcome::Passed,
+    };
+    let mut conclusion = Conclusion::default();
+    conclusion.add(Subject::Run, format!("with seed {seed}"), outcome, "");
+    Ok(conclusion.status().exit_code())
 }
 
 fn run_many(args: &Sim) -> Result<u8> {
@@ -197,13 +201,18 @@ fn run_many(args: &Sim) -> Result<u8> {
     let document = document(args, &summary);
     args.output
         .print_line(&document, || print_summary(args, &summary))?;
-    Ok(if !summary.violations.is_empty() {
-        INVALID
-    } else if summary.undecided > 0 {
-        UNKNOWN
-    } else {
-        VALID
-    })
+    let decided = summary.seeds - summary.undecided;
+    let mut conclusion = Conclusion::default();
+    for (seeds, outcome) in [
+        (summary.violations.len() as u64, Outcome::Violated),
+        (summary.undecided, Outcome::NotJudged),
+        (decided, Outcome::Passed),
+    ] {
+        if seeds > 0 {
+            conclusion.add(Subject::Run, format!("of {seeds} seeds"), outcome, "");
+        }
+    }
+    Ok(conclusion.status().exit_code())
 }
 
 /// Returns the seeds per second, and the simulated seconds per real second.
