@@ -16,10 +16,6 @@ pub struct Part {
 }
 
 impl Part {
-    pub(crate) fn count(self) -> usize {
-        self.count
-    }
-
     /// Returns whether the item at this zero-based index belongs to this part. Each index belongs to exactly one part.
     pub fn has(self, index: usize) -> bool {
         index % self.count == self.number - 1

@@ -123,10 +123,10 @@ pub(super) fn check(run: &CheckedRun, name: String, system: &dyn System) -> Chec
         .then(|| explaining(&systems::internal::trade_offs(system), recorded, results))
         .flatten();
     Check {
-        permitted_losses: if trade_off.is_some() || results.valid == Validity::Valid {
+        permitted_losses: if trade_off.is_some() {
             results.rpo.lost
         } else {
-            0
+            results.permitted_losses()
         },
         verdict: results.valid,
         reason: results.reason.clone(),

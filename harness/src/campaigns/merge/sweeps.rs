@@ -55,9 +55,7 @@ pub fn sweep(dirs: &[PathBuf], runs: &Path) -> Result<Store> {
     }
     merged.cells.sort_by_key(|cell| cell.number);
     let present = Vec::from_iter(parts.iter().filter_map(|(_, spec)| spec.part));
-    let count = spec.part.map_or(0, |part| part.count());
-    let all = (1..=count).map(|number| format!("{number}/{count}"));
-    let missing = all.filter(|name| present.iter().all(|part| part.to_string() != *name));
+    let missing = crate::campaigns::part::missing(&present).map_err(Failure::usage)?;
     let descriptions = descriptions::merge(dirs)?;
     let directory = new_dir(runs, "sweep", &first.name, first.seed, None)?;
     let path = directory.path;
@@ -105,7 +103,7 @@ pub fn sweep(dirs: &[PathBuf], runs: &Path) -> Result<Store> {
         experiment.supersede_earlier_samples();
     }
     for part in missing {
-        experiment.omit(Subject::Part, part, "it is not among the inputs");
+        experiment.omit(Subject::Part, part.to_string(), "it is not among the inputs");
     }
     experiment.write(&path)?;
     Ok(store)

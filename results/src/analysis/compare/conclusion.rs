@@ -36,8 +36,7 @@ impl Comparison {
                 let (outcome, reason) = outcome(run, is_baseline, request);
                 conclusion.add(Subject::Run, &run.path, outcome, reason);
             }
-            let valid = runs().filter(|run| run.results.valid == Validity::Valid);
-            let lost: u64 = valid.map(|run| run.results.rpo.lost).sum();
+            let lost: u64 = runs().map(|run| run.results.permitted_losses()).sum();
             if lost > 0 {
                 let writes = if lost == 1 { "write" } else { "writes" };
                 let reason = format!(
