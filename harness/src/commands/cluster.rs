@@ -53,7 +53,7 @@ pub struct ClusterUp {
 
 #[derive(Debug, Args)]
 pub struct ClusterDown {
-    /// Remove the cluster's directory
+    /// Remove the cluster's data and logs
     #[arg(long)]
     pub wipe: bool,
     #[command(flatten)]

@@ -133,10 +133,9 @@ pub fn run(args: &SuiteArgs) -> Result<u8> {
     args.junit.as_deref().map(check_writable).transpose()?;
     if !args.plan {
         copies.withdraw()?;
-        args.export
-            .as_deref()
-            .map(suite::export::clear)
-            .transpose()?;
+        if let Some(export) = &args.export {
+            suite::export::check(export, std::slice::from_ref(&args.spec))?;
+        }
     }
     let resolution = Resolution {
         system: args.system.clone(),

@@ -56,6 +56,7 @@ pub async fn run(
     progress: &Progress,
     interrupt: &Interrupt,
 ) -> Result<Vec<String>> {
+    let (interrupt, _watcher) = &stop_when_abandoned(prepared, interrupt, progress);
     let maintenance = Maintenance::new(prepared.system.as_ref(), &prepared.spec, progress);
     let mut prefill_shortfall = None;
     let mut overload = None;
@@ -122,6 +123,7 @@ pub async fn run(
     }
 }
 
+<<<<<<< ours
 /// Records load that the spec asked for and the store did not get. That fails a gate, except in the rounds of an exploration and
 /// their replays, whose load was drawn.
 fn record_undelivered(
@@ -135,6 +137,31 @@ fn record_undelivered(
         }
         stored.run.not_exercised.push(sentence);
     }
+=======
+/// Returns an interrupt that also happens when all remote machines have given up the run, and the task that watches them.
+fn stop_when_abandoned(
+    prepared: &PreparedRun,
+    interrupt: &Interrupt,
+    progress: &Progress,
+) -> (Interrupt, tokio::task::JoinSet<()>) {
+    let mut watcher = tokio::task::JoinSet::new();
+    let (Some(environment), Some(_)) =
+        (prepared.environment.clone(), prepared.remote_environment())
+    else {
+        return (interrupt.clone(), watcher);
+    };
+    let (interrupt, trigger) = interrupt.with_trigger();
+    let progress = progress.clone();
+    let work = async move {
+        while !environment.is_abandoned() {
+            tokio::time::sleep(PROGRESS_INTERVAL).await;
+        }
+        progress.note("stopping: all hosts have given up the run");
+        trigger.send_replace(true);
+    };
+    watcher.spawn(work.boxed());
+    (interrupt, watcher)
+>>>>>>> theirs
 }
 
 /// The state that the phases of a run share.
@@ -392,10 +419,12 @@ impl<'a> RunState<'a> {
             .phase("quiet", &format!("{} without faults", spec.quiet_period));
         let failed_fast = spec.fail_fast && *self.violation.borrow();
         let ended_early = self.has_failed();
+        let environment = self.prepared.environment.as_ref();
+        let is_abandoned = environment.is_some_and(|environment| environment.is_abandoned());
         if let Some(monitor) = &mut self.recovery {
             // This repeats the description's `bootstrap`, without which a store that has lost its schema never becomes ready.
             let form = async {
-                if !ended_early && !failed_fast {
+                if !ended_early && !failed_fast && !is_abandoned {
                     let _ = tokio::time::timeout(
                         FORM_TIMEOUT,
                         self.prepared.system.ready(FORM_TIMEOUT),
@@ -431,7 +460,10 @@ impl<'a> RunState<'a> {
         if !self.has_failed() {
             self.remarks.extend(remarks(summary));
         }
-        if ended_early && !self.control.is_lost() {
+        if is_abandoned {
+            let early = "the run ended early, because all hosts had given it up";
+            self.remarks.push(early.into());
+        } else if ended_early && !self.control.is_lost() {
             self.remarks
                 .push("the load ended early, because a server was certain not to recover".into());
         } else if ended_early {
@@ -464,11 +496,13 @@ impl<'a> RunState<'a> {
         } else {
             FINAL_READS_TIMEOUT
         };
-        let interrupt = self.interrupt.clone();
+        let (interrupt, environment) = (self.interrupt.clone(), self.prepared.environment.clone());
         let work = async move {
             let interrupted = async {
                 interrupt.wait().await;
-                tokio::time::sleep(INTERRUPTED_FINAL_READS_TIMEOUT).await;
+                if !environment.is_some_and(|environment| environment.is_abandoned()) {
+                    tokio::time::sleep(INTERRUPTED_FINAL_READS_TIMEOUT).await;
+                }
             };
             let _ = tokio::time::timeout(limit, interrupted).await;
             stop.send_replace(true);

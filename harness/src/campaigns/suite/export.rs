@@ -64,11 +64,6 @@ pub(crate) fn check(directory: &Path, inputs: &[PathBuf]) -> Result<()> {
     Ok(())
 }
 
-/// Like [`check`], for a command without inputs.
-pub(crate) fn clear(directory: &Path) -> Result<()> {
-    check(directory, &[])
-}
-
 /// Replaces the files of the earlier export by those in `staging`.
 fn install(owned: &mut OwnedDir, staging: &Path, directory: &Path) -> std::io::Result<()> {
     let (mut files, mut pending) = (BTreeSet::new(), vec![PathBuf::new()]);

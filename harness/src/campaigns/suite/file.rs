@@ -593,12 +593,10 @@ impl File<'_> {
         let mut spec: TestSpec = (self.yaml)
             .read_merged(&Value::Mapping(fields.clone()), &parts)
             .map_err(|error| with_own_fields(error, &fields).in_section(&entry.label))?;
-        if let Some(env) = &self.overrides.env {
-            spec.env.clone_from(env);
-        }
-        if self.resolution.inventory.is_some() {
-            spec.inventory.clone_from(&self.resolution.inventory);
-        }
+        spec.override_machines(
+            self.overrides.env.as_deref(),
+            self.resolution.inventory.as_deref(),
+        );
         // A test is named after its varied values, so those must be the ones that run.
         let mut assignments = self.overrides.settings.clone();
         assignments.retain(|assignment| {

@@ -8,7 +8,7 @@ use nix::sched::{CloneFlags, setns, unshare};
 use std::fs::{self, File};
 use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use testbed::remote::inventory::{self, Home};
@@ -244,4 +244,32 @@ fn other_files() {
     });
     heal();
     assert_eq!(listing(), expected);
+}
+
+#[test]
+fn a_test_ends_when_all_hosts_have_given_it_up() {
+    in_lab(1, "ssh::isolation::abandoned");
+}
+
+#[test]
+#[ignore = "runs inside a lab"]
+fn abandoned() {
+    let machine = &lab::machines(1)[0];
+    let args = "test --nodes 1 --nemesis none --prefill 0B --time 1h";
+    let mut run = shakedown(&Vec::from_iter(args.split(' ')))
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let history = lab().join("runs/latest/history.jsonl");
+    eventually("the load starts", || {
+        history.metadata().is_ok_and(|file| file.len() > 2_000)
+    });
+    // This is what a controller finds after the agent's idle timeout.
+    machine.run("mv /var/lib/shakedown/runs /var/lib/gone; kill -9 $(ps -eo pid,args | awk '$3 == \"serve\" && /-agent/ {print $1}')");
+    eventually("the test ends", || run.try_wait().unwrap().is_some());
+    let output = run.wait_with_output().unwrap();
+    let text = output_text(&output);
+    assert_eq!(output.status.code(), Some(2), "{text}");
+    assert!(text.contains("all hosts have given up the run"), "{text}");
 }
