@@ -1,7 +1,6 @@
 //! `shakedown sim`: runs strata's replicas on simulated disks, network and clocks, once for each seed.
 
 use crate::exit::{Failure, Result, UNKNOWN, VALID};
-use results::conclusion::{Conclusion, Outcome, Subject};
 use crate::flags::Output;
 use crate::simulated::Simulated;
 use crate::spec::Span;
@@ -9,6 +8,7 @@ use clap::Args;
 use cluster::bugs::{self, PlantedBug};
 use cluster::sim::campaign::{self, Detection, Summary};
 use cluster::sim::{self, Options, Report};
+use results::conclusion::{Conclusion, Outcome, Subject};
 use serde_json::{Map, Value, json};
 use std::io::IsTerminal;
 use std::sync::Mutex;

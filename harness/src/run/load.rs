@@ -123,7 +123,6 @@ pub async fn run(
     }
 }
 
-<<<<<<< ours
 /// Records load that the spec asked for and the store did not get. That fails a gate, except in the rounds of an exploration and
 /// their replays, whose load was drawn.
 fn record_undelivered(
@@ -137,7 +136,8 @@ fn record_undelivered(
         }
         stored.run.not_exercised.push(sentence);
     }
-=======
+}
+
 /// Returns an interrupt that also happens when all remote machines have given up the run, and the task that watches them.
 fn stop_when_abandoned(
     prepared: &PreparedRun,
@@ -161,7 +161,6 @@ fn stop_when_abandoned(
     };
     watcher.spawn(work.boxed());
     (interrupt, watcher)
->>>>>>> theirs
 }
 
 /// The state that the phases of a run share.

@@ -154,7 +154,9 @@ async fn run_phases(
     machine.stop();
     // A search stops its rounds whenever it sees fit.
     let is_round = prepared.explorer.is_some() && prepared.scenario().is_none();
-    stored.run.is_cut_short = recorded.is_err() || interrupt.happened() && !is_round;
+    let is_interrupted = interrupt.happened() && !is_round;
+    let is_abandoned = (prepared.environment.iter()).any(|machines| machines.is_abandoned());
+    stored.run.is_cut_short = recorded.is_err() || is_interrupted || is_abandoned;
     let mut torn_down = prepared.teardown().await;
     let recorded = recorded.map(|remarks| stored.run.remarks = remarks);
     if prepared.remote_environment().is_some() {

@@ -103,7 +103,11 @@ pub fn sweep(dirs: &[PathBuf], runs: &Path) -> Result<Store> {
         experiment.supersede_earlier_samples();
     }
     for part in missing {
-        experiment.omit(Subject::Part, part.to_string(), "it is not among the inputs");
+        experiment.omit(
+            Subject::Part,
+            part.to_string(),
+            "it is not among the inputs",
+        );
     }
     experiment.write(&path)?;
     Ok(store)
