@@ -98,10 +98,15 @@ impl TestSpec {
         if let Some(repeat) = repeat::RepeatedRun::load(&text, path) {
             return Ok(repeat.spec);
         }
+        // Such a file is more likely the output of a failed script than a request for the default test.
+        if serde_yaml::from_str(&text).is_ok_and(|value: Value| value.is_null()) {
+            return Err(Failure::usage(format!(
+                "{origin}: the file is empty; write the fields of a test (docs/spec.md), or `{{}}` for the defaults"
+            )));
+        }
         let mut spec = Self::parse(&text, &origin)?;
         spec.resolve_paths(path);
         spec.fall_back_to_copy(path);
-        // An empty file is no map.
         let given: Mapping = text::yaml::parse(&text, &origin).unwrap_or_default();
         if is_resolved(&given) {
             return Ok(spec);

@@ -165,3 +165,18 @@ fn a_history_that_does_not_fit_under_the_limit_of_the_address_space_is_unknown()
     assert_eq!(code, UNKNOWN, "{printed}");
     assert!(printed.contains("ulimit -v"), "{printed}");
 }
+
+#[test]
+fn an_empty_spec_is_refused() {
+    let sandbox = Sandbox::new();
+    for text in ["", "# only a comment\n"] {
+        sandbox.write("spec.yaml", text);
+        let printed = run_expecting(&sandbox, "test spec.yaml --plan", 254);
+        assert!(
+            printed.contains("spec.yaml: the file is empty"),
+            "{printed}"
+        );
+    }
+    sandbox.write("spec.yaml", "{}");
+    run_expecting(&sandbox, "test spec.yaml --plan", VALID);
+}
