@@ -323,6 +323,9 @@ impl File<'_> {
             if spec.fault_time_scale.is_none() {
                 all.insert("fault_time_scale".into(), Value::Null);
             }
+            if spec.filesystem.is_none() {
+                all.insert("filesystem".into(), Value::Null);
+            }
         }
         all.retain(|field, _| !matches!(field.as_str(), Some("name" | "seed")));
         merge(&mut all, &fields);
