@@ -194,12 +194,13 @@ pub struct StoredSpec {
     pub started_in: PathBuf,
     pub files: Vec<UsedFile>,
     pub host: BTreeMap<String, String>,
+    redaction: crate::secrets::Redaction,
     pub run: Run,
     pub method: Method,
     pub marks: Marks,
 }
 
-convert_fields!(StoredSpec, SavedSpec: spec argv started_in files host run method marks);
+convert_fields!(StoredSpec, SavedSpec: spec argv started_in files host redaction run method marks);
 
 impl StoredSpec {
     pub fn parse(text: &str, origin: &str) -> Result<Self> {

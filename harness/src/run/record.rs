@@ -5,6 +5,7 @@ use super::program::{self, Binary};
 use super::recovery::integrity;
 use super::{machine, server_checks, upgrade, workload};
 use crate::exit::Result;
+use crate::secrets::Redaction;
 use crate::spec::TestSpec;
 use crate::spec::stored::{BOOTS, SOURCES, SavedSpec};
 use itertools::Itertools;
@@ -102,6 +103,7 @@ impl PreparedRun {
                 .into(),
             files: Vec::new(),
             host,
+            redaction: Redaction::Pending,
             run,
             method,
             marks: Marks::default(),

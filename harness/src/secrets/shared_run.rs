@@ -47,7 +47,7 @@ impl SharedRun {
             stored,
             missing: Vec::new(),
         };
-        if run.stored.redaction() != Redaction::Complete {
+        if run.stored.redaction != Redaction::Complete {
             run.learn_secrets();
         }
         run
@@ -70,7 +70,7 @@ impl SharedRun {
             let settings = original.resolve_settings(&self.stored.spec.system_settings());
             private_files::examine(original, &path, &settings.unwrap_or_default());
         }
-        if self.stored.redaction() == Redaction::Never {
+        if self.stored.redaction == Redaction::Never {
             self.recover_variables();
             self.find_private_copies();
         } else {
@@ -201,7 +201,7 @@ impl SharedRun {
         if self.missing.is_empty() {
             return Ok(());
         }
-        let (cause, otherwise) = match self.stored.redaction() {
+        let (cause, otherwise) = match self.stored.redaction {
             Redaction::Never => (
                 "an earlier release stored this run",
                 " (empty if it was not set)",
@@ -342,7 +342,7 @@ impl SharedRun {
             let mut stored = SavedSpec::parse(&text, &path.display().to_string())?;
             stored.spec.settings.clone_from(&self.stored.spec.settings);
             stored.files.clone_from(&self.stored.files);
-            stored.set_redaction(Redaction::Complete);
+            stored.redaction = Redaction::Complete;
             return Ok(secrets::redact(&stored.yaml()?).into_owned().into_bytes());
         }
         let mut bytes = fs::read(&path).harness_at(&path)?;
@@ -408,7 +408,7 @@ fn is_pending(directory: &Path) -> bool {
     let stored = RunDir::open(directory)
         .ok()
         .and_then(|run| SavedSpec::read(&run).ok());
-    stored.is_some_and(|stored| stored.redaction() == Redaction::Pending)
+    stored.is_some_and(|stored| stored.redaction == Redaction::Pending)
 }
 
 fn has_extension(file: &Path, extensions: &[&str]) -> bool {
@@ -462,7 +462,7 @@ pub(crate) fn redact_run(directory: &RunDir) -> Result<()> {
         return Ok(());
     }
     let mut stored = SavedSpec::read(directory)?;
-    stored.set_redaction(Redaction::Complete);
+    stored.redaction = Redaction::Complete;
     SharedRun::new(directory, stored.clone()).redact_in_place()?;
     Ok(directory.write_spec(&stored.yaml()?)?)
 }
@@ -471,7 +471,7 @@ pub(crate) fn redact_run(directory: &RunDir) -> Result<()> {
 pub(crate) fn prepare_analysis(directory: &RunDir) -> Result<()> {
     let run = SharedRun::open(directory)?;
     run.require_secrets()?;
-    match run.stored.redaction() {
+    match run.stored.redaction {
         Redaction::Pending => redact_run(directory),
         // The files of an earlier release stay as they are. The reports are redacted when they are written.
         Redaction::Never | Redaction::Complete => Ok(()),
@@ -490,7 +490,7 @@ pub(crate) fn learn_below(directory: &Path) -> Result<()> {
         if let Some(run) = run
             && let Ok(text) = run.read_spec()
             // Parsing thousands of specs would take seconds.
-            && !text.contains("\n  redaction: ")
+            && !text.contains("\nredaction: ")
             && let Ok(stored) = SavedSpec::parse(&text, "spec.yaml")
         {
             outcome = outcome.and(SharedRun::new(&run, stored).require_secrets());

@@ -450,7 +450,7 @@ fn without_secrets(site: &Shared, id: &Id, name: &Name) -> crate::exit::Result<O
         let bytes = std::fs::read(directory.join(&file)).harness_at(&file)?;
         return Ok(Some(text::secrets::redact_bytes(&bytes).into_owned()));
     };
-    if stored.redaction() == Redaction::Complete {
+    if stored.redaction == Redaction::Complete {
         return Ok(None);
     }
     let run = SharedRun::new(&run, stored);

@@ -15,8 +15,6 @@ pub use crate::compat::spec_stored::*;
 pub const BOOTS: &str = "boots";
 /// Key in [`SavedSpec::host`] for the source hash that the server program reports.
 pub const SOURCES: &str = "sources of the program";
-/// Key in [`SavedSpec::host`] for the [`Redaction`] of the run.
-const REDACTION: &str = "redaction";
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct SavedSpec {
@@ -31,6 +29,9 @@ pub(crate) struct SavedSpec {
     pub files: Vec<super::files::UsedFile>,
     /// Facts about the host: the environment and why it was chosen, [`BOOTS`] and [`SOURCES`].
     pub host: BTreeMap<String, String>,
+    /// Whether the files of the run may contain secrets.
+    #[serde(default)]
+    pub redaction: Redaction,
     pub run: Run,
     pub method: Method,
     /// The start and end times of the phases. Each is saved at once, so that a killed run can be measured up to that
@@ -51,18 +52,6 @@ impl SavedSpec {
         )
     }
 
-    /// Returns whether the files of the run may contain secrets.
-    pub fn redaction(&self) -> Redaction {
-        let name = self.host.get(REDACTION);
-        name.and_then(|name| serde_yaml::from_str(name).ok())
-            .unwrap_or_default()
-    }
-
-    pub fn set_redaction(&mut self, redaction: Redaction) {
-        let name = serde_yaml::to_string(&redaction).unwrap_or_default();
-        self.host.insert(REDACTION.into(), name.trim().into());
-    }
-
     /// Returns the record of the description, if that is a file.
     pub fn description_file(&self) -> Option<&super::files::UsedFile> {
         systems::registry::file(&self.spec.system).and(self.files.first())
@@ -72,8 +61,8 @@ impl SavedSpec {
     pub fn yaml(&self) -> Result<String> {
         let mut stored = self.clone();
         stored.argv = crate::secrets::redact_arguments(stored.argv.into_iter());
-        if stored.redaction() != Redaction::Complete {
-            stored.set_redaction(Redaction::Pending);
+        if stored.redaction != Redaction::Complete {
+            stored.redaction = Redaction::Pending;
         }
         Ok(serde_yaml::to_string(&stored)?)
     }
