@@ -130,7 +130,7 @@ mod tests {
         for file in ["spec.yaml", "results.json", "nodes/n1/log"] {
             fs::write(run.join(file), "x").unwrap();
         }
-        std::os::unix::fs::symlink(&outside, run.join("link")).unwrap();
+        std::os::unix::fs::symlink(&outside, run.join("system")).unwrap();
         std::os::unix::fs::symlink(&outside, run.join("nodes/link")).unwrap();
         assert!(remove(&found(&run)).unwrap());
         assert!(!run.exists() && outside.join("precious").exists());

@@ -88,10 +88,10 @@ mod tests {
             let (spec, plan) = planned(names, seconds);
             by_plan(&spec, &plan).len()
         };
-        assert_eq!(count(Some(&["kill", "pause", "partition"]), 4), 2);
-        assert_eq!(count(Some(&["kill-leader", "kill-all"]), 4), 1);
+        assert_eq!(count(Some(&["kill", "pause", "partition"]), 7), 2);
+        assert_eq!(count(Some(&["kill-leader", "kill-all"]), 7), 1);
         assert_eq!(count(Some(&["kill", "pause", "partition"]), 60), 0);
-        assert_eq!(count(None, 4), 0);
+        assert_eq!(count(None, 7), 0);
     }
 
     #[test]

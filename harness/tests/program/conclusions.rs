@@ -137,7 +137,7 @@ fn a_default_fault_that_the_machine_cannot_inject_is_not_judged() {
         return skip_unavailable("unshare cannot create a user namespace");
     }
     let _permit = cluster_permit();
-    let test = "\"$0\" test --system \"$1\" --nodes 3 --time 4s --quiet-period 0s --rate 50 --min-ops 1 --prefill 0B -q";
+    let test = "\"$0\" test --system \"$1\" --nodes 3 --time 7s --quiet-period 0s --rate 50 --min-ops 1 --prefill 0B -q";
     let skipped_faults = |flags: &str| {
         let output = without_namespaces(&format!("{test} {flags}"));
         let results = sandbox.results();

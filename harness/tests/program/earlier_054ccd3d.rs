@@ -45,7 +45,7 @@ fn experiments_keep_their_trials_and_their_targets() {
         assert!(
             project
                 .read(&format!("{directory}/samples.csv"))
-                .contains(",rto,")
+                .contains(",p99,")
         );
         let report = project.read(&format!("{directory}/report.md"));
         let names_target = ["RTO 30.0 s", "RTO 20.0 s"]
@@ -60,8 +60,8 @@ fn a_comparison_of_two_variants_is_reported_with_the_same_results() {
     let directory = of_054ccd3d::COMPARISON_OF_VARIANTS;
     let (before, after) = project().regenerate(
         &format!("{directory}/compare.json"),
-        &format!("report {directory}"),
-        0,
+        &format!("compare {directory} --resume"),
+        VALID,
     );
     assert_preserved(&before, &after, directory);
 }

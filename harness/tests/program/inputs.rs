@@ -172,16 +172,14 @@ fn what_would_be_ignored_or_misread_gets_one_warning() {
             "write 1GiB for 1073741824 bytes",
         ),
         (
-            "test --system store.yaml --workload ledger,register --plan",
-            "running register:cas=0 and ledger",
-        ),
-        (
             "suite varied.yaml --set checkpoint.every=1 --plan",
             "does not apply to the tests that vary",
         ),
     ] {
         assert_stderr(&sandbox, line, 0, expected);
     }
+    let unsupported = "test --system store.yaml --workload ledger,register --plan";
+    assert_stderr(&sandbox, unsupported, 254, "cas");
     assert_eq!(run(&sandbox, "test --check-time 300s --plan", 0).1, "");
     let suite = plan(&sandbox, "suite varied.yaml --set checkpoint.every=1");
     assert_eq!(

@@ -388,6 +388,7 @@ impl Experiment {
     pub fn attempts(&self, cell: &Cell) -> u32 {
         let counts = |(position, trial): &(usize, &Trial)| {
             trial.cell == cell.number
+                && trial.definitions != Definitions::Superseded
                 && (*position >= self.earlier_trials || trial.sample_count(cell) > 0)
         };
         self.trials.iter().enumerate().filter(counts).count() as u32

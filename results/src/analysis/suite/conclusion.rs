@@ -105,6 +105,3 @@ fn add_thresholds(conclusion: &mut Conclusion, test: &str, runs: &[&Run]) {
         conclusion.add(Subject::Threshold, name, status.into(), why);
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -410,4 +410,6 @@ fn has_only_shared_points(summary: &Summary, phase: &str) -> bool {
 }
 
 #[cfg(test)]
+mod conclusion_tests;
+#[cfg(test)]
 mod tests;

@@ -46,4 +46,6 @@ pub mod table {
 }
 
 #[cfg(test)]
+mod conclusion_tests;
+#[cfg(test)]
 mod tests;

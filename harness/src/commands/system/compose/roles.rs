@@ -4,6 +4,7 @@
 
 use super::Result;
 use super::project::Project;
+use super::secrets::is_marker;
 use super::service::Service;
 use itertools::Itertools;
 
@@ -233,7 +234,8 @@ fn program(service: &Service) -> Option<&str> {
         .next()
         .filter(|word| !word.starts_with('-'))?;
     let name = first.rsplit('/').next()?;
-    let is_argument = first.contains([':', ',', '=']);
+    // What a withheld variable stands for is unknown here.
+    let is_argument = first.contains([':', ',', '=']) || first.contains(is_marker);
     (!is_argument && !WRAPPERS.contains(&name) && !name.ends_with(".sh")).then_some(name)
 }
 

@@ -1,3 +1,5 @@
+//! Tests that the first line, JUnit and the JSON of a suite run agree on its conclusion, whatever happened to its records.
+
 use crate::analysis::statistics::random::Random;
 use crate::analysis::suite::Summary;
 use crate::analysis::suite::summary::tests::{plan, run};
