@@ -191,7 +191,8 @@ fn variant(flags: &str, letter: &str) -> Result<(ComparedVariant, bool)> {
     let mut spec = test.to_spec()?;
     spec.name = letter.to_owned();
     let variant = ComparedVariant {
-        flags: flags.to_owned(),
+        // They become the name of the side.
+        flags: text::secrets::redact(flags).into_owned(),
         spec,
         binary: test.binary,
     };

@@ -2,7 +2,7 @@
 //! The store `vault` repeats its secrets in its log and its responses, and starts only if it has them all.
 
 use super::store;
-use crate::disk::{INVALID, VALID};
+use crate::disk::{INVALID, UNKNOWN, VALID};
 use crate::runs::cluster_permit;
 use crate::sandbox::Sandbox;
 use crate::serve::site::{Site, contents};
@@ -121,6 +121,16 @@ impl Project {
             "--set",
             &format!("upstream={UPSTREAM}"),
         ])
+    }
+
+    /// Returns the settings of `lost.yaml` as flags.
+    fn store_flags(&self) -> String {
+        let spec = fs::read(self.path("lost.yaml")).unwrap();
+        let settings = &serde_json::from_slice::<Value>(&spec).unwrap()["settings"];
+        format!(
+            "--set digest={} --set pin={}",
+            settings["digest"], settings["pin"]
+        )
     }
 
     /// Unpacks an archive of `evidence` into a directory of its own.
@@ -434,6 +444,51 @@ fn a_series_resumes_with_its_secrets_and_does_not_vary_them() {
             .contains(GIVEN[0].0)
     );
     project.run(resume, &GIVEN, &[INVALID]);
+    assert_all_clean(&project.path("runs"));
+}
+
+#[test]
+fn no_secret_reaches_the_results_of_two_variants_a_search_or_a_reduction() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let (_permit, project) = (cluster_permit(), Project::new());
+    let flags = project.write_spec(PIN);
+    let variant = text::shell::quoted(&format!("lost.yaml {flags}"));
+    let compare = format!("shakedown compare --ab {variant} {variant} --repeats 1 --json");
+    project.run(&compare, &ENVIRONMENT, &[INVALID]);
+    let shrink = "shakedown shrink runs/compare-*/a/2* --repeats 1 --for 1s --out runs/small.yaml";
+    project.run(shrink, &GIVEN, &[INVALID, UNKNOWN]);
+    if crate::faults::can_inject("power-loss") {
+        let store = project.store_flags();
+        let explore =
+            format!("shakedown explore --system vault.yaml {store} {flags} --for 5s --no-shrink");
+        project.run(&explore, &ENVIRONMENT, &[INVALID, UNKNOWN]);
+    }
+    assert_all_clean(&project.path("runs"));
+}
+
+#[test]
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_no_secret_reaches_the_results_of_a_tuning_or_a_comparison_of_stores() {
+    if !has(&["python3"]) {
+        return;
+    }
+    let (_permit, project) = (cluster_permit(), Project::new());
+    let (flags, store) = (project.write_spec(PIN), project.store_flags());
+    // Both commands load their state with writes.
+    let description = fs::read_to_string(project.path("vault.yaml")).unwrap();
+    let write =
+        "operations:\n  write: {post: /, body: {op: write, key: '{key}', value: '{value}'}}\n";
+    (project.0).write("vault.yaml", &description.replace("operations:\n", write));
+    for command in [
+        "tune --system vault.yaml --quick".to_owned(),
+        format!("compare vault.yaml:pin={PIN} --repeats 1"),
+    ] {
+        let load = "--after kill-all --state 1MiB --write-rate 20/s";
+        let command = format!("shakedown {command} {store} {flags} {load}");
+        project.run(&command, &ENVIRONMENT, &[INVALID, UNKNOWN]);
+    }
     assert_all_clean(&project.path("runs"));
 }
 

@@ -18,7 +18,7 @@ use crate::records::suite::{
     Plan, Resolution, Run, RunOutcome, RunReason, ShrinkResult, SuiteRunDir, Test,
 };
 use ::text::shown::capitalize;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -27,7 +27,7 @@ pub use crate::compat::analysis_suite_summary::*;
 
 /// The contents of the `results.json` of a suite run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
+#[serde(default, remote = "Self")]
 pub struct Summary {
     pub name: String,
     /// Name of the suite run's directory.
@@ -63,6 +63,21 @@ pub struct Summary {
     /// The run directories that no longer existed when this summary was read.
     #[serde(skip)]
     pub removed: BTreeSet<String>,
+}
+
+impl Serialize for Summary {
+    fn serialize<S: Serializer>(&self, serializer: S) -> std::result::Result<S::Ok, S::Error> {
+        Self::serialize(self, serializer)
+    }
+}
+
+/// The verdict is derived again from the other fields, because earlier releases stored no conclusion.
+impl<'de> Deserialize<'de> for Summary {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> std::result::Result<Self, D::Error> {
+        let mut summary = Self::deserialize(deserializer)?;
+        summary.derive_verdict();
+        Ok(summary)
+    }
 }
 
 /// The outcome of a suite run, or of one of its runs. The variants are ordered from best to worst.
@@ -491,13 +506,11 @@ impl SuiteRunDir {
     /// Reads `results.json`, or returns `None` if it does not exist yet.
     pub fn read_results(&self) -> Result<Option<Summary>> {
         let path = self.results();
-        if !path.exists() {
-            return Ok(None);
+        if path.exists() {
+            read_document(&path).map(Some)
+        } else {
+            Ok(None)
         }
-        // The verdict follows from the other fields, also in the results of releases that stored no conclusion.
-        let mut summary: Summary = read_document(&path)?;
-        summary.derive_verdict();
-        Ok(Some(summary))
     }
 }
 
