@@ -134,7 +134,7 @@ fn the_library_on_a_bucket_works_as_written_and_with_a_second_writer() {
 }
 
 #[test]
-fn a_caught_error_and_an_alarm_fail_only_a_run_with_strict_logs() {
+fn an_alarm_fails_every_run_and_a_caught_error_only_one_with_strict_logs() {
     if !has(&["python3"]) {
         return;
     }
@@ -153,7 +153,7 @@ fn a_caught_error_and_an_alarm_fail_only_a_run_with_strict_logs() {
         "print('java.lang.AssertionError\\ndigest mismatch', file=sys.stderr)\ndef main(",
     );
     for (is_strict, ignored, matches) in [
-        (false, "", 0),
+        (false, "", 1),
         (true, "digest", 2),
         (true, "digest mismatch", 1),
     ] {

@@ -18,7 +18,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 address, data, event = sys.argv[1:4]
 lists, lock, writes = {}, threading.Lock(), 0
 os.makedirs(data, exist_ok=True)
-log = open(os.path.join(data, "log"), "a+", buffering=1)
+log = open(os.path.join(data, "log"), "a+", buffering=1)  # noqa: SIM115
 log.seek(0)
 for line in log:
     key, value = json.loads(line)
