@@ -89,6 +89,7 @@ impl NodeContext {
     ) -> std::result::Result<(), StepError> {
         let (node, id) = (&self.node, self.node.id());
         let log = node.dir().join(output);
+        (self.deployment.state.lock().command_outputs).insert(output.to_owned());
         let ExitCodeFile(code) = &ExitCodeFile::beside(&log);
         // Nodes do not report exit codes, so a shell writes the code to a file. The file stays empty if the shell is
         // killed.

@@ -39,6 +39,8 @@ pub(super) struct State {
     pub(super) wiped: BTreeSet<NodeId>,
     /// The node that the cluster has formed without, until it joins.
     pub(super) absent: Option<NodeId>,
+    /// The files in the nodes' directories to which the output of commands has gone.
+    pub(super) command_outputs: BTreeSet<String>,
     /// When each node's server was last started.
     pub(super) started: BTreeMap<NodeId, Instant>,
     /// The server that most recently claimed leadership.

@@ -23,15 +23,8 @@ use tokio::time::{Instant, sleep};
 const TASK_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout of a step that only reads, and of traffic.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
-/// What shakedown itself keeps in a node's directory, apart from the logs of the server and its helpers.
-const OWN_NODE_FILES: [&str; 6] = [
-    "backups",
-    "classes.*",
-    "prepare.log",
-    "query.log",
-    "*.signalled",
-    "*.starts",
-];
+/// What shakedown itself keeps in a node's directory, apart from the output of the server, its helpers and commands.
+const OWN_NODE_FILES: [&str; 4] = ["backups", "classes.*", "*.signalled", "*.starts"];
 
 /// The limits that the store states. A limit that is left out is not tested.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
@@ -226,7 +219,8 @@ impl Operator for Described {
         let logs = programs.map(|name| format!("{name}.log"));
         let declared = server.scratch.iter().chain(server.files.keys()).cloned();
         let own = OWN_NODE_FILES.map(String::from);
-        Some(declared.chain(logs).chain(own).collect())
+        let outputs = self.deployment.state.lock().command_outputs.clone();
+        Some(declared.chain(logs).chain(own).chain(outputs).collect())
     }
 
     fn functions(&self) -> testbed::tracer::Patterns {

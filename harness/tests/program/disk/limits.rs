@@ -129,6 +129,31 @@ fn logs_pid_files_sockets_and_temporary_files_outside_the_disk_are_not_data() {
 }
 
 #[test]
+fn the_output_of_a_step_is_not_data_outside_the_disk() {
+    if !can_run() {
+        return;
+    }
+    let (_permit, sandbox) = (cluster_permit(), Sandbox::new());
+    let read = |name| std::fs::read_to_string(store(name)).unwrap();
+    sandbox.write("durable.py", &read("durable.py"));
+    let task = "maintenance: {report: {every: 300ms, command: [sh, -c, 'yes DONE | head -n 99']}}";
+    sandbox.write("store.yaml", &(read("durable.yaml") + task));
+    let spec = format!("{{system: store.yaml, maintenance: true, schedule: [{POWER_LOSS}]}}");
+    sandbox.write("spec.yaml", &spec);
+    assert_output(
+        &sandbox,
+        &["test", "spec.yaml"],
+        VALID,
+        "1 of 1 took effect",
+    );
+    let output = sandbox
+        .dir
+        .path()
+        .join("runs/latest/nodes/n1/maintenance.txt");
+    assert!(output.metadata().unwrap().len() > 128);
+}
+
+#[test]
 fn a_file_outside_the_disk_excuses_no_loss_on_it() {
     assert_verdict_of(
         "durable.yaml",
