@@ -42,8 +42,6 @@
 
 mod check;
 mod checks;
-#[doc(hidden)]
-mod compat;
 mod coverage;
 pub mod explain;
 pub mod fault_windows;
@@ -84,6 +82,3 @@ pub use recorder::{CheckResult, Client, Pending, Recorder, Specification};
 pub use registry::{MODELS, UnknownModel, checkers_for, property_of};
 pub use unknown::UnknownReason;
 pub use verdict::{Budget, Checker, OnlineChecker, Validity, Verdict};
-
-#[doc(hidden)]
-pub use crate::compat::root::*;

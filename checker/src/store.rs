@@ -13,9 +13,6 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 
-#[doc(hidden)]
-pub use crate::compat::store::*;
-
 /// The number of keys in a block.
 pub const BLOCK: i64 = 1 << 40;
 /// Keys that transactions read as lists.
@@ -115,10 +112,8 @@ pub fn object_type(key: &Key) -> ObjectType {
 }
 
 /// The stream whose watchers also request progress notifications.
-#[doc(hidden)]
 pub const STREAM_WITH_PROGRESS: i64 = STREAMS.start + 1;
 /// The value of a progress notification among the events that a watch returns.
-#[doc(hidden)]
 pub const PROGRESS: &str = "progress";
 
 /// Returns whether a key is in [`STREAMS`].

@@ -24,7 +24,6 @@ pub enum UnknownReason {
 
 impl UnknownReason {
     /// Its key among the details. [`Verdict`] is the return type of a released trait, so it cannot get another field.
-    #[doc(hidden)]
     pub const DETAIL: &str = "unknown_reason";
 
     /// Returns an unknown verdict with this reason, and a sentence that explains it.

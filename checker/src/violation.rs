@@ -98,7 +98,6 @@ anomalies! {
 }
 
 /// Returns the stable name and the phrase of each anomaly, except those of transactions.
-#[doc(hidden)]
 pub fn anomalies() -> impl Iterator<Item = (String, String)> {
     Anomaly::NAMED
         .iter()
@@ -175,7 +174,6 @@ impl Verdict {
     }
 
     /// Returns the stable name of the anomaly, such as `lost-write`, if it has been recognized.
-    #[doc(hidden)]
     pub fn anomaly(&self) -> Option<String> {
         Some(self.violation()?.anomaly.name())
     }

@@ -16,9 +16,6 @@ use crate::exit::{self, Result};
 use clap::{Args, CommandFactory, Subcommand};
 use std::net::SocketAddr;
 
-#[doc(hidden)]
-pub use crate::compat::cli::*;
-
 #[derive(Debug)]
 pub struct Cli {
     pub command: Command,

@@ -12,9 +12,6 @@ use std::path::{Path, PathBuf};
 use testbed::disk::Filesystem;
 use text::secrets::redact;
 
-#[doc(hidden)]
-pub use crate::compat::flags::*;
-
 pub use report_files::ReportFiles;
 pub(crate) use report_files::{check_writable, create_parent};
 

@@ -14,7 +14,6 @@
 pub mod campaigns;
 pub mod cli;
 pub mod commands;
-#[doc(hidden)]
 mod compat;
 #[cfg(test)]
 mod documents;
@@ -32,6 +31,3 @@ pub mod serve;
 pub mod simulated;
 pub mod spec;
 pub mod watch;
-
-#[doc(hidden)]
-pub use crate::compat::root::*;

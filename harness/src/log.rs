@@ -10,9 +10,6 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
-#[doc(hidden)]
-pub use crate::compat::log::*;
-
 static FILE: Mutex<Option<Arc<File>>> = Mutex::new(None);
 
 thread_local! {

@@ -8,9 +8,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use text::shown;
 
-#[doc(hidden)]
-pub use crate::compat::progress::*;
-
 /// Interval between lines when standard error is not a terminal.
 const HEARTBEAT: Duration = Duration::from_secs(10);
 

@@ -5,9 +5,6 @@ use results::dir_lock::DirLock;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-#[doc(hidden)]
-pub use crate::compat::run_store::*;
-
 /// Maximum depth of the walk. The runs of a suite have five directories above them.
 const MAX_DEPTH: usize = 8;
 

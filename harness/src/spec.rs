@@ -26,7 +26,6 @@ pub(crate) mod scenario;
 pub mod stored;
 mod system_defaults;
 
-pub use crate::compat::spec::Spec;
 pub(crate) use resolve::Adaptable;
 
 /// Maximum number of nodes of a run.

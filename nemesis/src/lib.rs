@@ -20,11 +20,8 @@
 
 mod cleanup;
 mod cluster;
-#[doc(hidden)]
-mod compat;
 pub mod explore;
 mod faults;
-#[doc(hidden)]
 pub mod internal;
 mod names;
 mod planning;
@@ -71,9 +68,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 use stream::Stream;
 use testbed::NodeId;
-
-#[doc(hidden)]
-pub use crate::compat::root::*;
 
 /// The reason why a fault could not be injected, verified or healed, with the node or file.
 #[derive(Debug, thiserror::Error)]
@@ -240,7 +234,6 @@ pub trait Nemesis: Send {
     /// Undoes the fault and verifies the result. Idempotent.
     async fn heal(&mut self, ctx: &Context) -> Result<Effect>;
     /// Returns the stated limit that the store has exceeded since the last call.
-    #[doc(hidden)]
     fn take_breach(&mut self) -> Option<internal::Breach> {
         None
     }

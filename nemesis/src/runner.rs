@@ -32,9 +32,6 @@ use testbed::{NodeId, ProcessState, Signal};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-#[doc(hidden)]
-pub use crate::compat::runner::*;
-
 /// No fault begins after this multiple of the plan's duration.
 const MAX_DURATION_FACTOR: u64 = 2;
 /// Maximum time to wait for a healthy cluster before the next fault is injected anyway.
@@ -65,7 +62,6 @@ pub trait Observer: Send {
     }
     /// Returns whether a server other than `removed` has acknowledged a write that was sent after `since`. Used for faults
     /// with `failover_within_ms`.
-    #[doc(hidden)]
     fn has_failed_over(&mut self, _removed: &NodeId, _since: u64) -> bool {
         true
     }
@@ -85,10 +81,8 @@ pub trait Observer: Send {
         None
     }
     fn unexpected_exit(&mut self, _exit: &UnexpectedExit) {}
-    #[doc(hidden)]
     fn breach(&mut self, _breach: Breach) {}
     /// Begins to compare the replicas of a cluster whose load is paused.
-    #[doc(hidden)]
     fn compare_idle_replicas(
         &mut self,
         _request: crate::internal::IdleRequest,
@@ -112,7 +106,6 @@ pub struct UnexpectedExit {
 
 /// The outcome of executing a plan.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct ExecutionSummary {
     pub planned: usize,
     /// Number of faults whose effect was verified.
@@ -133,7 +126,6 @@ pub struct ExecutionSummary {
     /// The plan's faults, each with the cluster state in which it was injected.
     pub replay: Vec<ScheduledFault>,
     /// The names in those `heal` steps of a user's scenario that found no fault to heal.
-    #[doc(hidden)]
     #[serde(skip)]
     pub idle_heals: std::collections::BTreeSet<String>,
 }

@@ -4,9 +4,6 @@ use checker::history::promises::Interval;
 use itertools::Itertools;
 use std::collections::BTreeMap;
 
-#[doc(hidden)]
-pub use crate::compat::amounts::*;
-
 /// Formats a duration in milliseconds, or a dash for `None`.
 pub(crate) fn optional(ms: Option<f64>) -> String {
     ms.map_or("-".to_owned(), duration)
@@ -75,7 +72,6 @@ pub fn percent(ratio: f64) -> String {
 }
 
 /// Rounds down to two significant digits.
-#[doc(hidden)]
 pub fn two_digits(number: f64) -> u64 {
     let whole = number.max(0.0) as u64;
     let digits = whole.checked_ilog10().unwrap_or_default();
@@ -84,7 +80,6 @@ pub fn two_digits(number: f64) -> u64 {
 }
 
 /// Formats an interval for the scale and for tables.
-#[doc(hidden)]
 pub fn format_interval(interval: Interval) -> String {
     match interval {
         Interval::Entries(entries) => count(entries),

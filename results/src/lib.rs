@@ -13,7 +13,6 @@
 
 pub mod amounts;
 pub mod analysis;
-#[doc(hidden)]
 mod compat;
 pub mod records;
 pub mod report;
@@ -21,7 +20,6 @@ pub mod report;
 pub use analysis::measure::{Results, measure, overall};
 pub use analysis::{measure, metrics, statistics, trials};
 pub use checker::history::observed as observe;
-#[doc(hidden)]
 pub use records::bucket::BucketUsage;
 pub use records::losses::PermittedLosses;
 pub use records::machine_failure::{MachineFailure, MachineFailureKind};
@@ -29,13 +27,9 @@ pub use records::measurement::{Measurement, MissingReason, TargetStatus};
 pub use records::recorded::{LedgerMetrics, Marks, Method, Program, Recorded, Run};
 pub use records::run_dir::{Error, RunDir};
 pub use records::run_interval::RunInterval;
-#[doc(hidden)]
 pub use records::supplement::{CatchUpProbe, Supplement};
 pub use records::{backups, conclusion, diagnosis, dir_lock, lines, run_dir};
 pub use report::{explanation, junit, plots, table, web};
-
-#[doc(hidden)]
-pub use crate::compat::root::*;
 
 /// Comparisons of two sets of runs.
 pub mod compare {
@@ -44,7 +38,6 @@ pub mod compare {
 }
 
 /// Experiments, which tunings and sweeps run. Nothing here is stable.
-#[doc(hidden)]
 pub mod experiment {
     pub use crate::analysis::experiment::*;
     pub use crate::records::experiment::*;
@@ -63,7 +56,6 @@ pub mod explore {
     pub use crate::records::explore::*;
     pub use crate::records::known::*;
     pub use crate::records::story::*;
-    #[doc(hidden)]
     pub use crate::records::traffic::TrafficTally;
     pub use crate::report::explore::*;
 }
@@ -75,16 +67,12 @@ pub mod suite {
     pub use crate::report::suite::{
         Links, annotations, document, document_with, junit, markdown, overview, page, table,
     };
-
-    #[doc(hidden)]
-    pub use crate::compat::suite::*;
 }
 
 /// Sweeps: the same runs over a grid of settings and faults.
 pub mod sweep {
     pub use crate::analysis::sweep::*;
     pub use crate::records::sweep::*;
-    #[doc(hidden)]
     pub use crate::report::sweep::document_with_buckets;
     pub use crate::report::sweep::{document, markdown, page, text};
 }

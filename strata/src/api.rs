@@ -22,9 +22,6 @@ pub use request::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-#[doc(hidden)]
-pub use crate::compat::api::*;
-
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ApiResponse {
     /// The value for `get` (null if the key is absent), the sum for `add`, and null otherwise.

@@ -9,7 +9,6 @@ use std::sync::atomic::{AtomicU8, Ordering};
 
 /// A bug that can be planted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct PlantedBug {
     pub name: &'static str,
     /// What is wrong.

@@ -11,8 +11,6 @@ pub mod archive;
 pub mod bugs;
 pub mod checkpoint;
 pub mod cli;
-#[doc(hidden)]
-mod compat;
 pub mod disk;
 pub mod log;
 pub mod machine;

@@ -21,9 +21,6 @@ use crate::types::{Lineage, ServerId, ShardId, SnapshotMeta};
 use owner::OwnerError;
 use std::sync::Arc;
 
-#[doc(hidden)]
-pub use crate::compat::store::*;
-
 /// Segment size for data directories that offline tools create.
 const SEGMENT_BYTES: u64 = 64 << 20;
 

@@ -5,9 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-#[doc(hidden)]
-pub use crate::compat::types::*;
-
 /// A position in the replicated log; the first entry has index 1. Also the LSN of the delta log.
 pub type Index = u64;
 pub type Term = u64;

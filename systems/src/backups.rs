@@ -12,7 +12,6 @@ pub const INTERVAL_SETTING: &str = "backup.seconds";
 
 /// A backup that has reported success.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Backup {
     /// Sequence number, starting at 1. Failed backups also consume a number.
     pub number: u32,
@@ -27,7 +26,6 @@ pub struct Backup {
 
 /// Why a cluster was not restored.
 #[derive(Clone, Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum RestoreError {
     /// A restored server exited.
     #[error("{0}")]
@@ -48,7 +46,6 @@ impl From<crate::Error> for RestoreError {
 
 /// How backups are taken and checked.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct BackupPolicy {
     pub interval: Duration,
     /// Maximum duration of a backup, and of each part of a restore.

@@ -8,7 +8,6 @@ use serde::Deserialize;
 /// What a store needs to serve again after all its servers have crashed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Restart {
     /// Any majority of its servers is enough.
     #[default]
@@ -22,7 +21,6 @@ pub enum Restart {
 /// Which servers accept the clients' requests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Clients {
     /// Every server does.
     #[default]

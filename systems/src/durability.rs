@@ -14,7 +14,6 @@ pub const CHECK_SETTING: &str = "durability.check";
 /// A class of faults at which writes may be lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum LossCause {
     /// The server process dies.
     Kill,
@@ -29,7 +28,6 @@ pub enum LossCause {
 /// The servers that a fault must hit before writes may be lost. One that is out of service at the time counts as well.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum HitServers {
     /// All servers, of which only a minority may be merely out of service.
     #[default]
@@ -45,7 +43,6 @@ pub enum HitServers {
 /// What remains after a loss.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Remainder {
     /// A prefix of all writes.
     #[default]
@@ -57,7 +54,6 @@ pub enum Remainder {
 /// A loss that the store's settings permit. It never includes a write from before a completed sync.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct PermittedLoss {
     pub at: Vec<LossCause>,
     pub servers: HitServers,
@@ -72,7 +68,6 @@ pub struct PermittedLoss {
 
 /// The result of a store's own integrity check.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Integrity {
     Intact,
     /// The check has reported damage, with this output.
@@ -96,7 +91,6 @@ pub trait Storage: Send + Sync {
 
 impl LossCause {
     /// Returns whether it takes whatever the other cause takes. A power loss, for one, also kills the server.
-    #[doc(hidden)]
     pub fn includes(self, other: Self) -> bool {
         self == other
             || matches!(

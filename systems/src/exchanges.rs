@@ -5,7 +5,6 @@ use testbed::NodeId;
 
 /// A request or a command on one server, and its result.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Exchange {
     pub node: NodeId,
     pub request: String,

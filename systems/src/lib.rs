@@ -13,16 +13,12 @@
 pub mod backups;
 pub mod client_clocks;
 mod cluster;
-#[doc(hidden)]
-mod compat;
 pub mod described;
 pub mod durability;
 mod exchanges;
 mod guarantees;
 pub mod image;
-#[doc(hidden)]
 pub mod internal;
-#[doc(hidden)]
 pub mod library;
 pub mod log_excerpt;
 pub mod maelstrom;
@@ -44,7 +40,6 @@ pub use exchanges::Exchange;
 pub use guarantees::{Durability, Guarantees, Interval, IntervalSetting, Unit};
 pub use null::Null;
 pub use processes::Processes;
-#[doc(hidden)]
 pub use processes::Restarted;
 pub use registry::{by_name, list};
 pub use releases::Releases;
@@ -59,9 +54,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use testbed::{Environment, NodeId, Process};
-
-#[doc(hidden)]
-pub use crate::compat::root::*;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -253,7 +245,6 @@ pub trait System: Send + Sync {
     fn tunable(&self) -> Option<&dyn Tunable> {
         None
     }
-    #[doc(hidden)]
     fn operator(&self) -> Option<&dyn internal::Operator> {
         None
     }
@@ -339,7 +330,6 @@ pub trait Monitor: Send + Sync {
     /// Queries the status of one server over the client network. Fails if it does not respond within `limit`.
     async fn status(&self, node: &NodeId, limit: Duration) -> Result<ServerStatus>;
     /// Like [`Self::status`], but may leave out the counters if they cost another request.
-    #[doc(hidden)]
     async fn brief_status(&self, node: &NodeId, limit: Duration) -> Result<ServerStatus> {
         self.status(node, limit).await
     }
@@ -411,7 +401,6 @@ pub trait Admin: Send + Sync {
 
 /// What becomes of a server after its removal from the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum RemovedMember {
     /// It keeps running, and can be added again as it is.
     KeepsRunning,

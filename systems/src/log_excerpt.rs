@@ -4,9 +4,6 @@ mod json;
 
 use std::borrow::Cow;
 
-#[doc(hidden)]
-pub use crate::compat::log_excerpt::*;
-
 /// Number of bytes to examine at the end of a log. It is large because some programs print the stacks of all their
 /// threads.
 pub const BYTES: u64 = 256 << 10;
@@ -158,7 +155,6 @@ pub fn one_line(error: &str) -> String {
 
 /// The severity of a log line, inferred from its words.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Severity {
     Normal,
     Warning,

@@ -27,7 +27,6 @@ pub struct Processes {
 }
 
 /// The moment at which a node's log passed from one server process to the next.
-#[doc(hidden)]
 pub struct Restarted {
     pub at: Instant,
     pub log: PathBuf,
@@ -78,14 +77,12 @@ impl Processes {
     }
 
     /// Waits until nobody else is restarting a node's server. Two faults that are healed together would otherwise each start one.
-    #[doc(hidden)]
     pub async fn lock_restart(&self, node: &NodeId) -> tokio::sync::OwnedMutexGuard<()> {
         let lock = Arc::clone(self.restart_locks.lock().entry(node.clone()).or_default());
         lock.lock_owned().await
     }
 
     /// Returns the restarts of a node's server since the last call.
-    #[doc(hidden)]
     pub fn take_restarts(&self, node: &NodeId) -> Vec<Restarted> {
         self.restarts.lock().remove(node).unwrap_or_default()
     }

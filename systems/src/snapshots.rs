@@ -6,7 +6,6 @@ use testbed::NodeId;
 
 /// How to make a follower fall behind, and how to recognize its snapshot transfer.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct SnapshotRules {
     /// Whether [`Snapshots::take`] does anything.
     pub can_take: bool,

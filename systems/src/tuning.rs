@@ -10,7 +10,6 @@ use testbed::NodeId;
 
 /// The state of a server's log, as read from its data directory. Unknown values are `None`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct LogFiles {
     /// Log index of the newest checkpoint; 0 if there is no checkpoint yet.
     pub checkpoint_index: Option<u64>,
@@ -58,19 +57,16 @@ pub trait Tunable: Send + Sync {
 
     /// Restores an imported backup without the changes that an ordinary restore makes to the data, such as a compaction. Returns
     /// `false`, and does nothing, if the ordinary restore makes none.
-    #[doc(hidden)]
     async fn restore_unchanged(&self, _backup: &Backup) -> Result<bool> {
         Ok(false)
     }
 
     /// Adapts a copy of a foreign data directory, so that the stopped server of this node can start on it and accept its clients.
-    #[doc(hidden)]
     async fn prepare_copy(&self, _node: &NodeId, _timeout: Duration) -> Result<()> {
         Ok(())
     }
 
     /// Returns the number of keys on a server, if the store loads all of them when it starts and can count them.
-    #[doc(hidden)]
     async fn count_keys(&self, _node: &NodeId) -> Result<Option<u64>> {
         Ok(None)
     }

@@ -8,9 +8,6 @@ use std::path::{Path, PathBuf};
 use std::sync::{LazyLock, Mutex};
 use std::time::SystemTime;
 
-#[doc(hidden)]
-pub use crate::compat::content::*;
-
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Content {
     /// The hash in hexadecimal.

@@ -16,9 +16,6 @@ pub use faultfs::{
     PointAction, Refusal, TornWrite,
 };
 
-#[doc(hidden)]
-pub use crate::compat::disk::*;
-
 /// The error message for an environment without simulated disks.
 pub const NO_DISKS: &str = "the nodes have no simulated disks; use --env netns, ssh or vagrant";
 
@@ -105,7 +102,6 @@ pub trait Disk: Send + Sync {
         Err(Error::Unsupported("this disk cannot add syncs".into()))
     }
     /// Stops passing syncs on to the real disk, unless that is on another machine, which may really be reset.
-    #[doc(hidden)]
     fn skip_real_syncs(&self) {}
     /// Makes all name operations so far durable.
     fn write_back_names(&self) -> Result<()> {

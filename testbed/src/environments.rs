@@ -8,9 +8,6 @@ use std::path::Path;
 use std::str::FromStr;
 use std::sync::Arc;
 
-#[doc(hidden)]
-pub use crate::compat::environments::*;
-
 /// The requested environment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

@@ -5,9 +5,6 @@ use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
 
-#[doc(hidden)]
-pub use crate::compat::files::*;
-
 /// Creates a directory and its parents.
 pub fn create_dir(path: &Path) -> Result<()> {
     disk_access::run(|| fs::create_dir_all(path)).map_err(at(path))

@@ -19,10 +19,7 @@
 //! | [`remote`] | nodes on other machines, through an agent on each |
 //! | [`doctor`] | detection of this machine's capabilities, and the choice of an environment |
 
-#[doc(hidden)]
 pub mod blocking;
-#[doc(hidden)]
-mod compat;
 pub mod container;
 pub mod content;
 pub mod disk;
@@ -38,7 +35,6 @@ pub mod process;
 pub mod remote;
 #[cfg(feature = "ssh")]
 pub mod ssh;
-#[doc(hidden)]
 pub mod tracer;
 pub mod tree;
 
@@ -53,9 +49,6 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-
-#[doc(hidden)]
-pub use crate::compat::root::*;
 
 /// A node's name: `n1`, `n2`, ... The clients run on [`NodeId::controller`].
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -142,7 +135,6 @@ pub struct LinkCounters {
 
 /// The progress of [`Network::hold_requests`] on one directed link. The counters start at its latest call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct HeldRequests {
     /// Number of connections that have been seized.
     pub connections: u64,
@@ -197,16 +189,13 @@ pub trait Node: Send + Sync {
     /// Starts a program. It is killed when the controller exits.
     async fn spawn(&self, program: &Program) -> Result<Process>;
     /// Starts the node's server, which its tracer follows if it has one.
-    #[doc(hidden)]
     async fn spawn_server(&self, program: &Program) -> Result<Process> {
         self.spawn(program).await
     }
     /// Traces the servers that are started from now on.
-    #[doc(hidden)]
     fn trace(&self, _catalog: Arc<tracer::Catalog>) -> Result<()> {
         Err(Error::Unsupported(tracer::NO_TRACER.into()))
     }
-    #[doc(hidden)]
     fn tracer(&self) -> Option<Arc<tracer::Tracer>> {
         None
     }
@@ -258,7 +247,6 @@ pub trait Node: Send + Sync {
         Err(Error::Unsupported(disk::NO_DISKS.into()))
     }
     /// Mounts a simulated disk with these limits over a directory of the node, until the result is dropped.
-    #[doc(hidden)]
     async fn mount_temporary_disk(
         &self,
         dir: &Path,
@@ -322,14 +310,12 @@ pub trait Node: Send + Sync {
         Ok(files::resident(process))
     }
     /// Returns the resident memory of a process and its descendants in bytes, or 0 if it has exited.
-    #[doc(hidden)]
     async fn memory(&self, process: &Process) -> Result<u64> {
         let process = process.clone();
         let measured = crate::blocking::spawn(move || process::usage::memory(&process)).await;
         measured.map_err(|error| Error::Failed(format!("cannot measure memory: {error}")))
     }
     /// Flushes the file system of `directory`, and returns the counters of what a server has written, if the kernel has them.
-    #[doc(hidden)]
     async fn write_counters(
         &self,
         server: &Process,
@@ -341,7 +327,6 @@ pub trait Node: Send + Sync {
         counters.map_err(|error| Error::Failed(format!("cannot count written bytes: {error}")))
     }
     /// Returns what a server and its descendants have done so far.
-    #[doc(hidden)]
     async fn activity(&self, server: &Process) -> Result<process::usage::Activity> {
         Ok(process::usage::Activity::read(server))
     }
@@ -497,12 +482,10 @@ pub trait Environment: Send + Sync {
         false
     }
     /// Returns the time that a request takes longer, if the clients reach the nodes through tunnels.
-    #[doc(hidden)]
     fn tunnel_round_trip(&self) -> Option<Duration> {
         None
     }
     /// Returns the intervals so far in which a tunnel was broken, except by a requested reboot.
-    #[doc(hidden)]
     fn tunnel_breaks(&self) -> Vec<ConnectionOutage> {
         Vec::new()
     }

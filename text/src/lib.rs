@@ -13,8 +13,6 @@
 //! This crate is independent of histories and tests. All code that reads a user's file or displays user-provided text
 //! goes through it.
 
-#[doc(hidden)]
-mod compat;
 pub mod secrets;
 pub mod shell;
 pub mod units;
@@ -23,7 +21,6 @@ pub mod yaml;
 pub use shakedown_text::{input, shown, similar};
 
 /// The version that the programs report. Those of the crates stay within 0.1, because their API is compatible.
-#[doc(hidden)]
 pub const RELEASE: &str = "0.3.0";
 
 #[cfg(test)]

@@ -24,7 +24,6 @@ pub fn split(text: &str) -> Option<Vec<String>> {
 }
 
 /// Replaces a leading `~/` by the home directory, where no shell has done so.
-#[doc(hidden)]
 pub fn expand_home(word: &str) -> String {
     match (word.strip_prefix("~/"), std::env::var("HOME")) {
         (Some(rest), Ok(home)) => format!("{}/{rest}", home.trim_end_matches('/')),

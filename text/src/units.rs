@@ -10,7 +10,6 @@ use std::time::Duration;
 pub use shakedown_text::units::{bytes_in, duration, microseconds_in, number_and_unit, size};
 
 /// Like [`duration`], with an error that says how to write one.
-#[doc(hidden)]
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     duration(text).ok_or_else(|| match number_and_unit(text) {
         (_, "") => format!(
@@ -23,7 +22,6 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
 }
 
 /// Like [`size`], with an error that says how to write one.
-#[doc(hidden)]
 pub fn parse_size(text: &str) -> Result<u64, String> {
     size(text).ok_or_else(|| match number_and_unit(text) {
         (_, "") => format!("{text:?} is not a size; write it with its unit, for example 64MiB"),
@@ -34,7 +32,6 @@ pub fn parse_size(text: &str) -> Result<u64, String> {
 }
 
 /// Parses a whole number as people write it: `10000`, `10_000`, `10k`, `1.5M` or `1e4`.
-#[doc(hidden)]
 pub fn count(text: &str) -> Option<u64> {
     let text = text.trim().replace('_', "");
     if let Ok(number) = text.parse() {
@@ -58,22 +55,18 @@ pub fn count(text: &str) -> Option<u64> {
 }
 
 /// Like [`count`], with an error that says how to write one.
-#[doc(hidden)]
 pub fn parse_count(text: &str) -> Result<u64, String> {
     count(text).ok_or_else(|| format!("{text:?} is not a whole number, such as 500 or 10k"))
 }
 
 /// Parses a number of events per second: a [`count`], which may be followed by `/s`.
-#[doc(hidden)]
 pub fn parse_rate(text: &str) -> Result<u64, String> {
     count(text.trim().strip_suffix("/s").unwrap_or(text))
         .ok_or_else(|| format!("{text:?} is not a whole number per second, such as 500/s or 10k/s"))
 }
 
 /// The unit of a plain number, as given by the name of its flag, field or setting.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Unit {
     Bytes,
     Mebibytes,
@@ -173,7 +166,6 @@ impl Visitor<'_> for Number {
 }
 
 /// Functions for `#[serde(deserialize_with)]`, for fields such as `start_ms` that also take `1.5s`.
-#[doc(hidden)]
 pub mod field {
     use super::*;
 

@@ -3,9 +3,6 @@
 //! Keys are numbered in blocks ([`BLOCK`]), and each block holds objects of one [`BlockType`]. The table of workloads
 //! in `catalog/mod.rs` assigns the blocks, and generates a constant here with the first key of each workload.
 
-#[doc(hidden)]
-pub use crate::compat::keys::*;
-
 pub use crate::catalog::first_keys::*;
 use checker::store::{BLOCK, BlockType, COUNTERS, LISTS, SETS};
 

@@ -18,8 +18,6 @@
 
 mod catalog;
 mod checkers;
-#[doc(hidden)]
-mod compat;
 mod final_reads;
 pub mod generator;
 pub mod keys;
@@ -38,9 +36,6 @@ pub use transfers::Transfers;
 pub use union::Union;
 
 use checker::{Checker, Event, Op, ProcessId};
-
-#[doc(hidden)]
-pub use crate::compat::root::*;
 
 /// The state that a generator sees when it is polled for the next operation.
 #[derive(Clone, Copy, Debug)]

@@ -16,9 +16,6 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
-#[doc(hidden)]
-pub use crate::compat::objects::*;
-
 /// Size of the range from which one object's values and elements are numbered.
 pub const VALUES_PER_OBJECT: i64 = 1_000_000;
 

@@ -14,9 +14,6 @@ use std::collections::{BTreeSet, BinaryHeap};
 
 pub use checker::store::Store;
 
-#[doc(hidden)]
-pub use crate::compat::simulate::*;
-
 /// The failure behavior of the simulated store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FailureModel {

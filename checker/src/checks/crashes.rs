@@ -9,9 +9,6 @@ use crate::verdict::Verdict;
 use crate::violation::{Anomaly, Violation};
 use serde_json::json;
 
-#[doc(hidden)]
-pub use crate::compat::crashes::*;
-
 /// The exit of a server process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Exit {

@@ -10,13 +10,9 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, Read};
 
-#[doc(hidden)]
-pub use crate::compat::log_patterns::*;
-
 /// Maximum number of bytes of a line to search.
 const MAX_LINE_BYTES: usize = 64 << 10;
 /// Maximum number of characters of a matching line to report.
-#[doc(hidden)]
 pub const MAX_SHOWN_CHARS: usize = 300;
 /// Maximum number of matching lines to report for each category.
 const MAX_SHOWN_LINES: usize = 10;

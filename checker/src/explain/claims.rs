@@ -7,9 +7,6 @@ use crate::history::Operation;
 use crate::{Key, Op, Ret, Value};
 use std::collections::{HashMap, HashSet};
 
-#[doc(hidden)]
-pub use crate::compat::explain_claims::*;
-
 /// Maximum number of missing elements to search for in the whole history.
 const MAX_LOST_CANDIDATES: usize = 8;
 

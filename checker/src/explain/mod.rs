@@ -46,9 +46,6 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-#[doc(hidden)]
-pub use crate::compat::explain::*;
-
 /// The key of the explanation in a verdict's details.
 pub const DETAIL: &str = "explanation";
 

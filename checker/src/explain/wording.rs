@@ -4,9 +4,6 @@ use crate::history::Operation;
 use crate::kafka::request::{Request, is_request};
 use crate::{Event, Mop, MopResult, Op, Ret, Value};
 
-#[doc(hidden)]
-pub use crate::compat::explain_wording::*;
-
 /// Maximum number of list elements to print. A longer list is abbreviated to its last elements.
 const MAX_LIST_ITEMS: usize = 8;
 

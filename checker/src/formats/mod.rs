@@ -58,9 +58,6 @@ use std::io::{self, BufRead, Read};
 use std::path::Path;
 use std::sync::mpsc::SyncSender;
 
-#[doc(hidden)]
-pub use crate::compat::formats::*;
-
 named! {
     /// A history file format.
     pub enum Format {

@@ -46,9 +46,6 @@ pub use planted::{Planted, UnknownPlanted};
 use crate::Event;
 use crate::history::Header;
 
-#[doc(hidden)]
-pub use crate::compat::generate::*;
-
 /// The parameters of a synthetic history.
 #[derive(Clone, Debug, PartialEq)]
 pub struct History {

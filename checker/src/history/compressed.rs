@@ -5,9 +5,6 @@
 
 use std::io::{self, Write};
 
-#[doc(hidden)]
-pub use crate::compat::history_compressed::*;
-
 /// Number of uncompressed bytes per frame.
 const FRAME_BYTES: usize = 1 << 20;
 

@@ -157,12 +157,10 @@ impl FaultRecord {
             .unwrap_or_else(|| FaultTraits::from_old_record(&self.kind, &self.variant))
     }
 
-    #[doc(hidden)]
     pub fn true_kind(&self) -> super::fault_kind::FaultKind<'_> {
         super::fault_kind::FaultKind::from_recorded(&self.kind, &self.variant)
     }
 
-    #[doc(hidden)]
     pub fn title(&self) -> String {
         super::fault_kind::title(&self.kind, &self.variant)
     }

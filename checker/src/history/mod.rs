@@ -7,7 +7,6 @@
 pub mod compressed;
 pub(crate) mod data;
 pub(crate) mod elements;
-#[doc(hidden)]
 pub mod fault_kind;
 pub mod faults;
 pub mod jsonl;
@@ -23,9 +22,6 @@ pub use structure::{Operation, Structure, StructureError};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Arc;
-
-#[doc(hidden)]
-pub use crate::compat::history::*;
 
 /// The failure reason of an ignored nil read, as in Knossos. It is stored in converted history files.
 pub(crate) const IGNORED_NIL_READ: &str = "nil: nothing is known of it";

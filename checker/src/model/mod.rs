@@ -77,9 +77,6 @@ use crate::{Key, Op, Ret, Value};
 use std::fmt::Debug;
 use std::hash::Hash;
 
-#[doc(hidden)]
-pub use crate::compat::model::*;
-
 /// The sequential specification of an object. A value of this type is one state of the object.
 pub trait Model: Clone + Eq + Hash + Debug + Send + Sync {
     /// Whether an operation's result identifies the operations that it depends on, as described by [`Op`]: a read
@@ -88,7 +85,6 @@ pub trait Model: Clone + Eq + Hash + Debug + Send + Sync {
     const TRACEABLE: bool = false;
 
     /// Whether the state is a single value, to which [`Op::Concat`] appends as it does in [`KeyValue`].
-    #[doc(hidden)]
     const CONCATENATES: bool = false;
 
     /// Returns the state after `op` returned `ret`, or `None` if that is impossible in this state. If `ret` is `None`,
@@ -105,7 +101,6 @@ pub trait Model: Clone + Eq + Hash + Debug + Send + Sync {
 
     /// Returns the state after `op` has returned `ret`, if that is the same for every state in which it can do so. A violation after
     /// such an operation can be confirmed without the history before it.
-    #[doc(hidden)]
     fn known_state_after(_op: &Op, _ret: &Ret) -> Option<Self> {
         None
     }
@@ -150,13 +145,11 @@ pub trait Model: Clone + Eq + Hash + Debug + Send + Sync {
     }
 
     /// Returns the index of an operation that no order allows, if counting shows one. It is only called when the search is slow.
-    #[doc(hidden)]
     fn refute_by_counting(&self, _operations: &[Operation<'_>]) -> Option<usize> {
         None
     }
 
     /// Searches for a linearization with a model-specific heuristic. `None` proves nothing.
-    #[doc(hidden)]
     fn find_order(
         &self,
         _operations: &[Operation<'_>],

@@ -7,9 +7,7 @@
 
 mod captions;
 mod cycle;
-#[doc(hidden)]
 pub mod draw;
-#[doc(hidden)]
 pub mod frame;
 mod lanes;
 mod layout;

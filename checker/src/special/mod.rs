@@ -34,9 +34,6 @@ pub mod texts;
 use crate::history::Operation;
 use crate::{Op, Ret};
 
-#[doc(hidden)]
-pub use crate::compat::special::*;
-
 /// The deadline of an operation that need not have taken effect.
 pub const NO_DEADLINE: u32 = u32::MAX;
 

@@ -24,9 +24,6 @@ use crate::{Op, Ret, Value};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-#[doc(hidden)]
-pub use crate::compat::special_texts::*;
-
 /// A class of operations on one object that have the same arguments and the same result.
 #[derive(Clone, Copy, Debug)]
 pub struct OperationClass<'a> {

@@ -35,9 +35,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use text::shell;
 
-#[doc(hidden)]
-pub use crate::compat::campaigns::*;
-
 /// Time that a run needs besides its load and its quiet period, for deployment, healing and checking.
 const RUN_OVERHEAD: Duration = Duration::from_secs(5);
 

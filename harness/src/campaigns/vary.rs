@@ -16,9 +16,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 use systems::System;
 
-#[doc(hidden)]
-pub use crate::compat::campaigns_vary::*;
-
 /// A larger grid is almost certainly a mistake.
 pub(crate) const MAX_COMBINATIONS: usize = 1_000;
 

@@ -11,7 +11,6 @@ use results::explore::{KnownFinding, MergedFinding, Store, Summary};
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, Args)]
-#[non_exhaustive]
 pub struct Accept {
     /// Directory of an exploration, of a suite run, or of the run of one finding
     #[arg(value_name = "DIR")]

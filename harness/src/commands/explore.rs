@@ -25,7 +25,6 @@ const DEFAULT_TIME: Duration = Duration::from_secs(600);
 const MAX_TIME_TO_COVER: Duration = Duration::from_secs(7 * 86_400);
 
 #[derive(Debug, Args)]
-#[non_exhaustive]
 pub struct Explore {
     /// YAML file with settings, which flags override; with --resume, the directory of an exploration
     pub spec: Option<PathBuf>,

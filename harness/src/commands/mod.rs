@@ -41,9 +41,6 @@ use serde::Serialize;
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
-#[doc(hidden)]
-pub use crate::compat::commands::*;
-
 /// Returns whether standard output should be coloured.
 fn colour() -> bool {
     std::io::stdout().is_terminal()

@@ -21,9 +21,6 @@ use std::ops::Range;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-#[doc(hidden)]
-pub use crate::compat::run_evaluation::*;
-
 /// A rate of this many operations per second asks for as many as the store can serve.
 const UNLIMITED_RATE: u64 = 1_000_000;
 

@@ -12,9 +12,6 @@ use testbed::doctor::EnvironmentKind;
 use testbed::remote::inventory::{self, Home, Login, Machine};
 use testbed::remote::requirements::Requirements;
 
-#[doc(hidden)]
-pub use crate::compat::run_machines::*;
-
 /// Validates the inventory and the presence of the agent without contacting any machine.
 pub(crate) fn validate(kind: EnvironmentKind, spec: &TestSpec) -> Result<()> {
     if !kind.is_remote() {

@@ -67,9 +67,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use testbed::Node;
 
-#[doc(hidden)]
-pub use crate::compat::run::*;
-
 /// Timeout for the cluster to start and elect a leader. Some systems take half a minute.
 pub(crate) const READY_TIMEOUT: Duration = Duration::from_secs(90);
 

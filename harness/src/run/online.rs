@@ -11,9 +11,6 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::JoinHandle;
 use tokio::sync::watch;
 
-#[doc(hidden)]
-pub use crate::compat::run_online::*;
-
 /// Maximum number of queued events. Beyond this, online checking is abandoned so that it cannot exhaust the memory.
 const MAX_QUEUED_EVENTS: usize = 500_000;
 

@@ -17,9 +17,6 @@ use testbed::NodeId;
 use tokio::time::Instant;
 use workloads::keys::PRELOAD;
 
-#[doc(hidden)]
-pub use crate::compat::run_prefill::*;
-
 /// Size of one value in bytes.
 pub(crate) const VALUE: u64 = 1_024;
 /// Number of concurrent writers.

@@ -26,9 +26,6 @@ pub(crate) use super::validation::{
     why_impossible,
 };
 
-#[doc(hidden)]
-pub use crate::compat::run_prepare::*;
-
 /// A run that is ready to start.
 pub(crate) struct PreparedRun {
     pub spec: TestSpec,

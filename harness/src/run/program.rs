@@ -10,9 +10,6 @@ use std::time::{Duration, Instant};
 use systems::System;
 use testbed::content;
 
-#[doc(hidden)]
-pub use crate::compat::run_program::*;
-
 /// Timeout for `strata sources`, which normally returns at once.
 const SOURCES_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_SOURCES_BYTES: u64 = 1 << 10;

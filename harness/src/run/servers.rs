@@ -5,9 +5,6 @@ use std::time::Duration;
 use systems::{DEFAULT_STARTUP_TIMEOUT, Servers, System};
 use testbed::{Node, NodeId, Process, ProcessState, Signal};
 
-#[doc(hidden)]
-pub use crate::compat::run_servers::*;
-
 /// Interval between checks of why the cluster is not ready.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 

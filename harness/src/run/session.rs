@@ -23,9 +23,6 @@ use testbed::netns::{self, Entered};
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
-#[doc(hidden)]
-pub use crate::compat::run_session::*;
-
 /// The environment, progress display and interrupt handler for a sequence of runs.
 #[derive(Clone)]
 pub struct Session {

@@ -10,9 +10,6 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use testbed::remote::inventory::{self, Home, Login};
 
-#[doc(hidden)]
-pub use crate::compat::run_vagrant::*;
-
 /// The default directory of the Vagrantfile, and the default prefix of its private network.
 const DEFAULT_DIRECTORY: &str = "vagrant";
 const DEFAULT_NETWORK: &str = "192.168.61";

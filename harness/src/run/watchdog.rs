@@ -10,9 +10,6 @@ use checker::Budget;
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 
-#[doc(hidden)]
-pub use crate::compat::run_watchdog::*;
-
 /// Interval between checks of the time and memory limits.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 

@@ -5,9 +5,6 @@ use checker::{Checker, History, Key, store::BLOCK};
 use systems::System;
 use workloads::{Workload, keys::LEDGER};
 
-#[doc(hidden)]
-pub use crate::compat::run_workload::*;
-
 /// Combines the named workloads into one.
 pub fn by_names(names: &[String]) -> Result<Box<dyn Workload>> {
     workloads::by_name(&names.join("+"))

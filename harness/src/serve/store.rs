@@ -13,9 +13,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-#[doc(hidden)]
-pub use crate::compat::serve_store::*;
-
 /// Maximum length of an [`Id`].
 const MAX_ID_BYTES: usize = 1_024;
 

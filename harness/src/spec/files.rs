@@ -10,9 +10,6 @@ use std::path::{Path, PathBuf};
 use systems::described::{Description, add_imports, join, named_files};
 use testbed::content;
 
-#[doc(hidden)]
-pub use crate::compat::spec_files::*;
-
 /// Maximum size of a file that is copied. Larger files are linked, because there may be thousands of runs.
 const MAX_COPIED_BYTES: u64 = 32 << 20;
 

@@ -9,9 +9,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use systems::{System, registry};
 
-#[doc(hidden)]
-pub use crate::compat::spec_repeat::*;
-
 /// A stored run that has been loaded in order to repeat it.
 pub(crate) struct RepeatedRun {
     /// The run's spec, with paths that are valid from the current directory.

@@ -8,9 +8,6 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-#[doc(hidden)]
-pub use crate::compat::spec_stored::*;
-
 /// Key in [`SavedSpec::host`] for the distinct boot ids of the nodes' machines, separated by spaces.
 pub const BOOTS: &str = "boots";
 /// Key in [`SavedSpec::host`] for the source hash that the server program reports.

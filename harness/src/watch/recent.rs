@@ -8,9 +8,6 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-#[doc(hidden)]
-pub use crate::compat::watch_recent::*;
-
 /// How long observations are retained. All times are in nanoseconds.
 const RETENTION: u64 = 4_000_000_000;
 /// Tolerated lag of a follower. It learns of a commit with the leader's next message, and is polled at a different

@@ -12,9 +12,6 @@ use testbed::{Node, Process};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, timeout};
 
-#[doc(hidden)]
-pub use crate::compat::watch_status::*;
-
 /// Timeout of a status request. A slower server is recorded as down.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 

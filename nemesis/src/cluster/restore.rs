@@ -9,7 +9,6 @@ use tokio::time::Instant;
 
 /// The durations of the phases of a restore.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct RestoreTimes {
     /// Time to copy the backup and run the store's restore commands.
     pub restore: Duration,

@@ -36,7 +36,6 @@ pub struct Supervisor {
 
 /// Consecutive exits of one server. Times are nanoseconds since the start of the run.
 #[derive(Clone, Debug, Default, PartialEq)]
-#[non_exhaustive]
 pub struct CrashLoop {
     pub exits: Vec<u64>,
     /// The earliest time at which the process that exited last can have started.
@@ -46,7 +45,6 @@ pub struct CrashLoop {
     /// Whether any of the exits was caused by the loss of the host, and not by the server itself.
     pub host_lost: bool,
     /// The number of the last exits that had the same error, and left as many bytes in the data directory.
-    #[doc(hidden)]
     pub identical_exits: usize,
 }
 

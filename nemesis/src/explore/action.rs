@@ -15,7 +15,6 @@ const DURATIONS_MS: [u64; 3] = [50, 300, 1_500];
 
 named! {
     /// What is injected at a site.
-    #[non_exhaustive]
     pub enum Action {
         Kill = "kill",
         PowerLoss = "power-loss",

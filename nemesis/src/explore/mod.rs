@@ -47,7 +47,6 @@ pub(crate) const TURNS: u32 = 4;
 
 named! {
     /// What a server is doing when it passes a crash point.
-    #[non_exhaustive]
     pub enum Phase {
         /// Its first start, on an empty directory. This counts as installation, so no fault is injected.
         Start = "start",
@@ -80,7 +79,6 @@ impl Phase {
 
 named! {
     /// The role of a server at the beginning of a phase.
-    #[non_exhaustive]
     pub enum Role {
         Leader = "leader",
         Follower = "follower",
@@ -91,7 +89,6 @@ named! {
 
 /// A crash point in one phase and role, displayed as `follower, catch-up, after rename snap/*.tmp -> snap/*.db`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Site {
     pub phase: Phase,
     pub role: Role,
@@ -106,7 +103,6 @@ impl fmt::Display for Site {
 
 /// An action that was injected at a site.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Hit {
     pub site: Site,
     pub action: Action,
@@ -116,12 +112,9 @@ pub struct Hit {
 
 /// The faults between two moments at which the cluster was healthy.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Episode {
     /// Its faults as a schedule, with the times and numbers of its run.
     pub schedule: Vec<ScheduledFault>,
-    #[deprecated(note = "use `schedule`")]
-    pub faults: Vec<crate::PlannedFault>,
     /// Whether that schedule does not repeat it, because it has also steered the clients or waited for an election.
     pub needs_scenario: bool,
     /// The steps that it has taken, with their choices filled in.
@@ -130,9 +123,7 @@ pub struct Episode {
     pub abandoned: Option<String>,
     pub situations: Vec<Situation>,
     /// Its steps as sentences, with the nodes that they have hit.
-    #[doc(hidden)]
     pub narration: Vec<String>,
-    #[doc(hidden)]
     pub tasks: Vec<crate::internal::TaskResult>,
     /// Its duration, including the verification.
     pub took: Duration,
@@ -145,7 +136,6 @@ pub struct Episode {
 
 /// A state of the cluster that an episode has provably reached.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Situation {
     pub name: String,
     /// A sentence such as `n2 alone held 9 acknowledged writes`.
@@ -154,7 +144,6 @@ pub struct Situation {
 
 /// The episodes and sites of one round.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct RoundLog {
     /// All known sites in the order of the store's operations.
     pub sites: Vec<Site>,

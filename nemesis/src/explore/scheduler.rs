@@ -90,7 +90,6 @@ impl Entry {
 }
 
 /// What the scenarios that are due need of the next round.
-#[non_exhaustive]
 pub struct RoundNeeds {
     pub has_rare_snapshots: bool,
     /// The kinds of fault of the scenarios that have never started.

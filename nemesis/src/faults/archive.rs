@@ -24,9 +24,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use testbed::disk::{Disk, DiskFault};
 
-#[doc(hidden)]
-pub use crate::compat::archive::*;
-
 /// Delay added to each read and sync of a slow archive.
 const DELAY: Duration = Duration::from_millis(50);
 /// Time from the archive fault to the loss of all data, and thus how far the archive lags at that point.

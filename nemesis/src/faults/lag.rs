@@ -22,7 +22,6 @@ mod witness;
 pub(crate) use compaction::by_amount as write_filler;
 pub(crate) use filler::Amount as FillerAmount;
 pub(crate) use witness::Witness;
-#[doc(hidden)]
 pub use witness::stranded_line;
 
 use crate::cluster::catch_up::{self, Goal, highest_index};

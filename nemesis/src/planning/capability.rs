@@ -10,9 +10,6 @@ use crate::{Error, Kind, Result, ScheduledFault};
 use systems::{Admin, RemovedMember, Servers, System};
 use testbed::{Environment, environments};
 
-#[doc(hidden)]
-pub use crate::compat::capability::*;
-
 /// The capabilities of an environment that faults depend on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Capabilities {

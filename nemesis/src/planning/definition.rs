@@ -6,9 +6,6 @@ use crate::schedule::Schedule;
 use crate::{Nemesis, PlannedFault, Target};
 use checker::history::faults::{FaultColor, FaultTraits};
 
-#[doc(hidden)]
-pub use crate::compat::definition::*;
-
 pub struct Definition {
     /// The name on the command line, in files and in reports.
     pub name: &'static str,

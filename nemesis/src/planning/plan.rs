@@ -18,9 +18,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
-#[doc(hidden)]
-pub use crate::compat::plan::Plan;
-
 /// A fault to inject. Times are in milliseconds. A fault never starts earlier than planned, but starts later if the
 /// previous ones took longer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -111,7 +108,6 @@ variants! {
 
 /// The faults of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct FaultPlan {
     pub seed: u64,
     pub nodes: usize,

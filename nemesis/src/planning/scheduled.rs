@@ -22,7 +22,6 @@ const FAILOVER_WITHIN_MS: u64 = 60_000;
 /// An entry of a [`FaultPlan`](crate::FaultPlan). It dereferences to the fault that is injected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "WrittenFault", into = "WrittenFault")]
-#[non_exhaustive]
 pub struct ScheduledFault {
     pub(crate) fault: PlannedFault,
     pub trigger: FileTrigger,
@@ -34,7 +33,6 @@ pub struct ScheduledFault {
 
 /// The fields of `when` that make a fault wait for a crash point. They are set only if [`Details::when`] is.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct FileTrigger {
     /// The name of the crash point.
     pub file: Option<String>,
@@ -78,7 +76,6 @@ impl ScheduledFault {
 
     /// Makes a fault that removes the leader last until another server has taken over. Otherwise a measurement would time
     /// the return of the old leader. Other faults are unchanged.
-    #[doc(hidden)]
     #[must_use]
     pub fn until_failover(mut self) -> Self {
         let is_at_leader =
@@ -90,7 +87,6 @@ impl ScheduledFault {
     }
 
     /// Returns how long the fault may wait for a failover.
-    #[doc(hidden)]
     pub fn failover_timeout(&self) -> Option<Duration> {
         self.failover_within_ms.map(Duration::from_millis)
     }

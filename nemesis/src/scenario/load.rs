@@ -18,7 +18,6 @@ const FIRST_APPENDS: u64 = 3;
 const FAILURES_BEFORE_THROTTLING: u64 = 150;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum RequestKind {
     Read,
     Write,
@@ -95,7 +94,6 @@ impl LoadControl {
 
     /// Returns whether a few requests a second are enough. Where an election or the proof of a stall takes many seconds, the full
     /// load would take most of a search's CPU time.
-    #[doc(hidden)]
     pub fn is_throttled(&self) -> bool {
         let state = self.0.lock();
         // A scenario that resumes the load may need a request just as a new leader takes over.
@@ -112,7 +110,6 @@ impl LoadControl {
     }
 
     /// Returns whether a chain of crashes is running.
-    #[doc(hidden)]
     pub fn is_in_bursts(&self) -> bool {
         self.0.lock().load == Some(Load::Bursts)
     }

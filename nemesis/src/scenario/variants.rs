@@ -12,7 +12,6 @@ use testbed::disk::Point;
 
 /// A scenario that differs from another in one respect.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Variant {
     pub change: String,
     pub scenario: Scenario,

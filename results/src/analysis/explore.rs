@@ -4,7 +4,6 @@ mod conclusion;
 mod functions;
 mod groups;
 mod identity;
-#[doc(hidden)]
 pub mod kinds;
 mod scenarios;
 mod status;
@@ -31,7 +30,6 @@ use std::collections::BTreeMap;
 
 /// `results.json` of an exploration.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Summary {
     /// The status of `conclusion`.
     pub valid: Validity,
@@ -75,11 +73,9 @@ pub struct Summary {
     /// The tasks of all episodes, which `rounds` does not keep.
     #[serde(skip)]
     pub(crate) tasks: Vec<crate::records::explore::TaskRecord>,
-    #[doc(hidden)]
     #[serde(skip)]
     pub reach: crate::records::explore::Reach,
     /// The latest record of each violation, known or not.
-    #[doc(hidden)]
     #[serde(skip)]
     pub violations: Vec<Finding>,
 }
@@ -219,7 +215,6 @@ impl Summary {
     }
 
     /// Returns the rounds whose failure an overloaded machine may have caused, and that no repeat has decided yet.
-    #[doc(hidden)]
     pub fn rounds_to_repeat(&self) -> impl Iterator<Item = &Round> {
         let is_decided = |run: &String| {
             self.rounds.iter().any(|repeat| {

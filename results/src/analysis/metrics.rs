@@ -13,9 +13,6 @@ use crate::analysis::statistics::median;
 use crate::records::definitions::Definitions;
 use std::fmt;
 
-#[doc(hidden)]
-pub use crate::compat::analysis_metrics::*;
-
 /// The metrics that [`Definitions::FromDueTime`] has changed.
 const CORRECTED: [&str; 12] = [
     "latency.p50",

@@ -12,5 +12,4 @@ pub mod suite;
 pub mod sweep;
 pub mod trials;
 
-#[doc(hidden)]
 pub use crate::compat::tune;

@@ -23,7 +23,6 @@ const NEAR_MS: f64 = 2_000.0;
 
 impl Story {
     /// Returns when a client first received a wrong response, if the verdicts name one.
-    #[doc(hidden)]
     pub fn first_wrong_response_ms(recorded: &Recorded) -> Option<f64> {
         violation::first_wrong_response_ms(recorded)
     }

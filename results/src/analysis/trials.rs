@@ -9,9 +9,6 @@ use crate::analysis::statistics::random::Random;
 use crate::analysis::statistics::{mean, median, student, variance};
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
-pub use crate::compat::analysis_trials::*;
-
 /// Confidence level of an effect's interval. It exceeds the usual 95 % because a report has several effects, and they
 /// are tested repeatedly.
 pub const CONFIDENCE: f64 = 0.99;

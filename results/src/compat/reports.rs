@@ -11,7 +11,6 @@ pub mod sweep {
         document_with_buckets(sweep, findings, &BTreeMap::new())
     }
 
-    #[doc(hidden)]
     pub fn document_with_buckets(
         sweep: &Sweep,
         findings: &Findings,

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 /// The backups of one run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct BackupMetrics {
     /// Number of backups that reported success. `incremental` is how many of them were incremental.
     pub taken: u64,
@@ -23,7 +22,6 @@ pub struct BackupMetrics {
 /// One loss of all data, followed by a restore.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct LossMetrics {
     pub fault: u32,
     /// The backup that was restored.

@@ -10,7 +10,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The first node that was observed in a bad state. Times are milliseconds since the start of the run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Suspect {
     pub node: String,
     /// A clause that follows the node's name, such as `exited unexpectedly`.
@@ -25,7 +24,6 @@ pub struct Suspect {
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct TimelineEntry {
     pub time_ms: f64,
     pub kind: EntryKind,
@@ -36,7 +34,6 @@ pub struct TimelineEntry {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum EntryKind {
     Fault,
     /// A state of the node that the harness observed.
@@ -50,7 +47,6 @@ pub enum EntryKind {
 
 /// A distinct error that clients saw. Times are milliseconds since the start of the run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ClientError {
     /// The first of the errors that differ only in numbers.
     pub error: String,

@@ -4,9 +4,6 @@ use std::fs::{File, TryLockError};
 use std::io;
 use std::path::Path;
 
-#[doc(hidden)]
-pub use crate::compat::records_dir_lock::*;
-
 /// A lock guard. While it exists, [`DirLock::take`] returns `None` for the same directory, in this or any other
 /// process.
 #[derive(Debug)]

@@ -175,7 +175,6 @@ pub struct Trial {
 /// The definitions by which the samples of a trial were measured. Several were corrected after 0.2.0, and one after 0.3.0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Definitions {
     #[default]
     Current,

@@ -18,7 +18,6 @@ pub type Store = Campaign<Exploration>;
 /// `explore.json`: the parameters that are fixed before the first round.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Exploration {
     pub name: String,
     pub seed: u64,
@@ -67,7 +66,6 @@ pub struct Exploration {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub not_described: Vec<String>,
     /// The workloads that its rounds draw from.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub workloads: Vec<String>,
     /// The command that continues it.
@@ -118,7 +116,6 @@ impl Header for Exploration {
 /// One line of `rounds.jsonl`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "entry", rename_all = "kebab-case")]
-#[non_exhaustive]
 #[expect(
     clippy::large_enum_variant,
     reason = "the variants are released, and most entries are rounds"
@@ -140,7 +137,6 @@ pub enum Entry {
         packages: BTreeMap<String, BTreeMap<String, bool>>,
     },
     /// A later line replaces an earlier one.
-    #[doc(hidden)]
     Reach(Reach),
     /// A line of a later release.
     #[serde(other)]
@@ -150,7 +146,6 @@ pub enum Entry {
 /// What the search could have reached, or has barely reached.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[doc(hidden)]
 pub struct Reach {
     /// The states in which a task can meet a server.
     pub target_states: Vec<String>,
@@ -161,7 +156,6 @@ pub struct Reach {
 
 /// A crash point in one phase and role, displayed as `follower, catch-up, after rename snap/*.tmp -> snap/*.db`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Site {
     pub phase: String,
     pub role: String,
@@ -186,7 +180,6 @@ impl fmt::Display for Site {
 
 /// The injections at one site.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct SiteCoverage {
     #[serde(flatten)]
     pub site: Site,
@@ -196,7 +189,6 @@ pub struct SiteCoverage {
 
 /// The injections of one action at one site. Those that neither survived nor failed are undecided.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Tally {
     pub tried: u32,
     pub survived: u32,
@@ -217,7 +209,6 @@ impl Tally {
 /// One run with a fresh cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Round {
     pub seed: u64,
     /// Its directory, relative to that of the exploration; empty if the run failed to start.
@@ -233,18 +224,14 @@ pub struct Round {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub traffic: Vec<String>,
     /// The workloads that it has drawn.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub workloads: Vec<String>,
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub traffic_tallies: Vec<super::traffic::TrafficTally>,
     /// The parts of the digest that have agreed, and whether each ever had a value.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub digest_parts: BTreeMap<String, bool>,
     /// The first line of each kind of error that the servers have logged only after a fault, by its fixed words.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub logged_errors: BTreeMap<String, String>,
     /// Unknown only if a check could not decide. A fault that had no effect is merely not counted.
@@ -276,7 +263,6 @@ pub struct Round {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub avoided: Vec<String>,
     /// What it has left out or supplied because of a finding, by the name of that.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub avoided_for: BTreeMap<String, Vec<String>>,
     /// Present if it runs the reproducer of a known finding.
@@ -285,7 +271,6 @@ pub struct Round {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Reproduction {
     /// The name of the known finding.
     pub name: String,
@@ -295,7 +280,6 @@ pub struct Reproduction {
 
 /// The time that was spent on one kind of step.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct StepTime {
     pub wall_s: f64,
     /// CPU time of the harness, the servers and the clients together. Runs that take place side by side are charged equal parts.
@@ -303,7 +287,6 @@ pub struct StepTime {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Injection {
     #[serde(flatten)]
     pub site: Site,
@@ -313,7 +296,6 @@ pub struct Injection {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Outcome {
     Survived,
     /// The injection belongs to the sequence of faults (the episode) that a violation is attributed to.
@@ -326,7 +308,6 @@ pub enum Outcome {
 /// A scenario of the search.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct ScenarioRecord {
     pub name: String,
     pub about: String,
@@ -335,7 +316,6 @@ pub struct ScenarioRecord {
     /// Why the cluster does not allow it.
     pub unavailable: Option<String>,
     /// Whether it is unavailable because it is for another kind of store or cluster.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_inapplicable: bool,
 }
@@ -343,7 +323,6 @@ pub struct ScenarioRecord {
 /// One execution of a scenario.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct EpisodeRecord {
     pub scenario: String,
     pub seconds: f64,
@@ -362,11 +341,9 @@ pub struct EpisodeRecord {
 
 /// A maintenance task that an episode has started.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct TaskRecord {
     pub name: String,
     /// The state of its target, such as `learner`.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub target_state: Option<String>,
     /// Why it was skipped, has failed or has not responded.
@@ -387,7 +364,6 @@ impl TaskRecord {
 
 /// A state of the cluster that an episode has reached.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Situation {
     pub name: String,
     /// A sentence such as `n2 alone held 9 acknowledged writes`.
@@ -406,12 +382,10 @@ impl Situation {
 /// A violation, with what is known of its cause. Paths are relative to the directory of the exploration.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Finding {
     /// The round that found it, and how long the exploration had lasted when that round was checked.
     pub round: String,
     /// Which violation of that round it is, counted from 0. A crash is one of its own beside wrong data.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "is_first")]
     pub position: usize,
     pub found_after_s: f64,
@@ -465,7 +439,6 @@ pub struct Finding {
     /// What identifies it across explorations. Unless `is_reproduced` is set, it is a guess.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cause: Option<Cause>,
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observation: Option<Observation>,
     /// The drawn settings of `run` that differ from the store's defaults.
@@ -475,7 +448,6 @@ pub struct Finding {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub first_error: Option<String>,
     /// How many turns its reduction has had.
-    #[doc(hidden)]
     pub turns: u32,
     /// How often the steps of `spec` have failed on a fresh cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -490,7 +462,6 @@ pub struct Finding {
 
 /// A setting that was lowered so that a store's collector runs during a test.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ShortRetention {
     pub setting: String,
     pub store_default: String,
@@ -500,7 +471,6 @@ pub struct ShortRetention {
 
 /// One run of a reduction.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Attempt {
     /// How this attempt differs from the last one that failed.
     pub change: String,
@@ -522,13 +492,11 @@ fn is_first(position: &usize) -> bool {
 
 impl Finding {
     /// Returns whether both are records of the same violation.
-    #[doc(hidden)]
     pub fn is_record_of(&self, other: &Self) -> bool {
         self.round == other.round && self.position == other.position
     }
 
     /// Returns whether `shakedown shrink` has anything left to try.
-    #[doc(hidden)]
     pub fn awaits_reduction(&self) -> bool {
         self.is_reduction_unfinished || !self.is_reproduced
     }

@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 /// What a violation needs, and how it shows. It is the section `matches` of a known finding.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case", deny_unknown_fields)]
-#[non_exhaustive]
 pub struct Cause {
     /// The worst symptom.
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -57,7 +56,6 @@ pub struct Cause {
 /// The state of a server that led when a request arrived, and should no longer have responded to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Responder {
     /// It could not reach a majority at any time during the request.
     MinorityLeader,
@@ -71,7 +69,6 @@ pub enum Responder {
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct NeededInjection {
     pub action: String,
     pub phase: String,
@@ -81,7 +78,6 @@ pub struct NeededInjection {
 /// What a search leaves out for a known finding, besides what that needs. It has no effect on what the entry matches.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-#[doc(hidden)]
 pub struct Avoid {
     /// The points of each action.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -105,7 +101,6 @@ impl Avoid {
 /// What one violation has shown, and what preceded it. A [`Cause`] is a pattern over these facts.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[doc(hidden)]
 pub struct Observation {
     pub symptom: String,
     pub kinds: Vec<String>,
@@ -138,7 +133,6 @@ pub struct Observation {
 /// How often the steps of a finding have failed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct FailureRate {
     pub failed: u32,
     pub repetitions: u32,
@@ -176,7 +170,6 @@ impl FailureRate {
 /// A time and the build of the store that was tested then.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[non_exhaustive]
 pub struct Occasion {
     /// In UTC, in RFC 3339 format.
     pub time: String,
@@ -193,7 +186,6 @@ impl Occasion {
 /// A finding that a team has accepted, or a trade-off that a store documents.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-#[non_exhaustive]
 pub struct KnownFinding {
     pub name: String,
     pub title: String,
@@ -207,7 +199,6 @@ pub struct KnownFinding {
     #[serde(default)]
     pub accepted: String,
     pub matches: Cause,
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Avoid::is_empty")]
     pub avoid: Avoid,
     /// The spec that repeats it, relative to the file that lists it.
@@ -239,7 +230,6 @@ impl KnownFinding {
 /// What the explorations so far have seen of one finding.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct FindingHistory {
     /// The name of its known finding, if it has one.
     pub name: Option<String>,
@@ -251,7 +241,6 @@ pub struct FindingHistory {
     /// The repetitions that have passed since then.
     pub passes: u32,
     /// The number of explorations since its reproducer last ran.
-    #[doc(hidden)]
     pub skipped: u32,
     pub fixed: Option<Occasion>,
     pub returned: Option<Occasion>,

@@ -9,7 +9,6 @@ use std::fmt;
 /// What is known about a quantity.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "basis", content = "value", rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Measurement {
     Measured(f64),
     AtLeast(f64),
@@ -23,7 +22,6 @@ pub enum Measurement {
 /// Why a quantity was not measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum MissingReason {
     /// No trial measured it, or one of the trials has no value.
     NoSample,
@@ -40,7 +38,6 @@ pub enum MissingReason {
 /// Whether a target holds. The variants are ordered so that `max` combines several targets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum TargetStatus {
     Met,
     Undecided,
@@ -103,7 +100,6 @@ impl Measurement {
 
     /// Returns the same kind of reading with its value multiplied by a positive factor.
     #[must_use]
-    #[doc(hidden)]
     pub fn scaled(self, factor: f64) -> Self {
         match self {
             Self::Measured(value) => Self::Measured(value * factor),

@@ -24,6 +24,4 @@ pub(crate) mod supplement;
 pub mod sweep;
 pub mod tune;
 
-#[doc(hidden)]
-pub use crate::compat::records::*;
 pub(crate) mod traffic;

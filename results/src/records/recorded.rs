@@ -8,9 +8,6 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 
-#[doc(hidden)]
-pub use crate::compat::records_recorded::*;
-
 /// The input of `measure`. All times are nanoseconds since the start of the run.
 #[derive(Clone, Debug, Default)]
 pub struct Recorded {

@@ -15,9 +15,6 @@ use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-#[doc(hidden)]
-pub use crate::compat::records_run_dir::*;
-
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// An I/O error, followed by the operating system's message.

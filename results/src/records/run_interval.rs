@@ -10,9 +10,6 @@ use checker::{History, Phase};
 use serde::{Deserialize, Serialize};
 use std::collections::HashSet;
 
-#[doc(hidden)]
-pub use crate::compat::records_run_interval::*;
-
 /// An interval of a run. Times are nanoseconds since the start of the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunInterval {

@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 /// The servers, the faults and the violation in one interval of a run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Story {
     pub from_ms: f64,
     pub to_ms: f64,
@@ -22,7 +21,6 @@ pub struct Story {
 /// The states of one server over time.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct ServerLane {
     pub node: String,
     /// Disjoint spans in chronological order. Between them, the server was running and not known to lead.
@@ -35,7 +33,6 @@ pub struct ServerLane {
 /// An interval in which a server stayed in one state.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct StateSpan {
     pub state: ServerState,
     /// The term of a leader, if the store reports terms.
@@ -47,7 +44,6 @@ pub struct StateSpan {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum ServerState {
     /// The server reported that it leads. Several servers can do so at the same time.
     Leader,
@@ -64,7 +60,6 @@ pub enum ServerState {
 /// A fault, from its start until its healing began.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct StoryFault {
     /// Its number in the run.
     pub number: u32,
@@ -88,7 +83,6 @@ pub struct StoryFault {
 /// What a fault does to its targets or links.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum FaultEffect {
     Crash,
     Pause,
@@ -107,7 +101,6 @@ pub enum FaultEffect {
 /// The moment that best shows a violation.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Violation {
     pub kind: ViolationKind,
     /// The server that acknowledged the write, returned the result or was in a bad state, if there is one.
@@ -119,7 +112,6 @@ pub struct Violation {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum ViolationKind {
     /// The first acknowledged write that was lost, at the time of its acknowledgement.
     LostWrite,

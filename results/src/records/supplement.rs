@@ -12,7 +12,6 @@ const CATCH_UPS: &str = "catch-ups.jsonl";
 /// What the measurements need besides the other records. Earlier releases recorded no probes of
 /// these kinds.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Supplement {
     /// The writes that were sent because no server had acknowledged one for a probe interval. They have no fixed schedule, so
     /// they would bias the share of served probes, and their latency.
@@ -24,7 +23,6 @@ pub struct Supplement {
 
 /// The wait for a marker write in the copy of a server that reports no log index.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct CatchUpProbe {
     pub fault: u32,
     pub node: String,
@@ -42,7 +40,6 @@ impl CatchUpProbe {
     }
 }
 
-#[doc(hidden)]
 impl RunDir {
     pub fn append_write_probes(&self) -> Result<Lines<Probe>> {
         Lines::open(self.path().join(WRITE_PROBES))

@@ -22,12 +22,10 @@ pub mod table;
 
 pub mod web;
 
-#[doc(hidden)]
 pub use crate::compat::reports::{sweep, tune};
 pub(crate) use checker::page::draw;
 pub use document::Document;
 pub use run::render;
 
 /// The beginning of the sentence in which a run lists the kinds of fault that its plan lacks.
-#[doc(hidden)]
 pub const NONE_PLANNED: &str = "Faults: none of these was planned";

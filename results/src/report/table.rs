@@ -4,9 +4,6 @@ use super::plots::Plots;
 use super::run;
 use crate::analysis::measure::Results;
 
-#[doc(hidden)]
-pub use crate::compat::report_table::*;
-
 /// Renders the summary: the verdict, the key metrics, any problems, the recovery by kind of fault, and what was not
 /// exercised.
 pub fn summary(results: &Results, colour: bool) -> String {

@@ -6,9 +6,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use strata::bugs::{self, Bug, PlantedBug};
 
-#[doc(hidden)]
-pub use crate::compat::campaign::*;
-
 /// The combined results of many seeds.
 #[derive(Clone, Debug, Default)]
 pub struct Summary {
@@ -75,7 +72,6 @@ pub fn run_seeds(
 
 /// How quickly a planted bug was found.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Detection {
     /// The seeds and seconds that each trial needed, or `None` if it reached the limit.
     pub trials: Vec<Option<(u64, f64)>>,

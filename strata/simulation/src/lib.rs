@@ -25,8 +25,6 @@ mod accounts;
 mod archive;
 pub mod campaign;
 mod clients;
-#[doc(hidden)]
-mod compat;
 mod coverage;
 mod cross_shard;
 mod empty_disks;

@@ -3,9 +3,6 @@
 use super::{Condition, KvOp, Step, Transaction};
 use std::fmt::Display;
 
-#[doc(hidden)]
-pub use crate::compat::api_limits::*;
-
 /// Maximum bytes of a request body. Two maximal unescaped values fit, but a heavily escaped one may not.
 pub const MAX_BODY: usize = 2 << 20;
 /// Maximum bytes of memory for all request bodies together, apart from small ones.

@@ -10,9 +10,6 @@ use crate::parallel::in_parallel;
 use crate::types::{ClusterId, Index};
 use std::collections::BTreeMap;
 
-#[doc(hidden)]
-pub use crate::compat::archive_inventory::*;
-
 /// The inventory of one shard's archived objects.
 pub struct Inventory {
     pub shard: Shard,

@@ -17,9 +17,6 @@ use crate::parallel::in_parallel;
 use crate::types::Index;
 use bytes::{Buf, BufMut, Bytes};
 
-#[doc(hidden)]
-pub use crate::compat::archive_joined::*;
-
 const MAGIC: &[u8; 8] = b"STRATJOI";
 const HEADER: usize = 12;
 const CHUNK_HEADER: usize = 20;

@@ -15,9 +15,6 @@
 
 use crate::types::{ClusterId, Index, Term};
 
-#[doc(hidden)]
-pub use crate::compat::archive_layout::*;
-
 /// The directory of a shard in the archive.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Shard(String);

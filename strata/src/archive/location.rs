@@ -7,9 +7,6 @@ use super::{ArchiveError, Objects, Result};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-#[doc(hidden)]
-pub use crate::compat::archive_location::*;
-
 /// The location of an archive.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Location {

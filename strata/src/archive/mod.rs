@@ -51,9 +51,6 @@ use crate::log::LogError;
 use crate::store::StoreError;
 use std::time::Duration;
 
-#[doc(hidden)]
-pub use crate::compat::archive::*;
-
 /// The first shard, and the only one in most clusters. Its manifests record whether there are others.
 pub const FIRST_SHARD: u32 = 0;
 

@@ -16,9 +16,6 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::hash::{BuildHasher, RandomState};
 
-#[doc(hidden)]
-pub use crate::compat::archive_named::*;
-
 const DIR: &str = "kept";
 const VERSION: u32 = 1;
 const MAX_NAME_LEN: usize = 100;

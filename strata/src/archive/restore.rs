@@ -29,9 +29,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-#[doc(hidden)]
-pub use crate::compat::archive_restore::*;
-
 /// Number of objects fetched concurrently. Latency is high and each request is cheap.
 pub const MAX_CONCURRENT_FETCHES: usize = 8;
 

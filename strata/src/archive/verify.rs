@@ -11,9 +11,6 @@ use crate::parallel::in_parallel;
 use crate::types::{ClusterId, Index};
 use std::collections::BTreeSet;
 
-#[doc(hidden)]
-pub use crate::compat::archive_verify::*;
-
 /// The result of verifying an archive.
 #[derive(Debug, Default)]
 pub struct VerifyReport {

@@ -19,9 +19,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-#[doc(hidden)]
-pub use crate::compat::archive_writer::*;
-
 /// The identity under which something is archived: a leader and its term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Claim {

@@ -16,9 +16,6 @@
 use super::FileRef;
 use crate::types::Index;
 
-#[doc(hidden)]
-pub use crate::compat::checkpoint_chain::*;
-
 /// Number of levels with their own slots in a chain: L0, L1, and all older increments together.
 pub const LEVELS: u8 = 3;
 /// The level recorded in a full file. Increments can reach this level too, so a full file is identified by having no

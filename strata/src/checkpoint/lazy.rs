@@ -23,9 +23,6 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
-#[doc(hidden)]
-pub use crate::compat::checkpoint_lazy::*;
-
 /// Maximum number of parts that one file defines. More would slow down a restart, and fewer, larger ones would slow down
 /// the first access to each.
 const MAX_PARTS: usize = 1 << 14;

@@ -46,9 +46,6 @@ use std::io;
 use std::sync::Arc;
 use std::time::Instant;
 
-#[doc(hidden)]
-pub use crate::compat::checkpoint::*;
-
 pub const DIR: &str = "checkpoint";
 
 #[derive(Debug, thiserror::Error)]

@@ -18,9 +18,6 @@ pub use subdirectory::Subdirectory;
 
 use std::io;
 
-#[doc(hidden)]
-pub use crate::compat::disk::*;
-
 /// A data directory.
 pub trait Disk: Send + Sync {
     /// Returns the sorted names of the files directly in `directory`. An empty `directory` means the data directory itself.

@@ -29,9 +29,6 @@ use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 
-#[doc(hidden)]
-pub use crate::compat::log::*;
-
 /// The directory that holds the segments.
 pub const DIR: &str = "log";
 /// The directory of obsolete segments that are kept for point-in-time restores.

@@ -29,9 +29,6 @@ use session::Origins;
 use std::borrow::Cow;
 use std::ops::ControlFlow;
 
-#[doc(hidden)]
-pub use crate::compat::machine::*;
-
 /// The result of applying a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Applied {

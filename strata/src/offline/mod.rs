@@ -24,9 +24,6 @@ use std::fmt::Write;
 use std::io;
 use std::path::Path;
 
-#[doc(hidden)]
-pub use crate::compat::offline::*;
-
 #[derive(Debug, thiserror::Error)]
 pub enum OfflineError {
     #[error(transparent)]

@@ -31,9 +31,6 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use tree::{Changed, Child, Node, Range};
 
-#[doc(hidden)]
-pub use crate::compat::pages::*;
-
 /// The position of a change in the replicated log.
 pub type Lsn = u64;
 /// A reference-counted key.

@@ -48,9 +48,6 @@ use rand_pcg::Pcg64Mcg;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-#[doc(hidden)]
-pub use crate::compat::raft::*;
-
 /// An invariant violation that a correct cluster never reaches. The server must stop, because continuing could spread
 /// it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -40,9 +40,6 @@ use crate::machine::{Command, Machine};
 use crate::raft::{self, InvariantViolation, Raft, Role};
 use crate::types::{ClusterId, Index};
 
-#[doc(hidden)]
-pub use crate::compat::replica::*;
-
 /// One server's replica of a shard.
 pub struct Replica {
     config: Config,

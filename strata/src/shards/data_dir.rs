@@ -9,9 +9,6 @@ use serde::{Deserialize, Serialize};
 use std::io;
 use std::sync::Arc;
 
-#[doc(hidden)]
-pub use crate::compat::shards_data_dir::*;
-
 pub const NAME: &str = "SHARDS";
 /// The start of the name of a shard's subdirectory.
 pub const SHARD_PREFIX: &str = "shard-";

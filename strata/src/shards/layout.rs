@@ -5,9 +5,6 @@ use crate::api::{KvOp, Scan};
 use crate::types::ShardId;
 use std::fmt;
 
-#[doc(hidden)]
-pub use crate::compat::shards_layout::*;
-
 /// A partition of the key space into ordered ranges. Must be the same on all servers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Layout {

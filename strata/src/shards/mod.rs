@@ -9,8 +9,5 @@ pub mod layout;
 
 pub use layout::{Layout, Route};
 
-#[doc(hidden)]
-pub use crate::compat::shards::*;
-
 /// Maximum number of shards. Each costs heartbeats and memory.
 pub const MAX_SHARDS: usize = 256;

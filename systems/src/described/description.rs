@@ -28,9 +28,6 @@ use std::sync::LazyLock;
 use std::time::Duration;
 use text::yaml::Document;
 
-#[doc(hidden)]
-pub use crate::compat::described_description::*;
-
 /// A store under test: how to run its servers, and how to send requests to them.
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]

@@ -11,9 +11,6 @@ use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-#[doc(hidden)]
-pub use crate::compat::described_maintenance::*;
-
 /// The basic fields of a maintenance task.
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(from = "Task")]

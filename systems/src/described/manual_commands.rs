@@ -7,9 +7,6 @@ use checker::Op;
 use std::borrow::Cow;
 use std::time::Duration;
 
-#[doc(hidden)]
-pub use crate::compat::described_manual_commands::*;
-
 /// An operation as it was sent to a node.
 pub struct SentOperation<'a> {
     pub description: &'a Description,

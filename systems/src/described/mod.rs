@@ -89,9 +89,6 @@ use std::time::Duration;
 use testbed::{Environment, NodeId, Process};
 use tokio::time::Instant;
 
-#[doc(hidden)]
-pub use crate::compat::described::*;
-
 /// Interval between readiness checks.
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Timeout of the request that forms a cluster.
@@ -192,13 +189,11 @@ impl Described {
     }
 
     /// Returns the store with its default settings, without looking for any program. It reports what it supports, but cannot run.
-    #[doc(hidden)]
     pub fn uninstalled(description: &'static Description) -> Result<Self> {
         Self::uninstalled_with(description, &BTreeMap::new())
     }
 
     /// Like [`Self::uninstalled`], with these settings.
-    #[doc(hidden)]
     pub fn uninstalled_with(
         description: &'static Description,
         settings: &BTreeMap<String, String>,

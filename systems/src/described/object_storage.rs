@@ -115,7 +115,6 @@ impl Section {
 
 impl Description {
     /// Returns whether it has the section `bucket`, which has then added its settings.
-    #[doc(hidden)]
     pub fn has_bucket(&self) -> bool {
         self.settings.contains_key(CAPACITY)
     }

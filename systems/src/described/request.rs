@@ -16,9 +16,6 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-#[doc(hidden)]
-pub use crate::compat::described_request::*;
-
 /// Maximum size of a response over plain TCP.
 const MAX_TCP_RESPONSE_BYTES: u64 = 1 << 20;
 

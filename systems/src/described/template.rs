@@ -10,9 +10,6 @@ use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
 
-#[doc(hidden)]
-pub use crate::compat::described_template::*;
-
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Template(Vec<Segment>);
 

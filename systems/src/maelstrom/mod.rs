@@ -14,9 +14,6 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
-#[doc(hidden)]
-pub use crate::compat::maelstrom::*;
-
 /// The `shakedown` subcommand that runs [`node`], and the path with which a process re-executes itself.
 pub const BUILT_IN: (&str, &str) = ("maelstrom-node", "/proc/self/exe");
 

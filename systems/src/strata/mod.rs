@@ -34,9 +34,6 @@ use std::time::Duration;
 use testbed::{Environment, Node, NodeId, Process, Program};
 use tokio::time::Instant;
 
-#[doc(hidden)]
-pub use crate::compat::strata::*;
-
 pub const NAME: &str = "strata";
 /// The port on which clients connect.
 pub const CLIENT_PORT: u16 = 7000;

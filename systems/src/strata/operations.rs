@@ -28,9 +28,6 @@ use std::sync::Arc;
 use strata::api::limits::MAX_SCAN;
 use strata::api::{ApiResponse, Condition, KvOp, Scan, Step, Transaction};
 
-#[doc(hidden)]
-pub use crate::compat::strata_operations::*;
-
 /// The state of one operation in progress.
 #[derive(Clone, Debug)]
 pub struct Exchange {

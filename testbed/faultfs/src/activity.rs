@@ -21,7 +21,6 @@ const DATA_WORDS: [&str; 7] = ["wal", "journal", "raft", "data", "commit", "appe
 
 /// Statistics of the writes to a disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Activity {
     /// Bytes of data written before the end of the setup.
     pub setup_bytes: u64,
@@ -30,7 +29,6 @@ pub struct Activity {
     /// Some of the files that were written but do not count as data, relative to the disk's root.
     pub ignored_files: BTreeSet<PathBuf>,
     /// Number of requests to sync a file. It is only available on the disk's own machine.
-    #[doc(hidden)]
     #[serde(skip)]
     pub syncs: u64,
 }

@@ -26,8 +26,6 @@
 
 mod activity;
 mod blocks;
-#[doc(hidden)]
-mod compat;
 mod corrupt;
 mod inode;
 mod links;
@@ -46,7 +44,6 @@ pub use corrupt::Flip;
 pub use links::ExternalLink;
 pub use names::Filesystem;
 pub use points::gate::{Freeze, PointAction};
-#[doc(hidden)]
 pub use points::request::RequestKind;
 pub use points::{ParsePointError, Point};
 pub use refusals::Refusal;
@@ -62,9 +59,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
-
-#[doc(hidden)]
-pub use crate::compat::root::*;
 
 /// Number of FUSE threads, so that a request that waits for the real disk does not block the others.
 const THREADS: usize = 4;
@@ -195,7 +189,6 @@ impl Disk {
     }
 
     /// Stops passing syncs on to the real disk. What a simulated power loss keeps does not depend on them.
-    #[doc(hidden)]
     pub fn skip_real_syncs(&self) {
         (self.state.skips_real_syncs).store(true, std::sync::atomic::Ordering::Relaxed);
     }
@@ -285,7 +278,6 @@ impl Disk {
     }
 
     /// Switches the observation of crash points off or on, so that a benchmark can measure its cost.
-    #[doc(hidden)]
     pub fn set_observing(&self, is_observing: bool) {
         self.state
             .is_unobserved

@@ -14,7 +14,6 @@ const MAX_EXAMINED_FILES: usize = 1000;
 
 /// A symbolic link that leaves the disk, and behind which data has changed since the setup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-#[non_exhaustive]
 pub struct ExternalLink {
     /// The link, relative to the disk's root.
     pub path: String,

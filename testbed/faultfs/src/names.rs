@@ -41,7 +41,6 @@ pub const MAX_REMOVED_BYTES: u64 = 64 << 20;
 /// The guarantees of a file system for name operations at a power loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Filesystem {
     /// Every operation is durable at once, which no common file system promises.
     Immediate,

@@ -111,7 +111,6 @@ impl OperationKind {
 
 impl Point {
     /// Returns the point at the entry of a function, whose name is `before call NAME`.
-    #[doc(hidden)]
     pub fn at_function(name: &str) -> Self {
         Self {
             masked_paths: name.to_owned(),
@@ -121,7 +120,6 @@ impl Point {
     }
 
     /// Returns the name of its function, unless it is at a file operation.
-    #[doc(hidden)]
     pub fn function(&self) -> Option<&str> {
         (self.kind == OperationKind::Call).then_some(&self.masked_paths)
     }

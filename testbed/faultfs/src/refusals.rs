@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 
 /// The first refusal of a call that ext4 accepts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-#[non_exhaustive]
 pub struct Refusal {
     /// The call, such as `ioctl(FS_IOC_GETVERSION)`.
     pub call: String,

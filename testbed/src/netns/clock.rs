@@ -7,9 +7,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
-#[doc(hidden)]
-pub use crate::compat::netns_clock::*;
-
 const LIBRARY: &str = "faketime/libfaketimeMT.so.1";
 /// libfaketime leaves files in this directory when its program is killed.
 const SHARED_MEMORY: &str = "/dev/shm";

@@ -72,7 +72,6 @@ pub fn is_inside() -> bool {
 }
 
 /// Returns whether [`enter`] has started this process, which then repeats what the program did before that call.
-#[doc(hidden)]
 pub fn is_reexecuted() -> bool {
     std::env::var_os(STAGE_VARIABLE).is_some()
 }

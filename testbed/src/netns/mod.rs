@@ -27,7 +27,6 @@ mod segment;
 mod switch;
 mod tether;
 
-#[doc(hidden)]
 pub use enter::is_reexecuted;
 pub use enter::{Entered, enter, is_inside, isolate_thread};
 pub(crate) use packet::open as open_packet_socket;

@@ -23,7 +23,6 @@ const MAX_FOREIGN_SHARE: f64 = 0.08;
 
 /// The counters that concern one server, at one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct WriteCounters {
     /// The boot id, which identifies the machine.
     machine: String,

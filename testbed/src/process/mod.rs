@@ -11,11 +11,9 @@
 //! See also [`stat`] (process state from `/proc`), `output` (logs), `exits` (exit codes), `child` and `inherit` (the setup between fork and
 //! exec), `syncs` (the calls that simulated disks cannot see) and `foreign` (processes that another controller started).
 
-#[doc(hidden)]
 pub mod cgroup;
 mod child;
 mod confine;
-#[doc(hidden)]
 pub mod device_writes;
 mod exits;
 mod family;
@@ -30,7 +28,6 @@ mod syncs;
 pub mod usage;
 
 pub(crate) use confine::Confinement;
-#[doc(hidden)]
 pub use exits::exit_status;
 pub use foreign::terminate_foreign;
 pub use inherit::{close_files_on_exec, max_open_files, raise_file_limit};
@@ -52,9 +49,6 @@ use std::sync::{Arc, Mutex, MutexGuard, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
-
-#[doc(hidden)]
-pub use crate::compat::process::*;
 
 /// Interval at which `/proc` is polled while waiting for a state.
 const STATE_POLL: Duration = Duration::from_millis(2);
@@ -149,7 +143,6 @@ impl Spawner {
         self.spawn_traced(context, program, None).await
     }
 
-    #[doc(hidden)]
     pub async fn spawn_traced(
         &self,
         context: &LaunchContext,
@@ -350,7 +343,6 @@ fn command(context: &LaunchContext, program: &Program) -> Result<Command> {
 }
 
 /// Names the bucket of a run. A program that gets it inherits no `AWS_*` variable, which could lead it to the user's own account.
-#[doc(hidden)]
 pub const BUCKET_VARIABLE: &str = "SHAKEDOWN_BUCKET";
 
 /// Starts a program and its reaper thread. Runs on the spawner's thread.

@@ -6,9 +6,6 @@ use nix::unistd::{SysconfVar, sysconf};
 use std::time::Duration;
 use std::{fs, io};
 
-#[doc(hidden)]
-pub use crate::compat::process_stat::*;
-
 /// The relevant fields, documented by their numbers in proc(5).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stat {

@@ -23,7 +23,6 @@ impl Usage {
 }
 
 /// Returns the resident bytes of a program and its descendants, or 0 if it has exited. A page that they share counts once.
-#[doc(hidden)]
 pub fn memory(process: &Process) -> u64 {
     let mut all = super::family::members(process);
     if all.is_empty() {
@@ -52,9 +51,7 @@ fn proportional_bytes(process: &Process) -> Option<u64> {
 }
 
 /// The counters of a program and its descendants. The kernel may not count bytes.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, serde::Serialize, serde::Deserialize)]
-#[non_exhaustive]
 pub struct Activity {
     pub cpu_time: Duration,
     pub read_bytes: Option<u64>,
@@ -73,7 +70,6 @@ impl Activity {
 }
 
 /// See [`Usage::written`].
-#[doc(hidden)]
 pub fn dirtied_bytes(process: &Process) -> Option<u64> {
     let descendants: u64 = super::family::members(process)
         .iter()

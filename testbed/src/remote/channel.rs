@@ -35,13 +35,11 @@ pub trait Host: Send + Sync {
     }
 
     /// Returns whether clients reach the machine through [`Host::tunnel`], or `None` if they do so only without a direct route.
-    #[doc(hidden)]
     fn needs_tunnel(&self) -> Option<bool> {
         Some(false)
     }
 
     /// Starts the machine's end of a tunnel. Must have a timeout.
-    #[doc(hidden)]
     async fn tunnel(&self) -> Result<Stream> {
         Err(Error::Unsupported("this host has no tunnel".into()))
     }

@@ -22,9 +22,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::runtime::Handle;
 
-#[doc(hidden)]
-pub use crate::compat::remote_disk::*;
-
 /// Timeout of a disk request, which may block on file I/O.
 const TIMEOUT: Duration = Duration::from_secs(120);
 

@@ -48,9 +48,7 @@ impl Login {
 }
 
 /// A login, and the route to it.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Machine {
     pub login: Login,
     /// Its name in the inventory, which may be an alias of the host.
@@ -61,9 +59,7 @@ pub struct Machine {
 }
 
 /// What carries the ssh connection to a machine that cannot be dialled.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Proxy {
     Jump(Box<Machine>),
     /// A shell command, as in `ProxyCommand`.
@@ -231,7 +227,6 @@ pub fn read(text: &str, origin: &str, home: &Home) -> Result<Vec<Login>> {
 }
 
 /// Parses a list of machines in any format: an inventory, an ssh configuration, or one host in each line.
-#[doc(hidden)]
 pub fn read_machines(text: &str, origin: &str, home: &Home) -> Result<Vec<Machine>> {
     let is_yaml = text.lines().any(|line| {
         line.starts_with(['{', '-']) || line.starts_with("hosts:") || line.starts_with("defaults:")

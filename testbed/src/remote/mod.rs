@@ -13,7 +13,6 @@ mod node;
 mod probes;
 pub mod protocol;
 pub mod requirements;
-#[doc(hidden)]
 pub mod tunnel;
 
 pub use channel::{Host, RemoteStderr, Stream};
@@ -31,9 +30,6 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-
-#[doc(hidden)]
-pub use crate::compat::remote::*;
 
 /// Timeout of a request that the agent can serve immediately.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);

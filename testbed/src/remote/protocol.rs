@@ -8,9 +8,6 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-#[doc(hidden)]
-pub use crate::compat::remote_protocol::*;
-
 /// The protocol version. Both sides must have the same one.
 pub const VERSION: u32 = 4;
 
@@ -39,7 +36,6 @@ pub struct Request {
 /// kinds of request are added here.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(untagged)]
-#[non_exhaustive]
 pub enum AnyRequest {
     /// A request for the agent itself.
     Ask(Request),
@@ -49,15 +45,12 @@ pub enum AnyRequest {
         disk: super::disk::DiskRequest,
     },
     /// A request for the resource usage of a server. Its response is JSON in [`AgentResponse::Disk`].
-    #[doc(hidden)]
     Usage { id: u64, usage: UsageRequest },
 }
 
 /// The methods of [`Node`](crate::Node) that measure a server with all its processes.
-#[doc(hidden)]
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum UsageRequest {
     Memory { server: Process },
     Activity { server: Process },

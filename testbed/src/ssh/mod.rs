@@ -31,9 +31,6 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use upload::UploadCache;
 
-#[doc(hidden)]
-pub use crate::compat::ssh::*;
-
 /// The agents' idle timeout: a machine is cleaned up when no controller has been connected for this long.
 pub const AGENT_IDLE_TIMEOUT: Duration = Duration::from_secs(45);
 
@@ -97,7 +94,6 @@ pub async fn open_for(
 }
 
 /// Like [`open_for`], for machines that may be behind jump hosts.
-#[doc(hidden)]
 pub async fn open_machines(
     machines: Vec<Machine>,
     plan: SshRun,
@@ -162,7 +158,6 @@ pub async fn heal(login: Login) -> Result<Option<String>> {
 }
 
 /// Like [`heal`], for a machine that may be behind jump hosts.
-#[doc(hidden)]
 pub async fn heal_machine(machine: Machine) -> Result<Option<String>> {
     blocking(move || Shell::open(&machine)?.heal()).await
 }

@@ -7,9 +7,6 @@
 use std::borrow::Cow;
 use std::fmt::Write;
 
-#[doc(hidden)]
-pub use crate::compat::shown::*;
-
 /// Escapes text for use within a line, such as a key or a server's response. Invisible characters, including newlines,
 /// become escape sequences.
 pub fn inline(text: &str) -> Cow<'_, str> {

@@ -1,8 +1,5 @@
 //! "Did you mean" suggestions for misspelled names.
 
-#[doc(hidden)]
-pub use crate::compat::similar::*;
-
 /// Maximum length of a name to find a suggestion for.
 const MAX_NAME_LEN: usize = 64;
 

@@ -209,7 +209,6 @@ impl Error {
     }
 
     /// Appends text to the problem.
-    #[doc(hidden)]
     pub fn followed_by(mut self, text: &str) -> Self {
         self.problem += text;
         self

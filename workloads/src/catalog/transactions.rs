@@ -16,9 +16,6 @@ use rand_pcg::Pcg64;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-#[doc(hidden)]
-pub use crate::compat::transactions::*;
-
 /// Number of keys that each final read transaction covers.
 const KEYS_PER_FINAL_READ: usize = 8;
 

@@ -27,9 +27,6 @@ use crate::violation::Violation;
 use crate::{History, Key, Op, Ret};
 use serde::Serialize;
 
-#[doc(hidden)]
-pub use crate::compat::ledger::*;
-
 pub(super) static DEFINITION: Definition = Definition {
     name: "ledger",
     help: "append and list; every acknowledged append must be in the final list, once and in order",

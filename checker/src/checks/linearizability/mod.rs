@@ -62,9 +62,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-#[doc(hidden)]
-pub use crate::compat::linearizability::*;
-
 /// The name of the verdict, which is the same for all models.
 pub(crate) const NAME: &str = "linearizable";
 pub(crate) const PROPERTY: &str = "There is a total order of all operations that is consistent with every response, and in which each \

@@ -72,9 +72,6 @@ pub(super) static RW_REGISTER: Definition = Definition {
     }),
 };
 
-#[doc(hidden)]
-pub use crate::compat::transactions::*;
-
 /// The type of object that transactions operate on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Datatype {

@@ -26,7 +26,6 @@ use std::ops::RangeInclusive;
 /// The key of the headline in a verdict's details.
 pub const DETAIL: &str = "headline";
 pub use crate::violation::DETAIL as VIOLATION_DETAIL;
-#[doc(hidden)]
 pub use crate::violation::anomalies;
 /// The key of the node that each process of the explanation contacted, in a verdict's details.
 pub const NODES_DETAIL: &str = "process_nodes";

@@ -52,10 +52,6 @@ pub use write::Writer;
 
 use super::Key;
 
-#[cfg(feature = "formats")]
-#[doc(hidden)]
-pub use crate::compat::history_jsonl::*;
-
 /// Version of the format that this crate writes, and the newest that it reads.
 pub const VERSION: u32 = 1;
 

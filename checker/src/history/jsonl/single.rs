@@ -5,9 +5,6 @@ use crate::formats::returned;
 use crate::{Op, Ret};
 use serde_json::Value as Json;
 
-#[doc(hidden)]
-pub use crate::compat::history_jsonl_single::*;
-
 /// Encodes an operation as the fields of a JSON object: `"f":"cas","key":7,"value":[1,2]`.
 pub fn encode_request(op: &Op) -> String {
     let mut line = Vec::new();

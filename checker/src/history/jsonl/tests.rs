@@ -472,30 +472,6 @@ fn an_endless_line_does_not_exhaust_memory() {
     );
 }
 
-#[test]
-#[allow(deprecated)]
-fn records_are_returned_up_to_the_first_error() {
-    let history = sample_history();
-    let text = write(&history) + "wrong\n";
-    let mut reader = Reader::new(text.as_bytes(), "h");
-    let header = history.header.map(Record::Header);
-    assert_eq!(reader.read().unwrap(), header);
-    let mut records = Vec::new();
-    let error = loop {
-        match reader.read() {
-            Ok(record) => records.extend(record),
-            Err(error) => break error.to_string(),
-        }
-    };
-    let fault = Record::Nemesis(history.nemesis[0].clone());
-    let mut expected: Vec<Record> = history.events.into_iter().map(Record::Event).collect();
-    expected.insert(4, fault);
-    assert_eq!(records, expected);
-    assert_eq!(error, "h:13:1: invalid JSON: expected a value, found wrong");
-    assert_eq!(reader.read().unwrap(), None);
-    assert!(!reader.truncated() && reader.notes().is_empty());
-}
-
 const WRITE: [&str; 2] = [
     r#"{"process":0,"type":"invoke","f":"write","key":"a","value":7}"#,
     r#"{"process":0,"type":"ok","f":"write","key":"a","value":7}"#,

@@ -20,9 +20,6 @@ use plotters::style::Color as _;
 use plotters::style::text_anchor::{Pos, VPos};
 use std::fmt::Debug;
 
-#[doc(hidden)]
-pub use crate::compat::page_draw::*;
-
 #[derive(Clone, Debug, PartialEq)]
 pub struct Plot {
     /// The file name without its extension.

@@ -10,9 +10,6 @@ use crate::spec::{Adaptable, Span, TestSpec};
 use nemesis::{Kind, ScheduledFault, Target};
 use std::time::Duration;
 
-#[doc(hidden)]
-pub use crate::compat::campaigns_compare_alignment::*;
-
 /// Time before the first fault.
 const LEAD_MS: u64 = 2_500;
 /// The minimum time for which a killed leader stays down. Other faults last `OTHER_MS`. Any fault that removes the leader also

@@ -26,9 +26,6 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-#[doc(hidden)]
-pub use crate::compat::campaigns_compare_interleaved::*;
-
 /// Default time budget. Rounds beyond the minimum needed for a verdict run only within it.
 const DEFAULT_BUDGET: Duration = Duration::from_secs(600);
 /// Significance level once there are enough pairs. It is stricter than usual because the result is tested after every

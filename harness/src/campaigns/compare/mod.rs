@@ -17,6 +17,3 @@ pub(crate) mod sides;
 mod speed;
 pub mod subject;
 pub(crate) mod trials;
-
-#[doc(hidden)]
-pub use crate::compat::campaigns_compare::*;

@@ -11,9 +11,6 @@ use results::sweep::{Cell, Store, Sweep};
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
-#[doc(hidden)]
-pub use crate::compat::campaigns_compare_origin::*;
-
 /// Maximum depth of a run's directory below that of its sweep or suite run.
 const MAX_DEPTH: usize = 4;
 

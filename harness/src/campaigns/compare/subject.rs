@@ -18,9 +18,6 @@ use results::compare::{Comparison, Entry, Side};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-#[doc(hidden)]
-pub use crate::compat::campaigns_compare_subject::*;
-
 /// Prefix of the machine facts that hold a store's version. They describe the system under test, not the machine.
 const VERSION_PREFIX: &str = "version of ";
 

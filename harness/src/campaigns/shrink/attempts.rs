@@ -7,9 +7,6 @@ use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
-#[doc(hidden)]
-pub use crate::compat::campaigns_shrink_attempts::*;
-
 /// One run of a candidate.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct CandidateRun {

@@ -13,6 +13,3 @@ pub mod storage;
 pub use attempts::{AttemptEnd, Attempts};
 pub use search::{SearchLimits, StopReason};
 pub(crate) use search::{ShrinkOutcome, ShrinkSearch};
-
-#[doc(hidden)]
-pub use crate::compat::campaigns_shrink::*;

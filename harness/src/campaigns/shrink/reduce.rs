@@ -7,9 +7,6 @@ use itertools::Itertools;
 use nemesis::ScheduledFault;
 use std::time::Duration;
 
-#[doc(hidden)]
-pub use crate::compat::campaigns_shrink_reduce::*;
-
 /// Minimum duration of a run. A cluster needs some time to elect a leader and serve requests.
 const MIN_DURATION: Duration = Duration::from_secs(2);
 /// Time before the first fault, so that there is data to lose.

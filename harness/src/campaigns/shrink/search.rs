@@ -16,9 +16,6 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-#[doc(hidden)]
-pub use crate::compat::campaigns_shrink_search::*;
-
 /// A search for a smaller failing run.
 pub(crate) struct ShrinkSearch {
     /// The spec of the run to shrink, with its seed and an explicit fault schedule.

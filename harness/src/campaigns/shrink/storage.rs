@@ -13,9 +13,6 @@ use results::run_dir::replace;
 use results::suite::ShrinkResult;
 use std::path::{Path, PathBuf};
 
-#[doc(hidden)]
-pub use crate::compat::campaigns_shrink_storage::*;
-
 const SHRINK_DIR: &str = "shrink";
 const RESULT: &str = "smallest.json";
 

@@ -14,9 +14,6 @@ use serde::Serialize;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-#[doc(hidden)]
-pub use crate::compat::campaigns_suite_board::*;
-
 /// The known violation that a test is expected to find.
 #[derive(Clone, Debug, Serialize)]
 pub struct KnownViolation {

@@ -11,9 +11,6 @@ use results::suite::{Plan, Run, RunOutcome, RunReason};
 use std::collections::HashSet;
 use std::time::Duration;
 
-#[doc(hidden)]
-pub use crate::compat::campaigns_suite_choice::*;
-
 /// Number of recent runs of a test from which the duration of the next one is estimated.
 const RECENT_RUNS: usize = 20;
 /// Maximum number of seeds per test that are rerun, so that a build that always fails does not use up all the time.

@@ -8,9 +8,6 @@ use results::suite::{Links, Summary, annotations};
 use std::io::Write;
 use std::path::Path;
 
-#[doc(hidden)]
-pub use crate::compat::campaigns_suite_github::*;
-
 /// Reports the results if the environment indicates a GitHub Actions build. Workflow commands go to standard error,
 /// which GitHub also reads, because standard output is reserved for results.
 pub fn report(summary: &Summary, document: &Document) -> Result<()> {

@@ -33,9 +33,6 @@ use results::suite::store::{self, SuiteDir};
 use std::path::Path;
 use text::shell;
 
-#[doc(hidden)]
-pub use crate::compat::campaigns_suite::*;
-
 /// Opens and locks the directory of a suite.
 pub fn open(runs: &Path, suite: &str) -> Result<SuiteDir> {
     let path = SuiteDir::path_of(runs, suite);

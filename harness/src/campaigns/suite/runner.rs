@@ -24,9 +24,6 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use systems::described::HELPER_EXITS;
 
-#[doc(hidden)]
-pub use crate::compat::campaigns_suite_runner::*;
-
 /// A suite run that is ready to start or resume.
 pub(crate) struct SuiteRunner<'a> {
     pub suite: &'a TestSuite,

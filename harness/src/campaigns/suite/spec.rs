@@ -14,9 +14,6 @@ use nemesis::scenario::Scenario;
 use results::suite::Expectations;
 use std::path::{Path, PathBuf};
 
-#[doc(hidden)]
-pub use crate::compat::suite::{Suite, Test};
-
 /// The field of a test that runs in every part.
 pub(crate) const SPREAD: &str = "spread";
 

@@ -14,9 +14,6 @@ use results::{Program, Recorded, Results};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-#[doc(hidden)]
-pub use crate::compat::campaigns_sweep_executor::*;
-
 /// Initial estimate of the time that a run needs besides its load: deployment, final reads and checking.
 const OVERHEAD: Duration = Duration::from_secs(9);
 

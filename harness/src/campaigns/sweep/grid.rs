@@ -16,9 +16,6 @@ use systems::internal::{bucket_use, time_unit};
 use systems::{System, Unit};
 use text::units;
 
-#[doc(hidden)]
-pub use crate::compat::campaigns_sweep_grid::*;
-
 /// The cells of a sweep, and the spec that their runs derive from.
 pub(crate) struct SweepGrid {
     pub points: Vec<GridPoint>,

@@ -27,9 +27,6 @@ use spec::SweepSpec;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-#[doc(hidden)]
-pub use crate::compat::campaigns_sweep::*;
-
 /// Runs or resumes the sweep in a directory.
 pub(crate) struct SweepRunner<'a> {
     pub spec: &'a SweepSpec,

@@ -1,8 +1,5 @@
 //! A task in the queue of an experiment. `campaigns::experiment` orders them.
 
-#[doc(hidden)]
-pub use crate::compat::campaigns_sweep_queue::*;
-
 /// A pending run of a cell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Task {

@@ -20,9 +20,6 @@ use results::{Results, RunInterval, Supplement};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-#[doc(hidden)]
-pub use crate::compat::campaigns_sweep_shared::*;
-
 /// Maximum duration of a run's load, which bounds the work that is lost when a sweep is killed.
 pub const MAX_LOAD_TIME: Duration = Duration::from_secs(240);
 /// Minimum range of the pauses between faults, in seconds, unless the checkpoint interval is even shorter.

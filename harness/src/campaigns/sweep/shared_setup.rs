@@ -5,9 +5,6 @@ use results::sweep::{Durability, Scenario};
 use std::collections::BTreeMap;
 use systems::{SERVER_DEFAULT, System};
 
-#[doc(hidden)]
-pub use crate::compat::campaigns_sweep_shared_setup::*;
-
 #[derive(Clone, Debug, PartialEq)]
 pub struct SharedSetup {
     /// The spec without its name, its faults and the settings in `changing`.

@@ -16,9 +16,6 @@ use std::path::Path;
 use std::time::Duration;
 use text::yaml::Document;
 
-#[doc(hidden)]
-pub use crate::compat::campaigns_sweep_spec::*;
-
 /// The spec of a sweep, as it is read and stored. docs/runs.md explains each field.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]

@@ -10,9 +10,6 @@ mod variants;
 pub(crate) use estimate::Capacity;
 pub(crate) use planner::{Plan, Planner};
 
-#[doc(hidden)]
-pub use crate::compat::tuning::{lay_out, writes_made};
-
 use results::tune::{Design, Tuning};
 use systems::{IntervalSetting, System, Unit};
 

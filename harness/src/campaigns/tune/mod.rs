@@ -18,9 +18,6 @@ use crate::spec::TestSpec;
 use results::tune::Store;
 use std::path::PathBuf;
 
-#[doc(hidden)]
-pub use crate::compat::campaigns_tune::*;
-
 /// Runs or resumes the tuning in a directory.
 pub(crate) struct Tuner<'a> {
     /// The spec that all runs derive from.

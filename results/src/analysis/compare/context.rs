@@ -13,7 +13,6 @@ const BUSY_LOAD: f64 = 2.0;
 pub const DEFAULTS_REPLACED: &str = "The store's own defaults were replaced by ";
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct Context {
     /// The user's names for the base and the new side.
     pub names: Option<[String; 2]>,

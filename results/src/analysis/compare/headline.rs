@@ -7,9 +7,6 @@ use crate::analysis::statistics::family::Design;
 use crate::analysis::trials::{Effect, Finding};
 use itertools::Itertools;
 
-#[doc(hidden)]
-pub use crate::compat::analysis_compare_headline::*;
-
 /// Name of the effect on recovery time.
 pub const RECOVERY: &str = "recovery_ms";
 

@@ -15,7 +15,6 @@ mod row;
 
 pub use conclusion::Request;
 pub use context::Context;
-#[doc(hidden)]
 pub use context::DEFAULTS_REPLACED;
 pub use row::{Change, Row, Summary, Verdict};
 

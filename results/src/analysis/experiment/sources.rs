@@ -64,7 +64,6 @@ impl From<&Tuning> for Targets {
 
 impl WaitTime {
     /// Converts it to a reading in seconds.
-    #[doc(hidden)]
     pub fn seconds(self) -> Measurement {
         Measurement::from(self.reading()).scaled(1e-3)
     }

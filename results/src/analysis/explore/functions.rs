@@ -8,7 +8,6 @@ type Packages = BTreeMap<String, BTreeMap<String, bool>>;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct FunctionCoverage {
     /// Whether each function has run, by package and name. This includes the explorations that it continues.
     pub packages: Packages,
@@ -22,7 +21,6 @@ impl FunctionCoverage {
     }
 
     /// Returns the functions that have run.
-    #[doc(hidden)]
     pub fn reached(&self) -> BTreeSet<String> {
         let reached = self
             .packages
@@ -33,7 +31,6 @@ impl FunctionCoverage {
     }
 
     /// Returns the part of a listing that it does not know yet.
-    #[doc(hidden)]
     pub fn news(&self, mut listing: Packages) -> Packages {
         listing.retain(|package, functions| {
             let known = |name: &String| self.packages.get(package)?.get(name).copied();

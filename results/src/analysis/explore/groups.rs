@@ -14,7 +14,6 @@ use std::cmp::Reverse;
 
 /// A finding, and the other violations that belong to it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct MergedFinding {
     #[serde(flatten)]
     pub finding: Finding,
@@ -24,7 +23,6 @@ pub struct MergedFinding {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resembles: Option<String>,
     /// The violations of those rounds.
-    #[doc(hidden)]
     #[serde(skip)]
     pub repeats: Vec<Finding>,
 }
@@ -146,18 +144,15 @@ impl MergedFinding {
     }
 
     /// Returns its violations, beginning with the one that stands for it.
-    #[doc(hidden)]
     pub fn violations(&self) -> impl Iterator<Item = &Finding> + Clone {
         [&self.finding].into_iter().chain(&self.repeats)
     }
 
-    #[doc(hidden)]
     pub fn has(&self, violation: &Finding) -> bool {
         self.violations().any(|own| own.is_record_of(violation))
     }
 
     /// Returns its entry for a file of known findings, without the names and dates.
-    #[doc(hidden)]
     pub fn entry(&self) -> KnownFinding {
         let mut entry = KnownFinding {
             matches: self.finding.identity(),
@@ -191,7 +186,6 @@ impl MergedFinding {
 
     /// Returns it, and a finding for each of its violations that the entries before would not match. An entry is no wider than its
     /// evidence, so that it hides no other bug.
-    #[doc(hidden)]
     pub fn into_entries(self) -> Vec<Self> {
         let mut all = vec![self.clone()];
         for repeat in self.repeats {

@@ -11,7 +11,6 @@ use itertools::Itertools;
 use std::fmt;
 
 /// The name of the attempt that runs the load alone.
-#[doc(hidden)]
 pub const NO_FAULTS: &str = "no faults";
 
 /// Why an identity does not match a violation. It is displayed as the edit that would make an entry match.
@@ -38,7 +37,6 @@ impl fmt::Display for Difference {
 }
 
 /// Returns whether an action does all that the needed one does.
-#[doc(hidden)]
 pub fn has_effect_of(action: &str, needed: &str) -> bool {
     let [action, needed] = [action, needed].map(|name| name.trim_start_matches("witness-"));
     // A held server may be crashed where it is held, and most servers exit at an I/O error.
@@ -61,13 +59,11 @@ pub fn has_effect_of(action: &str, needed: &str) -> bool {
 }
 
 impl Cause {
-    #[doc(hidden)]
     pub fn matches(&self, seen: &Observation) -> bool {
         self.differences(seen).is_empty()
     }
 
     /// Returns whether a violation looks like this finding, whatever has led to it.
-    #[doc(hidden)]
     pub fn looks_like(&self, seen: &Observation) -> bool {
         self.other_signs(seen).is_empty()
     }
@@ -193,7 +189,6 @@ impl Cause {
     }
 
     /// Returns whether every violation that it matches has one of its errors, which few bugs share.
-    #[doc(hidden)]
     pub fn is_identified_by_error(&self) -> bool {
         let is_distinctive = self.errors.iter().all(|error| kinds::is_distinctive(error));
         let apply_to_all_kinds = self
@@ -205,7 +200,6 @@ impl Cause {
     }
 
     /// Returns whether what went wrong tells it from other bugs, so that it is recognized wherever it appears.
-    #[doc(hidden)]
     pub fn is_identified_by_signs(&self) -> bool {
         self.is_identified_by_error() || self.has_specific_damage()
     }
@@ -234,7 +228,6 @@ impl Cause {
     }
 
     /// Returns the fields that identify the finding which has this cause. The others only describe the run that showed it.
-    #[doc(hidden)]
     pub fn identity(&self) -> Self {
         let mut all = self.clone();
         all.read_messages();
@@ -314,7 +307,6 @@ impl Cause {
     }
 
     /// Returns its leading kind with its first error or the fields that differ, as in `crash-loop: bad record #`.
-    #[doc(hidden)]
     pub fn title(&self) -> String {
         match (
             kinds::leading(&self.kinds).unwrap_or(&self.symptom),
@@ -364,13 +356,11 @@ impl Observation {
 
 impl KnownFinding {
     /// Returns whether `accept` of 0.1.6 has written it.
-    #[doc(hidden)]
     pub fn is_of_earlier_release(&self) -> bool {
         !self.matches.messages.is_empty() && !self.accepted.is_empty()
     }
 
     /// Masks its errors, and converts an entry of 0.1.6, which has its whole cause under `matches`.
-    #[doc(hidden)]
     pub fn normalize(&mut self) {
         self.matches.read_messages();
         if self.is_of_earlier_release() {
@@ -387,7 +377,6 @@ impl KnownFinding {
 }
 
 impl Finding {
-    #[doc(hidden)]
     pub fn identity(&self) -> Cause {
         let identity = self.cause.as_ref().map(Cause::identity);
         Cause {
@@ -397,7 +386,6 @@ impl Finding {
     }
 
     /// Returns whether the other violation matches this finding.
-    #[doc(hidden)]
     pub fn covers(&self, other: &Self) -> bool {
         if let (Some(_), Some(seen)) = (&self.cause, &other.observation) {
             return self.identity().matches(seen);
@@ -413,7 +401,6 @@ impl Finding {
 
     /// Returns whether its steps are known to cause it: they have failed again, and the same load has passed without them or without
     /// one of their tasks. Until then, no trigger is named or avoided.
-    #[doc(hidden)]
     pub fn has_control(&self) -> bool {
         let is_control = |attempt: &Attempt| {
             attempt.change == NO_FAULTS && !attempt.failed && !attempt.is_undecided

@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 
 /// The episodes of one scenario. Those that neither survived nor failed are undecided.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ScenarioCoverage {
     #[serde(flatten)]
     pub scenario: ScenarioRecord,
@@ -26,7 +25,6 @@ pub struct ScenarioCoverage {
 
 /// The episodes that reached one situation.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct SituationCoverage {
     pub name: String,
     pub reached: u32,

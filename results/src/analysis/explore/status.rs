@@ -9,7 +9,6 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// A known finding counts as fixed once a build that still has it would have passed with at most this probability.
-#[doc(hidden)]
 pub const FIXED_CHANCE: f64 = 0.02;
 /// Maximum number of new findings that a history keeps.
 const MAX_REMEMBERED: usize = 200;
@@ -20,7 +19,6 @@ const UNKNOWN_TRIGGER: &str = "not known yet";
 /// The states of a finding, the worst first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum FindingState {
     #[default]
     New,
@@ -67,7 +65,6 @@ impl fmt::Display for FindingState {
 /// One row of the table of findings. Paths are relative to the directory of the report.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct FindingStatus {
     pub state: FindingState,
     /// The test of a suite that has it.

@@ -6,7 +6,6 @@ use itertools::Itertools;
 use std::fmt;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[doc(hidden)]
 pub enum Trigger<'a> {
     MissingSync(&'a str),
     ShortInterval(&'a str),
@@ -76,7 +75,6 @@ impl Cause {
     }
 
     /// Returns the triggers of its most specific need, whose absence hides the fewest other bugs.
-    #[doc(hidden)]
     pub fn triggers(&self) -> Vec<Trigger<'_>> {
         let faults = self
             .faults
@@ -110,7 +108,6 @@ impl Cause {
 
     /// Returns whether an injection is the one that it needs. The points that adjoin one of a recovery are often those of any
     /// write to the log, so they do not count in the steady phase.
-    #[doc(hidden)]
     pub fn needs_injection(&self, action: &str, phase: &str, point: &str) -> bool {
         self.injections().into_iter().any(|trigger| {
             matches!(trigger, Trigger::Injection { action: needed, point: at, in_steady }
@@ -167,7 +164,6 @@ impl Avoid {
 }
 
 impl KnownFinding {
-    #[doc(hidden)]
     pub fn triggers(&self) -> Vec<Trigger<'_>> {
         let mut needed = self.matches.triggers();
         // It is recognized wherever it appears, so its conditions need not be given up as a whole.

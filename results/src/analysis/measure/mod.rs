@@ -56,9 +56,6 @@ use checker::{Phase, Validity, Verdict};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-#[doc(hidden)]
-pub use crate::compat::analysis_measure::*;
-
 /// The contents of `results.json`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Results {
@@ -111,7 +108,6 @@ pub fn measure(recorded: &Recorded) -> Results {
 }
 
 /// Like [`measure`], with all records of the run.
-#[doc(hidden)]
 pub fn measure_with(recorded: &Recorded, supplement: &Supplement) -> Results {
     let fault_lifecycles = faults::lifecycles(recorded);
     let ops = Ops::from_events(&recorded.history.events);
@@ -208,7 +204,6 @@ impl RunInterval {
         self.measure_with(part, &Supplement::default(), whole)
     }
 
-    #[doc(hidden)]
     pub fn measure_with(
         &self,
         part: &Recorded,

@@ -11,9 +11,6 @@ use super::median;
 use super::random::Random;
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
-pub use crate::compat::analysis_statistics_change::*;
-
 /// Minimum number of values on each side of a split.
 pub const MIN_SEGMENT: usize = 3;
 const SHUFFLES: usize = 999;

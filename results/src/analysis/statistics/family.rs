@@ -13,9 +13,6 @@ use super::mean;
 use super::random::Random;
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
-pub use crate::compat::analysis_statistics_family::*;
-
 /// Maximum number of permutations. If more exist, this many are sampled at random.
 const MAX_PERMUTATIONS: usize = 10_000;
 

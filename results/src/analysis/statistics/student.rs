@@ -5,9 +5,6 @@ use super::{Interval, bisect, mean, variance};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-#[doc(hidden)]
-pub use crate::compat::analysis_statistics_student::*;
-
 /// Returns the logarithm of the gamma function for x > 0 (Lanczos 1964, g = 7, nine terms).
 fn ln_gamma(x: f64) -> f64 {
     const TERMS: [f64; 8] = [

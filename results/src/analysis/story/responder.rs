@@ -18,7 +18,6 @@ const INSTALLATION_MS: f64 = 1_000.0;
 impl Responder {
     /// Returns the state of the server that acknowledged the first lost write or served the stale read. That is `None`
     /// if it did not lead when the request arrived, or if it led a majority throughout.
-    #[doc(hidden)]
     pub fn from_run(recorded: &Recorded) -> Option<Self> {
         let violation = violation::find(recorded).filter(|v| v.kind != ViolationKind::Other)?;
         let (node, end) = (violation.node?, violation.time_ms);

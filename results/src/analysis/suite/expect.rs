@@ -19,9 +19,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 use text::{similar, units};
 
-#[doc(hidden)]
-pub use crate::compat::analysis_suite_expect::*;
-
 /// Thresholds, keyed by metric name.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(transparent)]
@@ -127,7 +124,6 @@ impl Expectations {
     }
 
     /// Names a threshold that no run would meet, and says what was probably meant.
-    #[doc(hidden)]
     pub fn why_unattainable(&self) -> Option<String> {
         self.0.iter().find_map(|(name, expected)| {
             let why = expected

@@ -9,9 +9,6 @@ use itertools::Itertools;
 use std::cmp::Reverse;
 use std::fmt;
 
-#[doc(hidden)]
-pub use crate::compat::analysis_suite_failures::*;
-
 /// Suffix of the reason of a run whose test has `finds` but found no violation.
 pub const NOT_FOUND: &str = "had to find a violation and found none";
 

@@ -15,6 +15,3 @@ pub mod trend;
 
 pub use expect::Expectations;
 pub use summary::{Outcome, Summary};
-
-#[doc(hidden)]
-pub use crate::compat::analysis_suite::*;

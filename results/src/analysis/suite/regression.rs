@@ -23,9 +23,6 @@ use crate::records::suite::{Run, RunOutcome, RunReason};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-#[doc(hidden)]
-pub use crate::compat::analysis_suite_regression::*;
-
 /// Pairs of the number of latest suite runs to test and the significance level. The longer window detects smaller
 /// changes.
 ///

@@ -22,9 +22,6 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-#[doc(hidden)]
-pub use crate::compat::analysis_suite_summary::*;
-
 /// The contents of the `results.json` of a suite run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, remote = "Self")]

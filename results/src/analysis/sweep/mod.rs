@@ -7,5 +7,4 @@ mod recovered;
 pub use loss::{Verdict, is_allowed};
 pub use recovered::repeat;
 
-#[doc(hidden)]
 pub use crate::compat::sweep::*;

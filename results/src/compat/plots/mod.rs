@@ -11,9 +11,6 @@ pub use scale::Mark;
 
 use crate::report::draw::{Axis, Color, Frame};
 
-#[doc(hidden)]
-pub use crate::compat::report_plots_sweep::*;
-
 const FRAME: Frame = Frame::new(46, 248, 46);
 
 /// Returns the colour of a curve. Colours repeat after five curves.

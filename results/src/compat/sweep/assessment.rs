@@ -13,7 +13,6 @@ use serde::Serialize;
 
 /// The readings of one of the [`Recommendation`](super::Recommendation)'s candidates.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct Assessment {
     /// The number of its control cell.
     pub cell: u32,

@@ -29,6 +29,3 @@ pub use waiting::{Quantile, Summary};
 mod advice_tests;
 #[cfg(test)]
 pub(crate) mod synthetic;
-
-#[doc(hidden)]
-pub use crate::compat::analysis_sweep::*;

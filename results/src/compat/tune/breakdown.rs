@@ -6,7 +6,6 @@ use serde::Serialize;
 
 /// The medians of the cold restarts of a server that has the machine to itself.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct Breakdown {
     /// Time from the start of the server to its first write.
     pub one_server_ms: f64,

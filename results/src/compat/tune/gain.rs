@@ -11,7 +11,6 @@ const MARGIN: f64 = 1.1;
 /// A cost that the recommended setting lowers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Gain {
     Throughput,
     Latency,

@@ -24,6 +24,3 @@ pub use readings::Readings;
 pub use tested::{Miss, VariantResult};
 pub use tradeoff::{Tradeoff, TradeoffPoint};
 pub use tuning_result::{Choice, Outcome, SettingRuns, TuningResult};
-
-#[doc(hidden)]
-pub use crate::compat::analysis_tune::*;

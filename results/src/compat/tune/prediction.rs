@@ -24,7 +24,6 @@ const SEED: u64 = 52;
 
 /// Recovery times beyond what was measured.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct Prediction {
     pub checks: Vec<FitCheck>,
     /// Empty unless every check of the state size has passed.
@@ -33,7 +32,6 @@ pub struct Prediction {
 
 /// The prediction of a measured point by a fit that has not seen it.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct FitCheck {
     pub of: Dimension,
     /// The variant that was held out.
@@ -49,7 +47,6 @@ pub struct FitCheck {
 /// The variable that recovery time is fitted to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Dimension {
     StateSize,
     LogLength,
@@ -57,7 +54,6 @@ pub enum Dimension {
 
 /// The predicted median recovery time of a setting with a larger state.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct PredictedRecovery {
     pub variant: usize,
     pub setting: String,

@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 /// The values that are checked against the targets, and the other costs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Readings {
     /// The 95th percentile of the recovery time.
     pub rto_ms: Measurement,

@@ -22,7 +22,6 @@ const MIN_EXTRAPOLATED_SHARE: f64 = 0.02;
 const UNTESTED_MARGIN: f64 = 2.0;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct Tradeoff {
     /// The result of the tuning.
     #[serde(skip)]
@@ -39,7 +38,6 @@ pub struct Tradeoff {
 
 /// The measurements of one setting. The range of a cost is that of its windows or servers; see [`LoadCosts`].
 #[derive(Clone, Debug, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct TradeoffPoint {
     pub variant: usize,
     pub setting: String,

@@ -8,6 +8,3 @@ pub use record::{
     ThresholdResult,
 };
 pub use store::{SuiteDir, SuiteRunDir};
-
-#[doc(hidden)]
-pub use crate::compat::records_suite::*;

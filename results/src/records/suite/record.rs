@@ -9,9 +9,6 @@ use crate::records::recorded::Program;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-#[doc(hidden)]
-pub use crate::compat::records_suite_record::*;
-
 /// The plan of a suite run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]

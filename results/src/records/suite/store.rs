@@ -11,9 +11,6 @@ use serde::Deserialize;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-#[doc(hidden)]
-pub use crate::compat::records_suite_store::*;
-
 /// Name of the directory that holds all suites in the run store.
 pub const SUITES: &str = "suites";
 pub const RESULTS: &str = "results.json";

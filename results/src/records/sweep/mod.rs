@@ -10,6 +10,3 @@ pub use record::{
 };
 pub use store::{CalibrationRun, Store};
 pub use target::{Measure, Target};
-
-#[doc(hidden)]
-pub use crate::compat::records_sweep::*;

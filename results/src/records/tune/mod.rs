@@ -9,6 +9,3 @@ pub use design::{BASELINE, Design, Factor, Level, Limits, Method, Purpose, STATE
 pub use record::{Trial, Tuning};
 pub use sizing::{CostReadings, LoadCosts, Sample, Sizing, SmallerState};
 pub use store::Store;
-
-#[doc(hidden)]
-pub use crate::compat::records_tune::*;

@@ -12,7 +12,6 @@ use std::path::{Path, PathBuf};
 /// The system that the user described, and the plan for measuring it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Sizing {
     /// The state size that the recommendation applies to. The trials may measure a smaller state.
     pub state_bytes: u64,
@@ -41,27 +40,20 @@ pub struct Sizing {
     /// Whether the file system lives in memory, so that a restart cannot be cold.
     pub is_in_memory: bool,
     /// The faults to measure, and those among them that the RTO applies to. Both are empty in the tunings of 0.2.0 and earlier.
-    #[doc(hidden)]
     pub faults: Vec<Scenario>,
-    #[doc(hidden)]
     pub judged: Vec<Scenario>,
     /// Why each default fault that is not among them was left out, or is injected in another way.
-    #[doc(hidden)]
     pub left_out: Vec<String>,
     /// The default faults that the store supports and the machine cannot inject, each with the reason.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub skipped_faults: Vec<(Scenario, String)>,
     /// A second setting, and the values that each give a curve.
-    #[doc(hidden)]
     pub curves: Option<(String, Vec<String>)>,
     /// Whether the store can be timed in crash trials. Otherwise each trial is a run.
-    #[doc(hidden)]
     pub has_crashes: bool,
     /// Whether each cell gets one short trial, whatever the time budget.
-    #[doc(hidden)]
     pub is_quick: bool,
     /// The rate of the background writes in runs.
-    #[doc(hidden)]
     pub run_writes_per_s: f64,
     /// The store's default checkpoint interval.
     pub store_default: Option<String>,
@@ -87,7 +79,6 @@ pub struct Sizing {
 
 /// A variant that differs from another only in its smaller state. Used to fit recovery time to state size.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct SmallerState {
     pub variant: usize,
     /// The variant with the same settings and the full state.
@@ -98,7 +89,6 @@ pub struct SmallerState {
 /// A measurement that supplements a trial.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "is")]
-#[non_exhaustive]
 pub enum Sample {
     /// The costs of writing a variant's state.
     Load { variant: usize, costs: LoadCosts },
@@ -136,7 +126,6 @@ pub enum Sample {
 /// The raw cost measurements of one variant.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct LoadCosts {
     /// One value for each window of the load at full speed. All windows have the same number of writes.
     pub writes_per_s: Vec<f64>,
@@ -157,7 +146,6 @@ pub struct LoadCosts {
 /// The costs of a setting. A load must span whole checkpoint cycles to measure them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct CostReadings {
     pub max_writes_per_s: Measurement,
     /// The latency at the write rate, from when each write was due.
@@ -270,7 +258,6 @@ impl Sizing {
     }
 
     /// Returns whether the first answer needs this variant.
-    #[doc(hidden)]
     pub fn is_first(&self, variant: usize) -> bool {
         !self.is_staged() || self.first.contains(&variant)
     }

@@ -20,9 +20,6 @@ use crate::report::plots::Plot;
 use maud::Markup;
 use std::borrow::Borrow;
 
-#[doc(hidden)]
-pub use crate::compat::report_document::*;
-
 /// A list of names with their values.
 #[derive(Clone, Debug, Default)]
 pub struct Facts(Vec<(String, Text)>);

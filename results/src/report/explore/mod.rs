@@ -85,7 +85,6 @@ pub fn document(summary: &Summary, directory: &Path) -> Document {
 }
 
 /// Returns the page of a report. Its list of findings replaces the headline, which the first finding has too.
-#[doc(hidden)]
 pub fn page(summary: &Summary, document: &Document) -> String {
     let mut document = document.clone();
     if !summary.findings.is_empty() {

@@ -12,7 +12,6 @@ mod progression;
 mod recovery;
 mod series;
 mod strips;
-#[doc(hidden)]
 pub use crate::compat::plots as sweep;
 mod timeline;
 
@@ -28,9 +27,6 @@ pub use overlay::{changes, overlay};
 pub use progression::{Dot, growing, progression, trend};
 pub use series::Series;
 use timeline::Timeline;
-
-#[doc(hidden)]
-pub use crate::compat::report_plots::*;
 
 /// The plots of a run.
 #[derive(Clone, Debug, Default, PartialEq)]

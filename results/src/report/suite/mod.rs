@@ -12,9 +12,6 @@ pub(crate) use document::verdict;
 pub use document::{document, document_with};
 pub use links::Links;
 
-#[doc(hidden)]
-pub use crate::compat::report_suite::*;
-
 /// Renders a suite run as an HTML page.
 pub mod page {
     use crate::suite::trend::Trend;

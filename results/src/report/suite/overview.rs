@@ -12,9 +12,6 @@ use crate::suite::failures::TestFailure;
 use crate::suite::{Outcome, Summary};
 use itertools::Itertools;
 
-#[doc(hidden)]
-pub use crate::compat::report_suite_overview::*;
-
 /// Number of recent suite runs that the overview covers.
 pub const RECENT_SUITE_RUNS: usize = 60;
 /// Maximum number of suite runs that get a column. The terminal shows fewer.
@@ -71,7 +68,6 @@ pub fn document(suite: &str, suite_runs: &[Summary], links: Links) -> Document {
 }
 
 /// Returns the suite run whose findings the overview shows. One that has only just begun has none yet.
-#[doc(hidden)]
 pub fn newest_with_runs(suite_runs: &[Summary]) -> Option<&Summary> {
     suite_runs.iter().find(|summary| !summary.runs.is_empty())
 }

@@ -10,9 +10,6 @@ use crate::report::document::figure;
 use checker::history::faults::{FaultRecord, Step};
 use maud::{Markup, html};
 
-#[doc(hidden)]
-pub use crate::compat::report_web_live::*;
-
 /// Maximum number of faults to show, newest first.
 const FAULTS_MAX: usize = 50;
 

@@ -22,9 +22,6 @@ pub mod trend;
 use maud::{Markup, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-#[doc(hidden)]
-pub use crate::compat::report_web::*;
-
 /// The content security policy of these pages: only same-origin styles, scripts and images, and no inline code.
 pub const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self' data:; \
     connect-src 'self'; frame-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";

@@ -14,7 +14,6 @@ pub fn render(suites: &[(&str, Summary)], shown: &str, all: &[Summary]) -> Strin
 }
 
 /// Like [`render`], with the findings of the newest suite run.
-#[doc(hidden)]
 pub fn render_with(
     suites: &[(&str, Summary)],
     shown: &str,
@@ -47,7 +46,6 @@ pub fn one(suite: &str, suite_run: &Summary, has_report: bool) -> String {
 }
 
 /// Like [`one`], with the findings of the suite run.
-#[doc(hidden)]
 pub fn one_with(
     suite: &str,
     suite_run: &Summary,

@@ -44,7 +44,6 @@ const SECTIONS: [&str; 17] = [
 /// The sections of a description that were added after [`Description`] was released.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "kebab-case")]
-#[non_exhaustive]
 pub struct Extensions {
     /// The store's own rules for the check `log-patterns`.
     pub logs: LogRules,
@@ -103,7 +102,6 @@ pub(crate) struct Functions {
 /// A store's own rules for the check `log-patterns`. Patterns are plain, case-sensitive substrings of a line.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
 pub struct LogRules {
     /// A line that contains one of these makes the run invalid.
     #[schemars(inner(length(min = 1)))]
@@ -114,17 +112,14 @@ pub struct LogRules {
     /// The settings under which `forbid` applies.
     pub(super) when: Option<When>,
     /// The store's own alarms, such as a digest mismatch. A line that contains one is a finding of an exploration.
-    #[doc(hidden)]
     #[schemars(inner(length(min = 1)))]
     pub alarms: Vec<String>,
     /// Background work that must succeed again after the faults of an exploration.
-    #[doc(hidden)]
     pub background: Vec<crate::internal::BackgroundWork>,
 }
 
 impl LogRules {
     /// Returns the rules of a description for a run with these settings, which need not include the defaults.
-    #[doc(hidden)]
     pub fn for_run(
         text: &str,
         origin: &str,

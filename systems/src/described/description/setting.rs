@@ -150,7 +150,6 @@ impl Setting {
     }
 
     /// Returns a remark if a value has a unit such as MB, which is decimal here and binary in many stores' configurations.
-    #[doc(hidden)]
     pub fn ambiguous_unit(&self, value: &str) -> Option<String> {
         let (number, unit) = text::units::number_and_unit(value);
         let is_size = matches!(self.unit, Some(Unit::Bytes | Unit::Mebibytes));

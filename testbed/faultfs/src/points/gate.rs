@@ -22,7 +22,6 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(1);
 
 /// The point at which a disk is frozen.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Freeze {
     pub point: Point,
     /// The operation at the point with its real paths, such as `rename snap/7.tmp -> snap/7.db`.
@@ -34,7 +33,6 @@ pub struct Freeze {
 }
 
 impl Freeze {
-    #[doc(hidden)]
     pub fn new(point: Point, operation: String, elapsed: Duration) -> Self {
         Self {
             point,
@@ -48,7 +46,6 @@ impl Freeze {
 /// What happens to the operation at which a disk is frozen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum PointAction {
     /// The operation continues, and so do all others.
     Resume,

@@ -47,7 +47,6 @@ impl RequestKind {
     }
 }
 
-#[doc(hidden)]
 impl Point {
     /// Returns the point after a request. A directory such as `0/` or `0009/` is not masked, since it names a level of compaction.
     pub fn at_request(kind: RequestKind, key: &str) -> Self {

@@ -19,9 +19,6 @@ use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::path::Path;
 use utf16::{Order, Utf16};
 
-#[doc(hidden)]
-pub use crate::compat::input::*;
-
 /// Number of leading bytes that are inspected to detect the format.
 const HEAD_BYTES: u64 = 4096;
 
