@@ -240,7 +240,7 @@ pub trait Nemesis: Send {
 }
 
 /// Creates the nemesis for a fault.
-fn create_nemesis(fault: &ScheduledFault) -> Box<dyn Nemesis> {
+pub fn create_nemesis(fault: &ScheduledFault) -> Box<dyn Nemesis> {
     if let Some(name) = fault.target.helper() {
         return Box::new(faults::helper::HelperFault::new(fault.kind, name));
     }

@@ -346,14 +346,3 @@ pub(crate) fn returned(op: &Op, value: &serde_json::Value) -> Result<Ret, String
         Err(field_error) => Err(field_error.problem),
     }
 }
-
-/// Reads the native format up to the first error. Returns the history so far, the warnings, and that error.
-pub(crate) fn read_part(
-    input: impl BufRead,
-    file: &str,
-) -> (History, Vec<String>, Option<ReadError>) {
-    let mut assembler = Assembler::new(Format::Jsonl, None);
-    let read = events::read(input, file, Notation::Json, false, &mut assembler);
-    let (history, notes) = assembler.finish(matches!(read, Ok(true)));
-    (history, notes, read.err())
-}

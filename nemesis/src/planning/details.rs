@@ -1,15 +1,12 @@
 //! The fault parameters that only a schedule can set: the condition that triggers a fault, and its intensity.
 
-use crate::planning::scheduled::written::WrittenDetails;
 use crate::{Target, When};
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use testbed::NodeId;
 
 /// The optional fields of a [`PlannedFault`](crate::PlannedFault).
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "WrittenDetails", into = "WrittenDetails")]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Details {
     /// The condition that the fault waits for.
     pub when: Option<When>,

@@ -20,8 +20,7 @@ use std::time::Duration;
 
 /// A fault to inject. Times are in milliseconds. A fault never starts earlier than planned, but starts later if the
 /// previous ones took longer.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "ScheduledFault", into = "ScheduledFault")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlannedFault {
     /// The fault's number, starting at 1. Defaults to its position in the plan.
     pub number: u32,

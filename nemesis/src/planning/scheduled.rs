@@ -103,6 +103,17 @@ impl ScheduledFault {
     }
 }
 
+impl From<PlannedFault> for ScheduledFault {
+    fn from(fault: PlannedFault) -> Self {
+        Self {
+            fault,
+            trigger: FileTrigger::default(),
+            filler: None,
+            failover_within_ms: None,
+        }
+    }
+}
+
 impl Deref for ScheduledFault {
     type Target = PlannedFault;
 

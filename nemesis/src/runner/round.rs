@@ -393,11 +393,7 @@ impl<'r, 'a> Round<'r, 'a> {
         let inject = episode.scenario.as_ref().and_then(Scenario::own_injection);
         let is_idle = inject.is_some_and(|inject| inject.observe_ms.is_some());
         if !episode.schedule.is_empty() || is_idle || state.is_repeating {
-            self.explorer
-                .round()
-                .log
-                .episodes
-                .push(episode.with_released_fields());
+            self.explorer.round().log.episodes.push(episode);
         }
     }
 }

@@ -173,9 +173,6 @@ async fn serve_connection(stream: UnixStream, connection: u64, daemon: &Arc<Daem
                 AnyRequest::Usage { usage, .. } => {
                     crate::host::blocking(|| Ok(AgentResponse::Disk(usage.execute()))).await
                 }
-                _ => Err(Error::Unsupported(
-                    "the agent does not support this request".into(),
-                )),
             };
             let response = response.map_err(ErrorResponse::from);
             let reply = Reply {

@@ -11,7 +11,6 @@
 //! | `gate` | stops the requests of one node at their points |
 //! | `fault` | the ways in which S3 fails |
 
-
 mod fault;
 mod gate;
 mod objects;

@@ -118,6 +118,7 @@ pub(crate) struct Resolution {
 }
 
 impl TestSuite {
+    #[cfg(test)]
     pub fn read(path: &Path, overrides: &Overrides) -> Result<Self> {
         Self::read_with(path, overrides, &Resolution::default())
     }
@@ -129,6 +130,7 @@ impl TestSuite {
     }
 
     /// Parses a suite. `origin` is the path of its file, for error messages and relative paths.
+    #[cfg(test)]
     pub fn parse(text: &str, origin: &str, overrides: &Overrides) -> Result<Self> {
         file::read(text, origin, overrides, &Resolution::default()).map_err(Failure::usage)
     }

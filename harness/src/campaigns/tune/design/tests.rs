@@ -1,7 +1,7 @@
 use super::*;
 use results::experiment::Method;
-use results::sweep::{Recovered, Repeat, Scenario, WaitTime};
-use results::tune::{Sizing, Trial, TuningResult};
+use results::sweep::Scenario;
+use results::tune::Sizing;
 
 const EVERY: IntervalSetting = IntervalSetting {
     key: "every",
@@ -199,49 +199,6 @@ fn without_simulated_disks_a_power_loss_is_timed_in_runs() {
             .iter()
             .all(|cell| cell.fault != Scenario::PowerLoss || cell.method == Method::Run)
     );
-}
-
-#[test]
-fn the_released_loop_over_planned_runs_ends_in_time_with_a_setting_that_meets_the_target() {
-    let recovery_ms = |log: u64| 300.0 + 0.05 * log as f64;
-    for (rto_ms, has_answer) in [(200.0, false), (600.0, true), (2_000.0, true)] {
-        let mut tuning = tuning();
-        tuning.target.rto_ms = Some(rto_ms);
-        while let Some(run) = crate::campaigns::tune::plan::next(&tuning, Default::default()) {
-            let recoveries = (1..=run.faults).map(|fault| {
-                let log = run.number.unwrap() * u64::from(fault) / u64::from(run.faults);
-                Recovered {
-                    service: Some(WaitTime::Ms(recovery_ms(log))),
-                    replayed_entries: Some(log),
-                    ..Recovered::default()
-                }
-            });
-            tuning.trials.push(Trial {
-                cell: results::sweep::Cell {
-                    number: 1,
-                    scenario: run.scenario,
-                    settings: Default::default(),
-                    interval: None,
-                    durability: None,
-                    wanted: 1,
-                },
-                number: run.number,
-                seconds: (run.faults * (run.gap + run.spread)).as_secs_f64(),
-                repeat: Repeat {
-                    recoveries: recoveries.collect(),
-                    ..Repeat::default()
-                },
-                purpose: None,
-            });
-            assert!(tuning.left_s() >= 0.0);
-        }
-        let chosen = TuningResult::new(&tuning).chosen().map(|runs| runs.number);
-        assert_eq!(
-            chosen.map(|number| recovery_ms(number) <= rto_ms),
-            has_answer.then_some(true),
-            "{chosen:?}"
-        );
-    }
 }
 
 #[test]

@@ -227,7 +227,7 @@ async fn inject_and_heal(context: &Context, kind: Kind, view: &View) -> anyhow::
     if kind == Kind::Transfer {
         fault.details.peers = Some(std::mem::replace(&mut fault.target, Target::Leader));
     }
-    let mut nemesis = nemesis::create(&fault);
+    let mut nemesis = nemesis::create_nemesis(&fault);
     let target = nemesis.aim(&fault, view, &mut Stream::derive(0, kind.name()))?;
     nemesis.inject(context, &target).await?;
     nemesis.heal(context).await?;
