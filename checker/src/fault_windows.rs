@@ -1,13 +1,13 @@
 //! Derives from the fault journal the intervals in which faults were active. Run-level checks tolerate outages and
 //! exits within them.
 
-use crate::history::faults::{FaultRecord, Step};
+use crate::history::faults::{FaultKind, FaultRecord, Step};
 use std::collections::BTreeMap;
 
 /// The interval from a fault's `intend` record until it was healed, in nanoseconds since the start of the run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FaultWindow {
-    pub kind: String,
+    pub kind: FaultKind,
     /// The nodes that the fault targeted.
     pub targets: Vec<String>,
     pub from: u64,
@@ -51,7 +51,7 @@ impl FaultWindow {
         targets.sort();
         targets.dedup();
         Some(Self {
-            kind: intend_record.kind.clone(),
+            kind: intend_record.kind,
             targets,
             from: intend_record.time,
             to: end_record.map(|record| record.time),
@@ -74,7 +74,7 @@ pub(crate) fn record(fault: u32, step: Step, time_ms: u64, kind: &str, node: &st
         fault,
         step,
         time: time_ms * 1_000_000,
-        kind: kind.into(),
+        kind: FaultKind::from_name(kind).unwrap(),
         traits: None,
         variant: String::new(),
         targets: vec![node.into()],

@@ -222,7 +222,7 @@ fn the_extension_points_are_in_the_documented_files() {
 #[test]
 fn the_table_of_faults_has_all_of_them() {
     let text = page("faults.md");
-    let known: BTreeSet<_> = nemesis::Kind::ALL.iter().map(|kind| kind.name()).collect();
+    let known: BTreeSet<_> = nemesis::random_kinds().map(|kind| kind.name()).collect();
     assert_eq!(first_column(&text, "| fault | what happens |"), known);
 }
 

@@ -224,9 +224,7 @@ impl Default for TestSpec {
             background: None,
             upgrade_to: None,
             upgrade_once: false,
-            nemesis: ["kill", "pause", "partition", "lag"]
-                .map(String::from)
-                .to_vec(),
+            nemesis: nemesis::DEFAULT_KINDS.map(|kind| kind.to_string()).to_vec(),
             overlap: None,
             schedule: Vec::new(),
             fault_time_scale: None,

@@ -1,11 +1,10 @@
 //! Fault injection: the faults, their targets and timing, and the journal that is used to undo them.
 //!
-//! [`schedule`] generates a [`FaultPlan`] from a seed: kinds of fault, targets by role, and times. The [`runner`] executes
-//! it. For each fault it queries the cluster ([`view`]), lets the fault's [`Nemesis`] select its targets, records the
-//! intent ([`journal`]), injects, waits and heals, and reports every step to an observer. A fault that cannot prove its
-//! effect has failed. Each fault has one file with its [`Definition`] in the directory `faults/`, and [`Kind`] lists
-//! them all. A [`scenario`] scripts faults by the state of the cluster instead of by time, and [`explore`] chooses
-//! scenarios and their crash points.
+//! A [`Schedule`] generates a [`FaultPlan`] from a seed: kinds of fault, targets by role, and times. [`execute`] runs it. For
+//! each fault it queries the cluster ([`View`]), lets the fault's `Nemesis` select its targets, records the intent
+//! ([`FaultJournal`]), injects, waits and heals, and reports every step to an [`Observer`]. A fault that cannot prove its
+//! effect has failed. Each [`Kind`] of fault has one file with its definition in the directory `faults/`. A [`scenario`]
+//! scripts faults by the state of the cluster instead of by time, and [`explore`] chooses scenarios and their crash points.
 //!
 //! | directory | job |
 //! |---|---|
@@ -18,56 +17,62 @@
 //! | `explore` | decides what a search tries next |
 //! | `cleanup` | the journals, and the cleanup after a harness that was killed |
 
+mod breach;
 mod cleanup;
 mod cluster;
 pub mod explore;
 mod faults;
-pub mod internal;
 mod names;
 mod planning;
 mod points;
-pub mod runner;
+mod runner;
 pub mod scenario;
-pub mod stream;
+mod stream;
 
 #[cfg(test)]
 mod fakes;
 
-pub use capability::{
-    Capabilities, available, check, check_at, check_faults, need_archive, need_archive_disk,
-    need_disks,
-};
-pub use cleanup::heal::HealReport;
-pub use cleanup::heal::heal;
-pub use cleanup::{heal, journal};
+pub use breach::{Breach, BreachKind};
+pub use checker::history::faults::FaultKind as Kind;
+pub use cleanup::heal::{HealReport, heal};
+pub use cleanup::journal::{FaultJournal, PROCESSES_FILE, ProcessJournal};
 pub use cluster::context::{Clock, Context};
 pub use cluster::impairments::Impairments;
-pub use cluster::restore::{RestoreTimes, restore};
+pub use cluster::links::Shape;
+pub use cluster::restore::restore;
 pub use cluster::supervisor::{CrashLoop, Supervisor};
-pub use cluster::{links, view};
-pub use definition::Definition;
-pub use faults::{
-    Kind, archive, client_clock, clock, corrupt, disk_error, disk_full, disk_hang, disk_slow, hold,
-    kill, lag, lose_everything, maintenance, members, partition, pause, power_loss, reboot,
-    slow_link, starve, transfer, upgrade,
+pub use cluster::view::View;
+pub use faults::clock::Jump;
+pub use faults::lag::stranded_line;
+pub use faults::lose_everything::FROM_BUCKET;
+pub use faults::members::Change;
+pub use faults::slow_link::Quality;
+pub use faults::task::{TRANSFER_TASK, TaskOutcome, TaskResult};
+pub use faults::upgrade::Direction;
+pub use planning::capability::{
+    Capabilities, available, check, check_faults, need_archive, need_archive_disk, need_disks,
 };
-pub use journal::{FaultJournal, ProcessJournal};
-pub use plan::{FaultPlan, PlannedFault, Variant};
-pub use planning::details::Details;
-pub use planning::scheduled::{FileTrigger, ScheduledFault};
+pub use planning::kind::{DEFAULT_KINDS, describe_kind, parse_kind, random_kinds};
+pub use planning::plan::{FaultPlan, Variant};
+pub use planning::schedule::Schedule;
+pub use planning::scheduled::ScheduledFault;
+pub use planning::targets::Target;
 pub use planning::when::When;
-pub use planning::{capability, deck, definition, plan, schedule, targets};
-pub use runner::{ExecutionSummary, Observer, UnexpectedExit, execute};
-pub use targets::Target;
-pub use view::View;
+pub use runner::{
+    Convergence, ExecutionSummary, IdleRequest, NOT_UNDONE, Observer, UnexpectedExit, execute,
+    execute_round,
+};
+pub use stream::Stream;
 
 use async_trait::async_trait;
-use links::Link;
+use cluster::links::Link;
 use serde_json::{Map, Value};
 use std::path::PathBuf;
 use std::time::Duration;
-use stream::Stream;
 use testbed::NodeId;
+
+/// The key in the proof of a healed error that says whether the healing had to start the server again.
+pub const RESTARTED: &str = "restarted";
 
 /// The reason why a fault could not be injected, verified or healed, with the node or file.
 #[derive(Debug, thiserror::Error)]
@@ -95,7 +100,7 @@ pub type Result<T> = std::result::Result<T, Error>;
 
 /// The nodes and links that a fault will affect, selected before anything is changed.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct FaultTarget {
+pub(crate) struct FaultTarget {
     /// The target nodes.
     pub nodes: Vec<NodeId>,
     /// The links that will be blocked.
@@ -103,7 +108,7 @@ pub struct FaultTarget {
     /// The links that will be degraded.
     pub links: Vec<Link>,
     /// The new leader of a leadership transfer. `None` leaves the choice to the system.
-    pub heir: Option<NodeId>,
+    pub successor: Option<NodeId>,
     /// The leader at the time of the selection.
     pub leader: Option<NodeId>,
     pub hit_leader: bool,
@@ -114,7 +119,7 @@ pub struct FaultTarget {
 
 /// The time at which an injection or a healing took effect, and the evidence for it.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Effect {
+pub(crate) struct Effect {
     /// Completion time in nanoseconds since the start of the run. Verification happens afterwards.
     pub at: u64,
     pub proof: Map<String, Value>,
@@ -202,8 +207,7 @@ where
 /// Injects and heals one fault. It remembers what it has changed, so that [`Nemesis::heal`] undoes exactly that, even
 /// if the injection failed or was cancelled halfway.
 #[async_trait]
-pub trait Nemesis: Send {
-    fn kind(&self) -> Kind;
+pub(crate) trait Nemesis: Send {
     /// Returns the timeout for the injection and for the healing. The latter is extended for servers that are slow to
     /// start.
     fn limit(&self) -> Duration {
@@ -216,7 +220,12 @@ pub trait Nemesis: Send {
     }
 
     /// Selects the nodes and links to affect, by default the fault's target. Changes nothing.
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
+    fn select_target(
+        &self,
+        fault: &ScheduledFault,
+        view: &View,
+        stream: &mut Stream,
+    ) -> Result<FaultTarget> {
         let nodes = fault.target.resolve(view, stream)?;
         Ok(if fault.traits().ends_servers {
             cluster::servers::target_nodes(nodes, view)
@@ -234,15 +243,24 @@ pub trait Nemesis: Send {
     /// Undoes the fault and verifies the result. Idempotent.
     async fn heal(&mut self, ctx: &Context) -> Result<Effect>;
     /// Returns the stated limit that the store has exceeded since the last call.
-    fn take_breach(&mut self) -> Option<internal::Breach> {
+    fn take_breach(&mut self) -> Option<Breach> {
         None
     }
 }
 
 /// Creates the nemesis for a fault.
-pub fn create_nemesis(fault: &ScheduledFault) -> Box<dyn Nemesis> {
+fn create_nemesis(fault: &ScheduledFault) -> Box<dyn Nemesis> {
     if let Some(name) = fault.target.helper() {
         return Box::new(faults::helper::HelperFault::new(fault.kind, name));
     }
-    points::AtPoint::create(fault).unwrap_or_else(|| (fault.kind.definition().create)(fault))
+    points::AtPoint::create(fault).unwrap_or_else(|| (faults::definition(fault.kind).create)(fault))
+}
+
+/// Injects one fault and heals it at once, without a journal. That shows whether a description supports the fault.
+pub async fn inject_and_heal(ctx: &Context, fault: &ScheduledFault, view: &View) -> Result<()> {
+    let mut nemesis = create_nemesis(fault);
+    let target = nemesis.select_target(fault, view, &mut Stream::derive(0, fault.kind.name()))?;
+    let injected = nemesis.inject(ctx, &target).await;
+    let healed = nemesis.heal(ctx).await;
+    injected.and(healed).map(drop)
 }

@@ -17,9 +17,9 @@ mod targeting;
 
 use crate::cluster::context::Context;
 use crate::explore::Explorer;
-use crate::internal::{Breach, Convergence};
-use crate::view::View;
-use crate::{Error, FaultJournal, FaultPlan, Kind, Result, ScheduledFault, Supervisor, Target};
+use crate::{
+    Breach, Error, FaultJournal, FaultPlan, Kind, Result, ScheduledFault, Supervisor, Target, View,
+};
 use checker::history::faults::FaultRecord;
 use futures::future::join_all;
 use group::{Group, Stage};
@@ -83,13 +83,22 @@ pub trait Observer: Send {
     fn unexpected_exit(&mut self, _exit: &UnexpectedExit) {}
     fn breach(&mut self, _breach: Breach) {}
     /// Begins to compare the replicas of a cluster whose load is paused.
-    fn compare_idle_replicas(
-        &mut self,
-        _request: crate::internal::IdleRequest,
-    ) -> Option<Convergence> {
+    fn compare_idle_replicas(&mut self, _request: IdleRequest) -> Option<Convergence> {
         None
     }
 }
+
+/// Which idle replicas are compared, and with what.
+#[derive(Clone, Debug, Default)]
+pub struct IdleRequest {
+    /// Whether nothing was written since the last comparison, so that the digests must be the same as then.
+    pub is_unchanged: bool,
+    /// The servers that are out of the cluster.
+    pub removed: Vec<NodeId>,
+}
+
+/// Receives the result of a comparison of idle replicas: whether the round may go on.
+pub type Convergence = tokio::sync::oneshot::Receiver<bool>;
 
 /// A server that exited unexpectedly.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -453,7 +462,7 @@ impl<'a> Run<'a> {
         let mut unhealed = match still_unhealed {
             Ok(still_unhealed) => still_unhealed
                 .iter()
-                .map(|(active, error)| format!("{}: {error}", active.nemesis.kind()))
+                .map(|(active, error)| format!("{}: {error}", active.fault.kind))
                 .collect(),
             Err(error) => vec![format!("journal: {error}")],
         };

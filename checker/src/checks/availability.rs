@@ -222,7 +222,7 @@ mod tests {
 
     fn fault(from: u64, to: Option<u64>) -> FaultWindow {
         FaultWindow {
-            kind: "partition".into(),
+            kind: crate::history::faults::FaultKind::Partition,
             targets: vec!["n1".into()],
             from: from * SECOND,
             to: to.map(|to| to * SECOND),

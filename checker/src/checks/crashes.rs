@@ -89,7 +89,7 @@ mod tests {
 
     fn window(kind: &str, node: &str) -> FaultWindow {
         FaultWindow {
-            kind: kind.into(),
+            kind: crate::history::faults::FaultKind::from_name(kind).unwrap(),
             targets: vec![node.into()],
             from: 10,
             to: Some(20),

@@ -3,8 +3,7 @@
 use super::explanation::FaultSpan;
 use crate::History;
 use crate::history::NemesisEvent;
-use crate::history::fault_kind::FaultKind;
-use crate::history::faults::{FaultColor, FaultTraits};
+use crate::history::faults::{FaultColor, FaultKind, FaultTraits, migrate_kind};
 use serde_json::Value as Json;
 
 /// Maximum number of faults to show.
@@ -19,24 +18,37 @@ enum NemesisAction<'a> {
     Fails,
 }
 
-fn classify(f: &str) -> NemesisAction<'_> {
+fn classify(event: &NemesisEvent) -> NemesisAction<'_> {
+    let f = event.f.as_str();
+    let begins = |name| NemesisAction::Begins(kind_name(name, event));
     for prefix in ["heal-", "stop-"] {
         if let Some(kind) = f.strip_prefix(prefix) {
-            return NemesisAction::Ends(kind);
+            return NemesisAction::Ends(kind_name(kind, event));
         }
     }
     match f {
+        // Only shakedown numbers its faults, and its `stop` is a graceful stop.
+        "stop" if !fault_id(event).is_null() => begins(f),
         "stop" | "heal" => NemesisAction::Ends("fault"),
         "start" => NemesisAction::Begins("fault"),
         _ if f.starts_with("failed-") => NemesisAction::Fails,
-        _ => NemesisAction::Begins(f.strip_prefix("start-").unwrap_or(f)),
+        _ => begins(f.strip_prefix("start-").unwrap_or(f)),
     }
+}
+
+/// Returns the current name of the kind of fault that an event calls `name`. Other tools have kinds of their own.
+fn kind_name<'a>(name: &'a str, event: &NemesisEvent) -> &'a str {
+    let Some(mut kind) = FaultKind::from_name(name) else {
+        return name;
+    };
+    let variant = event.value.get("variant").and_then(Json::as_str);
+    migrate_kind(&mut kind, &mut variant.unwrap_or_default().to_owned());
+    kind.name()
 }
 
 /// A fault, as reconstructed from its nemesis events.
 pub(super) struct Fault {
     pub span: FaultSpan,
-    pub true_kind: String,
     /// The fault's number, or null if the events have none.
     pub id: Json,
     pub targets: Vec<String>,
@@ -52,7 +64,7 @@ pub(super) fn all(history: &History) -> Vec<Fault> {
         let is_open = |fault: &Fault, kind: &str| {
             fault.span.kind == kind && fault.end.is_none() && fault.id == fault_id(event)
         };
-        match classify(&event.f) {
+        match classify(event) {
             NemesisAction::Begins(kind) => {
                 // Some tools record both the invocation and the completion of a nemesis operation.
                 if !faults.iter().any(|fault| is_open(fault, kind)) {
@@ -104,11 +116,7 @@ fn new_fault(kind: &str, event: &NemesisEvent) -> Fault {
         .and_then(Json::as_array)
         .map(|targets| targets.iter().filter_map(Json::as_str).collect())
         .unwrap_or_default();
-    let variant = event.value.get("variant").and_then(Json::as_str);
-    let true_kind = FaultKind::from_recorded(kind, variant.unwrap_or_default())
-        .name()
-        .to_owned();
-    let mut name = true_kind.clone();
+    let mut name = kind.to_owned();
     if !targets.is_empty() {
         name.push(' ');
         name.push_str(&targets.join(" "));
@@ -123,7 +131,6 @@ fn new_fault(kind: &str, event: &NemesisEvent) -> Fault {
         to_at: 0,
     };
     Fault {
-        true_kind,
         span,
         id: fault_id(event),
         targets: targets.into_iter().map(str::to_owned).collect(),
@@ -132,12 +139,13 @@ fn new_fault(kind: &str, event: &NemesisEvent) -> Fault {
     }
 }
 
-/// Returns the color recorded in the event. For older histories it is derived from the fault's kind.
+/// Returns the color recorded in the event. If it has none, it is derived from the fault's kind.
 fn color(kind: &str, event: &NemesisEvent) -> FaultColor {
     let recorded = event.value.get("color").cloned();
     recorded
         .and_then(|recorded| serde_json::from_value(recorded).ok())
-        .unwrap_or_else(|| FaultTraits::from_old_record(kind, "").color)
+        .or_else(|| Some(FaultTraits::from_kind(FaultKind::from_name(kind)?, "").color))
+        .unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -175,5 +183,31 @@ mod tests {
             .collect();
         assert_eq!(actual, [("partition n1", 0, 1), ("pause n1", 1, 3)]);
         assert_eq!(more, 0);
+    }
+
+    #[test]
+    fn a_graceful_stop_begins_a_fault_and_the_stop_of_another_tool_ends_one() {
+        let with_value = |index, f, value: &Json| NemesisEvent {
+            value: value.clone(),
+            ..event(index, f, 0)
+        };
+        let stored_as_kill = json!({"fault": 2, "variant": "graceful"});
+        let history = History {
+            nemesis: vec![
+                event(1, "stop", 1),
+                event(2, "heal-stop", 1),
+                with_value(3, "kill", &stored_as_kill),
+                with_value(4, "heal-kill", &stored_as_kill),
+                with_value(5, "start", &Json::Null),
+                with_value(6, "stop", &Json::Null),
+            ],
+            ..History::default()
+        };
+        let faults = all(&history);
+        let actual = Vec::from_iter(faults.iter().map(|fault| (&*fault.span.kind, fault.end)));
+        assert_eq!(
+            actual,
+            [("stop", Some(2)), ("stop", Some(4)), ("fault", Some(6))]
+        );
     }
 }

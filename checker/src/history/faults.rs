@@ -4,13 +4,13 @@
 //! to be undone. A fault goes through `intend -> effective -> heal -> healed`, or `intend -> failed`. The `effective`
 //! record carries the evidence that the fault took effect.
 
+mod kind;
+mod migrate;
+
+pub use kind::FaultKind;
+pub use migrate::migrate_kind;
+
 use serde::{Deserialize, Serialize};
-
-/// The `kind` of a record for a server that exited unexpectedly. It is in the journal, but is not an injected fault.
-pub const UNEXPECTED_EXIT: &str = "unexpected-exit";
-
-/// The `kind` of a record for a server that went down because its host or supervisor was lost unexpectedly.
-pub const HOST_LOST: &str = "host-lost";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -41,14 +41,14 @@ pub struct FaultTraits {
     #[serde(skip_serializing_if = "is_false")]
     pub keeps_away: bool,
     /// Whether the server cannot catch up from the log and must be sent a snapshot.
-    #[serde(skip_serializing_if = "is_false")]
-    pub forces_image: bool,
+    #[serde(rename = "forces_image", skip_serializing_if = "is_false")]
+    pub forces_snapshot: bool,
     /// Whether the server restarts with an empty data directory, which also resets its counters.
     #[serde(skip_serializing_if = "is_false")]
     pub removes_data: bool,
     /// Whether the fault rolls back the most recent acknowledged writes, by as much as the archive lagged.
-    #[serde(skip_serializing_if = "is_false")]
-    pub takes_back: bool,
+    #[serde(rename = "takes_back", skip_serializing_if = "is_false")]
+    pub rolls_back: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,26 +68,26 @@ pub enum FaultColor {
 }
 
 impl FaultTraits {
-    /// Derives the traits from the fault's name, for records written before traits were stored.
-    pub fn from_old_record(kind: &str, variant: &str) -> Self {
-        use FaultColor::*;
+    /// Returns the traits of a fault whose record has none, as in the histories of other tools.
+    pub fn from_kind(kind: FaultKind, variant: &str) -> Self {
+        use FaultKind::*;
         let color = match kind {
-            "kill" => Red,
-            "pause" => Pink,
-            "partition" => Amber,
-            "lag" => Sky,
-            "power-loss" | "reboot" => Ink,
-            "transfer" => Blue,
-            "members" => Green,
-            _ => Muted,
+            Kill => FaultColor::Red,
+            Pause => FaultColor::Pink,
+            Partition => FaultColor::Amber,
+            Lag => FaultColor::Sky,
+            PowerLoss | Reboot => FaultColor::Ink,
+            Transfer => FaultColor::Blue,
+            Members => FaultColor::Green,
+            _ => FaultColor::Muted,
         };
         Self {
             color,
-            ends_servers: ["kill", "power-loss", "reboot"].contains(&kind),
-            keeps_away: ["lag", "members"].contains(&kind),
-            forces_image: kind == "lag",
-            removes_data: (kind, variant) == ("members", "replace"),
-            takes_back: false,
+            ends_servers: matches!(kind, Kill | PowerLoss | Reboot),
+            keeps_away: matches!(kind, Lag | Members),
+            forces_snapshot: kind == Lag,
+            removes_data: (kind, variant) == (Members, "replace"),
+            rolls_back: false,
         }
     }
 }
@@ -100,14 +100,14 @@ fn is_false(value: &bool) -> bool {
 pub const RUN_STOPPED: &str = "the run was stopped";
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct FaultRecord {
     /// The fault's 1-based number within the run. All records of one fault share it.
     pub fault: u32,
     pub step: Step,
     /// Nanoseconds since the start of the run.
     pub time: u64,
-    /// Kebab-case kind: `kill`, `pause`, `partition`, `lag`.
-    pub kind: String,
+    pub kind: FaultKind,
     /// The traits of the fault's kind. Set on `intend`, and absent in records from older versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub traits: Option<FaultTraits>,
@@ -139,7 +139,11 @@ impl FaultRecord {
             fault,
             step: Step::Failed,
             time,
-            kind: if host { HOST_LOST } else { UNEXPECTED_EXIT }.into(),
+            kind: if host {
+                FaultKind::HostLost
+            } else {
+                FaultKind::UnexpectedExit
+            },
             traits: None,
             variant: String::new(),
             targets: vec![node],
@@ -151,23 +155,19 @@ impl FaultRecord {
         }
     }
 
-    /// Returns the traits of the fault's kind, deriving them from its name if the record lacks them.
+    /// Returns the traits of the fault's kind, deriving them from the kind if the record lacks them.
     pub fn traits(&self) -> FaultTraits {
         self.traits
-            .unwrap_or_else(|| FaultTraits::from_old_record(&self.kind, &self.variant))
-    }
-
-    pub fn true_kind(&self) -> super::fault_kind::FaultKind<'_> {
-        super::fault_kind::FaultKind::from_recorded(&self.kind, &self.variant)
+            .unwrap_or_else(|| FaultTraits::from_kind(self.kind, &self.variant))
     }
 
     pub fn title(&self) -> String {
-        super::fault_kind::title(&self.kind, &self.variant)
+        self.kind.title(&self.variant)
     }
 
     /// Returns whether this records an unexpected server exit rather than a fault.
     pub fn is_exit(&self) -> bool {
-        [UNEXPECTED_EXIT, HOST_LOST].contains(&self.kind.as_str())
+        self.kind.is_exit()
     }
 }
 
@@ -182,9 +182,9 @@ mod tests {
     #[test]
     fn traits_come_from_the_record_or_from_the_name_in_old_records() {
         let old = read(r#"{"fault":1,"step":"intend","time":5,"kind":"lag","targets":["n1"]}"#);
-        assert!(old.traits().forces_image && old.traits().keeps_away);
+        assert!(old.traits().forces_snapshot && old.traits().keeps_away);
         let new = read(
-            r#"{"fault":1,"step":"intend","time":5,"kind":"flood","traits":{"color":"red","ends_servers":true},
+            r#"{"fault":1,"step":"intend","time":5,"kind":"starve","traits":{"color":"red","ends_servers":true},
                 "targets":["n1"]}"#,
         );
         assert_eq!(

@@ -7,7 +7,6 @@
 pub mod compressed;
 pub(crate) mod data;
 pub(crate) mod elements;
-pub mod fault_kind;
 pub mod faults;
 pub mod jsonl;
 pub mod observed;

@@ -26,7 +26,7 @@ pub fn spans(faults: &[FaultRecord], samples: &[Sample]) -> Vec<Range<u64>> {
     let effective = faults.iter().filter(|record| {
         let intended = find_step(record.fault, Step::Intend);
         let traits = intended.map(FaultRecord::traits).unwrap_or_default();
-        record.step == Step::Effective && traits.takes_back
+        record.step == Step::Effective && traits.rolls_back
     });
     let span = |fault_record: &FaultRecord| {
         let earlier = samples
@@ -114,7 +114,7 @@ mod tests {
     fn the_last_leader_report_before_the_loss_is_used() {
         let record = |step, time| -> FaultRecord {
             let record = serde_json::json!({
-                "fault": 3, "step": step, "time": time, "kind": "flood", "targets": ["n1"],
+                "fault": 3, "step": step, "time": time, "kind": "lose-everything", "targets": ["n1"],
                 "traits": {"takes_back": true},
             });
             serde_json::from_value(record).unwrap()

@@ -10,7 +10,7 @@ use crate::run::{prepare, session};
 use crate::spec::TestSpec;
 use clap::{Args, Subcommand};
 use futures::future::join_all;
-use nemesis::journal::PROCESSES_FILE;
+use nemesis::PROCESSES_FILE;
 use serde::{Deserialize, Serialize};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};

@@ -120,7 +120,7 @@ fn summarize(agent_report: &str) -> String {
 fn heal_local(args: &Heal) -> Result<u8> {
     let mut reports = Vec::new();
     for (directory, _) in run_store::walk(&args.store.runs).flatten() {
-        if directory.join(nemesis::journal::PROCESSES_FILE).exists() {
+        if directory.join(nemesis::PROCESSES_FILE).exists() {
             let report = nemesis::heal(&directory)?;
             reports.push((directory, report));
         }

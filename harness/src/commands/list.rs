@@ -5,12 +5,8 @@ mod support;
 use crate::exit::{Result, VALID};
 use crate::flags::Output;
 use clap::{Args, ValueEnum};
-use nemesis::Kind;
-use nemesis::clock::Jump;
-use nemesis::links::Shape;
-use nemesis::members::Change;
 use nemesis::scenario::Scenario;
-use nemesis::slow_link::Quality;
+use nemesis::{Change, Jump, Quality, Shape};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use testbed::environments;
@@ -104,9 +100,7 @@ fn document(systems: &[systems::registry::SystemDoc]) -> Value {
             "options": Vec::from_iter(options),
         })
     });
-    let faults = Kind::ALL
-        .iter()
-        .map(|kind| (kind.name(), kind.description()));
+    let faults = nemesis::random_kinds().map(|kind| (kind.name(), nemesis::describe_kind(kind)));
     let metrics = results::metrics::ALL.iter().map(|metric| {
         json!({"name": metric.name, "written_as": metric.unit.example(), "description": metric.help})
     });
@@ -149,8 +143,8 @@ fn print_workloads() {
 
 fn print_faults() {
     println!("faults (--nemesis)");
-    for kind in Kind::ALL {
-        row(kind.name(), kind.description());
+    for kind in nemesis::random_kinds() {
+        row(kind.name(), nemesis::describe_kind(kind));
     }
     println!("\nfaults that depend on the system\n{}", support::table());
     println!("\npartitions: {}", Shape::ALL.map(Shape::name).join(", "));

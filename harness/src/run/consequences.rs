@@ -45,23 +45,18 @@ impl Consequences {
         failed_heal: FailedHeal::StaysInForce,
     };
 
-    /// Looks up a fault by its name in the journal. An unknown name, from a later release, gets [`Self::STRICT`].
-    pub fn from_name(name: &str) -> Self {
-        name.parse().map_or(Self::STRICT, Self::new)
-    }
-
     pub fn from_record(record: &FaultRecord) -> Self {
-        if record.variant == nemesis::internal::FROM_BUCKET {
+        if record.variant == nemesis::FROM_BUCKET {
             // Healing only starts the servers.
             return Self::new(Kind::Kill);
         }
-        Self::from_name(&record.kind)
+        Self::new(record.kind)
     }
 
     // There is no wildcard arm, so that a new fault does not compile until its consequences are stated.
-    fn new(kind: Kind) -> Self {
+    pub fn new(kind: Kind) -> Self {
         match kind {
-            Kind::Kill | Kind::PowerLoss | Kind::Upgrade => Self {
+            Kind::Kill | Kind::Stop | Kind::PowerLoss | Kind::Upgrade => Self {
                 failed_heal: FailedHeal::OverAtRestart,
                 ..Self::STRICT
             },
@@ -74,7 +69,7 @@ impl Consequences {
                 failed_heal: FailedHeal::OverAtFailure,
                 ..Self::STRICT
             },
-            Kind::DiskFull | Kind::DiskError | Kind::DiskHang => Self {
+            Kind::DiskFull | Kind::DiskError | Kind::DiskHang | Kind::RequestError => Self {
                 disk: DiskEffect::Errors,
                 stalls: true,
                 failed_heal: FailedHeal::OverAtFailure,
@@ -103,7 +98,10 @@ impl Consequences {
             | Kind::Hold
             | Kind::ClientClock
             | Kind::Wipe
-            | Kind::Join => Self::STRICT,
+            | Kind::Join
+            | Kind::Takeover
+            | Kind::UnexpectedExit
+            | Kind::HostLost => Self::STRICT,
         }
     }
 }

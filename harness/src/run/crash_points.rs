@@ -4,7 +4,8 @@ use super::prepare::PreparedRun;
 use crate::exit::{Failure, Result};
 use crate::spec::TestSpec;
 use nemesis::explore::Explorer;
-use nemesis::{Capabilities, internal};
+use nemesis::scenario::Scenario;
+use nemesis::{Capabilities, ScheduledFault};
 use results::RunDir;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -27,7 +28,7 @@ struct Line {
 /// Returns whether a fault waits for a crash point, which needs simulated disks.
 pub fn are_scheduled(spec: &TestSpec) -> bool {
     let mut faults = spec.schedule.iter();
-    faults.any(|fault| fault.trigger.file.is_some())
+    faults.any(ScheduledFault::is_at_point)
 }
 
 /// Rejects crash points in an environment without simulated disks.
@@ -48,15 +49,12 @@ pub(super) fn trace_functions(
     explorer: Option<&Explorer>,
 ) -> testbed::Result<()> {
     let scenario = explorer.and_then(Explorer::repeated_scenario);
-    let scheduled = spec
-        .schedule
-        .iter()
-        .filter_map(|fault| fault.trigger.file.as_ref()?.parse().ok());
+    let scheduled = spec.schedule.iter().filter_map(ScheduledFault::crash_point);
     let planned = scenario.iter().flat_map(|scenario| scenario.hits());
     let points = scheduled.chain(planned.map(|(site, _)| site.point));
     let named =
         Vec::from_iter(points.filter_map(|point: Point| point.function().map(str::to_owned)));
-    let is_needed = !named.is_empty() || scenario.as_ref().is_some_and(internal::needs_tracer);
+    let is_needed = !named.is_empty() || scenario.as_ref().is_some_and(Scenario::needs_tracer);
     // A node has one tracer, which cannot follow a zombie and its successor.
     let operator = system
         .operator()
@@ -68,7 +66,7 @@ pub(super) fn trace_functions(
     let mut patterns = described.unwrap_or_default();
     patterns.include.extend(named);
     let catalog = match explorer {
-        Some(explorer) => internal::begin_tracing(explorer, patterns),
+        Some(explorer) => explorer.begin_tracing(patterns),
         None => Some(Arc::new(Catalog::new(patterns))),
     };
     let Some(catalog) = catalog else {

@@ -52,7 +52,7 @@ impl DiskStops {
         let mut limits = Vec::new();
         let faults = FaultWindow::from_records(records);
         for fault in faults.iter().filter(|fault| fault.hits(node)) {
-            let end = match Consequences::from_name(&fault.kind).disk {
+            let end = match Consequences::new(fault.kind).disk {
                 DiskEffect::Errors => fault.to,
                 DiskEffect::Corruption => None,
                 DiskEffect::None => continue,

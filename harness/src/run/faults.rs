@@ -9,7 +9,7 @@ use crate::spec::stored::SavedSpec;
 use crate::watch::recent::{Recent, ServiceLevel};
 use anyhow::Context as _;
 use checker::history::faults::{FaultRecord, Step};
-use nemesis::internal::{Breach, Convergence};
+use nemesis::{Breach, Convergence};
 use parking_lot::Mutex;
 use results::RunDir;
 use std::collections::{BTreeMap, BTreeSet};
@@ -100,7 +100,7 @@ pub async fn run(
     let (plan, supervisor) = (&prepared.plan, &recovery.supervisor);
     let summary = match &prepared.explorer {
         Some(explorer) => {
-            nemesis::runner::execute_round(
+            nemesis::execute_round(
                 explorer,
                 plan,
                 &context,
@@ -192,7 +192,7 @@ struct StepForwarder {
 impl StepForwarder {
     fn inform_probers(&self, record: &FaultRecord) {
         let Listeners { recent, heals, .. } = &self.listeners;
-        if record.kind == "partition" && record.hit_leader && !record.hit_majority {
+        if record.kind == nemesis::Kind::Partition && record.hit_leader && !record.hit_majority {
             match record.step {
                 Step::Effective => recent.set_isolated_leader(record.leader.clone()),
                 _ => recent.set_isolated_leader(None),
@@ -247,10 +247,7 @@ impl nemesis::Observer for StepForwarder {
             .note_breach(breach, self.clock.now());
     }
 
-    fn compare_idle_replicas(
-        &mut self,
-        request: nemesis::internal::IdleRequest,
-    ) -> Option<Convergence> {
+    fn compare_idle_replicas(&mut self, request: nemesis::IdleRequest) -> Option<Convergence> {
         Some(self.listeners.recovery.request_idle_comparison(request))
     }
 
@@ -267,7 +264,7 @@ impl nemesis::Observer for StepForwarder {
         {
             self.listeners.recovery.give_up_cluster();
         }
-        if record.step == Step::Heal && record.traits().takes_back {
+        if record.step == Step::Heal && record.traits().rolls_back {
             self.restoring = Some(record.fault);
         }
         self.listeners.recovering.note(record);
@@ -282,7 +279,7 @@ impl nemesis::Observer for StepForwarder {
         tracing::info!(
             fault = record.fault,
             step = ?record.step,
-            kind = record.kind,
+            kind = record.kind.name(),
             variant = record.variant,
             targets = record.targets.join(","),
             leader = record.leader.as_deref().unwrap_or("none"),
@@ -291,7 +288,7 @@ impl nemesis::Observer for StepForwarder {
         );
         let f = match record.step {
             Step::Intend => return,
-            Step::Effective => record.kind.clone(),
+            Step::Effective => record.kind.to_string(),
             Step::Heal => return,
             Step::Healed => format!("heal-{}", record.kind),
             Step::Failed => format!("failed-{}", record.kind),

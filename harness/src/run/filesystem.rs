@@ -36,7 +36,7 @@ pub async fn apply(prepared: &PreparedRun) -> Result<()> {
     let added = prepared
         .explorer
         .as_deref()
-        .map(nemesis::internal::added_syncs);
+        .map(|explorer| explorer.added_syncs());
     if let (Some(points), Some(environment)) = (
         added.filter(|points| !points.is_empty()),
         &prepared.environment,

@@ -2,8 +2,7 @@
 
 use crate::exit::{Failure, Result};
 use crate::spec::{Span, TestSpec};
-use nemesis::schedule::Schedule;
-use nemesis::{FaultPlan, Kind, Target};
+use nemesis::{FaultPlan, Kind, Schedule, Target};
 use std::time::Duration;
 use systems::System;
 

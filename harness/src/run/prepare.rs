@@ -122,8 +122,8 @@ impl ValidatedTest {
             kinds.retain(|kind| *kind != Kind::Upgrade);
             let forbidden = spec
                 .upgrade_once
-                .then(|| nemesis::internal::ROLLBACK.to_owned());
-            nemesis::internal::leave_alone(explorer, forbidden);
+                .then(|| nemesis::explore::ROLLBACK.to_owned());
+            explorer.leave_alone(forbidden);
         }
         let plan = match explorer {
             Some(_) if scenario.is_some() => FaultPlan::quiet(seed, spec.nodes, spec.time.0),
@@ -223,7 +223,7 @@ async fn provision(
         kinds = nemesis::available(&kinds, &capabilities, system).0;
     }
     let kinds = &kinds[..];
-    nemesis::check(kinds, environment, system)?;
+    nemesis::check(kinds, &capabilities, system)?;
     crash_points::trace_functions(environment, system, spec, explorer)?;
     let nodes = environment.nodes();
     if nemesis::need_disks(kinds, system) || crash_points::are_scheduled(spec) {
@@ -271,7 +271,7 @@ impl PreparedRun {
         self.plan
             .faults
             .iter()
-            .any(|fault| fault.traits().takes_back)
+            .any(|fault| fault.traits().rolls_back)
             && !systems::internal::restores_itself(self.system.as_ref())
     }
 

@@ -114,7 +114,7 @@ impl PreparedRun {
 /// Returns sentences that list the kinds of fault missing from a plan, and why some are unavailable.
 pub(super) fn left_out(plan: &FaultPlan, missing: &[String]) -> Vec<String> {
     let planned = plan.kinds();
-    let kinds = Kind::ALL.iter().filter(|kind| !planned.contains(kind));
+    let kinds = nemesis::random_kinds().filter(|kind| !planned.contains(kind));
     let names = kinds.map(|kind| kind.name()).join(", ");
     let mut sentences = Vec::new();
     if !names.is_empty() {

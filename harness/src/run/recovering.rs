@@ -32,7 +32,7 @@ impl Recovering {
 
     /// Starts a recovery when a disruptive fault is healed.
     pub fn note(&self, record: &FaultRecord) {
-        if record.step == Step::Heal && Consequences::from_name(&record.kind).needs_recovery {
+        if record.step == Step::Heal && Consequences::new(record.kind).needs_recovery {
             *self.since.lock() = Some(Instant::now());
         }
     }

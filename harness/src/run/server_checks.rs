@@ -16,7 +16,7 @@ use crate::spec::stored::SavedSpec;
 use checker::availability::{Attempt, Availability};
 use checker::crashes::{self, Exit};
 use checker::fault_windows::FaultWindow;
-use checker::history::faults::{FaultRecord, HOST_LOST, Step};
+use checker::history::faults::{FaultRecord, Step};
 use checker::log_patterns::LogPatterns;
 use checker::{History, Validity, Verdict};
 use results::diagnosis::ClientError;
@@ -343,7 +343,7 @@ fn exits(faults: &[FaultRecord], quotations: &Quotations) -> Vec<Exit> {
                 .map_or("it logged nothing".into(), |report| {
                     quotations.for_exit(report)
                 }),
-            with_host: record.kind == HOST_LOST,
+            with_host: record.kind == nemesis::Kind::HostLost,
         })
         .collect()
 }
@@ -455,7 +455,6 @@ fn search_logs(
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use checker::history::faults::UNEXPECTED_EXIT;
     use results::observe::Connection;
 
     fn run(checks: &[&str]) -> Run {
@@ -641,7 +640,7 @@ pub(super) mod tests {
             fault: 7,
             step: Step::Failed,
             time: 5_000_000,
-            kind: UNEXPECTED_EXIT.into(),
+            kind: nemesis::Kind::UnexpectedExit,
             traits: None,
             variant: String::new(),
             targets: vec!["n2".into()],

@@ -239,7 +239,7 @@ impl Session {
         file_limit::check(&checked, &self.choice.name)?;
         checked.explorer = explorer.or(checked.explorer);
         if let Some((explorer, rate)) = checked.explorer.as_ref().zip(checked.spec.failure_rate) {
-            nemesis::internal::limit_repetitions(explorer, super::reproducer::repetitions(rate));
+            explorer.limit_repetitions(super::reproducer::repetitions(rate));
         }
         if let (Some(operator), Some(_)) = (checked.system.operator(), &checked.explorer) {
             operator.shorten_starts();

@@ -3,8 +3,7 @@
 use crate::exit::{Failure, Result};
 use crate::spec::TestSpec;
 use checker::history::faults::{FaultRecord, Step};
-use nemesis::Kind;
-use nemesis::upgrade::Direction;
+use nemesis::{Direction, Kind};
 use results::amounts::pluralize;
 use systems::System;
 
@@ -73,7 +72,7 @@ pub(super) fn remark(run: &results::Run, faults: &[FaultRecord]) -> Option<Strin
     let count = |direction: Direction, step: Step| -> usize {
         let variant = nemesis::Variant::from(direction).to_string();
         let is_counted = |record: &&FaultRecord| {
-            record.step == step && record.kind == Kind::Upgrade.name() && record.variant == variant
+            record.step == step && record.kind == Kind::Upgrade && record.variant == variant
         };
         let records = faults.iter().filter(is_counted);
         records.map(|record| record.targets.len()).sum()

@@ -278,7 +278,7 @@ pub(crate) fn validate(mut spec: TestSpec, binary: Option<PathBuf>) -> Result<Va
             ));
         }
     }
-    nemesis::check_at(&kinds, &capabilities, system.as_ref())
+    nemesis::check(&kinds, &capabilities, system.as_ref())
         .map_err(|error| Failure::usage(format!("nemesis: {error}")))?;
     if let Some(backups) = super::backups::wanted(&spec, &kinds, system.as_ref()) {
         backups.check_installed().map_err(Failure::usage)?;
@@ -401,7 +401,7 @@ fn kind(name: &str) -> Result<Kind> {
     if let Some((kind, _)) = super::plan::targeted_fault(name) {
         return Ok(kind);
     }
-    name.parse().map_err(|error| {
+    nemesis::parse_kind(name).map_err(|error| {
         let scenarios = Scenario::built_in().map(Scenario::name);
         Failure::usage(match text::similar::closest(name, scenarios) {
             Some(scenario) => {

@@ -39,8 +39,8 @@ mod tests {
             ("/upkeep", "true"),
             ("/stretch", "3"),
             ("/quiet", "\"7s\""),
-            ("/schedule/0/piece", "4096"),
-            ("/schedule/0/when/image_percent", "50"),
+            ("/schedule/0/sector_bytes", "4096"),
+            ("/schedule/0/when/snapshot_percent", "50"),
         ] {
             assert_eq!(written.pointer(field).unwrap().to_string(), expected);
         }

@@ -48,7 +48,7 @@ fn what_s3_cannot_do_and_what_the_description_does_not_allow_is_refused() {
     for (section, spec, reason) in [
         (
             "{}",
-            fault("kind: disk-error, response: conflict, when: {file: before PUT log}"),
+            fault("kind: request-error, response: conflict, when: {file: before PUT log}"),
             "S3 cannot give this `response`",
         ),
         (

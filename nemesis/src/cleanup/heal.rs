@@ -5,8 +5,8 @@
 //! all match, so a process that has reused the pid is never affected. The pids of a run inside a namespace are
 //! translated from outside.
 
+use crate::cleanup::journal::{FAULTS_FILE, Origin, PROCESSES_FILE};
 use crate::cleanup::proc::{self, ProcessScope};
-use crate::journal::{FAULTS_FILE, Origin, PROCESSES_FILE};
 use crate::{Error, Result};
 use checker::history::faults::{FaultRecord, Step};
 use serde::Serialize;

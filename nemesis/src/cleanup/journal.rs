@@ -115,7 +115,7 @@ mod tests {
             fault: 1,
             step: Step::Intend,
             time: 5,
-            kind: "kill".into(),
+            kind: crate::Kind::Kill,
             traits: None,
             variant: String::new(),
             targets: vec!["n1".into()],
@@ -137,10 +137,10 @@ mod tests {
 
     #[test]
     fn a_missing_directory_is_named_in_the_error() {
-        let missing = Path::new("no-such-folder");
+        let missing = Path::new("no-such-directory");
         let error = FaultJournal::create(missing).err().unwrap().to_string();
         assert!(
-            error.starts_with("no-such-folder/faults.jsonl: "),
+            error.starts_with("no-such-directory/faults.jsonl: "),
             "{error}"
         );
     }

@@ -64,7 +64,7 @@ impl Context {
             .ok_or_else(|| crate::Error::Failed(format!("there is no node {id}")))
     }
 
-    /// Unwraps an optional capability of the system. [`crate::capability`] rejects faults that need a missing one
+    /// Unwraps an optional capability of the system. [`crate::planning::capability`] rejects faults that need a missing one
     /// before the run.
     fn require<T>(&self, capability: Option<T>, what: &str) -> Result<T> {
         let name = self.system.name();

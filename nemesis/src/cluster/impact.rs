@@ -1,6 +1,6 @@
 //! Computes whether a fault takes out the leader or the majority, from the failed nodes and the blocked links.
 
-use crate::links::{self, Link};
+use crate::cluster::links::{self, Link};
 use testbed::NodeId;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

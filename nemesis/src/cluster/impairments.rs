@@ -1,9 +1,9 @@
 //! Tracks the impairments that faults have applied to links. Several faults may share a link: it stays blocked or held
 //! until the last of them is healed, and has the quality that the newest one set.
 
+use crate::cluster::links::Link;
 use crate::faults::disks::holds::DiskHolds;
-use crate::links::Link;
-use crate::partition::network;
+use crate::faults::partition::network;
 use crate::{Context, Result};
 use futures::future::try_join_all;
 use parking_lot::Mutex;

@@ -1,7 +1,7 @@
 //! Computes the directed links that a partition blocks. This module does no I/O.
 
+use crate::Stream;
 use crate::names::named;
-use crate::stream::Stream;
 use std::collections::BTreeSet;
 use std::str::FromStr;
 pub use testbed::Link;

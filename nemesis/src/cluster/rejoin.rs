@@ -4,7 +4,9 @@
 
 use crate::cluster::catch_up::{self, Goal, unless_exited};
 use crate::cluster::snapshots::SnapshotCounter;
-use crate::{Context, Effect, Error, Result, View, faults::disks, kill, proof_from};
+use crate::faults::disks;
+use crate::faults::kill;
+use crate::{Context, Effect, Error, Result, View, proof_from};
 use parking_lot::Mutex;
 use serde_json::{Map, Value, json};
 use std::time::Duration;

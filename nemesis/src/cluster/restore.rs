@@ -1,7 +1,9 @@
 //! Replaces a cluster by one that is restored from a backup.
 
+use crate::Context;
 use crate::cluster::servers::await_response;
-use crate::{Context, faults::disks, kill};
+use crate::faults::disks;
+use crate::faults::kill;
 use futures::future::{join_all, try_join_all};
 use std::time::Duration;
 use systems::backups::{Backup, RestoreError};

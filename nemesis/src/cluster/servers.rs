@@ -1,6 +1,7 @@
 //! Signals the server processes that one fault targets, and waits for servers to respond.
 
-use crate::{Context, Effect, Error, FaultTarget, Result, View, cluster::impact};
+use crate::cluster::impact;
+use crate::{Context, Effect, Error, FaultTarget, Result, View};
 use futures::future::{try_join, try_join_all};
 use serde_json::json;
 use std::time::Duration;

@@ -5,7 +5,8 @@
 //! executes a plan. After that, the code that waits for the cluster must poll it.
 
 use crate::cluster::servers::STATUS_TIMEOUT;
-use crate::{Context, FaultJournal, Result, UnexpectedExit, kill};
+use crate::faults::kill;
+use crate::{Context, FaultJournal, Result, UnexpectedExit};
 use checker::history::faults::FaultRecord;
 use futures::future::join_all;
 use parking_lot::Mutex;

@@ -1,10 +1,10 @@
 //! The table of the actions that can be injected at a site. A new action is a variant of [`Action`] and a row of the table.
 
 use super::{Phase, Site};
-use crate::hold::Packets;
-use crate::links::Shape;
+use crate::cluster::links::Shape;
+use crate::faults::hold::Packets;
+use crate::faults::power_loss::Survivors;
 use crate::names::named;
-use crate::power_loss::Survivors;
 use crate::{Kind, ScheduledFault, Stream, Target, Variant};
 use bucket::RequestFault;
 use testbed::disk::Point;
@@ -134,9 +134,9 @@ impl Action {
             Self::Hold => row(Kind::DiskSlow, Server, before, &["before rename", "before sync"]),
             Self::HoldRequest => row(Kind::DiskSlow, Server, is_unapplied, &["before PUT", "before PUT-if-absent", "before PUT-if-match"]),
             Self::HoldUpload => row(Kind::DiskSlow, Server, before, &[]),
-            Self::HoldResponse => row(Kind::DiskError, Server, is_write_done, commits),
-            Self::ServerError | Self::Reset => row(Kind::DiskError, Server, |_| true, commits),
-            Self::UploadTimeout | Self::Conflict | Self::ErrorIn200 | Self::Throttle | Self::CutBody | Self::LateEffect => row(Kind::DiskError, Server, |_| true, &[]),
+            Self::HoldResponse => row(Kind::RequestError, Server, is_write_done, commits),
+            Self::ServerError | Self::Reset => row(Kind::RequestError, Server, |_| true, commits),
+            Self::UploadTimeout | Self::Conflict | Self::ErrorIn200 | Self::Throttle | Self::CutBody | Self::LateEffect => row(Kind::RequestError, Server, |_| true, &[]),
         }
     }
 
@@ -240,7 +240,10 @@ impl Action {
     }
 
     pub(crate) fn is_error(self) -> bool {
-        matches!(self.kind(), Kind::DiskError | Kind::DiskFull)
+        matches!(
+            self.kind(),
+            Kind::DiskError | Kind::DiskFull | Kind::RequestError
+        )
     }
 
     pub(crate) fn hits_transfer(self) -> bool {
@@ -268,7 +271,7 @@ impl Action {
     pub(crate) fn fault(self, duration_ms: u64, variant: Option<Variant>) -> ScheduledFault {
         let mut fault = ScheduledFault::new(self.kind(), Target::Matched, duration_ms);
         fault.variant = variant;
-        fault.trigger.response = self.request_fault();
+        fault.details.response = self.request_fault();
         match self.row().victim {
             Victim::Server => {}
             Victim::All => fault.target = Target::All,
@@ -314,7 +317,7 @@ mod tests {
                 .map(|name| name.parse().unwrap())
                 .find(|point| action.suits(point))
                 .unwrap();
-            fault.wait_for(&point, &Target::Follower, Duration::from_secs(1));
+            fault.wait_for(&point, &Target::Follower, 0, Duration::from_secs(1));
             let mut plan = FaultPlan::from_faults(1, 3, Duration::from_secs(9), &[fault]);
             plan.check().unwrap();
             assert_eq!(plan.normalize(), [""; 0], "{action}");

@@ -5,7 +5,7 @@
 //! Where half of the time is too little to start every scenario in a few minutes, those borrow from the chains, and repay them later.
 
 use super::{Action, Episode};
-use crate::internal::Avoided;
+use crate::explore::Avoided;
 use crate::scenario::Scenario;
 use crate::scenario::draw::{Choices, Conditions, SnapshotRate};
 use crate::{Kind, Stream};

@@ -22,7 +22,7 @@ pub(crate) struct Sites {
     /// The phases that a server has gone through to their end.
     completed: BTreeSet<Phase>,
     /// The injections that would only meet a known bug.
-    pub avoided: crate::internal::Avoided,
+    pub avoided: crate::explore::Avoided,
     /// How often the files of each masked name were seen closed and unsynced.
     losses: BTreeMap<Point, u32>,
     is_own: Box<dyn Fn(&Site) -> bool + Send>,

@@ -1,7 +1,7 @@
 //! Fake disks that record the faults applied to them. They have points if the cluster runs a `store`.
 
 use super::points::ScriptedPoints;
-use super::{Fault, State};
+use super::{Flaw, State};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -41,7 +41,7 @@ impl FakeDisk {
 impl Disk for FakeDisk {
     fn set_trouble(&self, fault: DiskFault) {
         let mut state = self.record_action(&format!("disk {fault:?}"));
-        let exits = state.has(Fault::ExitsOnDiskError) && fault != DiskFault::None;
+        let exits = state.has(Flaw::ExitsOnDiskError) && fault != DiskFault::None;
         if fault != DiskFault::None {
             state.unresponsive_until = state
                 .unresponsive_for()
@@ -64,7 +64,7 @@ impl Disk for FakeDisk {
 
     fn probe(&self) -> io::Result<Duration> {
         let state = self.state.lock().unwrap();
-        let works = state.has(Fault::GoodDisks);
+        let works = state.has(Flaw::GoodDisks);
         let fault = state.disk_faults.get(&self.id).copied();
         match fault.unwrap_or_default() {
             DiskFault::Full if !works => Err(io::ErrorKind::StorageFull.into()),
@@ -81,9 +81,9 @@ impl Disk for FakeDisk {
 
     fn activity(&self) -> testbed::Result<Option<Activity>> {
         let state = self.state.lock().unwrap();
-        let usage = state.faults.iter().find_map(|fault| match *fault {
-            Fault::DiskUse(n1, _) if self.id.as_str() == "n1" => Some(n1),
-            Fault::DiskUse(_, others) => Some(others),
+        let usage = state.flaws.iter().find_map(|fault| match *fault {
+            Flaw::DiskUse(n1, _) if self.id.as_str() == "n1" => Some(n1),
+            Flaw::DiskUse(_, others) => Some(others),
             _ => None,
         });
         let mut activity = Activity::default();
@@ -152,7 +152,7 @@ impl Disk for FakeDisk {
         among: &dyn Fn(&std::path::Path) -> bool,
     ) -> testbed::Result<Vec<Flip>> {
         let mut state = self.record_action("corrupt");
-        if !among("wal/log".as_ref()) || state.has(Fault::EmptyDisk) && self.id.as_str() == "n2" {
+        if !among("wal/log".as_ref()) || state.has(Flaw::EmptyDisk) && self.id.as_str() == "n2" {
             return Ok(Vec::new());
         }
         state.servers.get_mut(&self.id).unwrap().is_corrupt = true;
@@ -167,7 +167,7 @@ impl Disk for FakeDisk {
 
     fn repair(&self, _flips: &[Flip]) -> testbed::Result<()> {
         let mut state = self.record_action("repair");
-        if state.has(Fault::NoRepair) && self.id.as_str() == "n2" {
+        if state.has(Flaw::NoRepair) && self.id.as_str() == "n2" {
             return Err(testbed::Error::Io {
                 what: "restore flipped bits".into(),
                 source: io::ErrorKind::Other.into(),

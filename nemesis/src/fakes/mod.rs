@@ -9,7 +9,7 @@ mod points;
 mod store;
 mod system;
 
-use crate::links::Link;
+use crate::cluster::links::Link;
 use crate::{Clock, Context, ProcessJournal};
 use async_trait::async_trait;
 use checker::history::faults::FaultRecord;
@@ -34,7 +34,7 @@ pub(crate) use store::Timing;
 
 /// Ways in which the fake can misbehave.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Fault {
+pub(crate) enum Flaw {
     NoNetwork,
     /// Links can be blocked but not degraded.
     NoShapes,
@@ -119,7 +119,7 @@ struct State {
     servers: BTreeMap<NodeId, Server>,
     /// The current fault of each node's disk and of the shared disk.
     disk_faults: BTreeMap<NodeId, DiskFault>,
-    faults: BTreeSet<Fault>,
+    flaws: BTreeSet<Flaw>,
     cuts: BTreeSet<Link>,
     /// Held links, each with its number of held packets.
     held: BTreeMap<Link, u64>,
@@ -196,7 +196,7 @@ impl FakeCluster {
         let state = Arc::new(Mutex::new(State {
             servers: ids.iter().zip(101..).map(server).collect(),
             disk_faults: BTreeMap::new(),
-            faults: BTreeSet::new(),
+            flaws: BTreeSet::new(),
             cuts: BTreeSet::new(),
             held: BTreeMap::new(),
             qualities: BTreeMap::new(),
@@ -241,7 +241,7 @@ impl FakeCluster {
     }
 
     pub(crate) fn context(&self, run_dir: &Path) -> Context {
-        self.lock().journal = Some(run_dir.join(crate::journal::FAULTS_FILE));
+        self.lock().journal = Some(run_dir.join(crate::cleanup::journal::FAULTS_FILE));
         Context {
             env: self.env(),
             system: self.system(),
@@ -251,13 +251,13 @@ impl FakeCluster {
         }
     }
 
-    pub(crate) fn enable_flaw(&self, fault: Fault) {
-        self.lock().faults.insert(fault);
+    pub(crate) fn enable_flaw(&self, flaw: Flaw) {
+        self.lock().flaws.insert(flaw);
     }
 
     /// Reverts [`Self::enable_flaw`].
-    pub(crate) fn disable_flaw(&self, fault: Fault) {
-        self.lock().faults.remove(&fault);
+    pub(crate) fn disable_flaw(&self, flaw: Flaw) {
+        self.lock().flaws.remove(&flaw);
     }
 
     /// Crashes a server, as a bug in it would.
@@ -285,14 +285,14 @@ impl FakeCluster {
 
 impl State {
     fn unresponsive_for(&self) -> Option<Duration> {
-        self.faults.iter().find_map(|fault| match fault {
-            Fault::UnresponsiveFor(seconds) => Some(Duration::from_secs(*seconds)),
+        self.flaws.iter().find_map(|fault| match fault {
+            Flaw::UnresponsiveFor(seconds) => Some(Duration::from_secs(*seconds)),
             _ => None,
         })
     }
 
-    fn has(&self, fault: Fault) -> bool {
-        self.faults.contains(&fault)
+    fn has(&self, flaw: Flaw) -> bool {
+        self.flaws.contains(&flaw)
     }
 
     fn record_action(&mut self, act: String) {
@@ -323,7 +323,7 @@ impl State {
             from: from.clone(),
             to: to.clone(),
         };
-        self.has(Fault::LeakyCuts) || !(self.cuts.contains(&link) || self.held.contains_key(&link))
+        self.has(Flaw::LeakyCuts) || !(self.cuts.contains(&link) || self.held.contains_key(&link))
     }
 
     /// Returns the running members that exchange messages with this running node.
@@ -344,7 +344,7 @@ impl State {
             state.members.contains(node)
                 && state.runs(node)
                 && state.connected_peers(node).len() >= quorum
-                && !state.has(Fault::NoLeader)
+                && !state.has(Flaw::NoLeader)
         };
         let current_leader = self.leader.clone().filter(|node| can_lead(self, node));
         if current_leader.is_none() {
@@ -360,13 +360,13 @@ impl State {
         self.commit += passed;
         let (commit, first) = (self.commit, self.first_index());
         for node in self.connected_peers(&leader) {
-            let all = self.has(Fault::AlwaysSendsDeltas);
+            let all = self.has(Flaw::AlwaysSendsDeltas);
             let missing = commit.saturating_sub(self.servers[&node].last_index);
-            let covers = |fault: &Fault| matches!(fault, Fault::QueuedAppends(n) if *n >= missing);
-            let is_queued = self.faults.iter().any(covers);
+            let covers = |fault: &Flaw| matches!(fault, Flaw::QueuedAppends(n) if *n >= missing);
+            let is_queued = self.flaws.iter().any(covers);
             let server = self.servers.get_mut(&node).unwrap();
             let behind = server.last_index + 1 < first && !is_queued;
-            if behind && self.faults.remove(&Fault::CrashesAtSnapshot) {
+            if behind && self.flaws.remove(&Flaw::CrashesAtSnapshot) {
                 server.process.as_mut().unwrap().1 = ProcessState::Gone;
                 continue;
             }
@@ -377,7 +377,7 @@ impl State {
     }
 
     fn first_index(&self) -> u64 {
-        if self.has(Fault::NeverCompacts) {
+        if self.has(Flaw::NeverCompacts) {
             return 1;
         }
         (self.commit / CHECKPOINT_INTERVAL * CHECKPOINT_INTERVAL)
@@ -410,7 +410,7 @@ impl Node for FakeNode {
         let mut state = self.state.lock().unwrap();
         state.advance();
         state.record_action(format!("start {}", self.id));
-        if state.has(Fault::NoStarts) {
+        if state.has(Flaw::NoStarts) {
             let text = format!("{}: the server does not start", self.id);
             return Err(testbed::Error::Failed(text));
         }
@@ -421,7 +421,7 @@ impl Node for FakeNode {
             pid,
             started: pid as u64 * 10,
         };
-        let refuses_corrupt_data = state.has(Fault::RefusesCorruptData);
+        let refuses_corrupt_data = state.has(Flaw::RefusesCorruptData);
         let state = &mut *state;
         let server = state.servers.get_mut(&self.id).unwrap();
         if let Some(store) = &mut state.store {
@@ -441,8 +441,8 @@ impl Node for FakeNode {
         let mut state = self.state.lock().unwrap();
         state.advance();
         state.record_action(format!("{signal:?} {} {}", process.node, process.pid));
-        let unkillable = state.has(Fault::Unkillable);
-        let runs_while_stopped = state.has(Fault::RunsWhileStopped);
+        let unkillable = state.has(Flaw::Unkillable);
+        let runs_while_stopped = state.has(Flaw::RunsWhileStopped);
         let server = state.servers.get_mut(&self.id).unwrap();
         if let Some((held, now)) = &mut server.process
             && held == process
@@ -465,7 +465,7 @@ impl Node for FakeNode {
     }
 
     fn taken_down(&self, _process: &Process) -> Option<String> {
-        let lost = self.state.lock().unwrap().has(Fault::HostLost);
+        let lost = self.state.lock().unwrap().has(Flaw::HostLost);
         lost.then(|| "its machine has rebooted".into())
     }
 
@@ -485,7 +485,7 @@ impl Node for FakeNode {
     async fn set_clock(&self, ahead_ms: i64) -> testbed::Result<()> {
         let mut state = self.state.lock().unwrap();
         state.record_action(format!("clock {} {ahead_ms:+}", self.id));
-        if !state.has(Fault::TimeService) {
+        if !state.has(Flaw::TimeService) {
             state.servers.get_mut(&self.id).unwrap().ahead_ms = ahead_ms;
         }
         Ok(())
@@ -496,7 +496,7 @@ impl Node for FakeNode {
         let mut state = self.state.lock().unwrap();
         state.advance();
         state.record_action(format!("reboot {}", self.id));
-        if state.has(Fault::NoReset) {
+        if state.has(Flaw::NoReset) {
             let text = format!("{}: it still responds", self.id);
             return Err(testbed::Error::Failed(text));
         }
@@ -509,7 +509,7 @@ impl Node for FakeNode {
     }
 
     fn disk(&self) -> Option<Arc<dyn Disk>> {
-        let missing = self.state.lock().unwrap().has(Fault::NoDisks);
+        let missing = self.state.lock().unwrap().has(Flaw::NoDisks);
         let (id, state) = (self.id.clone(), Arc::clone(&self.state));
         (!missing).then(|| Arc::new(FakeDisk { id, state }) as Arc<dyn Disk>)
     }
@@ -518,7 +518,7 @@ impl Node for FakeNode {
         let runs = self.state(process).await? == ProcessState::Running;
         let state = self.state.lock().unwrap();
         let server = &state.servers[&self.id];
-        let now = if runs || state.has(Fault::RunsWhileStopped) {
+        let now = if runs || state.has(Flaw::RunsWhileStopped) {
             server.resumed_at.elapsed()
         } else {
             Duration::ZERO
@@ -561,21 +561,21 @@ impl Environment for FakeEnv {
     }
 
     fn network(&self) -> Option<Arc<dyn Network>> {
-        let missing = self.0.lock().has(Fault::NoNetwork);
+        let missing = self.0.lock().has(Flaw::NoNetwork);
         (!missing).then(|| Arc::new(FakeNetwork(self.0.clone())) as Arc<dyn Network>)
     }
 
     fn reboots(&self) -> bool {
-        !self.0.lock().has(Fault::NoMachines)
+        !self.0.lock().has(Flaw::NoMachines)
     }
 
     fn no_clocks(&self) -> Option<String> {
-        let missing = self.0.lock().has(Fault::NoClocks);
+        let missing = self.0.lock().has(Flaw::NoClocks);
         missing.then(|| testbed::environments::NO_CLOCKS.into())
     }
 
     fn no_disks(&self) -> Option<String> {
-        let missing = self.0.lock().has(Fault::NoDisks);
+        let missing = self.0.lock().has(Flaw::NoDisks);
         missing.then(|| testbed::disk::NO_DISKS.into())
     }
 

@@ -19,7 +19,7 @@ impl Network for FakeNetwork {
         let mut state = self.0.lock();
         state.advance();
         state.record_action(format!("mend {from}->{to}"));
-        if state.has(Fault::NoUnblocking) {
+        if state.has(Flaw::NoUnblocking) {
             let text = format!("link {from}->{to} can't be mended");
             return Err(testbed::Error::Failed(text));
         }
@@ -30,13 +30,13 @@ impl Network for FakeNetwork {
 
     async fn reset_until_mended(&self, _from: &NodeId, _to: &NodeId) -> testbed::Result<bool> {
         let mut state = self.0.lock();
-        let resets = state.has(Fault::Resets);
-        (state.faults).retain(|fault| !(resets && matches!(fault, Fault::QueuedAppends(_))));
+        let resets = state.has(Flaw::Resets);
+        (state.flaws).retain(|fault| !(resets && matches!(fault, Flaw::QueuedAppends(_))));
         Ok(resets)
     }
 
     fn no_shapes(&self) -> Option<String> {
-        let missing = self.0.lock().has(Fault::NoShapes);
+        let missing = self.0.lock().has(Flaw::NoShapes);
         missing.then(|| testbed::environments::NO_TRAFFIC_SHAPING.into())
     }
 
@@ -100,7 +100,7 @@ impl Network for FakeNetwork {
             let passes = state.passes(from, to);
             let (from, to) = (from.clone(), to.clone());
             let link = Link { from, to };
-            let quality = if state.has(Fault::GoodLinks) {
+            let quality = if state.has(Flaw::GoodLinks) {
                 LinkQuality::default()
             } else {
                 state.qualities.get(&link).copied().unwrap_or_default()

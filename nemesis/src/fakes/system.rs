@@ -67,7 +67,7 @@ impl System for FakeSystem {
     }
 
     fn admin(&self) -> Option<&dyn Admin> {
-        let missing = self.0.lock().has(Fault::NoAdmin);
+        let missing = self.0.lock().has(Flaw::NoAdmin);
         (!missing).then_some(self)
     }
 
@@ -76,7 +76,7 @@ impl System for FakeSystem {
     }
 
     fn archive(&self) -> Option<&dyn Archive> {
-        let missing = self.0.lock().has(Fault::NoArchive);
+        let missing = self.0.lock().has(Flaw::NoArchive);
         (!missing).then_some(self)
     }
 }
@@ -85,8 +85,8 @@ impl System for FakeSystem {
 impl systems::Snapshots for FakeSystem {
     fn rules(&self) -> systems::SnapshotRules {
         let mut rules = systems::SnapshotRules::default();
-        for fault in &self.0.lock().faults {
-            if let Fault::SnapshotsOnRequest { kills, strands } = *fault {
+        for fault in &self.0.lock().flaws {
+            if let Flaw::SnapshotsOnRequest { kills, strands } = *fault {
                 (rules.can_take, rules.kills) = (true, kills);
                 rules
                     .stranded
@@ -110,7 +110,7 @@ impl systems::Snapshots for FakeSystem {
 #[async_trait]
 impl Archive for FakeSystem {
     fn is_in_run(&self) -> bool {
-        !self.0.lock().has(Fault::RemoteArchive)
+        !self.0.lock().has(Flaw::RemoteArchive)
     }
 
     async fn restore(&self, node: &NodeId, _limit: Duration) -> systems::Result<String> {
@@ -181,7 +181,7 @@ impl Monitor for FakeSystem {
             snapshots_installed_delta: server.deltas,
             archive_index: Some(9),
             archive_lag_ms: leads.then(|| {
-                if state.has(Fault::StaleArchive) {
+                if state.has(Flaw::StaleArchive) {
                     60_000
                 } else {
                     500
@@ -205,7 +205,7 @@ impl Monitor for FakeSystem {
 #[async_trait]
 impl Admin for FakeSystem {
     fn changes_members(&self) -> bool {
-        !self.0.lock().has(Fault::FixedMembers)
+        !self.0.lock().has(Flaw::FixedMembers)
     }
 
     async fn try_transfer(
@@ -215,7 +215,7 @@ impl Admin for FakeSystem {
     ) -> systems::Result<Option<String>> {
         {
             let mut state = self.0.lock();
-            if state.has(Fault::RefusesTransfer) {
+            if state.has(Flaw::RefusesTransfer) {
                 state.record_action("refused".to_owned());
                 return Ok(Some("no standby yet".into()));
             }
@@ -235,7 +235,7 @@ impl Admin for FakeSystem {
         let next = state.members.iter().find(|node| **node != old).cloned();
         let next = successor.or(next).unwrap();
         state.record_action(format!("transfer {old} to {next}"));
-        if !state.has(Fault::IgnoresTransfer) {
+        if !state.has(Flaw::IgnoresTransfer) {
             state.leader = Some(next);
             state.term += 1;
         }
@@ -246,7 +246,7 @@ impl Admin for FakeSystem {
         let mut state = self.0.lock();
         state.advance();
         state.record_action(format!("remove {node}"));
-        if !state.has(Fault::NoRemovals) {
+        if !state.has(Flaw::NoRemovals) {
             state.members.remove(node);
         }
         Ok(())

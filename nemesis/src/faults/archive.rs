@@ -5,16 +5,16 @@
 //! normally. After healing, the archive works again and the leader reports a small archive lag. The loss of data is
 //! proved as for `lose-everything`.
 
-use crate::deck::{self, Deck};
-use crate::definition::{
+use crate::faults::disks::{prove, run_blocking};
+use crate::faults::lose_everything::LoseEverything;
+use crate::names::named;
+use crate::planning::deck::{self, Deck};
+use crate::planning::definition::{
     Definition, Frequency, Lifetime, Need, Targets, servers_may_exit, servers_survive,
 };
-use crate::faults::disks::{prove, run_blocking};
-use crate::lose_everything::LoseEverything;
-use crate::names::named;
 use crate::planning::overlap::{Overlap, Resource};
 use crate::{
-    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
+    Context, Effect, Error, FaultTarget, Nemesis, Result, ScheduledFault, Stream, Target, View,
 };
 use async_trait::async_trait;
 use bucket::{Bucket, Outage};
@@ -34,19 +34,23 @@ const MAX_LAG_MS: u64 = 5_000;
 pub(crate) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-pub static DEFINITION: Definition = Definition {
-    name: "archive",
+pub(super) static DEFINITION: Definition = Definition {
     description: "the archive is unreachable, full or slow; some variants also destroy all servers' data",
-    least_nodes: 1,
+    min_nodes: 1,
     needs: &[Need::ArchiveDisk],
-    rhythm: Frequency::Rounds(1),
-    lasts: Lifetime::AsDrawn,
+    frequency: Frequency::Rounds(1),
+    lifetime: Lifetime::AsDrawn,
     overhead_ms: 2_000,
     // All servers use one archive.
     targets: Targets::Own(|_, seed| {
         let mut variants = Deck::new(seed, "archive", ArchiveVariant::ALL.to_vec());
         deck::from_fn(move |_| (variants.draw().map(Into::into), Target::All))
     }),
+    overlap: Overlap {
+        occupies: Some(Resource::Server),
+        stops_servers: false,
+        in_random_plans: false,
+    },
     traits: |fault| {
         if fault
             .variant_as::<ArchiveVariant>()
@@ -54,7 +58,7 @@ pub static DEFINITION: Definition = Definition {
             .loses_everything()
         {
             FaultTraits {
-                takes_back: true,
+                rolls_back: true,
                 ..servers_may_exit(FaultColor::Ink)
             }
         } else {
@@ -62,12 +66,6 @@ pub static DEFINITION: Definition = Definition {
         }
     },
     create: |fault| Box::new(Archive::new(fault.variant_as().unwrap_or_default())),
-};
-
-pub(super) const OVERLAP: Overlap = Overlap {
-    occupies: Some(Resource::Server),
-    stops_servers: false,
-    in_random_plans: false,
 };
 
 named! {
@@ -106,7 +104,7 @@ impl ArchiveVariant {
     }
 }
 
-pub struct Archive {
+pub(crate) struct Archive {
     variant: ArchiveVariant,
     /// Set before the disk fault is applied.
     is_injected: bool,
@@ -194,17 +192,18 @@ impl Storage {
 
 #[async_trait]
 impl Nemesis for Archive {
-    fn kind(&self) -> Kind {
-        Kind::Archive
-    }
-
     fn limit(&self) -> Duration {
         self.loss.limit() + LAG_BEFORE_LOSS + CATCH_UP_TIMEOUT
     }
 
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
+    fn select_target(
+        &self,
+        fault: &ScheduledFault,
+        view: &View,
+        stream: &mut Stream,
+    ) -> Result<FaultTarget> {
         if self.variant.loses_everything() {
-            return self.loss.aim(fault, view, stream);
+            return self.loss.select_target(fault, view, stream);
         }
         // The leader is not affected.
         Ok(FaultTarget::for_serving_nodes(

@@ -3,11 +3,13 @@
 //!
 //! Proof: at least one request on each node carried the skewed time.
 
-use crate::clock::{JUMP_INTERVAL, Jump};
-use crate::deck::{self};
-use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_survive};
+use crate::faults::clock::{JUMP_INTERVAL, Jump};
+use crate::planning::deck::{self};
+use crate::planning::definition::{
+    Definition, Frequency, Lifetime, Need, Targets, servers_survive,
+};
 use crate::planning::overlap::{Overlap, Resource};
-use crate::{Context, Effect, Error, FaultTarget, Kind, Nemesis, Result, Target};
+use crate::{Context, Effect, Error, FaultTarget, Nemesis, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use std::time::Duration;
@@ -17,17 +19,21 @@ use testbed::NodeId;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-pub static DEFINITION: Definition = Definition {
-    name: "client-clock",
+pub(super) static DEFINITION: Definition = Definition {
     description: "clients of some nodes timestamp their writes with a skewed clock",
-    least_nodes: 1,
+    min_nodes: 1,
     needs: &[Need::ClientClocks],
-    rhythm: Frequency::Rounds(1),
-    lasts: Lifetime::AsDrawn,
+    frequency: Frequency::Rounds(1),
+    lifetime: Lifetime::AsDrawn,
     overhead_ms: 200,
     targets: Targets::Own(|_, seed| {
         deck::for_variants(seed, "client-clock", Jump::ALL, &[Target::One])
     }),
+    overlap: Overlap {
+        occupies: Some(Resource::ClientClock),
+        stops_servers: false,
+        in_random_plans: true,
+    },
     traits: |_| servers_survive(FaultColor::Blue),
     create: |fault| {
         Box::new(ClientClock {
@@ -37,13 +43,7 @@ pub static DEFINITION: Definition = Definition {
     },
 };
 
-pub(super) const OVERLAP: Overlap = Overlap {
-    occupies: Some(Resource::ClientClock),
-    stops_servers: false,
-    in_random_plans: true,
-};
-
-pub struct ClientClock {
+pub(crate) struct ClientClock {
     jump: Jump,
     skewed_nodes: Vec<NodeId>,
 }
@@ -73,10 +73,6 @@ impl ClientClock {
 
 #[async_trait]
 impl Nemesis for ClientClock {
-    fn kind(&self) -> Kind {
-        Kind::ClientClock
-    }
-
     async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
         let clocks = clocks(ctx)?;
         let skew = Skew {

@@ -4,11 +4,13 @@
 //! Proof: the clock's offset from the controller's clock has changed by the requested amount, and returns to its old
 //! value after healing. The fault is refused where a time service would correct the clock.
 
-use crate::deck::{self};
-use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_survive};
 use crate::names::named;
+use crate::planning::deck::{self};
+use crate::planning::definition::{
+    Definition, Frequency, Lifetime, Need, Targets, servers_survive,
+};
 use crate::planning::overlap::{Overlap, Resource};
-use crate::{Context, Effect, Error, FaultTarget, Kind, Nemesis, Result, Target};
+use crate::{Context, Effect, Error, FaultTarget, Nemesis, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use futures::future::try_join_all;
@@ -25,26 +27,24 @@ pub(crate) const JUMP_INTERVAL: Duration = Duration::from_millis(200);
 /// Maximum natural drift between two clocks during a fault.
 const MAX_DRIFT_MS: f64 = 50.0;
 
-pub static DEFINITION: Definition = Definition {
-    name: "clock",
+pub(super) static DEFINITION: Definition = Definition {
     description: "clocks of nodes are skewed by half a second or a minute (netns, ssh and vagrant)",
-    least_nodes: 1,
+    min_nodes: 1,
     needs: &[Need::OwnClocks],
-    rhythm: Frequency::Rounds(1),
-    lasts: Lifetime::AsDrawn,
+    frequency: Frequency::Rounds(1),
+    lifetime: Lifetime::AsDrawn,
     overhead_ms: 200,
     targets: Targets::Own(|_, seed| {
         let targets = [Target::Leader, Target::Follower, Target::Minority];
         deck::for_variants(seed, "clock", Jump::ALL, &targets)
     }),
+    overlap: Overlap {
+        occupies: Some(Resource::Clock),
+        stops_servers: false,
+        in_random_plans: true,
+    },
     traits: |_| servers_survive(FaultColor::Blue),
     create: |fault| Box::new(Clocks::new(fault.variant_as().unwrap_or_default())),
-};
-
-pub(super) const OVERLAP: Overlap = Overlap {
-    occupies: Some(Resource::Clock),
-    stops_servers: false,
-    in_random_plans: true,
 };
 
 named! {
@@ -73,7 +73,7 @@ impl Jump {
     }
 }
 
-pub struct Clocks {
+pub(crate) struct Clocks {
     jump: Jump,
     /// The affected nodes with their original offsets. Recorded before any clock is changed.
     original_offsets: Vec<(NodeId, ClockOffset)>,
@@ -105,10 +105,6 @@ impl Clocks {
 
 #[async_trait]
 impl Nemesis for Clocks {
-    fn kind(&self) -> Kind {
-        Kind::Clock
-    }
-
     async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
         let queries = target.nodes.iter().map(|id| async move {
             if let Some(server) = ctx.process(id) {

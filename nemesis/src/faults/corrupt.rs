@@ -6,13 +6,16 @@
 //!
 //! Proof: the process has exited, and the files and offsets of the flipped bits.
 
-use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_may_exit};
-use crate::kill::{self, Kill};
+use crate::cluster::servers;
+use crate::faults::disks;
+use crate::faults::kill::{self, Kill};
 use crate::names::named;
+use crate::planning::definition::{
+    Definition, Frequency, Lifetime, Need, Targets, servers_may_exit,
+};
 use crate::planning::overlap::{Overlap, Resource};
 use crate::{
-    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, View,
-    cluster::servers, faults::disks, proof_from,
+    Context, Effect, Error, FaultTarget, Nemesis, Result, ScheduledFault, Stream, View, proof_from,
 };
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
@@ -29,15 +32,19 @@ const DEFAULT_BITS: u64 = 5;
 /// Time that a server gets to detect the corruption after it first responds.
 const DETECTION_TIME: Duration = Duration::from_secs(1);
 
-pub static DEFINITION: Definition = Definition {
-    name: "corrupt",
+pub(super) static DEFINITION: Definition = Definition {
     description: "servers are killed and some bits on their disks are flipped",
-    least_nodes: 1,
+    min_nodes: 1,
     needs: &[Need::Disks],
-    rhythm: Frequency::Rounds(1),
-    lasts: Lifetime::AsDrawn,
+    frequency: Frequency::Rounds(1),
+    lifetime: Lifetime::AsDrawn,
     overhead_ms: 500,
     targets: Targets::Any(disks::TARGETS),
+    overlap: Overlap {
+        occupies: Some(Resource::Server),
+        stops_servers: true,
+        in_random_plans: true,
+    },
     traits: |_| servers_may_exit(FaultColor::Ink),
     create: |fault| {
         Box::new(Corrupt {
@@ -49,12 +56,6 @@ pub static DEFINITION: Definition = Definition {
     },
 };
 
-pub(super) const OVERLAP: Overlap = Overlap {
-    occupies: Some(Resource::Server),
-    stops_servers: true,
-    in_random_plans: true,
-};
-
 named! {
     /// Whether the flipped bits are restored if the server starts despite them.
     pub enum Bits {
@@ -64,7 +65,7 @@ named! {
 }
 
 #[derive(Default)]
-pub struct Corrupt {
+pub(crate) struct Corrupt {
     keeps_flipped_bits: bool,
     files: Option<String>,
     bits: Option<u64>,
@@ -79,10 +80,6 @@ pub struct Corrupt {
 
 #[async_trait]
 impl Nemesis for Corrupt {
-    fn kind(&self) -> Kind {
-        Kind::Corrupt
-    }
-
     fn limit(&self) -> Duration {
         // A server that refuses to start is awaited twice.
         systems::DEFAULT_STARTUP_TIMEOUT * 2 + Duration::from_secs(10)
@@ -92,8 +89,13 @@ impl Nemesis for Corrupt {
         2
     }
 
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
-        Ok(self.kill.aim(fault, view, stream)?.seeded(stream))
+    fn select_target(
+        &self,
+        fault: &ScheduledFault,
+        view: &View,
+        stream: &mut Stream,
+    ) -> Result<FaultTarget> {
+        Ok(self.kill.select_target(fault, view, stream)?.seeded(stream))
     }
 
     async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {

@@ -8,9 +8,10 @@ pub(crate) mod holds;
 pub(crate) mod usage;
 
 use crate::cluster::servers::{Servers, await_response};
-use crate::definition::{Definition, Frequency, Lifetime, Need, Targets};
-use crate::kill::restart;
-use crate::{Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Target};
+use crate::faults::kill::restart;
+use crate::planning::definition::{Definition, Frequency, Lifetime, Need, Targets};
+use crate::planning::overlap::{Overlap, Resource};
+use crate::{Context, Effect, Error, FaultTarget, Nemesis, Result, ScheduledFault, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultTraits;
 use futures::future::{join_all, try_join_all};
@@ -31,20 +32,23 @@ pub(crate) const RECOVERY_LIMIT: Duration =
 
 /// Returns the definition of a disk fault. Its traits determine whether servers may exit because of it.
 pub(crate) const fn definition(
-    name: &'static str,
     description: &'static str,
-    traits: fn(&PlannedFault) -> FaultTraits,
-    create: fn(&PlannedFault) -> Box<dyn Nemesis>,
+    traits: fn(&ScheduledFault) -> FaultTraits,
+    create: fn(&ScheduledFault) -> Box<dyn Nemesis>,
 ) -> Definition {
     Definition {
-        name,
         description,
-        least_nodes: 1,
+        min_nodes: 1,
         needs: &[Need::Disks],
-        rhythm: Frequency::Rounds(1),
-        lasts: Lifetime::AsDrawn,
+        frequency: Frequency::Rounds(1),
+        lifetime: Lifetime::AsDrawn,
         overhead_ms: 300,
         targets: Targets::Any(TARGETS),
+        overlap: Overlap {
+            occupies: Some(Resource::Server),
+            stops_servers: false,
+            in_random_plans: true,
+        },
         traits,
         create,
     }
@@ -54,7 +58,6 @@ pub(crate) const fn definition(
 pub(crate) const TARGETS: &[Target] = &[Target::Leader, Target::Follower, Target::Minority];
 
 pub(crate) struct DiskNemesis {
-    kind: Kind,
     fault: DiskFault,
     /// Set if the fault affects only the operation at a crash point, and not the whole disk.
     at_point: Option<PointAction>,
@@ -68,18 +71,17 @@ pub(crate) struct DiskNemesis {
 }
 
 impl DiskNemesis {
-    pub(crate) fn create(kind: Kind, fault: DiskFault) -> Box<dyn Nemesis> {
-        Self::boxed(kind, fault, None)
+    pub(crate) fn create(fault: DiskFault) -> Box<dyn Nemesis> {
+        Self::boxed(fault, None)
     }
 
     /// Creates the fault that applies `action` to the operation at which its target is frozen.
-    pub(crate) fn at_point(kind: Kind, action: PointAction) -> Box<dyn Nemesis> {
-        Self::boxed(kind, DiskFault::None, Some(action))
+    pub(crate) fn at_point(action: PointAction) -> Box<dyn Nemesis> {
+        Self::boxed(DiskFault::None, Some(action))
     }
 
-    fn boxed(kind: Kind, fault: DiskFault, at_point: Option<PointAction>) -> Box<dyn Nemesis> {
+    fn boxed(fault: DiskFault, at_point: Option<PointAction>) -> Box<dyn Nemesis> {
         Box::new(Self {
-            kind,
             fault,
             at_point,
             hit: Servers::default(),
@@ -195,10 +197,6 @@ async fn hit_operation(disk: &Arc<dyn Disk>, node: &NodeId, action: PointAction)
 
 #[async_trait]
 impl Nemesis for DiskNemesis {
-    fn kind(&self) -> Kind {
-        self.kind
-    }
-
     fn limit(&self) -> Duration {
         RECOVERY_LIMIT
     }

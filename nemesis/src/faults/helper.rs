@@ -39,10 +39,6 @@ impl HelperFault {
 
 #[async_trait]
 impl Nemesis for HelperFault {
-    fn kind(&self) -> Kind {
-        self.kind
-    }
-
     async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
         self.nodes.clone_from(&target.nodes);
         match self.kind {

@@ -6,14 +6,16 @@
 //! Proof: no probe arrives, and each link counts held packets. After healing, probes arrive behind those packets.
 
 use crate::cluster::impairments::{Impaired, Impairment};
-use crate::deck::{self};
-use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_survive};
-use crate::links::{self, Link};
+use crate::cluster::links::{self, Link};
+use crate::faults::partition::{network, probe, reopen, target_links, with_peers};
 use crate::names::named;
-use crate::partition::{network, probe, reopen, target_links, with_peers};
+use crate::planning::deck::{self};
+use crate::planning::definition::{
+    Definition, Frequency, Lifetime, Need, Targets, servers_survive,
+};
 use crate::planning::overlap::Overlap;
 use crate::{
-    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
+    Context, Effect, Error, FaultTarget, Nemesis, Result, ScheduledFault, Stream, Target, View,
     proof_from,
 };
 use async_trait::async_trait;
@@ -25,26 +27,24 @@ use std::time::Duration;
 const PROBE_TIMEOUT: Duration = Duration::from_millis(5);
 const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(1);
 
-pub static DEFINITION: Definition = Definition {
-    name: "hold",
+pub(super) static DEFINITION: Definition = Definition {
     description: "links hold packets back and deliver them later (netns only)",
-    least_nodes: 2,
+    min_nodes: 2,
     needs: &[Need::HeldLinks],
-    rhythm: Frequency::Rounds(1),
-    lasts: Lifetime::AsDrawn,
+    frequency: Frequency::Rounds(1),
+    lifetime: Lifetime::AsDrawn,
     overhead_ms: 200,
     targets: Targets::Own(|_, seed| {
         let targets = [Target::Leader, Target::Leader, Target::Follower];
         deck::for_variants(seed, "hold", Packets::ALL, &targets)
     }),
+    overlap: Overlap {
+        occupies: None,
+        stops_servers: false,
+        in_random_plans: true,
+    },
     traits: |_| servers_survive(FaultColor::Amber),
     create: |_| Box::new(Hold::default()),
-};
-
-pub(super) const OVERLAP: Overlap = Overlap {
-    occupies: None,
-    stops_servers: false,
-    in_random_plans: true,
 };
 
 named! {
@@ -57,7 +57,7 @@ named! {
 }
 
 #[derive(Default)]
-pub struct Hold(Impaired);
+pub(crate) struct Hold(Impaired);
 
 impl Hold {
     fn packets(&self, ctx: &Context) -> Result<u64> {
@@ -73,11 +73,12 @@ impl Hold {
 
 #[async_trait]
 impl Nemesis for Hold {
-    fn kind(&self) -> Kind {
-        Kind::Hold
-    }
-
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
+    fn select_target(
+        &self,
+        fault: &ScheduledFault,
+        view: &View,
+        stream: &mut Stream,
+    ) -> Result<FaultTarget> {
         let (target_nodes, nodes) = (fault.target.resolve(view, stream)?, view.nodes());
         let mut held = if target_nodes == nodes {
             links::all(&nodes)

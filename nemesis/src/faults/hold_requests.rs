@@ -3,9 +3,9 @@
 //!
 //! Proof: the switch counts the bytes that it holds. After healing, it counts those that the receiver has acknowledged.
 
-use crate::links::Link;
-use crate::partition::network;
-use crate::{Context, Effect, Error, FaultTarget, Kind, Nemesis, Result, proof_from, until};
+use crate::cluster::links::Link;
+use crate::faults::partition::network;
+use crate::{Context, Effect, Error, FaultTarget, Nemesis, Result, proof_from, until};
 use async_trait::async_trait;
 use serde_json::json;
 use std::time::Duration;
@@ -28,10 +28,6 @@ pub(crate) struct HoldRequests {
 
 #[async_trait]
 impl Nemesis for HoldRequests {
-    fn kind(&self) -> Kind {
-        Kind::Hold
-    }
-
     fn limit(&self) -> Duration {
         2 * self.timeout.max(DELIVERY_TIMEOUT)
     }

@@ -6,27 +6,32 @@
 //! Proof: no server runs on the node, and it is not a member. After healing it is a member and has caught up.
 
 use crate::cluster::rejoin::{self, AbsentServer};
-use crate::definition::{Definition, Frequency, Lifetime, Need, Targets};
+use crate::planning::deck;
+use crate::planning::definition::{Definition, Frequency, Lifetime, Need, Targets};
 use crate::planning::overlap::{Overlap, Resource};
-use crate::{Context, Effect, Error, FaultTarget, Kind, Nemesis, Result, Target, deck};
+use crate::{Context, Effect, Error, FaultTarget, Nemesis, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::{FaultColor, FaultTraits};
 use std::time::Duration;
 use testbed::NodeId;
 
-pub static DEFINITION: Definition = Definition {
-    name: "join",
+pub(super) static DEFINITION: Definition = Definition {
     description: "the cluster forms without its last server, which joins under load",
-    least_nodes: 3,
+    min_nodes: 3,
     needs: &[Need::LateJoin],
     // The schedule inserts this fault separately.
-    rhythm: Frequency::Rounds(0),
-    lasts: Lifetime::AsDrawn,
+    frequency: Frequency::Rounds(0),
+    lifetime: Lifetime::AsDrawn,
     overhead_ms: 2_000,
     targets: Targets::Own(|schedule, _| {
         let last = Target::Node(NodeId::numbered(schedule.nodes));
         deck::from_fn(move |_| (None, last.clone()))
     }),
+    overlap: Overlap {
+        occupies: Some(Resource::Server),
+        stops_servers: false,
+        in_random_plans: false,
+    },
     traits: |_| FaultTraits {
         color: FaultColor::Green,
         keeps_away: true,
@@ -36,12 +41,6 @@ pub static DEFINITION: Definition = Definition {
     create: |_| Box::new(Join::default()),
 };
 
-pub(super) const OVERLAP: Overlap = Overlap {
-    occupies: Some(Resource::Server),
-    stops_servers: false,
-    in_random_plans: false,
-};
-
 #[derive(Default)]
 struct Join {
     absent: Option<AbsentServer>,
@@ -49,10 +48,6 @@ struct Join {
 
 #[async_trait]
 impl Nemesis for Join {
-    fn kind(&self) -> Kind {
-        Kind::Join
-    }
-
     fn limit(&self) -> Duration {
         rejoin::LIMIT.0
     }

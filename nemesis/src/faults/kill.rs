@@ -3,22 +3,21 @@
 //! Proof: no process with the server's pid and start time exists. After healing, a new process runs and responds.
 
 use crate::cluster::servers::{STATE_TIMEOUT, Servers, await_response};
-use crate::definition::{Definition, Frequency, Lifetime, Targets, servers_may_exit};
+use crate::planning::definition::{Definition, Frequency, Lifetime, Targets, servers_may_exit};
 use crate::planning::overlap::{Overlap, Resource};
-use crate::{Context, Effect, Error, FaultTarget, Kind, Nemesis, Result, Target};
+use crate::{Context, Effect, Error, FaultTarget, Nemesis, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use futures::future::try_join_all;
 use serde_json::{Map, json};
 use testbed::{Process, ProcessState, Signal};
 
-pub static DEFINITION: Definition = Definition {
-    name: "kill",
+pub(super) static DEFINITION: Definition = Definition {
     description: "servers are killed (SIGKILL) and restarted",
-    least_nodes: 1,
+    min_nodes: 1,
     needs: &[],
-    rhythm: Frequency::Rounds(2),
-    lasts: Lifetime::AsDrawn,
+    frequency: Frequency::Rounds(2),
+    lifetime: Lifetime::AsDrawn,
     overhead_ms: 200,
     targets: Targets::Any(&[
         Target::Leader,
@@ -29,31 +28,26 @@ pub static DEFINITION: Definition = Definition {
         Target::Majority,
         Target::All,
     ]),
+    overlap: Overlap {
+        occupies: Some(Resource::Server),
+        stops_servers: true,
+        in_random_plans: true,
+    },
     traits: |fault| match fault.target.helper() {
-        Some(_) => crate::definition::servers_survive(FaultColor::Red),
+        Some(_) => crate::planning::definition::servers_survive(FaultColor::Red),
         None => servers_may_exit(FaultColor::Red),
     },
     create: |_| Box::new(Kill::default()),
 };
 
-pub(super) const OVERLAP: Overlap = Overlap {
-    occupies: Some(Resource::Server),
-    stops_servers: true,
-    in_random_plans: true,
-};
-
 #[derive(Default)]
-pub struct Kill {
+pub(crate) struct Kill {
     /// Recorded before any signal is sent, and cleared once the new servers are running.
     pub(crate) killed: Servers,
 }
 
 #[async_trait]
 impl Nemesis for Kill {
-    fn kind(&self) -> Kind {
-        Kind::Kill
-    }
-
     async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
         self.killed = Servers::on_nodes(ctx, &target.nodes)?;
         let at = self

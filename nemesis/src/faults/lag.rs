@@ -25,15 +25,16 @@ pub(crate) use witness::Witness;
 pub use witness::stranded_line;
 
 use crate::cluster::catch_up::{self, Goal, highest_index};
+use crate::cluster::links;
 use crate::cluster::rejoin::AbsentServer;
 use crate::cluster::snapshots::SnapshotCounter;
-use crate::definition::{Definition, Frequency, Lifetime, Need, Targets};
-use crate::kill::Kill;
-use crate::partition::{self, Partition};
+use crate::faults::kill::Kill;
+use crate::faults::partition::{self, Partition};
+use crate::planning::definition::{Definition, Frequency, Lifetime, Need, Targets};
 use crate::planning::overlap::Overlap;
 use crate::{
-    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
-    links, proof_from,
+    Context, Effect, Error, FaultTarget, Nemesis, Result, ScheduledFault, Stream, Target, View,
+    proof_from,
 };
 use async_trait::async_trait;
 use checker::history::faults::{FaultColor, FaultTraits};
@@ -61,32 +62,30 @@ const MIN_FILLER_BYTES: u64 = 512 << 10;
 /// How long a follower that has caught up may take to report its snapshot. Counters are cached for up to a second.
 const REPORT_DELAY: Duration = Duration::from_millis(1_500);
 
-pub static DEFINITION: Definition = Definition {
-    name: "lag",
+pub(super) static DEFINITION: Definition = Definition {
     description: "a follower is isolated until the leader's log is compacted past it, so that it needs a snapshot",
-    least_nodes: 3,
+    min_nodes: 3,
     needs: &[Need::Links, Need::CompactedLog],
-    rhythm: Frequency::Every(30_000),
-    lasts: Lifetime::UntilEffective(3_500),
+    frequency: Frequency::Every(30_000),
+    lifetime: Lifetime::UntilEffective(3_500),
     overhead_ms: 1_500,
     targets: Targets::Always(Target::Follower),
+    overlap: Overlap {
+        occupies: None,
+        stops_servers: false,
+        in_random_plans: false,
+    },
     traits: |_| FaultTraits {
         color: FaultColor::Sky,
         keeps_away: true,
-        forces_image: true,
+        forces_snapshot: true,
         ..FaultTraits::default()
     },
     create: |_| Box::new(Lag::default()),
 };
 
-pub(super) const OVERLAP: Overlap = Overlap {
-    occupies: None,
-    stops_servers: false,
-    in_random_plans: false,
-};
-
 #[derive(Default)]
-pub struct Lag {
+pub(crate) struct Lag {
     partition: Partition,
     kill: Kill,
     /// Set once the follower should need a snapshot.
@@ -143,10 +142,6 @@ fn is_indexed(ctx: &Context) -> bool {
 
 #[async_trait]
 impl Nemesis for Lag {
-    fn kind(&self) -> Kind {
-        Kind::Lag
-    }
-
     fn limit(&self) -> Duration {
         // The last attempt waits for the compaction and for the follower.
         BLIND_ATTEMPTS.1
@@ -159,7 +154,12 @@ impl Nemesis for Lag {
         3
     }
 
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
+    fn select_target(
+        &self,
+        fault: &ScheduledFault,
+        view: &View,
+        stream: &mut Stream,
+    ) -> Result<FaultTarget> {
         let mut nodes = fault.target.resolve(view, stream)?;
         nodes.truncate(1);
         let cuts = links::isolate(&nodes, &view.nodes());
@@ -306,7 +306,7 @@ impl Lag {
         }
         // The server may not respond before it has its snapshot, so the catch-up includes that wait.
         for killed in self.kill.killed.iter() {
-            crate::kill::restart(ctx, killed).await?;
+            crate::faults::kill::restart(ctx, killed).await?;
         }
         self.kill.killed.clear();
         Ok(Effect::nothing(ctx))

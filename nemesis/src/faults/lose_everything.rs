@@ -5,13 +5,16 @@
 //! the archive or the backup lacked are lost. The checks allow for that, using the archive's reported lag or the
 //! backup's start time. A restore from the bucket may lose only what `durability` declares.
 
-use crate::archive::await_archive_lag;
-use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_may_exit};
-use crate::kill::Kill;
+use crate::cluster::servers;
+use crate::faults::archive::await_archive_lag;
+use crate::faults::kill::Kill;
+use crate::planning::definition::{
+    Definition, Frequency, Lifetime, Need, Targets, servers_may_exit,
+};
 use crate::planning::overlap::{Overlap, Resource};
 use crate::{
-    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
-    cluster::servers, proof_from,
+    Context, Effect, Error, FaultTarget, Nemesis, Result, ScheduledFault, Stream, Target, View,
+    proof_from,
 };
 use async_trait::async_trait;
 use checker::history::faults::{FaultColor, FaultTraits};
@@ -28,26 +31,27 @@ use testbed::NodeId;
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(90);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-pub static DEFINITION: Definition = Definition {
-    name: "lose-everything",
+/// The variant in the records of a `lose-everything` after which the store restores itself.
+pub const FROM_BUCKET: &str = "from-bucket";
+
+pub(super) static DEFINITION: Definition = Definition {
     description: "all servers are killed and their data is deleted; they are restored from the archive or a backup",
-    least_nodes: 1,
+    min_nodes: 1,
     needs: &[Need::Archive],
-    rhythm: Frequency::Rounds(1),
-    lasts: Lifetime::AsDrawn,
+    frequency: Frequency::Rounds(1),
+    lifetime: Lifetime::AsDrawn,
     overhead_ms: 1_500,
     targets: Targets::Always(Target::All),
+    overlap: Overlap {
+        occupies: Some(Resource::Server),
+        stops_servers: false,
+        in_random_plans: false,
+    },
     traits: |_| FaultTraits {
-        takes_back: true,
+        rolls_back: true,
         ..servers_may_exit(FaultColor::Ink)
     },
     create: |_| Box::new(LoseEverything::default()),
-};
-
-pub(super) const OVERLAP: Overlap = Overlap {
-    occupies: Some(Resource::Server),
-    stops_servers: false,
-    in_random_plans: false,
 };
 
 /// Returns whether the servers must get their data from a backup or an archive before they start again.
@@ -56,7 +60,7 @@ pub(crate) fn needs_restore(ctx: &Context) -> bool {
 }
 
 #[derive(Default)]
-pub struct LoseEverything {
+pub(crate) struct LoseEverything {
     kill: Kill,
     /// Nodes whose data has been deleted and not restored yet.
     lost: Vec<NodeId>,
@@ -105,10 +109,6 @@ impl LoseEverything {
 
 #[async_trait]
 impl Nemesis for LoseEverything {
-    fn kind(&self) -> Kind {
-        Kind::LoseEverything
-    }
-
     /// Returns a long timeout, because a restore is slow.
     fn limit(&self) -> Duration {
         Duration::from_secs(180)
@@ -118,7 +118,12 @@ impl Nemesis for LoseEverything {
         3
     }
 
-    fn aim(&self, _fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
+    fn select_target(
+        &self,
+        _fault: &ScheduledFault,
+        view: &View,
+        stream: &mut Stream,
+    ) -> Result<FaultTarget> {
         Ok(servers::target_nodes(
             Target::All.resolve(view, stream)?,
             view,

@@ -3,10 +3,12 @@
 //! Proof: the store reports that the task is done. Another fault may interrupt it, so it is retried. There is nothing
 //! to undo. A scenario starts its tasks through `task` instead.
 
-use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_survive};
+use crate::planning::definition::{
+    Definition, Frequency, Lifetime, Need, Targets, servers_survive,
+};
 use crate::planning::overlap::Overlap;
 use crate::{
-    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
+    Context, Effect, Error, FaultTarget, Nemesis, Result, ScheduledFault, Stream, Target, View,
     proof_from,
 };
 use async_trait::async_trait;
@@ -19,16 +21,20 @@ use tokio::time::{Instant, sleep};
 pub(super) const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-pub static DEFINITION: Definition = Definition {
-    name: "maintenance",
+pub(super) static DEFINITION: Definition = Definition {
     description: "a maintenance task of the store runs under load: compaction, defragmentation, backup",
-    least_nodes: 1,
+    min_nodes: 1,
     needs: &[Need::Maintenance],
-    rhythm: Frequency::Rounds(1),
-    lasts: Lifetime::AsDrawn,
+    frequency: Frequency::Rounds(1),
+    lifetime: Lifetime::AsDrawn,
     overhead_ms: 300,
     // The task determines which servers it runs on.
     targets: Targets::Always(Target::All),
+    overlap: Overlap {
+        occupies: None,
+        stops_servers: false,
+        in_random_plans: false,
+    },
     traits: |_| servers_survive(FaultColor::Green),
     create: |fault| {
         Box::new(Maintenance {
@@ -37,27 +43,22 @@ pub static DEFINITION: Definition = Definition {
     },
 };
 
-pub(super) const OVERLAP: Overlap = Overlap {
-    occupies: None,
-    stops_servers: false,
-    in_random_plans: false,
-};
-
-pub struct Maintenance {
+pub(crate) struct Maintenance {
     task: Option<String>,
 }
 
 #[async_trait]
 impl Nemesis for Maintenance {
-    fn kind(&self) -> Kind {
-        Kind::Maintenance
-    }
-
     fn limit(&self) -> Duration {
         RETRY_TIMEOUT * 4
     }
 
-    fn aim(&self, _fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
+    fn select_target(
+        &self,
+        _fault: &ScheduledFault,
+        view: &View,
+        stream: &mut Stream,
+    ) -> Result<FaultTarget> {
         Ok(FaultTarget::for_serving_nodes(view.nodes(), view).seeded(stream))
     }
 

@@ -8,17 +8,17 @@
 //! it needed a snapshot it has counted a full one.
 
 use crate::cluster::rejoin::{self, AbsentServer, WAIT_TIMEOUT};
-use crate::deck::{self, Deck, Draw};
-use crate::definition::{Definition, Frequency, Lifetime, Need, Targets};
+use crate::cluster::servers;
 use crate::faults::stop::crash_at_stop;
-use crate::internal::Breach;
 use crate::names::named;
-use crate::plan::Variant;
+use crate::planning::deck::{self, Deck, Draw};
+use crate::planning::definition::{Definition, Frequency, Lifetime, Need, Targets};
 use crate::planning::overlap::{Overlap, Resource};
-use crate::schedule::Schedule;
+use crate::planning::plan::Variant;
+use crate::planning::schedule::Schedule;
 use crate::{
-    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
-    cluster::servers,
+    Breach, Context, Effect, Error, FaultTarget, Nemesis, Result, ScheduledFault, Stream, Target,
+    View,
 };
 use async_trait::async_trait;
 use checker::history::faults::{FaultColor, FaultTraits};
@@ -29,15 +29,19 @@ use testbed::NodeId;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-pub static DEFINITION: Definition = Definition {
-    name: "members",
+pub(super) static DEFINITION: Definition = Definition {
     description: "a server is removed from the cluster and added again, with or without its data",
-    least_nodes: 3,
+    min_nodes: 3,
     needs: &[Need::Members],
-    rhythm: Frequency::Rounds(1),
-    lasts: Lifetime::AsDrawn,
+    frequency: Frequency::Rounds(1),
+    lifetime: Lifetime::AsDrawn,
     overhead_ms: 2_000,
     targets: Targets::Own(create_deck),
+    overlap: Overlap {
+        occupies: Some(Resource::Server),
+        stops_servers: false,
+        in_random_plans: false,
+    },
     traits: |fault| FaultTraits {
         color: FaultColor::Green,
         keeps_away: true,
@@ -45,12 +49,6 @@ pub static DEFINITION: Definition = Definition {
         ..FaultTraits::default()
     },
     create: |fault| Box::new(Members::new(fault.variant_as().unwrap_or_default())),
-};
-
-pub(super) const OVERLAP: Overlap = Overlap {
-    occupies: Some(Resource::Server),
-    stops_servers: false,
-    in_random_plans: false,
 };
 
 named! {
@@ -65,7 +63,7 @@ named! {
     }
 }
 
-pub struct Members {
+pub(crate) struct Members {
     change: Change,
     /// Set from just before the server's removal until it has rejoined.
     absent: Option<AbsentServer>,
@@ -108,10 +106,6 @@ impl Members {
 
 #[async_trait]
 impl Nemesis for Members {
-    fn kind(&self) -> Kind {
-        Kind::Members
-    }
-
     fn limit(&self) -> Duration {
         rejoin::LIMIT.0
     }
@@ -120,7 +114,12 @@ impl Nemesis for Members {
         rejoin::LIMIT.1
     }
 
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
+    fn select_target(
+        &self,
+        fault: &ScheduledFault,
+        view: &View,
+        stream: &mut Stream,
+    ) -> Result<FaultTarget> {
         let mut nodes = fault.target.resolve(view, stream)?;
         nodes.truncate(1);
         Ok(servers::target_nodes(nodes, view))

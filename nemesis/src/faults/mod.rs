@@ -1,95 +1,73 @@
-//! The faults, one per file, and the list of their kinds.
+//! The faults, one per file.
 //!
-//! Each file declares a `DEFINITION` and an `OVERLAP`, and implements [`Nemesis`](crate::Nemesis). [`pause`] is a short
+//! Each file declares a `DEFINITION` and implements [`Nemesis`](crate::Nemesis). [`pause`] is a short
 //! example, and `docs/extending.md` shows how to add one.
 
-pub mod archive;
-pub mod client_clock;
-pub mod clock;
-pub mod corrupt;
-pub mod disk_error;
-pub mod disk_full;
-pub mod disk_hang;
-pub mod disk_slow;
+pub(crate) mod archive;
+pub(crate) mod client_clock;
+pub(crate) mod clock;
+pub(crate) mod corrupt;
+pub(crate) mod disk_error;
+pub(crate) mod disk_full;
+pub(crate) mod disk_hang;
+pub(crate) mod disk_slow;
 pub(crate) mod disks;
 pub(crate) mod helper;
-pub mod hold;
+pub(crate) mod hold;
 pub(crate) mod hold_requests;
 mod join;
-pub mod kill;
-pub mod lag;
-pub mod lose_everything;
-pub mod maintenance;
-pub mod members;
-pub mod partition;
-pub mod pause;
-pub mod power_loss;
-pub mod reboot;
-pub mod slow_link;
-pub mod starve;
+pub(crate) mod kill;
+pub(crate) mod lag;
+pub(crate) mod lose_everything;
+pub(crate) mod maintenance;
+pub(crate) mod members;
+pub(crate) mod partition;
+pub(crate) mod pause;
+pub(crate) mod power_loss;
+pub(crate) mod reboot;
+pub(crate) mod request_error;
+pub(crate) mod slow_link;
+pub(crate) mod starve;
 pub(crate) mod stop;
 pub(crate) mod takeover;
 pub(crate) mod task;
-pub mod transfer;
-pub mod upgrade;
+pub(crate) mod transfer;
+pub(crate) mod upgrade;
 mod wipe;
 
-use crate::definition::Definition;
-use crate::planning::overlap::Overlap;
-use serde::{Deserialize, Serialize};
+use crate::Kind;
+use crate::planning::definition::Definition;
 
-macro_rules! kinds {
-    ($($kind:ident in $file:ident),+ $(,)?) => {
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-        #[serde(rename_all = "kebab-case")]
-        pub enum Kind {
-            $($kind),+
-        }
-
-        impl Kind {
-            pub const ALL: [Kind; [$(Kind::$kind),+].len()] = [$(Kind::$kind),+];
-
-            /// Returns the definition from the fault's module.
-            pub fn definition(self) -> &'static Definition {
-                match self {
-                    $(Kind::$kind => &$file::DEFINITION),+
-                }
-            }
-
-            /// Returns the rules for overlapping this fault with others.
-            pub(crate) fn overlap(self) -> Overlap {
-                match self {
-                    $(Kind::$kind => $file::OVERLAP),+
-                }
-            }
-        }
-    };
-}
-
-// Plans are generated in this order. Add new kinds at the end, so that each seed keeps its plan.
-kinds! {
-    Kill in kill,
-    Pause in pause,
-    Partition in partition,
-    Lag in lag,
-    PowerLoss in power_loss,
-    Transfer in transfer,
-    Members in members,
-    Reboot in reboot,
-    SlowLink in slow_link,
-    Starve in starve,
-    Clock in clock,
-    DiskFull in disk_full,
-    DiskError in disk_error,
-    DiskSlow in disk_slow,
-    Corrupt in corrupt,
-    LoseEverything in lose_everything,
-    Archive in archive,
-    Upgrade in upgrade,
-    Hold in hold,
-    DiskHang in disk_hang,
-    Maintenance in maintenance,
-    ClientClock in client_clock,
-    Wipe in wipe,
-    Join in join,
+/// Returns the definition of a kind of fault. Exits have none, and neither a plan nor a scenario can name them.
+pub(crate) fn definition(kind: Kind) -> &'static Definition {
+    match kind {
+        Kind::Kill => &kill::DEFINITION,
+        Kind::Pause => &pause::DEFINITION,
+        Kind::Partition => &partition::DEFINITION,
+        Kind::Lag => &lag::DEFINITION,
+        Kind::PowerLoss => &power_loss::DEFINITION,
+        Kind::Transfer => &transfer::DEFINITION,
+        Kind::Members => &members::DEFINITION,
+        Kind::Reboot => &reboot::DEFINITION,
+        Kind::SlowLink => &slow_link::DEFINITION,
+        Kind::Starve => &starve::DEFINITION,
+        Kind::Clock => &clock::DEFINITION,
+        Kind::DiskFull => &disk_full::DEFINITION,
+        Kind::DiskError => &disk_error::DEFINITION,
+        Kind::DiskSlow => &disk_slow::DEFINITION,
+        Kind::Corrupt => &corrupt::DEFINITION,
+        Kind::LoseEverything => &lose_everything::DEFINITION,
+        Kind::Archive => &archive::DEFINITION,
+        Kind::Upgrade => &upgrade::DEFINITION,
+        Kind::Hold => &hold::DEFINITION,
+        Kind::DiskHang => &disk_hang::DEFINITION,
+        Kind::Maintenance => &maintenance::DEFINITION,
+        Kind::ClientClock => &client_clock::DEFINITION,
+        Kind::Wipe => &wipe::DEFINITION,
+        Kind::Join => &join::DEFINITION,
+        Kind::Stop => &stop::DEFINITION,
+        Kind::Takeover => &takeover::DEFINITION,
+        Kind::RequestError => &request_error::DEFINITION,
+        Kind::UnexpectedExit | Kind::HostLost => unreachable!("`{kind}` is never injected"),
+    }
 }

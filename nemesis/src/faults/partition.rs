@@ -4,16 +4,19 @@
 //! Proof: probes are lost on every blocked link and arrive on every other one, and the blocked links count dropped
 //! packets. After healing, probes arrive on all links.
 
+use crate::cluster::impact;
 use crate::cluster::impairments::{Impaired, Impairment};
-use crate::deck::{self, Deck, Draw};
-use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_survive};
-use crate::links::{self, Link, Shape};
-use crate::plan::Variant;
+use crate::cluster::links::{self, Link, Shape};
+use crate::planning::deck::{self, Deck, Draw};
+use crate::planning::definition::{
+    Definition, Frequency, Lifetime, Need, Targets, servers_survive,
+};
 use crate::planning::overlap::Overlap;
-use crate::schedule::Schedule;
+use crate::planning::plan::Variant;
+use crate::planning::schedule::Schedule;
 use crate::{
-    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
-    cluster::impact, proof_from,
+    Context, Effect, Error, FaultTarget, Nemesis, Result, ScheduledFault, Stream, Target, View,
+    proof_from,
 };
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
@@ -30,35 +33,34 @@ const ARRIVAL_TIMEOUT: Duration = Duration::from_millis(1000);
 /// Maximum time for all healed links to pass a probe.
 const HEAL_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub static DEFINITION: Definition = Definition {
-    name: "partition",
+pub(super) static DEFINITION: Definition = Definition {
     description: "nodes cannot reach each other: one, halves, ring, bridge, one-way",
-    least_nodes: 2,
+    min_nodes: 2,
     needs: &[Need::Links],
-    rhythm: Frequency::Rounds(2),
-    lasts: Lifetime::AsDrawn,
+    frequency: Frequency::Rounds(2),
+    lifetime: Lifetime::AsDrawn,
     overhead_ms: 200,
     targets: Targets::Own(create_deck),
+    overlap: Overlap {
+        occupies: None,
+        stops_servers: false,
+        in_random_plans: true,
+    },
     traits: |_| servers_survive(FaultColor::Amber),
     create: |_| Box::new(Partition::default()),
 };
 
-pub(super) const OVERLAP: Overlap = Overlap {
-    occupies: None,
-    stops_servers: false,
-    in_random_plans: true,
-};
-
 #[derive(Default)]
-pub struct Partition(Impaired);
+pub(crate) struct Partition(Impaired);
 
 #[async_trait]
 impl Nemesis for Partition {
-    fn kind(&self) -> Kind {
-        Kind::Partition
-    }
-
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
+    fn select_target(
+        &self,
+        fault: &ScheduledFault,
+        view: &View,
+        stream: &mut Stream,
+    ) -> Result<FaultTarget> {
         let nodes = view.nodes();
         let mut target_nodes = fault.target.resolve(view, stream)?;
         let mut direction = None;
@@ -163,7 +165,7 @@ fn create_deck(schedule: &Schedule, seed: u64) -> Box<dyn Draw> {
 pub(crate) fn with_peers(
     mut links: Vec<Link>,
     target_nodes: &[NodeId],
-    fault: &PlannedFault,
+    fault: &ScheduledFault,
     view: &View,
     stream: &mut Stream,
 ) -> Result<Vec<Link>> {
@@ -210,7 +212,7 @@ pub(crate) fn target_links(
         cuts,
         shape,
         links: Vec::new(),
-        heir: None,
+        successor: None,
     }
 }
 

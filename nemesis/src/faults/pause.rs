@@ -3,22 +3,19 @@
 //! Proof: the kernel reports that the process is stopped, and after healing that it is running.
 
 use crate::cluster::servers::{self, Servers};
-use crate::definition::{Definition, Frequency, Lifetime, Targets, servers_survive};
+use crate::planning::definition::{Definition, Frequency, Lifetime, Targets, servers_survive};
 use crate::planning::overlap::{Overlap, Resource};
-use crate::{
-    Context, Effect, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
-};
+use crate::{Context, Effect, FaultTarget, Nemesis, Result, ScheduledFault, Stream, Target, View};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use testbed::{ProcessState, Signal};
 
-pub static DEFINITION: Definition = Definition {
-    name: "pause",
+pub(super) static DEFINITION: Definition = Definition {
     description: "servers are suspended (SIGSTOP) and resumed later (SIGCONT)",
-    least_nodes: 1,
+    min_nodes: 1,
     needs: &[],
-    rhythm: Frequency::Rounds(1),
-    lasts: Lifetime::AsDrawn,
+    frequency: Frequency::Rounds(1),
+    lifetime: Lifetime::AsDrawn,
     overhead_ms: 200,
     targets: Targets::Any(&[
         Target::Leader,
@@ -27,29 +24,29 @@ pub static DEFINITION: Definition = Definition {
         Target::Minority,
         Target::Majority,
     ]),
+    overlap: Overlap {
+        occupies: Some(Resource::Server),
+        stops_servers: true,
+        in_random_plans: true,
+    },
     traits: |_| servers_survive(FaultColor::Pink),
     create: |_| Box::new(Pause::default()),
 };
 
-pub(super) const OVERLAP: Overlap = Overlap {
-    occupies: Some(Resource::Server),
-    stops_servers: true,
-    in_random_plans: true,
-};
-
 #[derive(Default)]
-pub struct Pause {
+pub(crate) struct Pause {
     /// Recorded before any signal is sent.
     stopped: Servers,
 }
 
 #[async_trait]
 impl Nemesis for Pause {
-    fn kind(&self) -> Kind {
-        Kind::Pause
-    }
-
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
+    fn select_target(
+        &self,
+        fault: &ScheduledFault,
+        view: &View,
+        stream: &mut Stream,
+    ) -> Result<FaultTarget> {
         Ok(servers::target_nodes(
             fault.target.resolve(view, stream)?,
             view,

@@ -7,13 +7,16 @@
 //! Proof: each process has exited, with the bytes and name operations that its disk lost. `disks::usage` checks that
 //! the disks hold the store's data at all.
 
-use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_may_exit};
-use crate::kill::{self, Kill};
+use crate::cluster::servers;
+use crate::faults::disks;
+use crate::faults::kill::{self, Kill};
 use crate::names::named;
+use crate::planning::definition::{
+    Definition, Frequency, Lifetime, Need, Targets, servers_may_exit,
+};
 use crate::planning::overlap::{Overlap, Resource};
 use crate::{
-    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
-    cluster::servers, faults::disks,
+    Context, Effect, Error, FaultTarget, Nemesis, Result, ScheduledFault, Stream, Target, View,
 };
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
@@ -29,32 +32,30 @@ const MAX_LISTED_OPERATIONS: usize = 50;
 /// Maximum number of unsynced files of one disk that the proof lists.
 const MAX_LISTED_FILES: usize = 20;
 
-pub static DEFINITION: Definition = Definition {
-    name: "power-loss",
+pub(super) static DEFINITION: Definition = Definition {
     description: "servers are killed and lose their unsynced data: all servers, unless a schedule names some",
-    least_nodes: 1,
+    min_nodes: 1,
     needs: &[Need::UnsyncedLoss],
-    rhythm: Frequency::Rounds(1),
-    lasts: Lifetime::AsDrawn,
+    frequency: Frequency::Rounds(1),
+    lifetime: Lifetime::AsDrawn,
     overhead_ms: 200,
     targets: Targets::Always(Target::All),
+    overlap: Overlap {
+        occupies: Some(Resource::Server),
+        stops_servers: true,
+        in_random_plans: true,
+    },
     traits: |_| servers_may_exit(FaultColor::Ink),
     create: |fault| {
         Box::new(PowerLoss {
             tear: fault.variant_as().map(|survivors: Survivors| TornWrite {
                 seed: 0,
-                piece: fault.details.piece.unwrap_or(SECTOR),
+                piece: fault.details.sector_bytes.unwrap_or(SECTOR),
                 reorders: survivors == Survivors::Reordered,
             }),
             ..PowerLoss::default()
         })
     },
-};
-
-pub(super) const OVERLAP: Overlap = Overlap {
-    occupies: Some(Resource::Server),
-    stops_servers: true,
-    in_random_plans: true,
 };
 
 named! {
@@ -68,7 +69,7 @@ named! {
 }
 
 #[derive(Default)]
-pub struct PowerLoss {
+pub(crate) struct PowerLoss {
     kill: Kill,
     tear: Option<TornWrite>,
     /// Nodes that are marked as without power.
@@ -79,11 +80,12 @@ pub struct PowerLoss {
 
 #[async_trait]
 impl Nemesis for PowerLoss {
-    fn kind(&self) -> Kind {
-        Kind::PowerLoss
-    }
-
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
+    fn select_target(
+        &self,
+        fault: &ScheduledFault,
+        view: &View,
+        stream: &mut Stream,
+    ) -> Result<FaultTarget> {
         let mut target = servers::target_nodes(fault.target.resolve(view, stream)?, view);
         if self.tear.is_some() {
             target = target.seeded(stream);

@@ -6,9 +6,11 @@
 //! Proof: the machine stops responding. After healing it has a new boot id, and its server responds.
 
 use crate::cluster::servers::await_response;
-use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_may_exit};
+use crate::planning::definition::{
+    Definition, Frequency, Lifetime, Need, Targets, servers_may_exit,
+};
 use crate::planning::overlap::{Overlap, Resource};
-use crate::{Context, Effect, Error, FaultTarget, Kind, Nemesis, Result, Target};
+use crate::{Context, Effect, Error, FaultTarget, Nemesis, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use futures::future::try_join_all;
@@ -24,13 +26,12 @@ const MARGIN: Duration = Duration::from_secs(60);
 /// Interval between two polls of a machine that is still down.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-pub static DEFINITION: Definition = Definition {
-    name: "reboot",
+pub(super) static DEFINITION: Definition = Definition {
     description: "machines are rebooted by a hard reset (ssh and vagrant only)",
-    least_nodes: 1,
+    min_nodes: 1,
     needs: &[Need::Machines],
-    rhythm: Frequency::Rounds(1),
-    lasts: Lifetime::AsDrawn,
+    frequency: Frequency::Rounds(1),
+    lifetime: Lifetime::AsDrawn,
     overhead_ms: 200,
     targets: Targets::Any(&[
         Target::Leader,
@@ -38,18 +39,17 @@ pub static DEFINITION: Definition = Definition {
         Target::Minority,
         Target::All,
     ]),
+    overlap: Overlap {
+        occupies: Some(Resource::Server),
+        stops_servers: false,
+        in_random_plans: false,
+    },
     traits: |_| servers_may_exit(FaultColor::Ink),
     create: |_| Box::new(Reboot::default()),
 };
 
-pub(super) const OVERLAP: Overlap = Overlap {
-    occupies: Some(Resource::Server),
-    stops_servers: false,
-    in_random_plans: false,
-};
-
 #[derive(Default)]
-pub struct Reboot {
+pub(crate) struct Reboot {
     /// Recorded before any reboot, and cleared once the new servers are running.
     machines: Vec<Machine>,
 }
@@ -62,10 +62,6 @@ struct Machine {
 
 #[async_trait]
 impl Nemesis for Reboot {
-    fn kind(&self) -> Kind {
-        Kind::Reboot
-    }
-
     fn limit(&self) -> Duration {
         // Longer than the wait for a machine, so that the error can name the one that did not return.
         BOOT_TIMEOUT + MARGIN

@@ -5,14 +5,16 @@
 //! After healing, probes arrive quickly again.
 
 use crate::cluster::impairments::{Impaired, Impairment};
-use crate::deck::{self};
-use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_survive};
-use crate::links::{self, Link};
+use crate::cluster::links::{self, Link};
+use crate::faults::partition::{network, reopen, with_peers};
 use crate::names::named;
-use crate::partition::{network, reopen, with_peers};
+use crate::planning::deck::{self};
+use crate::planning::definition::{
+    Definition, Frequency, Lifetime, Need, Targets, servers_survive,
+};
 use crate::planning::overlap::Overlap;
 use crate::{
-    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
+    Context, Effect, Error, FaultTarget, Nemesis, Result, ScheduledFault, Stream, Target, View,
     proof_from,
 };
 use async_trait::async_trait;
@@ -31,26 +33,24 @@ const SINGLE_PROBE_TIMEOUT: Duration = Duration::from_millis(40);
 /// attempts.
 const PROBES: usize = 60;
 
-pub static DEFINITION: Definition = Definition {
-    name: "slow-link",
+pub(super) static DEFINITION: Definition = Definition {
     description: "packets to and from a node are delayed, lost or duplicated (netns, ssh and vagrant)",
-    least_nodes: 2,
+    min_nodes: 2,
     needs: &[Need::ShapedLinks],
-    rhythm: Frequency::Rounds(1),
-    lasts: Lifetime::AsDrawn,
+    frequency: Frequency::Rounds(1),
+    lifetime: Lifetime::AsDrawn,
     overhead_ms: 500,
     targets: Targets::Own(|_, seed| {
         let targets = [Target::Leader, Target::Leader, Target::Follower];
         deck::for_variants(seed, "slow-link", Quality::ALL, &targets)
     }),
+    overlap: Overlap {
+        occupies: None,
+        stops_servers: false,
+        in_random_plans: true,
+    },
     traits: |_| servers_survive(FaultColor::Amber),
     create: |fault| Box::new(SlowLink::new(fault.variant_as().unwrap_or_default())),
-};
-
-pub(super) const OVERLAP: Overlap = Overlap {
-    occupies: None,
-    stops_servers: false,
-    in_random_plans: true,
 };
 
 named! {
@@ -90,7 +90,7 @@ impl Quality {
     }
 }
 
-pub struct SlowLink {
+pub(crate) struct SlowLink {
     quality: Quality,
     links: Impaired,
 }
@@ -104,11 +104,12 @@ impl SlowLink {
 
 #[async_trait]
 impl Nemesis for SlowLink {
-    fn kind(&self) -> Kind {
-        Kind::SlowLink
-    }
-
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
+    fn select_target(
+        &self,
+        fault: &ScheduledFault,
+        view: &View,
+        stream: &mut Stream,
+    ) -> Result<FaultTarget> {
         let nodes = fault.target.resolve(view, stream)?;
         let all = view.nodes();
         let links = match self.quality {

@@ -5,9 +5,9 @@
 //! CPU time than that allows. After healing it is running.
 
 use crate::cluster::servers::Servers;
-use crate::definition::{Definition, Frequency, Lifetime, Targets, servers_survive};
+use crate::planning::definition::{Definition, Frequency, Lifetime, Targets, servers_survive};
 use crate::planning::overlap::{Overlap, Resource};
-use crate::{Context, Effect, Error, FaultTarget, Kind, Nemesis, Result, Target};
+use crate::{Context, Effect, Error, FaultTarget, Nemesis, Result, Target};
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use futures::future::try_join_all;
@@ -28,13 +28,12 @@ const VERIFY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Tolerance for CPU time. The kernel counts it in ticks, and charges each to the process that is running when it ends.
 const TICK_TOLERANCE: Duration = Duration::from_millis(50);
 
-pub static DEFINITION: Definition = Definition {
-    name: "starve",
+pub(super) static DEFINITION: Definition = Definition {
     description: "servers run for only a fifth of the time, in cycles of 50 ms",
-    least_nodes: 1,
+    min_nodes: 1,
     needs: &[],
-    rhythm: Frequency::Rounds(1),
-    lasts: Lifetime::AsDrawn,
+    frequency: Frequency::Rounds(1),
+    lifetime: Lifetime::AsDrawn,
     overhead_ms: 700,
     targets: Targets::Any(&[
         Target::Leader,
@@ -42,18 +41,17 @@ pub static DEFINITION: Definition = Definition {
         Target::Follower,
         Target::Minority,
     ]),
+    overlap: Overlap {
+        occupies: Some(Resource::Server),
+        stops_servers: false,
+        in_random_plans: true,
+    },
     traits: |_| servers_survive(FaultColor::Pink),
     create: |_| Box::new(Starve::default()),
 };
 
-pub(super) const OVERLAP: Overlap = Overlap {
-    occupies: Some(Resource::Server),
-    stops_servers: false,
-    in_random_plans: true,
-};
-
 #[derive(Default)]
-pub struct Starve {
+pub(crate) struct Starve {
     /// Recorded before the first cycle.
     starved: Servers,
     /// The tasks that send the signals. They are aborted when the fault is dropped.
@@ -67,10 +65,6 @@ type Granted = Arc<AtomicU64>;
 
 #[async_trait]
 impl Nemesis for Starve {
-    fn kind(&self) -> Kind {
-        Kind::Starve
-    }
-
     async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
         self.starved = Servers::on_nodes(ctx, &target.nodes)?;
         let mut watched = Vec::new();

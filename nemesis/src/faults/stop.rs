@@ -1,12 +1,15 @@
-//! A graceful stop, as a service manager does it: SIGTERM, and SIGKILL if that takes too long. Healing starts the servers again.
+//! The `stop` fault: stops servers as a service manager does, with SIGTERM, and SIGKILL if that takes too long. Healing starts the servers again.
 //!
 //! Proof: as for `kill`, plus the time that each server took to exit.
 
+use crate::cluster::servers::STATE_TIMEOUT;
 use crate::cluster::servers::Servers;
-use crate::internal::{Breach, BreachKind};
-use crate::kill::Kill;
-use crate::{Context, Effect, FaultTarget, Kind, Nemesis, Result, cluster::servers::STATE_TIMEOUT};
+use crate::faults::kill::Kill;
+use crate::planning::definition::{Definition, Frequency, Lifetime, Targets, servers_may_exit};
+use crate::planning::overlap::{Overlap, Resource};
+use crate::{Breach, BreachKind, Context, Effect, FaultTarget, Nemesis, Result, Target};
 use async_trait::async_trait;
+use checker::history::faults::FaultColor;
 use futures::future::try_join_all;
 use parking_lot::Mutex;
 use std::os::unix::process::ExitStatusExt;
@@ -34,6 +37,24 @@ const CRASH_SIGNALS: [(i32, &str); 6] = [
 /// A shell reports the signal that has killed its child as this plus its number.
 const SHELL_SIGNAL_BASE: i32 = 128;
 
+pub(super) static DEFINITION: Definition = Definition {
+    description: "servers are stopped (SIGTERM) and restarted",
+    min_nodes: 1,
+    needs: &[],
+    frequency: Frequency::Never,
+    lifetime: Lifetime::AsDrawn,
+    overhead_ms: 200,
+    targets: Targets::Always(Target::One),
+    overlap: Overlap {
+        occupies: Some(Resource::Server),
+        stops_servers: true,
+        in_random_plans: false,
+    },
+    traits: |_| servers_may_exit(FaultColor::Red),
+    create: |_| Box::new(GracefulStop::default()),
+};
+
+#[derive(Default)]
 pub(crate) struct GracefulStop {
     restart: Kill,
     /// The limit that the store states, unless another fault excuses it.
@@ -112,10 +133,6 @@ pub(super) fn crash_at_stop(server: &Process, since: u64) -> Option<Breach> {
 
 #[async_trait]
 impl Nemesis for GracefulStop {
-    fn kind(&self) -> Kind {
-        Kind::Kill
-    }
-
     fn limit(&self) -> Duration {
         self.restart.limit() + self.limit.unwrap_or(DEFAULT_TIMEOUT)
     }

@@ -1,25 +1,44 @@
-//! Starts a successor beside a writer that only seems dead. One of them stalls, and whatever either acknowledges must last.
+//! The `takeover` fault: starts a successor beside a writer that only seems dead. One of them stalls, and whatever either acknowledges must last.
 //!
-//! The fault is recorded as a `hold`. Proof: both processes have started, and the successor responds.
+//! Proof: both processes have started, and the successor responds.
 
 use crate::cluster::servers::{STATE_TIMEOUT, await_response};
 use crate::explore::pace::SETTLING_TIME;
+use crate::planning::definition::{Definition, Frequency, Lifetime, Targets, servers_survive};
+use crate::planning::overlap::Overlap;
 use crate::scenario::load::{Goal, LoadControl, RequestKind};
-use crate::{Context, Effect, FaultTarget, Kind, Nemesis, Result, proof_from};
+use crate::{Context, Effect, FaultTarget, Nemesis, Result, Target, proof_from};
 use async_trait::async_trait;
+use checker::history::faults::FaultColor;
 use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
 use testbed::{NodeId, Process, ProcessState, Signal};
 use tokio::time::Instant;
 
-pub(crate) const VARIANT: &str = "takeover";
 /// How long a released zombie runs, unless it exits. The SDKs retry a failed request within this time.
 const ZOMBIE_TIME: Duration = Duration::from_secs(1);
 
 /// Number of writes that a stalled predecessor gets. The other clients remain for the successor.
 const WRITES_TO_ZOMBIE: u64 = 2;
 const SEND_TIMEOUT: Duration = Duration::from_millis(300);
+
+pub(super) static DEFINITION: Definition = Definition {
+    description: "a second writer opens the bucket while the first still runs",
+    min_nodes: 1,
+    needs: &[],
+    frequency: Frequency::Never,
+    lifetime: Lifetime::AsDrawn,
+    overhead_ms: 200,
+    targets: Targets::Always(Target::One),
+    overlap: Overlap {
+        occupies: None,
+        stops_servers: false,
+        in_random_plans: false,
+    },
+    traits: |_| servers_survive(FaultColor::Amber),
+    create: |_| Box::new(Takeover::default()),
+};
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Stalled {
@@ -74,10 +93,6 @@ fn route_to_predecessor(ctx: &Context, node: Option<&NodeId>) {
 
 #[async_trait]
 impl Nemesis for Takeover {
-    fn kind(&self) -> Kind {
-        Kind::Hold
-    }
-
     fn limit(&self) -> Duration {
         super::disks::RECOVERY_LIMIT
     }

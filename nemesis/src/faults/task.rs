@@ -4,8 +4,8 @@
 //! until it has settled, and then undoes it.
 
 use super::maintenance::{RETRY_PAUSE, RETRY_TIMEOUT};
-use crate::internal::{Breach, BreachKind, TargetState};
-use crate::{Context, Effect, Error, FaultTarget, Kind, Nemesis, Result, proof_from};
+use crate::explore::TargetState;
+use crate::{Breach, BreachKind, Context, Effect, Error, FaultTarget, Nemesis, Result, proof_from};
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -211,10 +211,6 @@ async fn why_unsettled(system: &dyn System, call: &Call, limit: Duration) -> Opt
 
 #[async_trait]
 impl Nemesis for RunningTask {
-    fn kind(&self) -> Kind {
-        Kind::Maintenance
-    }
-
     fn limit(&self) -> Duration {
         4 * RETRY_TIMEOUT + self.task.settle_limit.unwrap_or_default()
     }

@@ -5,10 +5,12 @@
 //!
 //! Proof: another server is the leader. There is nothing to undo; healing verifies that all servers follow one leader.
 
-use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_survive};
+use crate::planning::definition::{
+    Definition, Frequency, Lifetime, Need, Targets, servers_survive,
+};
 use crate::planning::overlap::Overlap;
 use crate::{
-    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
+    Context, Effect, Error, FaultTarget, Nemesis, Result, ScheduledFault, Stream, Target, View,
     proof_from,
 };
 use async_trait::async_trait;
@@ -24,38 +26,37 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 const REFUSAL_PAUSE: Duration = Duration::from_millis(250);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-pub static DEFINITION: Definition = Definition {
-    name: "transfer",
+pub(super) static DEFINITION: Definition = Definition {
     description: "the leader transfers leadership to another server",
-    least_nodes: 2,
+    min_nodes: 2,
     needs: &[Need::Admin],
-    rhythm: Frequency::Rounds(1),
-    lasts: Lifetime::AsDrawn,
+    frequency: Frequency::Rounds(1),
+    lifetime: Lifetime::AsDrawn,
     overhead_ms: 200,
     targets: Targets::Always(Target::Leader),
+    overlap: Overlap {
+        occupies: None,
+        stops_servers: false,
+        in_random_plans: false,
+    },
     traits: |_| servers_survive(FaultColor::Blue),
     create: |_| Box::new(Transfer::default()),
 };
 
-pub(super) const OVERLAP: Overlap = Overlap {
-    occupies: None,
-    stops_servers: false,
-    in_random_plans: false,
-};
-
 #[derive(Default)]
-pub struct Transfer {
+pub(crate) struct Transfer {
     /// Set before the transfer is requested.
     requested: bool,
 }
 
 #[async_trait]
 impl Nemesis for Transfer {
-    fn kind(&self) -> Kind {
-        Kind::Transfer
-    }
-
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
+    fn select_target(
+        &self,
+        fault: &ScheduledFault,
+        view: &View,
+        stream: &mut Stream,
+    ) -> Result<FaultTarget> {
         let nodes = Target::Leader.resolve(view, stream)?;
         let others: Vec<NodeId> = view
             .nodes()
@@ -77,7 +78,7 @@ impl Nemesis for Transfer {
             leader: nodes.first().cloned(),
             hit_leader: true,
             nodes,
-            heir: successor,
+            successor,
             ..FaultTarget::default()
         })
     }
@@ -91,7 +92,7 @@ impl Nemesis for Transfer {
             let at = ctx.clock.now();
             match ctx
                 .admin()?
-                .try_transfer(target.heir.as_ref(), REQUEST_TIMEOUT)
+                .try_transfer(target.successor.as_ref(), REQUEST_TIMEOUT)
                 .await?
             {
                 None => break at,

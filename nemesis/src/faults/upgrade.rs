@@ -5,40 +5,39 @@
 //! Proof: as for `kill`, plus the release that each server runs afterwards.
 
 use crate::cluster::servers::Servers;
-use crate::deck::{self, Deck, Draw};
-use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_may_exit};
+use crate::faults::kill::Kill;
 use crate::faults::stop::crash_at_stop;
 use crate::faults::stop::terminate;
-use crate::internal::Breach;
-use crate::kill::Kill;
 use crate::names::named;
+use crate::planning::deck::{self, Deck, Draw};
+use crate::planning::definition::{
+    Definition, Frequency, Lifetime, Need, Targets, servers_may_exit,
+};
 use crate::planning::overlap::{Overlap, Resource};
-use crate::schedule::Schedule;
+use crate::planning::schedule::Schedule;
 use crate::{
-    Context, Effect, Error, FaultPlan, FaultTarget, Kind, Nemesis, Result, Target, Variant,
+    Breach, Context, Effect, Error, FaultPlan, FaultTarget, Kind, Nemesis, Result, Target, Variant,
 };
 use async_trait::async_trait;
 use checker::history::faults::FaultColor;
 use futures::future::try_join_all;
 use testbed::NodeId;
 
-pub static DEFINITION: Definition = Definition {
-    name: "upgrade",
+pub(super) static DEFINITION: Definition = Definition {
     description: "servers are upgraded to another release one by one, and downgraded again (--upgrade-to)",
-    least_nodes: 1,
+    min_nodes: 1,
     needs: &[Need::Release],
-    rhythm: Frequency::Rounds(2),
-    lasts: Lifetime::AsDrawn,
+    frequency: Frequency::Rounds(2),
+    lifetime: Lifetime::AsDrawn,
     overhead_ms: 500,
     targets: Targets::Own(create_deck),
+    overlap: Overlap {
+        occupies: Some(Resource::Server),
+        stops_servers: false,
+        in_random_plans: false,
+    },
     traits: |_| servers_may_exit(FaultColor::Green),
     create: |fault| Box::new(Upgrade::new(fault.variant_as().unwrap_or_default())),
-};
-
-pub(super) const OVERLAP: Overlap = Overlap {
-    occupies: Some(Resource::Server),
-    stops_servers: false,
-    in_random_plans: false,
 };
 
 named! {
@@ -60,13 +59,6 @@ fn create_deck(schedule: &Schedule, seed: u64) -> Box<dyn Draw> {
 }
 
 impl FaultPlan {
-    /// Returns whether any server is downgraded to the old release.
-    pub fn downgrades(&self) -> bool {
-        self.faults
-            .iter()
-            .any(|fault| fault.variant_as() == Some(Direction::ToOld))
-    }
-
     /// Removes the first downgrade and all later `upgrade` faults.
     pub fn upgrade_once(&mut self) {
         let mut is_over = false;
@@ -80,7 +72,7 @@ impl FaultPlan {
     }
 }
 
-pub struct Upgrade {
+pub(crate) struct Upgrade {
     direction: Direction,
     /// Restarts the servers.
     restart: Kill,
@@ -99,10 +91,6 @@ impl Upgrade {
 
 #[async_trait]
 impl Nemesis for Upgrade {
-    fn kind(&self) -> Kind {
-        Kind::Upgrade
-    }
-
     async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
         let releases = ctx
             .servers()?
@@ -174,6 +162,7 @@ mod tests {
         }
         assert_eq!(orders.len(), 6);
         plan.upgrade_once();
-        assert_eq!((plan.faults.len(), plan.downgrades()), (3, false));
+        let directions = Vec::from_iter(plan.faults.iter().map(|fault| fault.variant_as()));
+        assert_eq!(directions, [Some(Direction::ToNew); 3]);
     }
 }

@@ -7,13 +7,16 @@
 //! Proof: the process has exited and its data directory is empty. After healing, the server has caught up, and is a
 //! member again if it was removed.
 
+use crate::cluster::catch_up;
 use crate::cluster::rejoin::{self, AbsentServer};
-use crate::definition::{Definition, Frequency, Lifetime, Need, Targets, servers_may_exit};
-use crate::kill::Kill;
+use crate::cluster::servers;
+use crate::faults::kill::Kill;
+use crate::planning::definition::{
+    Definition, Frequency, Lifetime, Need, Targets, servers_may_exit,
+};
 use crate::planning::overlap::{Overlap, Resource};
 use crate::{
-    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, Stream, Target, View,
-    cluster::catch_up, cluster::servers,
+    Context, Effect, Error, FaultTarget, Nemesis, Result, ScheduledFault, Stream, Target, View,
 };
 use async_trait::async_trait;
 use checker::history::faults::{FaultColor, FaultTraits};
@@ -24,27 +27,25 @@ use testbed::NodeId;
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-pub static DEFINITION: Definition = Definition {
-    name: "wipe",
+pub(super) static DEFINITION: Definition = Definition {
     description: "one server crashes, loses its disk, and returns as the store's manual prescribes",
-    least_nodes: 3,
+    min_nodes: 3,
     needs: &[Need::Rejoin],
-    rhythm: Frequency::Rounds(1),
-    lasts: Lifetime::AsDrawn,
+    frequency: Frequency::Rounds(1),
+    lifetime: Lifetime::AsDrawn,
     overhead_ms: 4_000,
     targets: Targets::Any(&[Target::Follower, Target::Follower, Target::Leader]),
+    overlap: Overlap {
+        occupies: Some(Resource::Server),
+        stops_servers: false,
+        in_random_plans: false,
+    },
     traits: |_| FaultTraits {
         keeps_away: true,
         removes_data: true,
         ..servers_may_exit(FaultColor::Ink)
     },
     create: |_| Box::new(Wipe::default()),
-};
-
-pub(super) const OVERLAP: Overlap = Overlap {
-    occupies: Some(Resource::Server),
-    stops_servers: false,
-    in_random_plans: false,
 };
 
 #[derive(Default)]
@@ -57,10 +58,6 @@ struct Wipe {
 
 #[async_trait]
 impl Nemesis for Wipe {
-    fn kind(&self) -> Kind {
-        Kind::Wipe
-    }
-
     fn limit(&self) -> Duration {
         rejoin::LIMIT.0
     }
@@ -69,7 +66,12 @@ impl Nemesis for Wipe {
         rejoin::LIMIT.1
     }
 
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
+    fn select_target(
+        &self,
+        fault: &ScheduledFault,
+        view: &View,
+        stream: &mut Stream,
+    ) -> Result<FaultTarget> {
         let mut nodes = fault.target.resolve(view, stream)?;
         nodes.truncate(1);
         Ok(servers::target_nodes(nodes, view))

@@ -1,6 +1,6 @@
 //! Adapts a generated plan to the capabilities of one system. Plans for strata are left unchanged.
 
-use crate::members::Change;
+use crate::faults::members::Change;
 use crate::{FaultPlan, Kind, Stream};
 use systems::{RemovedMember, System};
 use testbed::NodeId;

@@ -4,8 +4,9 @@
 //! about the environment before it is created, so that a plan is rejected for the same reasons as a run, and is then
 //! repeated on the real environment.
 
-use crate::definition::Need;
-use crate::members::Change;
+use crate::faults::definition;
+use crate::faults::members::Change;
+use crate::planning::definition::Need;
 use crate::{Error, Kind, Result, ScheduledFault};
 use systems::{Admin, RemovedMember, Servers, System};
 use testbed::{Environment, environments};
@@ -47,7 +48,7 @@ impl Capabilities {
 
 /// Returns whether these faults need simulated disks, which must be mounted before any data is written.
 pub fn need_disks(kinds: &[Kind], system: &dyn System) -> bool {
-    let mut needs = kinds.iter().flat_map(|kind| kind.definition().needs);
+    let mut needs = kinds.iter().flat_map(|kind| definition(*kind).needs);
     needs.any(|need| match need {
         Need::Disks => true,
         Need::UnsyncedLoss => !system.guarantees().kill_loses_unsynced,
@@ -57,20 +58,15 @@ pub fn need_disks(kinds: &[Kind], system: &dyn System) -> bool {
 
 /// Returns whether these faults need a system that keeps an archive.
 pub fn need_archive(kinds: &[Kind]) -> bool {
-    let mut needs = kinds.iter().flat_map(|kind| kind.definition().needs);
+    let mut needs = kinds.iter().flat_map(|kind| definition(*kind).needs);
     needs.any(|need| [Need::Archive, Need::ArchiveDisk].contains(need))
 }
 
 /// Returns whether these faults need the archive on a simulated disk, which must be mounted before the archive is
 /// created.
 pub fn need_archive_disk(kinds: &[Kind]) -> bool {
-    let mut needs = kinds.iter().flat_map(|kind| kind.definition().needs);
+    let mut needs = kinds.iter().flat_map(|kind| definition(*kind).needs);
     needs.any(|need| *need == Need::ArchiveDisk)
-}
-
-/// Fails with a list of every fault that this environment or system does not support, and why.
-pub fn check(kinds: &[Kind], env: &dyn Environment, system: &dyn System) -> Result<()> {
-    check_at(kinds, &Capabilities::from_environment(env), system)
 }
 
 /// Returns the supported faults among `kinds`, and the reason why each of the others is unsupported.
@@ -89,8 +85,8 @@ pub fn available(
     (supported, missing)
 }
 
-/// Like [`check`], for an environment that may not exist yet.
-pub fn check_at(kinds: &[Kind], capabilities: &Capabilities, system: &dyn System) -> Result<()> {
+/// Fails with a list of every fault that this environment or system does not support, and why.
+pub fn check(kinds: &[Kind], capabilities: &Capabilities, system: &dyn System) -> Result<()> {
     Error::refuse_all(kinds.iter().filter_map(|kind| {
         let reason = why_not(*kind, capabilities, system)?;
         Some(format!("cannot inject `{kind}`: {reason}"))
@@ -144,7 +140,7 @@ fn why_not(kind: Kind, capabilities: &Capabilities, system: &dyn System) -> Opti
     if system.servers().is_none() {
         return Some(format!("system {name} runs no servers"));
     }
-    let min_nodes = kind.definition().least_nodes;
+    let min_nodes = definition(kind).min_nodes;
     let may_share = systems::internal::writers(system) == systems::internal::Writers::Concurrent;
     if nodes < min_nodes
         && !may_share
@@ -158,7 +154,7 @@ fn why_not(kind: Kind, capabilities: &Capabilities, system: &dyn System) -> Opti
         ));
     }
     let why_missing = |need: &Need| missing(*need, capabilities, system);
-    kind.definition().needs.iter().find_map(why_missing)
+    definition(kind).needs.iter().find_map(why_missing)
 }
 
 fn missing(need: Need, capabilities: &Capabilities, system: &dyn System) -> Option<String> {
@@ -300,7 +296,7 @@ fn missing(need: Need, capabilities: &Capabilities, system: &dyn System) -> Opti
 
 /// Explains what `lag` needs to prove a snapshot transfer, if the system provides no such evidence.
 fn missing_snapshot_proof(system: &dyn System, counts_bytes: bool) -> Option<String> {
-    if crate::lag::can_prove(system, counts_bytes) {
+    if crate::faults::lag::can_prove(system, counts_bytes) {
         return None;
     }
     let name = system.name();
@@ -313,7 +309,7 @@ fn missing_snapshot_proof(system: &dyn System, counts_bytes: bool) -> Option<Str
              (docs/extending.md)"
         ));
     }
-    let by_switch = if crate::lag::can_prove(system, true) {
+    let by_switch = if crate::faults::lag::can_prove(system, true) {
         ", or use --env netns, whose switch can prove it"
     } else if system.shares_folder() {
         ""
@@ -329,26 +325,30 @@ fn missing_snapshot_proof(system: &dyn System, counts_bytes: bool) -> Option<Str
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fakes::{FakeCluster, Fault};
+    use crate::fakes::{FakeCluster, Flaw};
     use testbed::disk::NO_DISKS;
 
     fn refusal(kinds: &[Kind], cluster: &FakeCluster) -> String {
-        check(kinds, cluster.env().as_ref(), cluster.system().as_ref())
-            .err()
-            .map(|error| error.to_string())
-            .unwrap_or_default()
+        check(
+            kinds,
+            &Capabilities::from_environment(cluster.env().as_ref()),
+            cluster.system().as_ref(),
+        )
+        .err()
+        .map(|error| error.to_string())
+        .unwrap_or_default()
     }
 
     #[test]
     fn a_fully_capable_cluster_supports_all_faults() {
         let cluster = FakeCluster::new(5);
-        assert_eq!(refusal(&Kind::DEFAULT, &cluster), "");
+        assert_eq!(refusal(&crate::DEFAULT_KINDS, &cluster), "");
         assert_eq!(
             refusal(&[Kind::Reboot, Kind::PowerLoss, Kind::Corrupt], &cluster),
             ""
         );
         let system = cluster.system();
-        assert!(!need_disks(&Kind::DEFAULT, system.as_ref()));
+        assert!(!need_disks(&crate::DEFAULT_KINDS, system.as_ref()));
         assert!(need_disks(&[Kind::PowerLoss], system.as_ref()));
         assert!(need_disks(&[Kind::Kill, Kind::DiskSlow], system.as_ref()));
     }
@@ -356,11 +356,11 @@ mod tests {
     #[test]
     fn each_unsupported_fault_is_named_with_what_it_needs() {
         let cluster = FakeCluster::new(2);
-        cluster.enable_flaw(Fault::NoNetwork);
-        cluster.enable_flaw(Fault::NoMachines);
-        cluster.enable_flaw(Fault::NoShapes);
-        cluster.enable_flaw(Fault::NoClocks);
-        cluster.enable_flaw(Fault::NoDisks);
+        cluster.enable_flaw(Flaw::NoNetwork);
+        cluster.enable_flaw(Flaw::NoMachines);
+        cluster.enable_flaw(Flaw::NoShapes);
+        cluster.enable_flaw(Flaw::NoClocks);
+        cluster.enable_flaw(Flaw::NoDisks);
         assert_eq!(
             refusal(&[Kind::PowerLoss, Kind::DiskFull], &cluster),
             format!(
@@ -383,7 +383,7 @@ mod tests {
              vagrant"
         );
         assert_eq!(
-            refusal(&Kind::DEFAULT, &cluster),
+            refusal(&crate::DEFAULT_KINDS, &cluster),
             "cannot inject `partition`: environment fake cannot partition the network; use --env netns\n\
              cannot inject `lag`: it needs 3 nodes, but the cluster has 2; use --nodes 3"
         );
@@ -393,13 +393,13 @@ mod tests {
     fn a_refusal_names_the_ability_that_is_missing_and_no_other() {
         let cluster = FakeCluster::new(3);
         assert_eq!(refusal(&[Kind::Transfer, Kind::Members], &cluster), "");
-        cluster.enable_flaw(Fault::FixedMembers);
+        cluster.enable_flaw(Flaw::FixedMembers);
         assert_eq!(
             refusal(&[Kind::Transfer, Kind::Members], &cluster),
             "cannot inject `members`: the description of fake does not define how servers are removed and added; add \
              the section `members` (docs/membership.md)"
         );
-        cluster.enable_flaw(Fault::NoAdmin);
+        cluster.enable_flaw(Flaw::NoAdmin);
         assert_eq!(
             refusal(&[Kind::Transfer], &cluster),
             "cannot inject `transfer`: system fake has no request that transfers leadership; add \
@@ -412,17 +412,20 @@ mod tests {
     fn lose_everything_and_archive_need_an_archive() {
         let cluster = FakeCluster::new(3);
         assert_eq!(refusal(&[Kind::LoseEverything], &cluster), "");
-        assert!(need_archive(&[Kind::Kill, Kind::LoseEverything]) && !need_archive(&Kind::DEFAULT));
+        assert!(
+            need_archive(&[Kind::Kill, Kind::LoseEverything])
+                && !need_archive(&crate::DEFAULT_KINDS)
+        );
         assert!(need_archive(&[Kind::Archive]) && need_archive_disk(&[Kind::Archive]));
         assert!(!need_archive_disk(&[Kind::LoseEverything]));
-        cluster.enable_flaw(Fault::RemoteArchive);
+        cluster.enable_flaw(Flaw::RemoteArchive);
         assert_eq!(refusal(&[Kind::LoseEverything], &cluster), "");
         assert_eq!(
             refusal(&[Kind::Archive], &cluster),
             "cannot inject `archive`: the archive of fake is outside of the run, where faults cannot be injected; \
              remove the setting `archive`"
         );
-        cluster.enable_flaw(Fault::NoArchive);
+        cluster.enable_flaw(Flaw::NoArchive);
         assert_eq!(
             refusal(&[Kind::LoseEverything], &cluster),
             "cannot inject `lose-everything`: system fake keeps no archive, and has no way to be backed up; \
@@ -434,7 +437,12 @@ mod tests {
     fn a_system_without_servers_supports_no_faults() {
         let cluster = FakeCluster::new(3);
         let null = systems::Null::new();
-        let error = check(&[Kind::Kill], cluster.env().as_ref(), &null).unwrap_err();
+        let error = check(
+            &[Kind::Kill],
+            &Capabilities::from_environment(cluster.env().as_ref()),
+            &null,
+        )
+        .unwrap_err();
         assert_eq!(
             error.to_string(),
             "cannot inject `kill`: system null runs no servers"

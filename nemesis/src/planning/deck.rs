@@ -1,10 +1,10 @@
 //! Seeded sampling without replacement. As in a deck of cards, every item is drawn once before any is repeated.
 
-use crate::definition::{Definition, Targets};
-use crate::plan::Variant;
-use crate::schedule::Schedule;
-use crate::stream::Stream;
-use crate::{Kind, Target};
+use crate::faults::definition;
+use crate::planning::definition::Targets;
+use crate::planning::plan::Variant;
+use crate::planning::schedule::Schedule;
+use crate::{Kind, Stream, Target};
 
 /// Chooses the variant and the target of each fault of one kind.
 pub trait Draw: Send {
@@ -73,14 +73,13 @@ pub(crate) fn for_variants(
 
 /// Returns the source of variants and targets for faults of this kind.
 pub(crate) fn for_kind(kind: Kind, schedule: &Schedule, seed: u64) -> Box<dyn Draw> {
-    let Definition { name, targets, .. } = kind.definition();
-    match targets {
+    match &definition(kind).targets {
         Targets::Always(target) => from_fn(|_| (None, target.clone())),
         Targets::Any(roles) => {
             let possible = roles
                 .iter()
                 .filter(|role| role.exists_among(schedule.nodes));
-            Box::new(Deck::new(seed, name, possible.cloned().collect()))
+            Box::new(Deck::new(seed, kind.name(), possible.cloned().collect()))
         }
         Targets::Own(deck) => deck(schedule, seed),
     }

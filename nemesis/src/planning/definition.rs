@@ -1,33 +1,33 @@
 //! The static description of a kind of fault. Each fault's module defines one [`Definition`], from which the help text,
 //! plans, capability checks and records are derived.
 
-use crate::deck::Draw;
-use crate::schedule::Schedule;
-use crate::{Nemesis, PlannedFault, Target};
+use crate::planning::deck::Draw;
+use crate::planning::overlap::Overlap;
+use crate::planning::schedule::Schedule;
+use crate::{Nemesis, ScheduledFault, Target};
 use checker::history::faults::{FaultColor, FaultTraits};
 
-pub struct Definition {
-    /// The name on the command line, in files and in reports.
-    pub name: &'static str,
+pub(crate) struct Definition {
     /// One line for `shakedown list`.
     pub description: &'static str,
     /// Minimum number of nodes that the fault needs.
-    pub least_nodes: usize,
+    pub min_nodes: usize,
     /// The required capabilities, in the order in which they are checked.
     pub needs: &'static [Need],
     /// How frequently a random schedule injects the fault.
-    pub rhythm: Frequency,
+    pub frequency: Frequency,
     /// The fault's lifetime.
-    pub lasts: Lifetime,
+    pub lifetime: Lifetime,
     /// Average time for selecting targets, verifying the effect and healing, in milliseconds.
     pub overhead_ms: u64,
     pub targets: Targets,
+    pub overlap: Overlap,
     /// Returns the fault's properties for checkers and reports.
-    pub traits: fn(&PlannedFault) -> FaultTraits,
-    pub create: fn(&PlannedFault) -> Box<dyn Nemesis>,
+    pub traits: fn(&ScheduledFault) -> FaultTraits,
+    pub create: fn(&ScheduledFault) -> Box<dyn Nemesis>,
 }
 
-/// A capability that not every environment or system has. [`crate::capability`] checks for it.
+/// A capability that not every environment or system has. `capability` checks for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Need {
     /// Links between nodes can be blocked.
@@ -73,6 +73,8 @@ pub enum Frequency {
     Rounds(usize),
     /// Once per this many milliseconds, spread evenly, and at least twice if time permits.
     Every(u64),
+    /// Never, and `--nemesis` does not take it: the fault needs a step of a scenario, or a crash point.
+    Never,
 }
 
 /// How long a fault lasts once it has taken effect.

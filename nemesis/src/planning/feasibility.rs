@@ -1,7 +1,7 @@
 //! Validates a plan before anything runs. The checks use only the plan, so a plan that is merely printed is validated
 //! like one that is executed.
 
-use crate::links::Shape;
+use crate::cluster::links::Shape;
 use crate::{Error, FaultPlan, Kind, Result, ScheduledFault, Target};
 use testbed::NodeId;
 
@@ -58,7 +58,7 @@ impl FaultPlan {
                 (!is_supported).then(|| "only kill and pause can target a helper".into())
             })
             .or_else(|| unmatched_target(fault.details.peers.as_ref()?, self.nodes))
-            .or_else(|| unmatched_target(fault.trigger.on.as_ref()?, self.nodes))
+            .or_else(|| unmatched_target(fault.armed_on()?, self.nodes))
             .or_else(|| no_such_node(fault.details.led_by.as_ref()?, self.nodes))
             .or_else(|| fault.validate_details())
             .or_else(|| dangling_reference(fault))
@@ -132,7 +132,7 @@ fn target_mismatch(fault: &ScheduledFault) -> Option<String> {
 fn dangling_reference(fault: &ScheduledFault) -> Option<String> {
     let mut targets = std::iter::once(fault.target.nodes())
         .chain(&fault.details.peers)
-        .chain(&fault.trigger.on);
+        .chain(fault.armed_on());
     targets.find_map(|target| match target {
         Target::Same | Target::Others if fault.number == 1 => {
             Some(format!("`{target}` needs a fault before it"))
@@ -189,8 +189,8 @@ fn seconds(ms: u64) -> String {
 mod tests {
     use super::*;
     use crate::Variant;
-    use crate::members::Change;
-    use crate::schedule::Schedule;
+    use crate::faults::members::Change;
+    use crate::planning::schedule::Schedule;
     use std::time::Duration;
 
     fn fault(kind: Kind, target: &str, start_ms: u64) -> ScheduledFault {
@@ -279,7 +279,7 @@ mod tests {
             let kinds = match nodes {
                 1 => vec![Kind::Kill, Kind::Pause],
                 2 => vec![Kind::Kill, Kind::Pause, Kind::Partition, Kind::Transfer],
-                _ => Kind::ALL.to_vec(),
+                _ => crate::random_kinds().collect(),
             };
             let schedule = Schedule::new(nodes, Duration::from_secs(120), &kinds);
             for seed in 0..50 {

@@ -1,50 +1,87 @@
-//! Formats and parses a [`Kind`] of fault by the name used on the command line, in files and in reports.
+//! The kinds of fault that the command line and a schedule can name.
 
 use crate::Kind;
+use crate::faults::definition;
+use crate::planning::definition::Frequency;
+use itertools::Itertools;
+use serde::Deserializer;
+use serde::de::{Error, Visitor};
 use std::fmt;
-use std::str::FromStr;
+use std::sync::LazyLock;
 
-impl Kind {
-    /// The faults that a run injects by default. The others need support from the system, or separate machines.
-    pub const DEFAULT: [Kind; 4] = [Kind::Kill, Kind::Pause, Kind::Partition, Kind::Lag];
+/// The faults that a run injects by default. The others need support from the system, or separate machines.
+pub const DEFAULT_KINDS: [Kind; 4] = [Kind::Kill, Kind::Pause, Kind::Partition, Kind::Lag];
 
-    pub fn name(self) -> &'static str {
-        self.definition().name
-    }
-
-    /// Returns the one-line description for `shakedown list`.
-    pub fn description(self) -> &'static str {
-        self.definition().description
-    }
+/// Returns the kinds from which a plan can be generated.
+pub fn random_kinds() -> impl Iterator<Item = Kind> {
+    Kind::injected().filter(|kind| definition(*kind).frequency != Frequency::Never)
 }
 
-impl fmt::Display for Kind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.name())
-    }
+/// Returns the one-line description for `shakedown list`.
+pub fn describe_kind(kind: Kind) -> &'static str {
+    definition(kind).description
 }
 
-impl FromStr for Kind {
-    type Err = String;
+/// Parses the name of one of the [`random_kinds`].
+pub fn parse_kind(name: &str) -> Result<Kind, String> {
+    let known = random_kinds().find(|kind| kind.name() == name);
+    known.ok_or_else(|| {
+        format!(
+            "unknown fault `{name}`; known: {}",
+            random_kinds().join(", ")
+        )
+    })
+}
 
-    fn from_str(name: &str) -> Result<Self, String> {
-        let known = Kind::ALL.into_iter().find(|kind| kind.name() == name);
-        known.ok_or_else(|| {
-            let names = Kind::ALL.map(Kind::name).join(", ");
-            format!("unknown fault `{name}`; known: {names}")
-        })
+/// The names that a schedule accepts. It can also wait for the request that `request-error` needs.
+static SCHEDULED_NAMES: LazyLock<Vec<&str>> = LazyLock::new(|| {
+    let kinds = random_kinds().chain([Kind::RequestError]);
+    kinds.map(Kind::name).collect()
+});
+
+/// Deserializes the `kind` of a fault in a schedule or a scenario.
+pub(crate) fn deserialize_kind<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Kind, D::Error> {
+    // Only an error that a visitor returns gets the position of the name in the file.
+    struct Name;
+
+    impl Visitor<'_> for Name {
+        type Value = Kind;
+
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("a kind of fault")
+        }
+
+        fn visit_str<E: Error>(self, name: &str) -> Result<Kind, E> {
+            match Kind::from_name(name) {
+                Some(kind) if SCHEDULED_NAMES.contains(&name) => Ok(kind),
+                _ => Err(E::unknown_variant(name, &SCHEDULED_NAMES)),
+            }
+        }
     }
+
+    deserializer.deserialize_str(Name)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
     #[test]
     fn a_kind_has_the_same_name_in_files_as_on_the_command_line() {
-        for kind in Kind::ALL {
-            assert_eq!(serde_json::to_value(kind).unwrap(), kind.name());
-            assert_eq!(kind.name().parse(), Ok(kind));
+        for kind in random_kinds() {
+            assert_eq!(deserialize_kind(json!(kind)).unwrap(), kind);
+            assert_eq!(parse_kind(kind.name()), Ok(kind));
+        }
+    }
+
+    #[test]
+    fn neither_the_steps_of_scenarios_nor_exits_can_be_planned() {
+        for name in ["stop", "takeover", "unexpected-exit", "host-lost"] {
+            assert!(parse_kind(name).is_err(), "{name}");
+            assert!(deserialize_kind(json!(name)).is_err(), "{name}");
         }
     }
 }

@@ -4,15 +4,14 @@
 //! environment and a store.
 
 pub(crate) mod adapt;
-pub mod capability;
-pub mod deck;
-pub mod definition;
-pub(crate) mod details;
+pub(crate) mod capability;
+pub(crate) mod deck;
+pub(crate) mod definition;
 pub(crate) mod feasibility;
 pub(crate) mod kind;
 pub(crate) mod overlap;
-pub mod plan;
-pub mod schedule;
+pub(crate) mod plan;
+pub(crate) mod schedule;
 pub(crate) mod scheduled;
-pub mod targets;
+pub(crate) mod targets;
 pub(crate) mod when;

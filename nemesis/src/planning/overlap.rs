@@ -1,12 +1,13 @@
 //! Overlapping faults: which faults of a plan overlap, which ones may, and how overlaps are generated from a seed.
 
-use crate::definition::Lifetime;
+use crate::faults::definition;
+use crate::planning::definition::Lifetime;
 use crate::{FaultPlan, Kind, ScheduledFault, Stream, Target, When};
 
 /// Range of the delay between the starts of two overlapping generated faults.
 const STAGGER_MS: (u64, u64) = (200, 600);
 
-/// How a kind of fault combines with others. Each fault declares this as `OVERLAP` in its file.
+/// How a kind of fault combines with others.
 #[derive(Clone, Copy)]
 pub(crate) struct Overlap {
     /// The resource of its target nodes that no other fault can use meanwhile.
@@ -27,33 +28,35 @@ pub(crate) enum Resource {
     ClientClock,
 }
 
-impl Kind {
-    /// Returns whether the affected servers are certain not to respond.
-    pub(crate) fn stops_servers(self) -> bool {
-        self.overlap().stops_servers
-    }
+/// Returns whether the servers that a fault of this kind affects are certain not to respond.
+pub(crate) fn stops_servers(kind: Kind) -> bool {
+    definition(kind).overlap.stops_servers
+}
 
-    /// Returns whether this fault cannot target a node on which `other` is active. A paused server can still be killed.
-    pub(crate) fn clashes_with(self, other: Kind) -> bool {
-        let kills_paused = other == Kind::Pause && self != other && self.stops_servers();
-        let occupied = self.overlap().occupies;
-        occupied.is_some()
-            && occupied == other.overlap().occupies
-            && !kills_paused
-            && !self.cuts_power_during(other)
-    }
+/// Returns whether a fault of this kind cannot target a node on which `active` is in force. A paused server can still be killed.
+pub(crate) fn clashes(kind: Kind, active: Kind) -> bool {
+    let kills_paused = active == Kind::Pause && kind != active && stops_servers(kind);
+    let occupied = definition(kind).overlap.occupies;
+    occupied.is_some()
+        && occupied == definition(active).overlap.occupies
+        && !kills_paused
+        && !cuts_power_during(kind, active)
+}
 
-    /// Returns whether this is a power loss that may hit a node while `other` makes its disk return errors. Slow disks
-    /// are excluded, because a process cannot be killed while FUSE holds one of its requests.
-    pub(crate) fn cuts_power_during(self, other: Kind) -> bool {
-        self == Kind::PowerLoss && matches!(other, Kind::DiskError | Kind::DiskFull)
-    }
+/// Returns whether this is a power loss that may hit a node while `active` makes its storage return errors. Slow disks
+/// are excluded, because a process cannot be killed while FUSE holds one of its requests.
+pub(crate) fn cuts_power_during(kind: Kind, active: Kind) -> bool {
+    kind == Kind::PowerLoss
+        && matches!(
+            active,
+            Kind::DiskError | Kind::DiskFull | Kind::RequestError
+        )
 }
 
 impl ScheduledFault {
     /// Returns the earliest time at which the fault ends.
     pub(crate) fn end_ms(&self) -> u64 {
-        match self.kind.definition().lasts {
+        match definition(self.kind).lifetime {
             Lifetime::AsDrawn => self.start_ms.saturating_add(self.duration_ms),
             Lifetime::UntilEffective(_) => self.start_ms,
         }
@@ -61,7 +64,7 @@ impl ScheduledFault {
 
     /// Returns whether the fault waits for a condition that no longer holds once the cluster has recovered.
     pub(crate) fn awaits_transient(&self) -> bool {
-        self.details.when.as_ref().is_some_and(When::is_transient) || self.trigger.file.is_some()
+        self.details.when.as_ref().is_some_and(When::is_transient) || self.is_at_point()
     }
 
     /// Returns whether the fault is planned to begin before the cluster has recovered from an earlier one.
@@ -117,7 +120,7 @@ impl FaultPlan {
                 (Target::Same, target) if number == before.number => target.to_string(),
                 (own, others) => own.named().iter().find(|node| others.named().contains(node))?.to_string(),
             };
-            fault.kind.clashes_with(kind).then(|| {
+            clashes(fault.kind, kind).then(|| {
                 format!("fault {number} ({kind}) affects {shared} until {end} ms; choose another target or a later start")
             })
         })
@@ -135,8 +138,8 @@ impl FaultPlan {
             let crowded = both.into_iter().all(is_wide)
                 || both.iter().any(|candidate| candidate.target == Target::All);
             both.iter()
-                .all(|candidate| candidate.kind.overlap().in_random_plans)
-                && !(crowded && fault.kind.clashes_with(other.kind))
+                .all(|candidate| definition(candidate.kind).overlap.in_random_plans)
+                && !(crowded && clashes(fault.kind, other.kind))
         };
         let mut first = 0;
         for fault_index in 1..self.faults.len() {

@@ -1,47 +1,20 @@
 //! A plan lists the faults of a run with their start times and durations. The same seed gives the same plan, and a plan
 //! can be printed, stored and replayed.
 
-use crate::archive::ArchiveVariant;
-use crate::clock::Jump;
-use crate::corrupt::Bits;
-use crate::hold::Packets;
-use crate::links::Shape;
-use crate::members::Change;
-use crate::planning::scheduled::written::WrittenDetails;
-use crate::power_loss::Survivors;
-use crate::slow_link::Quality;
-use crate::upgrade::Direction;
-use crate::{Details, Kind, ScheduledFault, Target};
-use checker::history::faults::FaultTraits;
+use crate::cluster::links::Shape;
+use crate::faults::archive::ArchiveVariant;
+use crate::faults::clock::Jump;
+use crate::faults::corrupt::Bits;
+use crate::faults::hold::Packets;
+use crate::faults::members::Change;
+use crate::faults::power_loss::Survivors;
+use crate::faults::slow_link::Quality;
+use crate::faults::upgrade::Direction;
+use crate::{Kind, ScheduledFault};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
-
-/// A fault to inject. Times are in milliseconds. A fault never starts earlier than planned, but starts later if the
-/// previous ones took longer.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PlannedFault {
-    /// The fault's number, starting at 1. Defaults to its position in the plan.
-    pub number: u32,
-    pub kind: Kind,
-    /// Which variant to inject, for kinds that have several.
-    pub variant: Option<Variant>,
-    pub target: Target,
-    /// Start time, relative to the start of the run.
-    pub start_ms: u64,
-    /// Time from the fault's effect to its healing. `lag` is healed as soon as it is effective, so for it this is the
-    /// expected time to get there.
-    pub duration_ms: u64,
-    /// Pause between the healing and the next fault.
-    pub pause_ms: u64,
-    /// If set, the pause begins once clients are served as they were before the fault, or at most this long after the
-    /// healing.
-    pub steady_within_ms: Option<u64>,
-    /// System settings for all servers that are started from this fault's healing on. Running servers are not affected.
-    pub settings: BTreeMap<String, String>,
-    pub details: Details,
-}
 
 /// Declares [`Variant`] from the variant type of each kind that has one.
 macro_rules! variants {
@@ -160,26 +133,6 @@ impl FaultPlan {
     }
 }
 
-impl PlannedFault {
-    /// Returns the fault's variant, if it has one of this type.
-    pub(crate) fn variant_as<W: TryFrom<Variant>>(&self) -> Option<W> {
-        self.variant?.try_into().ok()
-    }
-
-    /// Returns the fault's properties for checkers and reports.
-    pub fn traits(&self) -> FaultTraits {
-        (self.kind.definition().traits)(self)
-    }
-
-    /// Returns the kind and the variant, if any, as in `partition majority-ring`.
-    pub fn title(&self) -> String {
-        match self.variant {
-            Some(variant) => format!("{} {variant}", self.kind),
-            None => self.kind.to_string(),
-        }
-    }
-}
-
 /// Formats settings as in `, with checkpoint.every=100`, or returns an empty string if there are none.
 fn with_settings(settings: &BTreeMap<String, String>) -> String {
     let settings = settings
@@ -218,7 +171,7 @@ impl fmt::Display for FaultPlan {
                 fault.number,
                 fault.target,
                 with_settings(&fault.settings),
-                WrittenDetails::from(fault.clone()),
+                fault.details,
                 during.collect::<String>()
             )?;
         }

@@ -5,11 +5,11 @@
 //! reshuffled when it runs out. As a result, every chosen fault occurs if time permits, leaders are hit often, and
 //! different seeds give different runs.
 
-use crate::deck::{self, Draw};
-use crate::definition::{Frequency, Lifetime};
-use crate::links::Shape;
-use crate::stream::Stream;
-use crate::{Error, FaultPlan, Kind, Result, ScheduledFault, Target};
+use crate::cluster::links::Shape;
+use crate::faults::definition;
+use crate::planning::deck::{self, Draw};
+use crate::planning::definition::{Frequency, Lifetime};
+use crate::{Error, FaultPlan, Kind, Result, ScheduledFault, Stream, Target};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -100,7 +100,7 @@ impl Schedule {
                 continue;
             };
             let (variant, target) = deck.draw(self.target.as_ref());
-            let duration_ms = match kind.definition().lasts {
+            let duration_ms = match definition(kind).lifetime {
                 _ if kind == Kind::Join => late_ms.unwrap_or_default(),
                 Lifetime::UntilEffective(expected) => expected,
                 Lifetime::AsDrawn => times.between(ACTIVE_MS.0, ACTIVE_MS.1),
@@ -112,7 +112,7 @@ impl Schedule {
             fault.start_ms = start_ms;
             fault.pause_ms = pause_ms;
             plan.faults.push(fault);
-            start_ms += duration_ms + pause_ms + kind.definition().overhead_ms;
+            start_ms += duration_ms + pause_ms + definition(kind).overhead_ms;
         }
         Ok(plan)
     }
@@ -120,8 +120,8 @@ impl Schedule {
 
 /// Returns the time to reserve for a fault of this kind, including its pause.
 fn reserved_ms(kind: Kind) -> u64 {
-    let definition = kind.definition();
-    let active = match definition.lasts {
+    let definition = definition(kind);
+    let active = match definition.lifetime {
         Lifetime::UntilEffective(expected) => expected,
         Lifetime::AsDrawn => mean(ACTIVE_MS),
     };
@@ -137,8 +137,9 @@ fn sequence(kinds: &[Kind], mut available_ms: u64, stream: &mut Stream) -> Vec<K
     let mut round: Vec<Kind> = Vec::new();
     let mut spread: Vec<(Kind, u64)> = Vec::new();
     for kind in kinds {
-        match kind.definition().rhythm {
+        match definition(*kind).frequency {
             Frequency::Rounds(times) => round.extend(vec![*kind; times]),
+            Frequency::Never => {}
             Frequency::Every(every_ms) => {
                 let count = spread_count(*kind, every_ms, available_ms, kinds.len() == 1);
                 available_ms -= count * reserved_ms(*kind);

@@ -3,8 +3,7 @@
 //! A plan names roles, because the leader is only known at injection time. [`Target::resolve`] turns a role into nodes,
 //! using the fault's own random stream.
 
-use crate::stream::Stream;
-use crate::{Error, Result, View};
+use crate::{Error, Result, Stream, View};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use testbed::NodeId;
@@ -220,7 +219,7 @@ impl From<Target> for String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::view::tests::led_by;
+    use crate::cluster::view::tests::led_by;
 
     fn resolve(target: Target, n: usize, leader: Option<usize>) -> Result<Vec<String>> {
         let chosen = target.resolve(&led_by(n, leader), &mut Stream::derive(42, "targets"))?;

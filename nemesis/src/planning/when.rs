@@ -2,13 +2,14 @@
 
 use crate::cluster::snapshots::installed;
 use crate::planning::scheduled::outside;
-use crate::{Context, View};
+use crate::{Context, Target, View};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 use systems::ServerStatus;
 use testbed::NodeId;
+use text::units::field;
 
 const DEFAULT_TIMEOUT_MS: u64 = 30_000;
 /// Maximum time that a replay waits for each cluster state of the original run.
@@ -22,13 +23,22 @@ const MAX_LOG_BYTES: u64 = 1 << 20;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct When {
+    /// A server has reached the crash point with this name. It cannot be combined with a state of the cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub file: Option<String>,
+    /// The nodes on which that point is armed, if they are not the fault's target.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub on: Option<Target>,
+    /// How often a node passes that point before the fault is injected there.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub skip: Option<u64>,
     /// A server has logged this text.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub log: Option<String>,
     /// A follower has received this percentage of the leader's snapshot, and has not installed it yet.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[serde(rename(deserialize = "snapshot_percent"), alias = "image_percent")]
-    pub image_percent: Option<u64>,
+    #[serde(alias = "image_percent")]
+    pub snapshot_percent: Option<u64>,
     /// A server has at least this many committed entries left to apply.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub behind: Option<u64>,
@@ -40,6 +50,7 @@ pub struct When {
     pub committed: Option<u64>,
     /// Maximum time to wait for the condition.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "field::optional_millis")]
     pub within_ms: Option<u64>,
     /// Whether the fault is injected anyway after the timeout, instead of failing.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -53,7 +64,12 @@ pub(crate) type Observation = Result<(NodeId, String), String>;
 impl When {
     /// Returns whether the condition may no longer hold once the cluster is healthy.
     pub(crate) fn is_transient(&self) -> bool {
-        self.election || self.log.is_some() || self.image_percent.or(self.behind).is_some()
+        self.election || self.log.is_some() || self.snapshot_percent.or(self.behind).is_some()
+    }
+
+    /// Returns whether the condition is about the servers' statuses or logs.
+    pub(crate) fn awaits_state(&self) -> bool {
+        self.is_transient() || self.committed.is_some()
     }
 
     pub(crate) fn within(&self) -> Duration {
@@ -61,7 +77,7 @@ impl When {
     }
 
     pub(crate) fn why_not(&self) -> Option<String> {
-        if !self.is_transient() && self.committed.is_none() {
+        if !self.awaits_state() {
             return Some(
                 "`when` needs one of log, snapshot_percent, behind, election, committed, file"
                     .into(),
@@ -69,7 +85,12 @@ impl When {
         }
         (self.log.as_deref() == Some(""))
             .then(|| "when.log: the text is empty".to_owned())
-            .or(outside("when.snapshot_percent", self.image_percent, 1, 99))
+            .or(outside(
+                "when.snapshot_percent",
+                self.snapshot_percent,
+                1,
+                99,
+            ))
             .or(self.validate_timeout())
     }
 
@@ -150,7 +171,7 @@ impl ConditionWatcher {
                     .clone()
                     .ok_or_else(|| format!("no server has logged `{text}`"))
             }),
-            when.image_percent.map(|threshold| {
+            when.snapshot_percent.map(|threshold| {
                 at_least(
                     threshold,
                     self.snapshot_percent(view),
@@ -270,12 +291,12 @@ impl ConditionWatcher {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::view::tests::led_by;
+    use crate::cluster::view::tests::led_by;
 
     #[test]
     fn only_the_snapshot_in_transfer_counts() {
         let when = When {
-            image_percent: Some(50),
+            snapshot_percent: Some(50),
             ..When::default()
         };
         let (mut watcher, mut view) = (ConditionWatcher::default(), led_by(3, Some(1)));

@@ -4,12 +4,13 @@
 //! usual, and the runner resumes the disk. Proof: the usual proof for the fault's kind, the point, and the last file
 //! operations.
 
-use super::request::FailedRequest;
 use super::{HeldOperation, PointSource, source};
+use crate::faults::definition;
+use crate::faults::disk_slow;
 use crate::faults::disks::DiskNemesis;
 use crate::{
-    Context, Effect, Error, FaultTarget, Kind, Nemesis, PlannedFault, Result, ScheduledFault,
-    Stream, Target, View, When, disk_slow,
+    Context, Effect, Error, FaultTarget, Kind, Nemesis, Result, ScheduledFault, Stream, Target,
+    View, When,
 };
 use async_trait::async_trait;
 use bucket::RequestFault;
@@ -35,15 +36,37 @@ impl FaultTarget {
 }
 
 impl ScheduledFault {
+    /// Returns whether the fault waits for a crash point.
+    pub fn is_at_point(&self) -> bool {
+        self.details
+            .when
+            .as_ref()
+            .is_some_and(|when| when.file.is_some())
+    }
+
     /// Returns the crash point at which the fault is injected, if it names a valid one.
-    pub(crate) fn crash_point(&self) -> Option<Point> {
-        self.trigger.file.as_ref()?.parse().ok()
+    pub fn crash_point(&self) -> Option<Point> {
+        self.details.when.as_ref()?.file.as_ref()?.parse().ok()
+    }
+
+    /// Returns the nodes on which its crash point is armed, if they are not its target.
+    pub(crate) fn armed_on(&self) -> Option<&Target> {
+        self.details.when.as_ref()?.on.as_ref()
     }
 
     /// Returns how it fails the request at its crash point, if it does.
     pub(crate) fn request_fault(&self) -> Option<RequestFault> {
-        self.crash_point()?.request()?;
-        (self.kind == Kind::DiskError).then(|| self.trigger.response.unwrap_or_default())
+        (self.kind == Kind::RequestError).then(|| self.details.response.unwrap_or_default())
+    }
+
+    /// Makes a `disk-error` whose crash point is a request a `request-error`, because the bucket is that store's disk.
+    pub(crate) fn match_kind_to_point(&mut self) {
+        let is_at_request = self
+            .crash_point()
+            .is_some_and(|point| point.request().is_some());
+        if self.kind == Kind::DiskError && is_at_request {
+            self.kind = Kind::RequestError;
+        }
     }
 
     /// Returns what the fault does to the operation at a crash point, or `None` if its kind does not support crash
@@ -51,7 +74,7 @@ impl ScheduledFault {
     pub(crate) fn point_action(&self) -> Option<PointAction> {
         match self.kind {
             Kind::Kill | Kind::PowerLoss => Some(PointAction::Crash),
-            Kind::DiskError => Some(PointAction::IoError),
+            Kind::DiskError | Kind::RequestError => Some(PointAction::IoError),
             Kind::DiskFull => Some(PointAction::NoSpace),
             Kind::DiskSlow => Some(PointAction::Delay(disk_slow::delay(self))),
             Kind::Partition | Kind::Hold => Some(PointAction::Resume),
@@ -74,17 +97,14 @@ impl ScheduledFault {
             Ok(point) => point,
             Err(error) => return Some(format!("when.file: {error}")),
         };
-        let timeout_only = When {
-            within_ms: when.within_ms,
-            optional: when.optional,
-            ..When::default()
-        };
         let problem = match self.point_action() {
-            None => "is for kill, power-loss, disk-error, disk-full, disk-slow, partition and hold",
+            None => {
+                "is for kill, power-loss, disk-error, disk-full, disk-slow, request-error, partition and hold"
+            }
             Some(PointAction::IoError | PointAction::NoSpace) if point.function().is_some() => {
                 "names a function, whose call cannot fail"
             }
-            _ if point.function().is_some() && self.trigger.skip.is_some() => {
+            _ if point.function().is_some() && when.skip.is_some() => {
                 "names a function, which is stopped at its next call, without `skip`"
             }
             Some(PointAction::NoSpace) if point.request().is_some() => {
@@ -105,13 +125,10 @@ impl ScheduledFault {
                 "must start with `before`, because an operation that has happened cannot fail"
             }
             _ if self.target.helper().is_some() => "cannot be used with a helper as the target",
-            _ if *when != timeout_only => {
+            _ if when.awaits_state() => {
                 "can only be combined with `on`, `skip`, `within_ms` and `optional`"
             }
-            _ if self.hits_operation()
-                && self.trigger.on.is_some()
-                && self.target != Target::Matched =>
-            {
+            _ if self.hits_operation() && when.on.is_some() && self.target != Target::Matched => {
                 "with `on` needs `target: matched`, because a disk fault hits the node that reaches the point"
             }
             _ => return when.validate_timeout(),
@@ -123,6 +140,7 @@ impl ScheduledFault {
 /// Wraps a fault that is injected while a node is frozen at a crash point.
 pub(crate) struct AtPoint {
     fault: Box<dyn Nemesis>,
+    kind: Kind,
     action: PointAction,
 }
 
@@ -134,27 +152,29 @@ impl AtPoint {
         if !point.is_at_file() && fault.kind == Kind::DiskSlow {
             return Some(HeldOperation::for_at_most(duration));
         }
-        let fault = if let Some(response) = fault.request_fault() {
-            FailedRequest::create(response, duration)
-        } else if fault.hits_operation() {
-            DiskNemesis::at_point(fault.kind, action)
+        let nemesis = if fault.hits_operation() && fault.kind != Kind::RequestError {
+            DiskNemesis::at_point(action)
         } else {
-            (fault.kind.definition().create)(fault)
+            (definition(fault.kind).create)(fault)
         };
-        Some(Self::wrap(fault, action))
+        Some(Self::wrap(nemesis, fault.kind, action))
     }
 
-    pub(super) fn wrap(fault: Box<dyn Nemesis>, action: PointAction) -> Box<dyn Nemesis> {
-        Box::new(Self { fault, action })
+    pub(super) fn wrap(
+        fault: Box<dyn Nemesis>,
+        kind: Kind,
+        action: PointAction,
+    ) -> Box<dyn Nemesis> {
+        Box::new(Self {
+            fault,
+            kind,
+            action,
+        })
     }
 }
 
 #[async_trait]
 impl Nemesis for AtPoint {
-    fn kind(&self) -> Kind {
-        self.fault.kind()
-    }
-
     fn limit(&self) -> Duration {
         self.fault.limit()
     }
@@ -163,8 +183,13 @@ impl Nemesis for AtPoint {
         self.fault.waits()
     }
 
-    fn aim(&self, fault: &PlannedFault, view: &View, stream: &mut Stream) -> Result<FaultTarget> {
-        self.fault.aim(fault, view, stream)
+    fn select_target(
+        &self,
+        fault: &ScheduledFault,
+        view: &View,
+        stream: &mut Stream,
+    ) -> Result<FaultTarget> {
+        self.fault.select_target(fault, view, stream)
     }
 
     async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
@@ -175,7 +200,7 @@ impl Nemesis for AtPoint {
             tokio::time::sleep(HOLD_BEFORE_CRASH.saturating_sub(freeze.elapsed)).await;
         }
 
-        if self.kind() == Kind::PowerLoss {
+        if self.kind == Kind::PowerLoss {
             tokio::time::sleep(STALL_BEFORE_POWER_LOSS).await;
         }
         if self.action == PointAction::Crash {
@@ -220,6 +245,15 @@ mod tests {
     }
 
     #[test]
+    fn an_error_at_a_request_is_a_request_error_under_either_name() {
+        for name in ["request-error", "disk-error"] {
+            let plan = plan(name, json!({"file": "before PUT log"}));
+            plan.check().unwrap();
+            assert_eq!(json!(plan)["faults"][0]["kind"], "request-error");
+        }
+    }
+
+    #[test]
     fn filler_survives_serialization_and_is_refused_where_it_does_not_apply() {
         let plan = |kind, writes| {
             let filler = json!({"writes": writes, "bytes": 16});
@@ -260,6 +294,11 @@ mod tests {
                 "kill",
                 json!({"file": "before call f", "skip": 1}),
                 "without `skip`",
+            ),
+            (
+                "request-error",
+                json!({"file": "before sync log"}),
+                "a request to the bucket",
             ),
             ("kill", json!({"on": "leader"}), "need `when.file`"),
         ] {

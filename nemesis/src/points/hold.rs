@@ -1,6 +1,6 @@
 //! Keeps the operation at a point waiting until the fault is healed. The server's other threads go on.
 //!
-//! It is recorded as a `disk-slow`, since a disk may take any time for one operation. That fault excuses no exit and no panic.
+//! It is a `disk-slow`, since a disk may take any time for one operation. That fault excuses no exit and no panic.
 //! Proof: the server was stopped at the point.
 
 use super::{AtPoint, PointSource, source};
@@ -31,6 +31,7 @@ impl HeldOperation {
     pub fn for_at_most(limit: Duration) -> Box<dyn Nemesis> {
         AtPoint::wrap(
             Box::new(Self { node: None, limit }),
+            Kind::DiskSlow,
             PointAction::Delay(limit),
         )
     }
@@ -38,10 +39,6 @@ impl HeldOperation {
 
 #[async_trait]
 impl Nemesis for HeldOperation {
-    fn kind(&self) -> Kind {
-        Kind::DiskSlow
-    }
-
     async fn inject(&mut self, ctx: &Context, target: &FaultTarget) -> Result<Effect> {
         let node = self.node.insert(target.nodes[0].clone());
         source(ctx, node)?
@@ -60,7 +57,7 @@ impl Nemesis for HeldOperation {
         // Its server stays supervised, so an exit has a record of its own.
         Ok(Effect::now(
             ctx,
-            crate::proof_from([(crate::internal::RESTARTED, false.into())]),
+            crate::proof_from([(crate::RESTARTED, false.into())]),
         ))
     }
 }

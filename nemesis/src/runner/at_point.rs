@@ -27,7 +27,6 @@ impl Run<'_> {
     ) -> Result<Option<FaultTarget>> {
         self.until(|| group.may_arm(fault_index)).await;
         let mut trap = Trap::new(self.ctx);
-        trap.skips = group.faults[fault_index].trigger.skip.unwrap_or(0);
         let result = self
             .await_point(group, fault_index, &point, &mut trap)
             .await;
@@ -74,6 +73,7 @@ impl Run<'_> {
         let fault = &group.faults[fault_index];
         let when = fault.details.when.clone().unwrap_or_default();
         let within = when.within();
+        trap.skips = when.skip.unwrap_or(0);
         let query = || async { View::without(self.ctx, &group.down()).await };
         let mut view = match fault_index {
             0 => group.before.clone(),
@@ -140,7 +140,7 @@ impl Run<'_> {
     /// Returns the nodes on which the point is armed.
     fn candidates(&self, fault: &ScheduledFault, view: &View) -> Result<Vec<NodeId>> {
         let mut nodes = view.nodes();
-        let on = fault.trigger.on.clone();
+        let on = fault.armed_on().cloned();
         match (on.as_ref().unwrap_or(&fault.target), view.leader()) {
             (Target::Matched | Target::One, _) => {}
             (Target::Same | Target::Others, _) if on.is_some() => {
@@ -159,7 +159,7 @@ impl Run<'_> {
 
 /// Returns the target of a fault when `reached_by`, one of the `candidates`, has reached its point.
 fn victims(fault: &ScheduledFault, candidates: &[NodeId], reached_by: &NodeId) -> Target {
-    if fault.trigger.on.is_some() && fault.target != Target::Matched {
+    if fault.armed_on().is_some() && fault.target != Target::Matched {
         return fault.target.clone();
     }
     let is_any_one = matches!(

@@ -3,7 +3,9 @@
 //! Injections and healings keep the order of their planned times, however long each takes, so the same faults overlap
 //! on a busy machine as on an idle one.
 
-use crate::{FaultTarget, Kind, ScheduledFault, View, cluster::impact};
+use crate::cluster::impact;
+use crate::planning::overlap::{clashes, cuts_power_during, stops_servers};
+use crate::{FaultTarget, Kind, ScheduledFault, View};
 use parking_lot::Mutex;
 use std::time::Duration;
 use testbed::NodeId;
@@ -150,7 +152,7 @@ impl<'a> Group<'a> {
         let states = self.states.lock();
         let silencing = states
             .iter()
-            .filter(|state| state.is_in_force() && state.fault.kind.stops_servers());
+            .filter(|state| state.is_in_force() && stops_servers(state.fault.kind));
         silencing
             .flat_map(|state| state.target.nodes.clone())
             .collect()
@@ -166,11 +168,10 @@ impl<'a> Group<'a> {
                 return false;
             }
             // If two signals are in flight at once, one of the faults cannot prove its effect.
-            let both_signal = kind.stops_servers() && other.fault.kind.stops_servers();
-            let races = (both_signal || kind.cuts_power_during(other.fault.kind))
+            let both_signal = stops_servers(kind) && stops_servers(other.fault.kind);
+            let races = (both_signal || cuts_power_during(kind, other.fault.kind))
                 && other.stage != Stage::InForce;
-            (races || kind.clashes_with(other.fault.kind))
-                && nodes.iter().any(|node| other.has(node))
+            (races || clashes(kind, other.fault.kind)) && nodes.iter().any(|node| other.has(node))
         });
         clashing.map(|other| other.stage).min()
     }
@@ -204,6 +205,6 @@ impl<'a> Group<'a> {
         let impact_after = impact();
         target.hit_leader |= impact_after.leader && !impact_before.leader;
         target.hit_majority |= impact_after.majority
-            && (self.faults[fault_index].kind.stops_servers() || !target.cuts.is_empty());
+            && (stops_servers(self.faults[fault_index].kind) || !target.cuts.is_empty());
     }
 }

@@ -4,9 +4,9 @@ use super::{
     ABANDONED_RETRY_TIMEOUT, Flow, Group, NOT_UNDONE, Run, SETTLE_POLL_INTERVAL, Stage, stopped,
     targeting,
 };
-use crate::definition::Lifetime;
-use crate::internal::FROM_BUCKET;
-use crate::{Effect, Error, FaultTarget, Kind, Nemesis, Result, ScheduledFault};
+use crate::faults::definition;
+use crate::planning::definition::Lifetime;
+use crate::{Effect, Error, FROM_BUCKET, FaultTarget, Kind, Nemesis, Result, ScheduledFault};
 use checker::history::faults::{FaultRecord, RUN_STOPPED, Step};
 use std::time::Duration;
 use systems::DEFAULT_STARTUP_TIMEOUT;
@@ -43,7 +43,7 @@ impl Injection {
         if let Some(traits) = &mut record.traits {
             traits.ends_servers |= self.may_exit;
             if self.variant == Some(FROM_BUCKET) {
-                (traits.takes_back, traits.removes_data) = (false, true);
+                (traits.rolls_back, traits.removes_data) = (false, true);
             }
         }
         record
@@ -58,16 +58,16 @@ impl Run<'_> {
         fault_index: usize,
     ) -> Result<Option<(Injection, Error)>> {
         let fault = &group.faults[fault_index];
-        let Some(target) = self.aim(group, fault_index).await? else {
+        let Some(target) = self.select_target(group, fault_index).await? else {
             return Ok(None);
         };
         let in_force = || group.reach(fault_index, Stage::InForce);
-        let Some((active, end)) = self.start(fault, target, in_force).await? else {
+        let Some((active, end)) = self.start(Injection::new(fault, target), in_force).await? else {
             return Ok(None);
         };
         self.write_filler(&active).await;
         // The stop signal cuts the wait short, but the fault is still healed.
-        if fault.kind.definition().lasts == Lifetime::AsDrawn {
+        if definition(fault.kind).lifetime == Lifetime::AsDrawn {
             self.wait(end, Some(group)).await?;
             self.await_failover(&active, end, group).await?;
         }
@@ -114,17 +114,6 @@ impl Run<'_> {
     /// or `None` if it has failed.
     pub(super) async fn start(
         &self,
-        fault: &ScheduledFault,
-        target: FaultTarget,
-        in_force: impl FnOnce(),
-    ) -> Result<Option<(Injection, Instant)>> {
-        self.start_injection(Injection::new(fault, target), in_force)
-            .await
-    }
-
-    /// Like [`Self::start`], with the caller's nemesis.
-    pub(super) async fn start_injection(
-        &self,
         mut active: Injection,
         in_force: impl FnOnce(),
     ) -> Result<Option<(Injection, Instant)>> {
@@ -168,10 +157,12 @@ impl Run<'_> {
 
     /// Writes the `filler` of an active fault, if it has any. The stop signal cancels this.
     pub(super) async fn write_filler(&self, active: &Injection) {
-        if let (Some(amount), [absent, ..]) = (active.fault.filler, &active.target.nodes[..]) {
+        if let (Some(amount), [absent, ..]) =
+            (active.fault.details.filler, &active.target.nodes[..])
+        {
             tokio::select! {
                 () = stopped(self.stop.clone()) => {}
-                () = crate::lag::write_filler(self.ctx, absent, amount) => {}
+                () = crate::faults::lag::write_filler(self.ctx, absent, amount) => {}
             }
         }
     }
@@ -232,7 +223,9 @@ impl Run<'_> {
 
     /// Returns whether healing a crash would only wait for servers that have failed to return from another crash.
     fn awaits_dead_server(&self, active: &Injection) -> bool {
-        let is_crash = |fault: &Injection| matches!(fault.fault.kind, Kind::Kill | Kind::PowerLoss);
+        let is_crash = |fault: &Injection| {
+            matches!(fault.fault.kind, Kind::Kill | Kind::Stop | Kind::PowerLoss)
+        };
         let unhealed = self.unhealed.lock();
         let is_dead = |node: &NodeId| {
             (unhealed.iter()).any(|other| is_crash(other) && other.target.nodes.contains(node))
@@ -296,7 +289,7 @@ fn record(fault: &ScheduledFault, target: &FaultTarget, step: Step, effect: Effe
         fault: fault.number,
         step,
         time: effect.at,
-        kind: fault.kind.to_string(),
+        kind: fault.kind,
         traits: Some(fault.traits()),
         variant: fault
             .variant

@@ -10,13 +10,13 @@ mod play;
 mod unsynced;
 mod window;
 
-use super::{Flow, Run};
+use super::{Flow, Injection, Run};
 use crate::explore::pace::{GRACE_TIME, POINT_TIMEOUT, SETTLING_TIME, SLOW_POLL_INTERVAL, WARM_UP};
-use crate::explore::{Action, Episode, Explorer, MAX_ATTEMPTS, Phase, Role};
-use crate::internal::FUNCTIONS;
+use crate::explore::{Action, Episode, Explorer, FUNCTIONS, MAX_ATTEMPTS, Phase, Role};
+use crate::faults::disks;
 use crate::scenario::draw::Conditions;
 use crate::scenario::{LoadControl, Scenario};
-use crate::{Capabilities, Kind, Result, ScheduledFault, Stream, Target, View, faults::disks};
+use crate::{Capabilities, Kind, Result, ScheduledFault, Stream, Target, View};
 use parking_lot::Mutex;
 use play::Play;
 use std::collections::BTreeMap;
@@ -97,7 +97,7 @@ impl<'r, 'a> Round<'r, 'a> {
         let avoided = explorer.round().avoided.clone();
         let is_avoided = |name: &str| avoided.tasks.iter().any(|task| task == name);
         (conditions.tasks).retain(|task| may_use(task.name) && !is_avoided(task.name));
-        conditions.may_roll_back = may_use(crate::internal::ROLLBACK);
+        conditions.may_roll_back = may_use(crate::explore::ROLLBACK);
         conditions.changeable.retain(|(name, _)| may_use(name));
         let hands_over = conditions.allows_hand_over();
         let is_possible = |action: &Action| {
@@ -300,7 +300,6 @@ impl<'r, 'a> Round<'r, 'a> {
         self.load.set_needed(false);
         let mut next_inspection = began + INSPECTION_INTERVAL;
         loop {
-            self.explorer.round().is_proving_failure = self.has_crash_loop();
             let is_verified = run.observer.lock().has_verified();
             let is_slow = !is_verified && began.elapsed() >= MAX_LOADED_RECOVERY;
             self.load.set_recovery_slow(is_slow);
@@ -345,8 +344,13 @@ impl<'r, 'a> Round<'r, 'a> {
             }
             let kill = ScheduledFault::new(Kind::Kill, Target::Nodes(vec![node]), 0);
             let kill = self.schedule(kill, false);
-            let target = crate::create_nemesis(&kill).aim(&kill, &view, &mut self.stream.lock())?;
-            let Some((injection, _)) = run.start(&kill, target, || ()).await? else {
+            let target = crate::create_nemesis(&kill).select_target(
+                &kill,
+                &view,
+                &mut self.stream.lock(),
+            )?;
+            let Some((injection, _)) = run.start(Injection::new(&kill, target), || ()).await?
+            else {
                 continue;
             };
             run.announce_healing(&injection).await?;
@@ -423,9 +427,7 @@ mod tests {
         assert_eq!(timeout_s(&[]), Some(150));
         assert_eq!(timeout_s(&[Kind::Kill, Kind::Maintenance]), Some(30));
         assert_eq!(timeout_s(&[Kind::Maintenance, Kind::Wipe]), None);
-        let shortening = Kind::ALL
-            .into_iter()
-            .filter(|kind| timeout_s(&[*kind]) != Some(150));
+        let shortening = Kind::injected().filter(|kind| timeout_s(&[*kind]) != Some(150));
         let mut names = Vec::from_iter(shortening.map(|kind| kind.to_string()));
         names.sort();
         assert_eq!(names, ["maintenance", "members", "wipe"]);

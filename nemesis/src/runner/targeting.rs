@@ -20,7 +20,7 @@ const MAX_DRAWS: usize = 200;
 impl Run<'_> {
     /// Waits until the fault at this index can begin, and reserves its nodes. Returns `None` if it has failed or the
     /// run is stopping.
-    pub(super) async fn aim(
+    pub(super) async fn select_target(
         &self,
         group: &Group<'_>,
         fault_index: usize,
@@ -140,8 +140,7 @@ impl Run<'_> {
         let mut fault = group.faults[fault_index].clone();
         let names = self.rename(group, &fault, view);
         let last_hit = self.last_hit.lock().clone();
-        let injected = &mut *fault;
-        for target in std::iter::once(&mut injected.target).chain(&mut injected.details.peers) {
+        for target in std::iter::once(&mut fault.target).chain(&mut fault.details.peers) {
             let target = match target {
                 Target::Helper(nodes, _) => nodes.as_mut(),
                 nodes => nodes,
@@ -181,7 +180,7 @@ impl Run<'_> {
         let mut why_not = Error::Failed(format!("another fault is active on `{}`", fault.target));
         let mut stage = Stage::Blocked;
         for _ in 0..MAX_DRAWS {
-            match nemesis.aim(fault, view, &mut stream) {
+            match nemesis.select_target(fault, view, &mut stream) {
                 Ok(target) => match group.conflicting_stage(fault_index, &target.nodes) {
                     None => return Ok(target),
                     Some(Stage::Healing) => stage = Stage::Planned,

@@ -332,7 +332,7 @@ fn in_range(field: &str, value: u64, min: u64, max: u64) -> Checked {
 fn check_hit(hit: &PlannedHit) -> Checked {
     in_range("duration_ms", hit.duration_ms, 0, MAX_WAIT_MS)?;
     let mut planned = hit.action.fault(hit.duration_ms, hit.variant);
-    planned.wait_for(&hit.at, &Target::One, Duration::from_secs(1));
+    planned.wait_for(&hit.at, &Target::One, 0, Duration::from_secs(1));
     check_fault(&planned)
 }
 

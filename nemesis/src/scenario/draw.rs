@@ -2,6 +2,7 @@
 
 use super::step::{Need, NewSettings, Release, Step, Values, Wait};
 use crate::explore::Phase;
+use crate::faults::definition;
 use crate::{Capabilities, Kind, Stream};
 use itertools::Itertools;
 use std::collections::BTreeMap;
@@ -53,8 +54,8 @@ pub(crate) struct Conditions {
 impl Conditions {
     /// Returns what is known before the cluster runs.
     pub fn new(capabilities: &Capabilities, system: &dyn System) -> Self {
-        let unavailable = Kind::ALL.into_iter().filter_map(|kind| {
-            let error = crate::check_at(&[kind], capabilities, system).err()?;
+        let unavailable = Kind::injected().filter_map(|kind| {
+            let error = crate::check(&[kind], capabilities, system).err()?;
             Some((kind, error.to_string()))
         });
         let mut changeable = system.small_sizes();
@@ -153,10 +154,7 @@ impl Conditions {
         best.has_backups = self.has_backups || self.bucket.is_none();
         best.tasks[0].target = Some(systems::internal::TaskTarget::Any);
         best.nodes = self.nodes;
-        for kind in Kind::ALL
-            .into_iter()
-            .filter(|kind| kind.definition().least_nodes > self.nodes)
-        {
+        for kind in Kind::injected().filter(|kind| definition(*kind).min_nodes > self.nodes) {
             best.unavailable.insert(kind, String::new());
         }
         best

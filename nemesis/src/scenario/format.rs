@@ -4,9 +4,8 @@ use super::Scenario;
 use super::step::{
     Fault, Load, Names, NewSettings, PlannedHit, Release, RestartShortcut, Step, Stop, Values, Wait,
 };
-use crate::ScheduledFault;
 use crate::explore::{Action, Phase};
-use crate::{Kind, Target};
+use crate::{Kind, ScheduledFault, Target};
 use itertools::Itertools;
 use serde_yaml::Value;
 use serde_yaml::with::singleton_map_recursive;

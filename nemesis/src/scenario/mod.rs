@@ -25,7 +25,7 @@ mod syntax;
 mod variants;
 
 pub use load::{LoadControl, RequestKind};
-pub use variants::Variant;
+pub use variants::ScenarioVariant;
 
 use crate::explore::{Action, Phase, Site};
 use crate::{Capabilities, Error, Kind, Result};
@@ -81,7 +81,7 @@ impl Scenario {
     }
 
     /// Returns whether it is a chain of crashes, which silences the cluster but for bursts of requests.
-    pub(crate) fn is_chain(&self) -> bool {
+    pub fn is_chain(&self) -> bool {
         self.steps.contains(&Step::Load(step::Load::Bursts))
     }
 
@@ -218,7 +218,8 @@ impl Scenario {
         steps.any(|step| matches!(step, Step::Inject(_) | Step::LoseUnsyncedFiles(_)))
     }
 
-    pub(crate) fn needs_tracer(&self) -> bool {
+    /// Returns whether a step stops a thread at a function.
+    pub fn needs_tracer(&self) -> bool {
         (self.all_steps()).any(|step| matches!(step, Step::Inject(inject) if inject.needs_tracer()))
     }
 

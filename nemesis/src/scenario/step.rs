@@ -131,6 +131,7 @@ pub(crate) enum Count {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Fault {
+    #[serde(deserialize_with = "crate::planning::kind::deserialize_kind")]
     pub kind: Kind,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub variant: Option<Variant>,
@@ -517,11 +518,12 @@ impl Step {
         let own = match self {
             Self::Fault(fault) => Some(fault.kind),
             Self::Stop(stop) if stop.release.is_some() => Some(Kind::Upgrade),
-            Self::Stop(_) => Some(Kind::Kill),
+            Self::Stop(_) => Some(Kind::Stop),
             Self::Task(task) if task.name.as_deref() == Some(TRANSFER_TASK) => Some(Kind::Transfer),
             Self::Task(_) => Some(Kind::Maintenance),
             Self::Scheduled(fault) => Some(fault.kind),
-            Self::HoldRequests(_) | Self::Takeover(_) => Some(Kind::Hold),
+            Self::HoldRequests(_) => Some(Kind::Hold),
+            Self::Takeover(_) => Some(Kind::Takeover),
             Self::Inject(inject) if inject.holds() => Some(Action::Hold.kind()),
             Self::Inject(inject) if inject.phase == Phase::Maintenance => Some(Kind::Maintenance),
             _ => None,

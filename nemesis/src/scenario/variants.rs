@@ -4,7 +4,7 @@
 use super::Scenario;
 use super::step::{Count, FOLLOWERS, Fault, Inject, LEADER, Names, Naming, PlannedHit, Step, Wait};
 use crate::explore::{Action, Phase, Role, Site};
-use crate::{Kind, Variant as FaultVariant};
+use crate::{Kind, Variant};
 use itertools::Itertools;
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -12,14 +12,14 @@ use testbed::disk::Point;
 
 /// A scenario that differs from another in one respect.
 #[derive(Clone, Debug)]
-pub struct Variant {
+pub struct ScenarioVariant {
     pub change: String,
     pub scenario: Scenario,
 }
 
 impl Scenario {
-    fn variant(&self, change: impl Into<String>, steps: Vec<Step>) -> Variant {
-        Variant {
+    fn variant(&self, change: impl Into<String>, steps: Vec<Step>) -> ScenarioVariant {
+        ScenarioVariant {
             change: change.into(),
             scenario: self.with_steps(steps),
         }
@@ -27,7 +27,7 @@ impl Scenario {
 
     /// Returns the scenarios with fewer faults, shortest first: each prefix that ends with an injection, and the last
     /// injection of a step without the crashes that it interrupted.
-    pub fn shorter(&self) -> Vec<Variant> {
+    pub fn shorter(&self) -> Vec<ScenarioVariant> {
         if (self.hits().iter()).any(|(_, action)| action.is_on_witness()) {
             return self.with_fewer_hits();
         }
@@ -83,14 +83,18 @@ impl Scenario {
     }
 
     /// Returns the injection that most likely led to a failure: the first of the last link of a chain, or else the first of all.
-    pub(crate) fn leading_hit(&self) -> Option<&PlannedHit> {
+    pub fn leading_hit(&self) -> Option<(Site, Action)> {
         let first_step = self.links().last().copied().unwrap_or(0);
-        self.steps[first_step..].iter().flat_map(Step::hits).next()
+        let hit = self.steps[first_step..]
+            .iter()
+            .flat_map(Step::hits)
+            .next()?;
+        Some((hit.site(), hit.action))
     }
 
     /// Returns a variant for each link of a chain, without the others. The later ones come first, since a violation usually ends
     /// its chain, and delays come last.
-    pub(crate) fn with_one_link(&self) -> Vec<Variant> {
+    pub fn with_one_link(&self) -> Vec<ScenarioVariant> {
         let mut links = self.links();
         // A link may also have run a task without an injection.
         let is_link = |step: &Step| matches!(step, Step::Inject(inject) if inject.is_link() && (inject.task.is_some() || !step.hits().is_empty()));
@@ -119,7 +123,7 @@ impl Scenario {
 
     /// Returns the last injection of a chain alone in the steady phase, if it has hit a recovery. The server may have been serving
     /// its first request by then, which a repetition of that recovery rarely meets.
-    pub(crate) fn with_last_hit_in_steady(&self) -> Option<Variant> {
+    pub fn with_last_hit_in_steady(&self) -> Option<ScenarioVariant> {
         let links = self.links();
         let mut steps = self.steps.clone();
         let Step::Inject(Inject {
@@ -145,7 +149,7 @@ impl Scenario {
     }
 
     /// Returns a variant without each task, and without each labelled fault that runs beside a hold or a task.
-    pub(crate) fn with_fewer_side_steps(&self) -> Vec<Variant> {
+    pub fn with_fewer_side_steps(&self) -> Vec<ScenarioVariant> {
         let stays_under_way = |step: &Step| {
             matches!(step, Step::Task(_)) || matches!(step, Step::Inject(inject) if inject.holds())
         };
@@ -188,7 +192,12 @@ impl Scenario {
         variants.collect()
     }
 
-    pub(crate) fn retaining_hits(&self, mut is_kept: impl FnMut(&PlannedHit) -> bool) -> Self {
+    /// Returns the same steps without these injections.
+    pub fn without_hits(&self, is_removed: impl Fn(&Site, Action) -> bool) -> Self {
+        self.retaining_hits(|hit| !is_removed(&hit.site(), hit.action))
+    }
+
+    pub(super) fn retaining_hits(&self, mut is_kept: impl FnMut(&PlannedHit) -> bool) -> Self {
         let mut steps = self.steps.clone();
         for step in &mut steps {
             match step {
@@ -237,7 +246,7 @@ impl Scenario {
     }
 
     /// Returns the same steps, with another action or point for some injections.
-    pub(crate) fn replacing_hits(
+    pub fn replacing_hits(
         &self,
         replace: impl Fn(&Site, Action) -> Option<(Point, Action)>,
     ) -> Self {
@@ -254,11 +263,13 @@ impl Scenario {
         self.with_steps(steps)
     }
 
-    pub(crate) fn tasks(&self) -> Vec<String> {
+    /// Returns the names of the tasks that it starts, in order.
+    pub fn tasks(&self) -> Vec<String> {
         self.steps.iter().filter_map(task_of).cloned().collect()
     }
 
-    pub(crate) fn without_task(&self, name: &str) -> Self {
+    /// Returns the same steps without those that start this task.
+    pub fn without_task(&self, name: &str) -> Self {
         let mut label = None;
         self.without_steps(|step| match step {
             Step::Task(task) if task.name.as_deref() == Some(name) => {
@@ -271,12 +282,12 @@ impl Scenario {
     }
 
     /// Returns the variants that keep all steps but only some injections, fewest first. A prefix would lack the hand-over.
-    fn with_fewer_hits(&self) -> Vec<Variant> {
+    fn with_fewer_hits(&self) -> Vec<ScenarioVariant> {
         let keeping = |change: String, kept: Range<usize>| {
             let mut positions = 0..;
             let scenario =
                 self.retaining_hits(|_| positions.next().is_some_and(|at| kept.contains(&at)));
-            Variant { change, scenario }
+            ScenarioVariant { change, scenario }
         };
         let count = self.hits().len();
         let prefixes = (0..count).map(|kept| match kept {
@@ -296,7 +307,7 @@ impl Scenario {
 
     /// Returns a variant that makes a follower lag with a kill, if this scenario uses a network fault for that. A kill
     /// needs no namespaces, so the script that `shakedown evidence` writes can reproduce it.
-    pub fn without_network_faults(&self) -> Option<Variant> {
+    pub fn without_network_faults(&self) -> Option<ScenarioVariant> {
         let absent = self.steps.iter().find_map(|step| match step {
             Step::Inject(inject) if inject.phase == Phase::CatchUp => Some(&inject.healing),
             _ => None,
@@ -321,7 +332,7 @@ impl Scenario {
 
     /// Replaces all power losses by plain faults of this kind, which is a kill or a power loss.
     pub fn with_power_losses_as(&self, kind: Kind) -> Self {
-        let replace = |own: &mut Kind, variant: &mut Option<FaultVariant>| {
+        let replace = |own: &mut Kind, variant: &mut Option<Variant>| {
             if *own == Kind::PowerLoss {
                 (*own, *variant) = (kind, None);
             }
@@ -330,9 +341,7 @@ impl Scenario {
         for step in &mut steps {
             match step {
                 Step::Fault(fault) => replace(&mut fault.kind, &mut fault.variant),
-                Step::Scheduled(scheduled) => {
-                    replace(&mut scheduled.fault.kind, &mut scheduled.fault.variant)
-                }
+                Step::Scheduled(scheduled) => replace(&mut scheduled.kind, &mut scheduled.variant),
                 _ => {}
             }
             let hits = match step {
@@ -360,7 +369,7 @@ impl Scenario {
 
     /// Returns the same faults at arbitrary moments, one after the other. Returns `None` if no fault has a crash point,
     /// or if one cannot do without it.
-    pub fn without_points(&self) -> Option<Variant> {
+    pub fn without_points(&self) -> Option<ScenarioVariant> {
         self.hits().first()?;
         let mut steps = Vec::new();
         for step in &self.steps {

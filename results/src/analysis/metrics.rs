@@ -11,6 +11,7 @@ use crate::analysis::measure::{
 use crate::analysis::statistics::censored::{self, Reading};
 use crate::analysis::statistics::median;
 use crate::records::definitions::Definitions;
+use checker::history::faults::FaultKind;
 use std::fmt;
 
 /// The metrics that [`Definitions::FromDueTime`] has changed.
@@ -282,7 +283,7 @@ fn after_leader_kills(results: &Results) -> Option<Reading> {
     let observed = results.observed();
     let kills = results.faults.iter().filter(|fault| {
         let is_own_outage = fault.rto.as_ref().is_some_and(|rto| !rto.carried_over);
-        fault.kind == "kill"
+        fault.kind == FaultKind::Kill
             && fault.targets.len() == 1
             && fault.role.starts_with("leader")
             && is_own_outage

@@ -229,7 +229,7 @@ fn faults() -> Vec<FaultRecord> {
                 fault: n as u32 + 1,
                 step,
                 time: time * MS,
-                kind: spec.kind.into(),
+                kind: checker::history::faults::FaultKind::from_name(spec.kind).unwrap(),
                 traits: None,
                 variant: spec.variant.into(),
                 targets: spec.targets.iter().map(|t| t.to_string()).collect(),

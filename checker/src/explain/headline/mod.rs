@@ -219,11 +219,11 @@ fn fault_context(history: &History, since: u64, during: RangeInclusive<u64>) -> 
     // Ignore faults recorded by other tools: they have no ids, so their end events cannot be matched reliably.
     faults.retain(|fault| fault.id.is_u64() && fault.span.from <= *during.end());
     let name = |fault: &faults::Fault| match fault.targets.as_slice() {
-        [] => format!("{} ({})", fault.id, fault.true_kind),
+        [] => format!("{} ({})", fault.id, fault.span.kind),
         targets => format!(
             "{} ({} on {})",
             fault.id,
-            fault.true_kind,
+            fault.span.kind,
             targets.join(", ")
         ),
     };

@@ -28,7 +28,7 @@ fn faults(rng: &mut Pcg64) -> Vec<FaultWindow> {
             let from = rng.random_range(0..80) * SECOND / 2;
             let healed = rng.random_bool(0.9);
             FaultWindow {
-                kind: "pause".into(),
+                kind: checker::history::faults::FaultKind::Pause,
                 targets: vec!["n1".into()],
                 from,
                 to: healed.then(|| from + rng.random_range(0..8) * SECOND / 2),

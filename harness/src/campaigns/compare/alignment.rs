@@ -117,7 +117,11 @@ pub(crate) fn schedule(spec: &TestSpec, seed: u64) -> Result<Vec<ScheduledFault>
     {
         return Ok(spec.schedule.clone());
     }
-    let mut kinds: Vec<Kind> = spec.nemesis.iter().flat_map(|name| name.parse()).collect();
+    let mut kinds: Vec<Kind> = spec
+        .nemesis
+        .iter()
+        .flat_map(|name| nemesis::parse_kind(name))
+        .collect();
     if !spec.schedule.is_empty() || !kinds.contains(&Kind::Kill) {
         return Ok(spec.schedule.clone());
     }

@@ -5,8 +5,7 @@ use crate::run::evaluation::{CheckedRun, ledgers_of};
 use crate::spec::{Span, TestSpec};
 use checker::Validity;
 
-use nemesis::links::Shape;
-use nemesis::{Kind, ScheduledFault, Target, Variant};
+use nemesis::{Kind, ScheduledFault, Shape, Target, Variant};
 use rand::RngExt;
 use results::RunInterval;
 use results::experiment::{Check, ComparedFault, Trial};

@@ -124,8 +124,8 @@ fn entries(path: &Path, recoveries: bool, origin: &Origin) -> Result<Vec<Entry>>
         let mut circumstances = whole.circumstances.clone();
         // The duration is random, because it depends on the times of the faults.
         circumstances.remove("time");
-        let kinds = results.faults.iter().map(|fault| &fault.kind);
-        circumstances.insert("faults".into(), faults(kinds));
+        let kinds = Vec::from_iter(results.faults.iter().map(|fault| fault.kind.to_string()));
+        circumstances.insert("faults".into(), faults(kinds.iter()));
         let mut subject = whole.subject.clone();
         subject.retain(|name, _| !interval.varied.contains(name));
         // Spec fields are already among the circumstances.

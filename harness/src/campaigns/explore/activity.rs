@@ -87,8 +87,7 @@ impl Activity {
             usage.share += sample.elapsed / count;
             if let Some((explorer, progress)) = round {
                 let name = step_name(explorer, progress);
-                let begun_before =
-                    std::mem::replace(steps_begun, nemesis::internal::steps_begun(explorer));
+                let begun_before = std::mem::replace(steps_begun, explorer.steps_begun());
                 if current.0 != name || begun_before != *steps_begun {
                     *current = (name.clone(), Duration::ZERO);
                 }

@@ -107,7 +107,7 @@ fn is_located_by_point(finding: &Finding, signs: &Cause) -> bool {
 }
 
 pub(super) fn is_chain(scenario: &str) -> bool {
-    built_in(scenario).is_some_and(nemesis::internal::is_chain)
+    built_in(scenario).is_some_and(Scenario::is_chain)
 }
 
 fn built_in(name: &str) -> Option<&'static Scenario> {
@@ -148,7 +148,7 @@ pub(super) fn observe(run: &CheckedRun, suspects: &[Episode]) -> Observation {
     }
     for scenario in suspects.iter().flat_map(|episode| &episode.scenario) {
         seen.scenarios.insert(scenario.name().into());
-        seen.tasks.extend(nemesis::internal::tasks(scenario));
+        seen.tasks.extend(scenario.tasks());
         // A violation may end its episode before the situation is proved.
         let situations = built_in(scenario.name()).unwrap_or(scenario).situations();
         seen.situations
@@ -164,7 +164,7 @@ pub(super) fn observe(run: &CheckedRun, suspects: &[Episode]) -> Observation {
         let record =
             records.find(|record| record.fault == fault.number && record.step == Step::Intend);
         seen.faults
-            .extend(record.map(|record| record.true_kind().name().to_owned()));
+            .extend(record.map(|record| record.kind.to_string()));
     }
     if seen.faults.contains("power-loss") {
         seen.faults.insert("kill".into());

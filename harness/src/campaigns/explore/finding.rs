@@ -41,7 +41,7 @@ pub(super) fn describe(
         replay.hits().pop()
     } else {
         let link = episode.and_then(|episode| nearest_link(replay, failed, episode));
-        nemesis::internal::leading_hit(&link.as_ref().unwrap_or(replay).scenario)
+        link.as_ref().unwrap_or(replay).scenario.leading_hit()
     };
     finding.site = hit.as_ref().map(|(site, _)| outcome::site(site));
     finding.action = hit.map(|(_, action)| action.to_string());
@@ -78,7 +78,7 @@ pub(super) fn describe(
         finding.last_operations = proof_strings(record, "last_operations");
         finding.operation = proof_string(record, "operation");
     }
-    let power_losses = effective().filter(|record| record.kind == nemesis::Kind::PowerLoss.name());
+    let power_losses = effective().filter(|record| record.kind == nemesis::Kind::PowerLoss);
     let power_losses = Vec::from_iter(power_losses.rev());
     finding.lost_operations = evidence(&power_losses, "lost_operations");
     finding.unsynced_files = evidence(&power_losses, "unsynced_files");

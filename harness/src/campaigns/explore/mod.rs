@@ -51,8 +51,7 @@ use crate::run::session::Session;
 use crate::spec::TestSpec;
 use itertools::Itertools;
 use known::file::KnownFindings;
-use nemesis::explore::Explorer;
-use nemesis::internal::FUNCTIONS;
+use nemesis::explore::{Explorer, FUNCTIONS};
 use nemesis::scenario::Scenario;
 use results::explore::{Exploration, Store, Summary};
 use results::report::Document;
@@ -169,7 +168,7 @@ fn own_names(spec: &TestSpec) -> Vec<&'static str> {
     names
         .into_iter()
         .flatten()
-        .chain([nemesis::internal::TRANSFER_TASK])
+        .chain([nemesis::TRANSFER_TASK])
         .chain(watch_traffic.into_iter().flatten())
         .unique()
         .collect()

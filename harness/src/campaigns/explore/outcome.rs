@@ -98,17 +98,19 @@ pub(super) fn sites(log: &RoundLog, explorer: &Explorer) -> Entry {
 }
 
 pub(super) fn reach(explorer: &Explorer) -> Reach {
-    use nemesis::internal::{catalog, points_passed_once, possible_target_states};
     Reach {
-        target_states: possible_target_states(explorer)
+        target_states: explorer
+            .possible_target_states()
             .iter()
             .map(ToString::to_string)
             .collect(),
-        points_passed_once: points_passed_once(explorer)
+        points_passed_once: explorer
+            .points_passed_once()
             .iter()
             .map(ToString::to_string)
             .collect(),
-        untraced: catalog(explorer)
+        untraced: explorer
+            .catalog()
             .map(|catalog| catalog.untraced())
             .unwrap_or_default(),
     }
@@ -132,8 +134,7 @@ pub(super) fn scenarios(log: &RoundLog, nodes: usize, explorer: &Explorer) -> En
             .map(str::to_owned)
             .collect();
         record.unavailable.clone_from(unavailable);
-        record.is_inapplicable =
-            unavailable.is_some() && nemesis::internal::is_inapplicable(explorer, scenario);
+        record.is_inapplicable = unavailable.is_some() && explorer.is_inapplicable(scenario);
         record
     });
     let scenarios = scenarios.collect();
@@ -241,11 +242,7 @@ pub(super) fn round(checked: &CheckedRun, log: &RoundLog, culprit: Option<usize>
                 (site(&hit.site), hit.action.to_string(), outcome);
             injection
         }));
-        for fault in episode
-            .schedule
-            .iter()
-            .filter(|fault| fault.trigger.file.is_none())
-        {
+        for fault in episode.schedule.iter().filter(|fault| !fault.is_at_point()) {
             *round
                 .other_faults
                 .entry(fault.kind.to_string())

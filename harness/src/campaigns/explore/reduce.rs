@@ -283,7 +283,7 @@ impl Trials<'_> {
     }
 
     async fn drop_needless_tasks(&mut self, failing: &mut Failing) -> Result<()> {
-        let tasks = nemesis::internal::tasks(&failing.replay.scenario);
+        let tasks = failing.replay.scenario.tasks();
         for task in tasks.into_iter().unique() {
             if let Some(variant) = failing.replay.without_task(&task) {
                 self.adopt(variant, failing).await?;
@@ -512,7 +512,7 @@ impl Trials<'_> {
         {
             cause.scenario.take_if(|name| cause::is_chain(name));
         }
-        let mut tasks = nemesis::internal::tasks(&replay.scenario).into_iter();
+        let mut tasks = replay.scenario.tasks().into_iter();
         cause.task = tasks.rfind(|task| {
             replay
                 .without_task(task)

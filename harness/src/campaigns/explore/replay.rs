@@ -3,9 +3,8 @@
 use super::variation::workloads;
 use crate::spec::{Setting, Span, TestSpec};
 use itertools::Itertools;
-use nemesis::explore::{Action, Episode, Site};
-use nemesis::internal::WARM_UP;
-use nemesis::scenario::Scenario;
+use nemesis::explore::{Action, Episode, Site, WARM_UP};
+use nemesis::scenario::{Scenario, ScenarioVariant};
 use nemesis::{Kind, ScheduledFault};
 use results::explore::NO_FAULTS;
 use std::collections::BTreeMap;
@@ -100,10 +99,12 @@ impl Replay {
             .hits()
             .last()
             .is_some_and(|(site, _)| site.point.request().is_some());
+        let errors = [Kind::DiskError, Kind::DiskFull, Kind::RequestError];
+        let has_errors = errors.iter().any(|kind| kinds.contains(kind));
         match self.filesystem {
-            _ if is_at_request && injected == Some(Kind::DiskError) => "request-error",
+            _ if injected == Some(Kind::RequestError) => "request-error",
             _ if is_at_request && injected == Some(Kind::DiskSlow) => "slow-request",
-            _ if kinds.contains(&Kind::DiskError) || kinds.contains(&Kind::DiskFull) => "io-error",
+            _ if has_errors => "io-error",
             Some(level) if self.loses_power() => level.name(),
             _ if self.scenario.tears_writes() => "torn-write",
             _ if self.loses_power() => "lost-data",
@@ -174,14 +175,14 @@ impl Replay {
         Variant { change, replay }
     }
 
-    fn with_steps(&self, steps: nemesis::scenario::Variant) -> Variant {
+    fn with_steps(&self, steps: ScenarioVariant) -> Variant {
         self.variant(&steps.change, steps.scenario, self.filesystem)
     }
 
     /// Returns a variant for each link of a chain, without the others. The one nearest to the failure comes first.
     pub fn with_one_link(&self) -> Vec<Variant> {
         let mut variants = Vec::new();
-        let links = nemesis::internal::with_one_link(&self.scenario);
+        let links = self.scenario.with_one_link();
         let duration =
             self.duration / (links.len() as u32).max(1) + Duration::from_millis(MIN_PAUSE_MS);
         for steps in links {
@@ -202,7 +203,9 @@ impl Replay {
     /// Returns the parts of a chain that may fail alone, other than the link nearest to the failure. The whole chain often misses
     /// one of its points.
     pub fn with_other_links(&self) -> Vec<Variant> {
-        let in_steady = nemesis::internal::with_last_hit_in_steady(&self.scenario)
+        let in_steady = self
+            .scenario
+            .with_last_hit_in_steady()
             .map(|steps| self.with_steps(steps));
         in_steady
             .into_iter()
@@ -218,7 +221,7 @@ impl Replay {
 
     /// Returns the variants that lack one task, or one fault beside a task or a hold.
     pub fn with_fewer_side_steps(&self) -> Vec<Variant> {
-        let fewer = nemesis::internal::with_fewer_side_steps(&self.scenario).into_iter();
+        let fewer = self.scenario.with_fewer_side_steps().into_iter();
         fewer.map(|steps| self.with_steps(steps)).collect()
     }
 
@@ -263,7 +266,7 @@ impl Replay {
 
     /// Returns the variant with a kill at each I/O error. Most servers exit at one, which may be all that matters.
     pub fn without_errors(&self) -> Vec<Variant> {
-        let scenario = nemesis::internal::replacing_hits(&self.scenario, |site, action| {
+        let scenario = self.scenario.replacing_hits(|site, action| {
             let is_error = matches!(action.kind(), Kind::DiskError | Kind::DiskFull)
                 && site.point.request().is_none();
             is_error.then(|| (site.point.clone(), Action::Kill))
@@ -292,9 +295,9 @@ impl Replay {
 
     /// Returns the variant that makes one injection at another point, and possibly with another action.
     pub fn moved(&self, from: &Site, to: &Point, action: Action) -> Variant {
-        let scenario = nemesis::internal::replacing_hits(&self.scenario, |site, _| {
-            (site == from).then(|| (to.clone(), action))
-        });
+        let scenario = self
+            .scenario
+            .replacing_hits(|site, _| (site == from).then(|| (to.clone(), action)));
         self.variant(
             &format!("{action} at `{to}` instead"),
             scenario,
@@ -322,14 +325,14 @@ impl Replay {
         is_removed: impl Fn(&Site, Action) -> bool,
     ) -> Variant {
         let mut replay = self.clone();
-        replay.scenario = nemesis::internal::without_hits(&self.scenario, is_removed);
+        replay.scenario = self.scenario.without_hits(is_removed);
         let change = change.to_owned();
         Variant { change, replay }
     }
 
     /// Returns the variant without a task, if it has that.
     pub fn without_task(&self, name: &str) -> Option<Variant> {
-        let scenario = nemesis::internal::without_task(&self.scenario, name);
+        let scenario = self.scenario.without_task(name);
         let change = format!("no task `{name}`");
         (scenario != self.scenario).then(|| self.variant(&change, scenario, self.filesystem))
     }

@@ -28,8 +28,7 @@ use crate::run::evaluation::CheckedRun;
 use crate::run::session::Session;
 use crate::run::{prepare, servers};
 use crate::spec::{Span, TestSpec};
-use nemesis::explore::{Action, Explorer, Site};
-use nemesis::internal::{FIRST_PASS, is_first_pass_late};
+use nemesis::explore::{Action, Explorer, FIRST_PASS, Site};
 use results::amounts::pluralize;
 use results::explore::{
     Entry, Exploration, Finding, KnownFinding, ShortRetention, Store, Summary, Tally,
@@ -187,7 +186,7 @@ impl<'a> Search<'a> {
             .filter(|_| excludes_tasks)
             .map(str::to_owned);
         let fixed = header.without.iter().chain(header.settings.keys()).cloned();
-        nemesis::internal::leave_alone(&explorer, fixed.chain(tasks));
+        explorer.leave_alone(fixed.chain(tasks));
         let system = prepare::check_explorable(spec.clone(), launcher.binary.clone())?.system;
         let mut trade_offs = systems::internal::trade_offs(system.as_ref());
         trade_offs.retain(|each| header.known.iter().any(|known| known.name == each.name));
@@ -259,7 +258,7 @@ impl<'a> Search<'a> {
         !self.is_next_turn_urgent()
             && self.began.elapsed() < FIRST_PASS
             && FIRST_PASS < self.limit()
-            && is_first_pass_late(&self.explorer)
+            && self.explorer.is_first_pass_late()
     }
 
     /// Returns whether more rounds would add nothing that was asked for.
@@ -338,7 +337,7 @@ impl<'a> Search<'a> {
         );
         let (time, environment) = (self.round_time(), session.environment());
         let avoided = avoidance::for_round(&avoidance::present(&self.summary), index);
-        nemesis::internal::avoid(&explorer, avoided.faults);
+        explorer.avoid(avoided.faults);
         let mut without = avoided.draws;
         without.extend_from_slice(&self.header.without);
         let mut spec = variation::draw(&variation::Request {
@@ -420,8 +419,10 @@ fn resume_explorer(store: &Store, header: &Exploration, summary: &Summary) -> Re
         part.is_none_or(|part| part.has(hash as usize))
     });
     // The other names are those of scenarios.
-    for kind in header.without.iter().filter_map(|name| name.parse().ok()) {
-        explorer.exclude(kind);
+    for kind in Explorer::EXCLUDABLE {
+        if header.without.iter().any(|name| name == kind.name()) {
+            explorer.exclude(kind);
+        }
     }
     explorer.set_scenarios(library::selected(store, header)?);
     explorer.remember_scenarios(summary.scenarios.iter().map(|known| {

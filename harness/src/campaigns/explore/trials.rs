@@ -11,8 +11,7 @@ use crate::run::evaluation::CheckedRun;
 use crate::run::machine_failure;
 use crate::run_store::remove_data;
 use checker::Validity;
-use nemesis::explore::{Episode, Explorer};
-use nemesis::internal::Avoided;
+use nemesis::explore::{Avoided, Episode, Explorer};
 use results::explore::{Attempt, Observation, kinds};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -302,14 +301,11 @@ impl<'a> Trials<'a> {
         std::fs::write(&file, replay.scenario.to_yaml()).harness_at(&file)?;
         let explorer = Arc::new(Explorer::repeating(replay.scenario.clone()));
         let syncs = setup.for_replay(replay).syncs;
-        nemesis::internal::avoid(
-            &explorer,
-            Avoided {
-                syncs,
-                ..Avoided::default()
-            },
-        );
-        nemesis::internal::limit_repetitions(&explorer, repetitions);
+        explorer.avoid(Avoided {
+            syncs,
+            ..Avoided::default()
+        });
+        explorer.limit_repetitions(repetitions);
         let run = self
             .launcher
             .run_once(spec, seed, Some(explorer.clone()), self.deadline + OVERTIME)

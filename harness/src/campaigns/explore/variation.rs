@@ -19,10 +19,8 @@ use crate::run::{prefill, prepare};
 use crate::spec::load::{LoadRule, RECOVERING};
 use crate::spec::{Adaptable, Background, Setting, Size, Span, TestSpec};
 use kinds::{RoundKind, Writes};
-use nemesis::Kind;
 use nemesis::explore::Explorer;
-use nemesis::internal::{is_known_to_be_available, mark_as_resized, plan_round};
-use nemesis::stream::Stream;
+use nemesis::{Kind, Stream};
 use results::explore::Exploration;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -289,13 +287,13 @@ impl Draft<'_> {
                 self.spec
                     .nemesis
                     .iter()
-                    .filter_map(|name| name.parse().ok()),
+                    .filter_map(|name| nemesis::parse_kind(name).ok()),
             )
         };
         self.faults = self.checked.available(&requested, request.environment)?;
         // Only a round can find out whether the kernels of other machines have netem.
         let may_lack_netem =
-            !request.is_local() && !is_known_to_be_available(request.explorer, Kind::SlowLink);
+            !request.is_local() && !request.explorer.is_known_to_be_available(Kind::SlowLink);
         if has_default_faults && may_lack_netem {
             self.faults.retain(|kind| *kind != Kind::SlowLink);
         }
@@ -309,7 +307,7 @@ impl Draft<'_> {
             self.faults = vec![Kind::LoseEverything];
         }
         if self.spec.nodes != self.request.base.nodes {
-            mark_as_resized(self.request.explorer);
+            self.request.explorer.mark_as_resized();
         }
     }
 
@@ -324,7 +322,7 @@ impl Draft<'_> {
         let intervals = self.system().intervals();
         let can_vary = (intervals.first())
             .is_some_and(|interval| !self.spec.settings.contains_key(interval.key));
-        let mut needs = plan_round(explorer, can_vary, self.is_quiet(), &self.faults);
+        let mut needs = explorer.plan_round(can_vary, self.is_quiet(), &self.faults);
         needs.kinds.extend(self.kind().fault);
         self.has_rare_snapshots = needs.has_rare_snapshots;
         // Few scenarios need rare snapshots or a special round, and they would get far more than their share.

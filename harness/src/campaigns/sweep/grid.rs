@@ -253,7 +253,7 @@ impl Builder<'_> {
         vary::apply_values(&mut spec, self.system, with)?;
         vary::apply_values(&mut spec, self.system, settings)?;
         spec.name = format!("{}-{number:03}", self.sweep.name);
-        spec.schedule = Vec::from_iter(super::schedule::bare(scenario).map(Into::into));
+        spec.schedule = Vec::from_iter(super::schedule::bare(scenario));
         spec.validate()?;
         let checked = prepare::validate(spec.clone(), self.binary.clone())?;
         let guarantees = checked.system.guarantees();

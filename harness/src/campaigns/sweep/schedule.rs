@@ -2,8 +2,7 @@
 
 use super::spec::SweepSpec;
 use crate::spec::Span;
-use nemesis::links::Shape;
-use nemesis::{Kind, PlannedFault, Target, Variant};
+use nemesis::{Kind, ScheduledFault, Shape, Target, Variant};
 use rand::RngExt;
 use results::sweep::{Cell, Interval, Scenario};
 use std::time::Duration;
@@ -27,7 +26,7 @@ pub const QUIET: Duration = Duration::from_millis(500);
 #[derive(Clone, Debug, PartialEq)]
 pub struct Schedule {
     /// Empty for a control.
-    pub faults: Vec<PlannedFault>,
+    pub faults: Vec<ScheduledFault>,
     /// Expected duration.
     pub expected: Duration,
     /// Maximum duration.
@@ -71,7 +70,7 @@ pub fn schedule(
             Some(_) => random,
             None => steady + random,
         };
-        planned.push(PlannedFault {
+        planned.push(ScheduledFault {
             number,
             start_ms: at.as_millis() as u64,
             duration_ms: length.as_millis() as u64,
@@ -125,7 +124,7 @@ pub fn period(interval: Option<Interval>, write_per_s: Option<f64>) -> Option<f6
 }
 
 /// Returns a schedule with one fault of the scenario, for validating a cell.
-pub fn example(scenario: Scenario) -> Vec<PlannedFault> {
+pub fn example(scenario: Scenario) -> Vec<ScheduledFault> {
     Vec::from_iter(bare(scenario))
 }
 
@@ -138,18 +137,11 @@ pub(super) fn duration(sweep: &SweepSpec, scenario: Scenario) -> Duration {
 }
 
 /// Returns the fault of a scenario, without its times.
-pub(super) fn bare(scenario: Scenario) -> Option<PlannedFault> {
-    fault(scenario).map(|(kind, target, variant)| PlannedFault {
+pub(super) fn bare(scenario: Scenario) -> Option<ScheduledFault> {
+    fault(scenario).map(|(kind, target, variant)| ScheduledFault {
         number: 1,
-        kind,
         variant,
-        target,
-        start_ms: 0,
-        duration_ms: 0,
-        pause_ms: 0,
-        steady_within_ms: None,
-        settings: Default::default(),
-        details: Default::default(),
+        ..ScheduledFault::new(kind, target, 0)
     })
 }
 

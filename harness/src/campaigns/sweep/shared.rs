@@ -79,7 +79,7 @@ impl<'a> SweepRun<'a> {
             }],
             spec: TestSpec {
                 schedule: (planned.faults.into_iter())
-                    .map(|fault| ScheduledFault::from(fault).until_failover())
+                    .map(ScheduledFault::until_failover)
                     .collect(),
                 time: planned.time,
                 ..point.spec.clone()
@@ -397,7 +397,7 @@ impl<R: RngExt> Layout<'_, R> {
 
     /// Adds the fault of a scenario, if it has one, and returns its number.
     fn push(&mut self, scenario: Scenario, settings: BTreeMap<String, String>) -> Option<u32> {
-        let fault = ScheduledFault::from(schedule::bare(scenario)?).until_failover();
+        let fault = schedule::bare(scenario)?.until_failover();
         let duration = schedule::duration(self.sweep, scenario);
         self.take_pause();
         let number = self.faults.len() as u32 + 1;

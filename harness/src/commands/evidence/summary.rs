@@ -115,7 +115,7 @@ pub(super) fn title(case: &Case) -> String {
         .filter(|fault| fault.step == Step::Effective);
     let kinds = Vec::from_iter(
         faults
-            .map(|fault| fault.true_kind().name().replace('-', " "))
+            .map(|fault| fault.kind.name().replace('-', " "))
             .unique(),
     );
     let cause = match kinds.len() {

@@ -83,7 +83,7 @@ fn check(
         };
         faults
             .iter()
-            .any(|fault| acts_on_disk(&fault.kind) && hits(fault))
+            .any(|fault| acts_on_disk(fault.kind) && hits(fault))
     };
     if let Some(link) = record
         .external_links
@@ -120,9 +120,9 @@ impl Link {
     }
 }
 
-fn acts_on_disk(kind: &str) -> bool {
-    Consequences::from_name(kind).disk != DiskEffect::None
-        || matches!(kind.parse(), Ok(Kind::PowerLoss | Kind::DiskSlow))
+fn acts_on_disk(kind: Kind) -> bool {
+    Consequences::new(kind).disk != DiskEffect::None
+        || matches!(kind, Kind::PowerLoss | Kind::DiskSlow)
 }
 
 /// Makes each invalid verdict unknown all of whose symptoms follow a cause. Returns the reason why the run is undecided, if a

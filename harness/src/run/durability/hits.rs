@@ -8,12 +8,10 @@ use super::crashes::Crash;
 use crate::run::consequences::{Consequences, DiskEffect};
 use crate::run::recovery::events::{Event, EventKind};
 use crate::run::recovery::{SECOND, seconds};
-use checker::history::fault_kind::FaultKind;
 use checker::history::faults::{FaultRecord, Step};
 use checker::history::observed::Sample;
 use itertools::Itertools;
-use nemesis::Kind;
-use nemesis::internal::{RESTARTED, TaskOutcome};
+use nemesis::{Kind, RESTARTED, TaskOutcome};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use systems::durability::{HitServers, LossCause, PermittedLoss};
@@ -71,13 +69,15 @@ struct Hit<'a> {
 }
 
 impl Effect {
-    fn from_fault(kind: &str, ends_servers: bool) -> Self {
-        match kind.parse() {
-            Ok(Kind::PowerLoss | Kind::Reboot) => Self::PowerLoss,
-            Ok(Kind::LoseEverything) => Self::LostDisk,
-            _ if Consequences::from_name(kind).disk == DiskEffect::Errors => Self::DiskError,
+    fn from_fault(kind: Kind, ends_servers: bool) -> Self {
+        match kind {
+            Kind::PowerLoss | Kind::Reboot => Self::PowerLoss,
+            Kind::LoseEverything => Self::LostDisk,
+            _ if Consequences::new(kind).disk == DiskEffect::Errors => Self::DiskError,
             _ if ends_servers => Self::Kill,
-            Ok(Kind::Pause | Kind::Partition | Kind::Lag | Kind::Hold) => Self::OutOfService,
+            Kind::Pause | Kind::Partition | Kind::Lag | Kind::Hold | Kind::Takeover => {
+                Self::OutOfService
+            }
             _ => Self::None,
         }
     }
@@ -100,7 +100,7 @@ impl Effect {
 }
 
 /// Returns the cause of losses that a kind of fault amounts to on its own targets.
-pub(super) fn cause_of(kind: &str, ends_servers: bool) -> Option<LossCause> {
+pub(super) fn cause_of(kind: Kind, ends_servers: bool) -> Option<LossCause> {
     Effect::from_fault(kind, ends_servers).cause()
 }
 
@@ -118,7 +118,7 @@ impl ServerRecords {
         let intents = self
             .faults
             .iter()
-            .filter(|record| record.step == Step::Intend && !record.traits().takes_back);
+            .filter(|record| record.step == Step::Intend && !record.traits().rolls_back);
         let faults = intents.map(|intent| self.fault(intent, &by_fault[&intent.fault], end));
         let exits = self.faults.iter().filter(|record| record.is_exit());
         let exits = exits.map(|exit| {
@@ -144,21 +144,21 @@ impl ServerRecords {
         end: u64,
     ) -> Incident<'a> {
         let step = |step| records.iter().rfind(|record| record.step == step);
-        let (effective, kind) = (step(Step::Effective), intent.kind.parse().ok());
+        let (effective, kind) = (step(Step::Effective), intent.kind);
         let healed = step(Step::Healed).or(step(Step::Failed));
         let healed = healed.map_or(end, |record| record.time);
         let death = effective.filter(|_| {
             matches!(
                 kind,
-                Some(Kind::Kill | Kind::PowerLoss | Kind::LoseEverything)
+                Kind::Kill | Kind::Stop | Kind::PowerLoss | Kind::LoseEverything
             )
         });
         let targets = records.iter().flat_map(|record| &record.targets);
         let nodes = Vec::from_iter(targets.map(String::as_str).unique());
         // A partition that lists most servers does not say which of them are cut off.
-        let effect = if kind == Some(Kind::Partition) && self.is_majority(nodes.len()) {
+        let effect = if kind == Kind::Partition && self.is_majority(nodes.len()) {
             Effect::None
-        } else if intent.true_kind() == FaultKind::RequestError {
+        } else if kind == Kind::RequestError {
             // The server may exit, but its disk loses nothing. Earlier releases did not record whether it did.
             let restarted = step(Step::Healed).and_then(|healed| healed.proof.get(RESTARTED));
             if restarted == Some(&false.into()) {
@@ -167,10 +167,10 @@ impl ServerRecords {
                 Effect::Kill
             }
         } else {
-            Effect::from_fault(&intent.kind, intent.traits().ends_servers)
+            Effect::from_fault(kind, intent.traits().ends_servers)
         };
         let (number, time) = (intent.fault, intent.time);
-        let may_fail_over = kind == Some(Kind::Transfer)
+        let may_fail_over = kind == Kind::Transfer
             || effective.is_some_and(|record| record.hit_leader || record.hit_majority);
         let is_failover = match step(Step::Healed)
             .and_then(|healed| TaskOutcome::from_proof(&healed.proof))
@@ -183,11 +183,7 @@ impl ServerRecords {
             Some(TaskOutcome::Done) | None => may_fail_over,
         };
         Incident {
-            name: format!(
-                "fault {number} ({} at {})",
-                intent.true_kind().name(),
-                seconds(time)
-            ),
+            name: format!("fault {number} ({kind} at {})", seconds(time)),
             nodes,
             effect,
             time,
@@ -412,7 +408,7 @@ mod tests {
     #[test]
     fn a_failed_request_is_a_kill_only_if_the_server_died() {
         for (has_died, expected) in [(false, None), (true, Some(LossCause::Kill))] {
-            let records = records("disk-error", json!({RESTARTED: has_died}), ["n1"; 2]);
+            let records = records("request-error", json!({RESTARTED: has_died}), ["n1"; 2]);
             assert_eq!(records.incidents(20)[0].effect.cause(), expected);
         }
     }

@@ -43,7 +43,7 @@ impl LossWatch {
         let (declared, faults) = (storage.permitted_losses(), &prepared.plan.faults);
         let causes = faults.iter().flat_map(|fault| {
             [
-                cause_of(fault.kind.name(), fault.traits().ends_servers),
+                cause_of(fault.kind, fault.traits().ends_servers),
                 Some(LossCause::Failover),
             ]
         });

@@ -33,7 +33,7 @@ fn add_fault(records: &mut ServerRecords, fault: &str, time: u64) {
         .faults
         .extend(steps.map(|(offset, step)| FaultRecord {
             step,
-            kind: kind.into(),
+            kind: nemesis::Kind::from_name(kind).unwrap(),
             variant: variant.into(),
             targets: nodes.clone(),
             leader: Some("n1".into()),
@@ -139,7 +139,7 @@ fn each_script_has_its_anomaly() {
         (ANY, "a1 disk-error a=", None),
         (
             ANY,
-            "a1 power-loss a=1 a2 disk-error/throttle a=1",
+            "a1 power-loss a=1 a2 request-error/throttle a=1",
             Some(Unpermitted),
         ),
         // A kill does not show that a write is on disk.

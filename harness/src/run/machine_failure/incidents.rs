@@ -4,7 +4,6 @@ use super::watch::Conditions;
 use crate::run::recovery::{SECOND, seconds};
 use crate::run::suspect::Evidence;
 use checker::fault_windows::FaultWindow;
-use checker::history::faults::HOST_LOST;
 use checker::{History, Phase};
 use nemesis::Kind;
 use results::observe::Probe;
@@ -84,7 +83,7 @@ pub(super) fn observed(conditions: &Conditions, evidence: &Evidence) -> Vec<Inci
     }
 
     let faults = FaultWindow::from_records(evidence.records);
-    for exit in evidence.records.iter().filter(|r| r.kind == HOST_LOST) {
+    for exit in evidence.records.iter().filter(|r| r.kind == Kind::HostLost) {
         let is_injected = faults.iter().any(|fault| {
             let is_target = exit.targets.iter().any(|node| fault.hits(node));
             fault.ends_servers && is_target && fault.covers(exit.time)
@@ -130,7 +129,7 @@ pub(super) fn of_servers(evidence: &Evidence, history: &History) -> Vec<Incident
     // A disk may be shared, and a server may pass on the error of another.
     let faults = FaultWindow::from_records(evidence.records).into_iter();
     let injected_from = faults
-        .filter(|fault| matches!(fault.kind.parse(), Ok(Kind::DiskFull | Kind::Archive)))
+        .filter(|fault| matches!(fault.kind, Kind::DiskFull | Kind::Archive))
         .map(|fault| fault.from)
         .min();
     let mut incidents: Vec<Incident> = Vec::new();

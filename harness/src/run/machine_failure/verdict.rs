@@ -300,7 +300,7 @@ mod tests {
         let injected = FaultRecord {
             fault: 1,
             step: Step::Intend,
-            kind: "disk-full".into(),
+            kind: nemesis::Kind::DiskFull,
             ..exit("n2", 10, "")
         };
         assert_eq!(

@@ -27,7 +27,7 @@ pub struct FaultState {
 }
 
 struct InForce {
-    kind: Option<Kind>,
+    kind: Kind,
     consequences: Consequences,
     targets: Vec<String>,
     /// Whether it deletes or rolls back the servers' data.
@@ -57,7 +57,7 @@ impl FaultState {
     }
 
     fn begin(&mut self, record: &FaultRecord) {
-        let (kind, traits) = (record.kind.parse().ok(), record.traits());
+        let (kind, traits) = (record.kind, record.traits());
         let targets = record.targets.clone();
         let consequences = Consequences::from_record(record);
         match consequences.disk {
@@ -73,8 +73,8 @@ impl FaultState {
             consequences,
             targets,
             resets_data: traits.removes_data
-                || traits.takes_back
-                || self.lag_may_wipe && kind == Some(Kind::Lag),
+                || traits.rolls_back
+                || self.lag_may_wipe && kind == Kind::Lag,
             from: record.time,
             is_effective: false,
             heal_began: None,
@@ -90,7 +90,7 @@ impl FaultState {
             return;
         };
         let error = record.error.as_deref().unwrap_or_default();
-        let is_undone = fault.heal_began.is_none() && !error.contains(nemesis::runner::NOT_UNDONE);
+        let is_undone = fault.heal_began.is_none() && !error.contains(nemesis::NOT_UNDONE);
         self.healing_failed |= fault.heal_began.is_some();
         match fault.consequences.failed_heal {
             FailedHeal::OverAtRestart => {
@@ -119,7 +119,7 @@ impl FaultState {
     /// Returns the node whose removal from the cluster is committed and is not being undone yet, with the fault's number.
     pub fn removed_member(&self) -> Option<(u32, &str)> {
         let is_out = |fault: &InForce| {
-            fault.kind == Some(Kind::Members) && fault.is_effective && fault.heal_began.is_none()
+            fault.kind == Kind::Members && fault.is_effective && fault.heal_began.is_none()
         };
         let (number, fault) = self.in_force.iter().find(|(_, fault)| is_out(fault))?;
         Some((*number, fault.targets.first()?))

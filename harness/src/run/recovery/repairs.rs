@@ -104,10 +104,7 @@ impl<'a> Timeout<'a> {
                 "needed-restart",
                 format!("needed a second start, since it did not respond for {waited}"),
             ))
-        } else if matches!(
-            failure.kind.parse(),
-            Ok(Kind::Members | Kind::Wipe | Kind::Join)
-        ) {
+        } else if matches!(failure.kind, Kind::Members | Kind::Wipe | Kind::Join) {
             let error = failure.error.as_deref().unwrap_or_default();
             let description = format!(
                 "had not joined after {waited} without other faults, and only did at a second attempt ({error})"

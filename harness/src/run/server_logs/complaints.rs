@@ -128,7 +128,7 @@ impl<'a> Context<'a> {
             }
         }
         let may_follow_corruption = self.faults.iter().any(|fault| {
-            Consequences::from_name(&fault.kind).disk == DiskEffect::Corruption
+            Consequences::new(fault.kind).disk == DiskEffect::Corruption
                 && line.time.is_none_or(|time| time >= fault.from)
         });
         if may_follow_corruption {
@@ -191,7 +191,7 @@ mod tests {
             succeeded: "done".into(),
         }];
         let faults = [FaultWindow {
-            kind: "kill".into(),
+            kind: nemesis::Kind::Kill,
             targets: Vec::new(),
             from: 0,
             to: Some(healed_s * SECOND),
@@ -236,7 +236,7 @@ mod tests {
             ("disk-error", 11, false),
         ] {
             let faults = [FaultWindow {
-                kind: kind.into(),
+                kind: nemesis::Kind::from_name(kind).unwrap(),
                 targets: vec!["n2".into()],
                 from: 10 * SECOND,
                 to: Some(12 * SECOND),

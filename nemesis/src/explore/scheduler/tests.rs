@@ -143,7 +143,8 @@ fn the_next_round_allows_the_scenarios_that_have_not_started() {
     ] {
         let mut scheduler = scheduler(&["rejoin", "short-lived-leaders"]);
         scheduler.remember(started);
-        let needs = scheduler.round_needs(&Kind::ALL, &Avoided::default());
+        let needs =
+            scheduler.round_needs(&Vec::from_iter(crate::random_kinds()), &Avoided::default());
         assert_eq!(needs.has_rare_snapshots, is_rare);
         assert_eq!(needs.kinds.contains(&Kind::Wipe), wipes);
     }

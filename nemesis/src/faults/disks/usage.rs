@@ -4,7 +4,8 @@
 //! The counts cover the whole run, so a server that was idle or down since the previous power loss still passes. So does a
 //! server that has written nothing since the setup, if another one shows that the load reaches the disks.
 
-use crate::{Context, Error, Result, faults::disks};
+use crate::faults::disks;
+use crate::{Context, Error, Result};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,7 +1,8 @@
 //! Waits until the other servers should have discarded the entries that an absent follower needs.
 
 use super::filler::{self, Amount, Filler};
-use crate::{Context, Error, Result, View, cluster::catch_up};
+use crate::cluster::catch_up;
+use crate::{Context, Error, Result, View};
 use futures::future::join_all;
 use itertools::Itertools;
 use std::time::Duration;

@@ -3,7 +3,7 @@ use super::*;
 use std::collections::BTreeSet;
 
 fn minute_plan(seed: u64) -> FaultPlan {
-    let schedule = Schedule::new(5, Duration::from_secs(60), &Kind::DEFAULT);
+    let schedule = Schedule::new(5, Duration::from_secs(60), &crate::DEFAULT_KINDS);
     schedule.generate(seed).unwrap()
 }
 
@@ -21,7 +21,11 @@ fn a_default_minute_has_twenty_faults_two_lags_every_kind_and_every_partition() 
         let plan = minute_plan(seed);
         assert!(plan.faults.len() >= 20, "{plan}");
         assert!(plan.count(Kind::Lag) >= 2, "{plan}");
-        assert_eq!(plan.kinds(), Kind::DEFAULT.into_iter().collect(), "{plan}");
+        assert_eq!(
+            plan.kinds(),
+            crate::DEFAULT_KINDS.into_iter().collect(),
+            "{plan}"
+        );
         let variants: BTreeSet<_> = plan.faults.iter().filter_map(|f| f.variant).collect();
         assert_eq!(variants.len(), Shape::ALL.len(), "{plan}");
         let at_leader = |fault: &&ScheduledFault| {
@@ -66,7 +70,7 @@ fn leaving_out_a_kind_does_not_change_the_targets_of_others() {
             .take(5)
             .collect::<Vec<_>>()
     };
-    assert_eq!(targets(&Kind::DEFAULT), targets(&[Kind::Kill]));
+    assert_eq!(targets(&crate::DEFAULT_KINDS), targets(&[Kind::Kill]));
 }
 
 #[test]
@@ -89,7 +93,7 @@ fn a_shape_that_needs_more_nodes_is_reported_as_left_out() {
 
 #[test]
 fn a_run_too_short_for_any_fault_is_refused_with_the_time_it_takes() {
-    let schedule = Schedule::new(5, Duration::from_secs(3), &Kind::DEFAULT);
+    let schedule = Schedule::new(5, Duration::from_secs(3), &crate::DEFAULT_KINDS);
     let error = schedule.generate(42).unwrap_err().to_string();
     assert_eq!(
         error,
@@ -118,7 +122,7 @@ fn whether_any_fault_fits_does_not_depend_on_the_seed() {
 
 #[test]
 fn short_runs_still_have_a_lag_and_others_beside_it() {
-    let plan = Schedule::new(5, Duration::from_secs(15), &Kind::DEFAULT)
+    let plan = Schedule::new(5, Duration::from_secs(15), &crate::DEFAULT_KINDS)
         .generate(42)
         .unwrap();
     assert_eq!(plan.count(Kind::Lag), 1, "{plan}");
@@ -168,6 +172,6 @@ fn membership_faults_are_planned_only_on_request_and_cover_every_variant() {
         minute_plan(42)
             .faults
             .iter()
-            .all(|fault| Kind::DEFAULT.contains(&fault.kind))
+            .all(|fault| crate::DEFAULT_KINDS.contains(&fault.kind))
     );
 }

@@ -1,9 +1,8 @@
 //! Validates the optional fields of a fault against its kind.
 
 use super::ScheduledFault;
-use super::written::WrittenDetails;
 use crate::Kind;
-use crate::links::Shape;
+use crate::cluster::links::Shape;
 
 /// The fields of a fault, for suggestions.
 const FIELDS: &str = "number kind variant target start_ms duration_ms pause_ms steady_within_ms settings when led_by peers \
@@ -21,7 +20,7 @@ impl ScheduledFault {
             kind == Kind::Partition && matches!(self.variant_as(), None | Some(Shape::One));
         let has_peers = isolates || matches!(kind, Kind::Hold | Kind::SlowLink | Kind::Transfer);
         let tears = kind == Kind::PowerLoss && self.variant.is_some();
-        let fields = serde_json::json!(WrittenDetails::from(self.clone()));
+        let fields = serde_json::json!(details);
         let owners = [
             (
                 "peers",
@@ -36,11 +35,7 @@ impl ScheduledFault {
             ("files", kind == Kind::Corrupt, "corrupt"),
             ("bits", kind == Kind::Corrupt, "corrupt"),
             ("delay_ms", kind == Kind::DiskSlow, "disk-slow"),
-            (
-                "response",
-                self.request_fault().is_some(),
-                "a disk-error at a request to the bucket",
-            ),
+            ("response", kind == Kind::RequestError, "request-error"),
             ("task", kind == Kind::Maintenance, "maintenance"),
         ];
         for (field, is_owner, owner) in owners {
@@ -48,12 +43,21 @@ impl ScheduledFault {
                 return Some(format!("`{field}` is for {owner}"));
             }
         }
+        if kind == Kind::RequestError
+            && self
+                .crash_point()
+                .is_none_or(|point| point.request().is_none())
+        {
+            return Some(
+                "its `when.file` must name a request to the bucket (docs/buckets.md)".into(),
+            );
+        }
         if self.failover_within_ms.is_some()
             && !matches!(kind, Kind::Kill | Kind::Pause | Kind::Partition)
         {
             return Some("`failover_within_ms` is for kill, pause and partition".into());
         }
-        if details.piece.is_some() && !tears {
+        if details.sector_bytes.is_some() && !tears {
             return Some("`sector_bytes` is for the variants of power-loss".into());
         }
         outside("bits", details.bits, 1, 1_000)
@@ -64,10 +68,10 @@ impl ScheduledFault {
                 1,
                 3_600_000,
             ))
-            .or_else(|| self.filler?.why_invalid())
+            .or_else(|| details.filler?.why_invalid())
             .or_else(|| {
                 let sector = details
-                    .piece
+                    .sector_bytes
                     .filter(|sector| ![512, 4096].contains(sector))?;
                 Some(format!(
                     "sector_bytes: {sector} is neither 512 (a sector) nor 4096 (a page)"
@@ -75,9 +79,9 @@ impl ScheduledFault {
             })
             .or_else(|| {
                 let when = details.when.as_ref()?;
-                match &self.trigger.file {
+                match &when.file {
                     Some(name) => self.why_not_at(name, when),
-                    None if self.trigger.on.is_some() || self.trigger.skip.is_some() => {
+                    None if when.on.is_some() || when.skip.is_some() => {
                         Some("`when.on` and `when.skip` need `when.file`".into())
                     }
                     None => when.why_not(),

@@ -7,9 +7,10 @@
 //! | while a fault at that point is in force | a drawn number | they overtake the stopped thread, or follow the failed operation |
 
 use super::Round;
+use crate::Result;
 use crate::explore::pace::POLL_INTERVAL;
 use crate::explore::{Action, Phase};
-use crate::{Result, runner::Flow};
+use crate::runner::Flow;
 use tokio::time::{Instant, sleep};
 
 const WRITES_BEFORE_ARMING: u64 = 3;

@@ -293,8 +293,14 @@ impl Round<'_, '_> {
                 duration_ms: fault.duration_ms,
                 replace_leader,
             };
-            let mut fault = at_site(fault, &reached, window, follows_fault, began.elapsed());
-            fault.trigger.skip = Some(trap.skips).filter(|skips| *skips > 0);
+            let fault = at_site(
+                fault,
+                &reached,
+                window,
+                follows_fault,
+                trap.skips,
+                began.elapsed(),
+            );
             let mut target = self.select_target_at(&fault, &reached, view, trap).await?;
             if hit.variant.is_some() {
                 let seed = *hit.seed.get_or_insert(target.seed());
@@ -362,8 +368,11 @@ impl Round<'_, '_> {
         if resolved.target == Target::Matched {
             resolved.target = Target::Node(node.clone());
         }
-        let mut target =
-            crate::create_nemesis(&resolved).aim(&resolved, &view, &mut self.stream.lock())?;
+        let mut target = crate::create_nemesis(&resolved).select_target(
+            &resolved,
+            &view,
+            &mut self.stream.lock(),
+        )?;
         trap.close(&mut target, node, point).await?;
         target
             .shape
@@ -395,7 +404,7 @@ impl Round<'_, '_> {
             injection.nemesis = HeldOperation::create();
             injection.variant = Some(HeldOperation::VARIANT);
         }
-        let started = self.run.start_injection(injection, || ()).await?;
+        let started = self.run.start(injection, || ()).await?;
         let mut state = self.explorer.state();
         // A failed injection also counts as an attempt, or it would be repeated forever.
         state.sites.record_try(&reached.site, reached.action);
@@ -436,8 +445,11 @@ impl Round<'_, '_> {
             (change.details.peers, resolved.details.peers) =
                 (Some(Target::Others), Some(Target::Nodes(others.collect())));
         }
-        let target =
-            crate::create_nemesis(&resolved).aim(&resolved, &view, &mut self.stream.lock());
+        let target = crate::create_nemesis(&resolved).select_target(
+            &resolved,
+            &view,
+            &mut self.stream.lock(),
+        );
         let Some(target) = target
             .ok()
             .filter(|target| !target.nodes.contains(&reached.node))
@@ -456,7 +468,10 @@ impl Round<'_, '_> {
                 .lock()
                 .extend(target.nodes.iter().cloned());
         }
-        let started = self.run.start(&change, target, || ()).await?;
+        let started = self
+            .run
+            .start(Injection::new(&change, target), || ())
+            .await?;
         Ok(started.map(|(injection, _)| injection))
     }
 }
@@ -467,6 +482,7 @@ fn at_site(
     reached: &Reached,
     window: &Window,
     follows_fault: bool,
+    skips: u64,
     waited: Duration,
 ) -> ScheduledFault {
     let role = window.nodes.iter().find(|(node, _)| *node == reached.node);
@@ -478,6 +494,6 @@ fn at_site(
         _ => Target::One,
     };
     let within = WARM_UP.max(waited * REPLAY_WAIT_FACTOR);
-    fault.wait_for(&reached.site.point, &on, within);
+    fault.wait_for(&reached.site.point, &on, skips, within);
     fault
 }

@@ -6,6 +6,7 @@
 //!
 //! | module | steps |
 //! |---|---|
+//! | `names` | `name` |
 //! | `faults` | `fault`, `hold-requests`, `takeover`, `join`, `heal`, and the faults of a schedule |
 //! | `inject` | `inject` and `lose-unsynced-files` |
 //! | `hold` | an `inject` with the action `hold` |
@@ -14,12 +15,17 @@
 //! | `requests` | `load`, `write`, `send` and `fill` |
 //! | `waits` | `wait` |
 //! | `proofs` | `situation` |
+//!
+//! All steps get their view of the cluster from `queries`, and `catch_ups` counts the snapshots that followers install.
 
+mod catch_ups;
 mod demands;
 mod faults;
 mod hold;
 mod inject;
+mod names;
 mod proofs;
+mod queries;
 mod requests;
 mod stops;
 mod tasks;
@@ -28,13 +34,15 @@ mod waits;
 use super::Round;
 use crate::explore::Phase;
 use crate::faults::task::TaskState;
-use crate::lag::Witness;
 use crate::runner::Flow;
 use crate::scenario::Scenario;
 use crate::scenario::format::Narration;
-use crate::scenario::step::{ALL, Count, FOLLOWERS, LEADER, Names, Naming, Step, Wait};
+use crate::scenario::step::{Step, Wait};
 use crate::{Error, Kind, Result, ScheduledFault, View};
+use catch_ups::CatchUps;
+use demands::Setbacks;
 use faults::{Active, Restarting};
+use inject::Links;
 use proofs::Evidence;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -65,26 +73,14 @@ pub(super) struct Play<'p, 'r, 'a> {
     tasks: Vec<Arc<TaskState>>,
     /// Dropping these begins the tasks that wait for the next stop.
     tasks_at_stop: Vec<tokio::sync::oneshot::Sender<()>>,
-    /// Whether a server was started again.
-    has_restarted: bool,
-    has_lost_power: bool,
-    /// The servers that have been wiped.
-    wiped: Vec<NodeId>,
-    /// How many installed snapshots of each server the round has counted.
-    counted_installations: BTreeMap<NodeId, u64>,
+    setbacks: Setbacks,
+    catch_ups: CatchUps<'a>,
+    links: Links,
     /// Whether no step since the last `converge` may have changed the data.
     is_unchanged: bool,
     /// Whether there has been a fault since the servers were last verified.
     needs_verification: bool,
-    /// Whether the remaining links of a chain are skipped.
-    is_chain_over: bool,
-    /// Until then, the links of a chain only crash followers.
-    spares_leader_until: Option<Instant>,
-    /// Whether servers were restarted to discard their logs.
-    has_compacted_by_restart: bool,
     evidence: Evidence,
-    /// Watches the log of the server that caught up last.
-    witness: Option<Witness<'a>>,
     /// The writes of `fill` that are in flight.
     fillers: JoinSet<()>,
 }
@@ -131,16 +127,11 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             scenario: String::new(),
             tasks: Vec::new(),
             tasks_at_stop: Vec::new(),
-            has_restarted: false,
-            has_lost_power: false,
-            wiped: Vec::new(),
-            counted_installations: BTreeMap::new(),
+            setbacks: Setbacks::default(),
+            catch_ups: CatchUps::default(),
+            links: Links::default(),
             is_unchanged: false,
             needs_verification: false,
-            is_chain_over: false,
-            spares_leader_until: None,
-            has_compacted_by_restart: false,
-            witness: None,
             fillers: JoinSet::new(),
         }
     }
@@ -148,9 +139,29 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
     /// Runs a scenario whose alternatives are chosen, and returns whether the servers were verified afterwards.
     pub async fn run(mut self, scenario: &Scenario) -> Result<bool> {
         scenario.name().clone_into(&mut self.scenario);
-        let (mut filled, mut is_skipping, mut is_stopped) = (Vec::new(), false, false);
+        let (filled, flow) = self.take_steps(scenario).await?;
+        self.round.episode.lock().scenario = Some(scenario.with_steps(filled));
+        self.round.episode.lock().narration = std::mem::take(&mut self.narration.lines);
+
+        self.round.explorer.set_activity("heal");
+        self.heal_all().await?;
+        let results = self.tasks.iter().map(|task| task.result.lock().clone());
+        self.round.episode.lock().tasks.extend(results);
+
+        if flow == Flow::Stop {
+            return Ok(false);
+        }
+        Ok(!self.needs_verification || self.round.verify().await?)
+    }
+
+    /// Returns the steps that have acted, with their choices filled in, and whether the run goes on.
+    async fn take_steps(&mut self, scenario: &Scenario) -> Result<(Vec<Step>, Flow)> {
+        let mut filled = Vec::new();
+        let mut is_skipping = false;
         for mut step in scenario.steps.iter().cloned() {
-            is_skipping &= step != Step::Verify;
+            if step == Step::Verify {
+                is_skipping = false;
+            }
             // A step may need a name that a skipped one would have defined.
             if !is_skipping && self.round.episode.lock().abandoned.is_some() {
                 let steps = filled.iter().chain([&step]).cloned().collect();
@@ -161,58 +172,63 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             }
             // Each further step would wait for a dead server again.
             if self.has_dead_server() {
-                (self.round.episode.lock().abandoned).get_or_insert(DEAD_SERVER.into());
+                self.abandon(DEAD_SERVER.into());
                 break;
             }
             if self.round.explorer.round().is_overdue {
                 // A chain can end anywhere.
                 if !scenario.is_chain() {
-                    (self.round.episode.lock().abandoned).get_or_insert(OUT_OF_TIME.into());
+                    self.abandon(OUT_OF_TIME.into());
                 }
                 break;
             }
-            tracing::debug!(?step, "step");
-            self.round.explorer.set_activity(activity(&step));
-            self.round.load.set_needed(self.needs_load(&step));
-            self.is_unchanged &= self.keeps_data(&step);
-            let situations = self.round.episode.lock().situations.len();
-            let played = self.step(&mut step).await;
-            if matches!(played, Ok(Acted::Yes)) {
-                self.narration.add(&step, &self.names);
-            }
-            for situation in &self.round.episode.lock().situations[situations..] {
-                self.narration.add_proof(&situation.proof);
-            }
-            match played {
+            match self.take_step(&mut step).await {
                 Ok(Acted::Yes) => filled.push(step),
                 Ok(Acted::No) => {}
                 Err(Halt::Abandoned(why)) => {
                     tracing::info!(scenario = scenario.name(), why, "the scenario is abandoned");
-                    self.round.episode.lock().abandoned.get_or_insert(why);
+                    self.abandon(why);
                     is_skipping = true;
                 }
                 Err(Halt::Stopped) => {
                     // A repetition would fill in what is still open with a new draw.
-                    filled.extend(step.is_filled_in().then_some(step));
-                    is_stopped = true;
-                    break;
+                    if step.is_filled_in() {
+                        filled.push(step);
+                    }
+                    return Ok((filled, Flow::Stop));
                 }
                 Err(Halt::Failed(error)) => return Err(error),
             }
         }
-        self.round.episode.lock().scenario = Some(scenario.with_steps(filled));
-        self.round.episode.lock().narration = std::mem::take(&mut self.narration.lines);
-        self.round.explorer.set_activity("heal");
-        self.heal_all().await?;
-        let results = self.tasks.iter().map(|task| task.result.lock().clone());
-        self.round.episode.lock().tasks.extend(results);
-        Ok(!is_stopped && (!self.needs_verification || self.round.verify().await?))
+        Ok((filled, Flow::Continue))
+    }
+
+    /// Executes a step under the load that it needs, and narrates it with the situations that it has proved.
+    async fn take_step(&mut self, step: &mut Step) -> Played<Acted> {
+        tracing::debug!(?step, "step");
+        self.round.explorer.set_activity(activity(step));
+        self.round.load.set_needed(self.needs_load(step));
+        self.is_unchanged &= self.keeps_data(step);
+        let situations = self.round.episode.lock().situations.len();
+        let played = self.step(step).await;
+        if matches!(played, Ok(Acted::Yes)) {
+            self.narration.add(step, &self.names);
+        }
+        for situation in &self.round.episode.lock().situations[situations..] {
+            self.narration.add_proof(&situation.proof);
+        }
+        played
+    }
+
+    /// Records why the scenario does not run to its end, unless it has a reason already.
+    fn abandon(&self, why: String) {
+        self.round.episode.lock().abandoned.get_or_insert(why);
     }
 
     /// Returns whether a server exits at every start, although no disk fault of this episode explains that.
     fn has_dead_server(&self) -> bool {
         let is_lasting_disk_fault = |fault: &ScheduledFault| {
-            matches!(fault.kind, Kind::DiskError | Kind::DiskFull) && fault.trigger.file.is_none()
+            matches!(fault.kind, Kind::DiskError | Kind::DiskFull) && !fault.is_at_point()
         };
         let is_explained = (self.round.episode.lock().schedule.iter()).any(is_lasting_disk_fault);
         !is_explained && self.round.has_crash_loop()
@@ -262,7 +278,7 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
             }
             Step::Scheduled(fault) => self.run_scheduled((**fault).clone()).await?,
             Step::Load(load) => {
-                self.is_chain_over = false;
+                self.links.are_over = false;
                 self.set_load(*load).await?;
             }
             Step::Write(write) => self.write(write).await?,
@@ -309,103 +325,6 @@ impl<'p, 'r, 'a> Play<'p, 'r, 'a> {
         } else {
             Err(Halt::Stopped)
         }
-    }
-
-    async fn name(&mut self, naming: &mut Naming) -> Played {
-        let from = self.servers(&naming.from).await?;
-        let except = self.servers(&naming.except).await?;
-        let mut chosen = self.servers(&naming.with).await?;
-        let count = match naming.count {
-            Count::One => 1,
-            Count::Minority => (self.order.len() - 1) / 2,
-            Count::All => self.order.len(),
-        };
-        let mut order = self.order.clone();
-        // A name in a `repeat` is drawn anew.
-        if self.names.contains_key(&naming.name) {
-            self.round.stream.lock().shuffle(&mut order);
-        }
-        for node in naming.prefer.iter().chain(&order) {
-            let is_free = from.contains(node) && !except.contains(node) && !chosen.contains(node);
-            if is_free && chosen.len() < count {
-                chosen.push(node.clone());
-            }
-        }
-        if naming.count != Count::All && from.len() > 1 {
-            naming.prefer.clone_from(&chosen);
-        }
-        self.names.insert(naming.name.clone(), chosen);
-        Ok(())
-    }
-
-    /// Resolves names to nodes, in the cluster's order. A name whose step was skipped has none.
-    async fn servers(&mut self, names: &Names) -> Played<Vec<NodeId>> {
-        if names.has(LEADER) || names.has(FOLLOWERS) {
-            let leader = self.leader().await?;
-            let mut followers = self.round.run.ctx.node_ids();
-            followers.retain(|node| *node != leader);
-            self.names.insert(LEADER.into(), vec![leader]);
-            self.names.insert(FOLLOWERS.into(), followers);
-        }
-        let is_named = |node: &NodeId, name: &str| match name {
-            ALL => true,
-            name => self
-                .names
-                .get(name)
-                .is_some_and(|nodes| nodes.contains(node)),
-        };
-        let mut nodes = self.round.run.ctx.node_ids();
-        nodes.retain(|node| names.0.iter().any(|name| is_named(node, name)));
-        Ok(nodes)
-    }
-
-    /// Resolves names to their first node.
-    async fn server(&mut self, names: &Names) -> Played<NodeId> {
-        let first = self.servers(names).await?.into_iter().next();
-        first.ok_or_else(|| Halt::Abandoned(format!("{names} names no server")))
-    }
-
-    /// Returns the current leader, and waits for one if necessary. Without roles, one node stands in for it.
-    async fn leader(&mut self) -> Played<NodeId> {
-        if !self.evidence.reports_roles {
-            return Ok(self.order[0].clone());
-        }
-        let deadline = Instant::now() + self.timeout();
-        loop {
-            if !self.is_view_current {
-                self.refresh().await?;
-            }
-            if let Some(leader) = self.view.leader() {
-                return Ok(leader.clone());
-            }
-            if self.has_dead_server() {
-                return Err(Halt::Abandoned(DEAD_SERVER.into()));
-            }
-            self.check_overtime()?;
-            if Instant::now() >= deadline {
-                let why = format!("there is no leader: {}", self.view.summary());
-                return Err(self.give_up(why).await);
-            }
-            self.sleep(self.election_poll_interval()).await?;
-            self.is_view_current = false;
-        }
-    }
-
-    /// Queries all servers that can respond.
-    async fn refresh(&mut self) -> Played {
-        self.query(&self.order.clone()).await?;
-        self.is_view_current = true;
-        Ok(())
-    }
-
-    /// Queries those of these servers that can respond, and completes the restarts of those that do.
-    async fn query(&mut self, nodes: &[NodeId]) -> Played {
-        let mut skipped = self.order.clone();
-        skipped.retain(|node| !nodes.contains(node) || self.is_silenced(node));
-        self.view = View::brief(self.round.run.ctx, &skipped).await;
-        self.is_view_current = false;
-        self.evidence.observe(&self.view);
-        Ok(self.complete_restarts().await?)
     }
 
     /// Waits while supervising the servers.

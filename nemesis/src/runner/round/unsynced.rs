@@ -9,7 +9,8 @@ use super::chain::{Chain, Chained};
 use super::window::Window;
 use crate::explore::pace::POINT_TIMEOUT;
 use crate::explore::{Action, Site};
-use crate::{Result, Target, View, faults::disks};
+use crate::faults::disks;
+use crate::{Result, Target, View};
 use std::time::Duration;
 use testbed::NodeId;
 
@@ -110,7 +111,7 @@ impl Round<'_, '_> {
             return;
         };
         power_loss.start_ms = previous.end_ms();
-        power_loss.wait_for(&site.point, &Target::Same, POINT_TIMEOUT);
+        power_loss.wait_for(&site.point, &Target::Same, 0, POINT_TIMEOUT);
         if let Some(hit) = episode
             .hits
             .iter_mut()

@@ -13,8 +13,8 @@ async fn the_fault_that_is_healed_last_restarts_the_server() {
                 ["power-loss", "all", 500, power_loss_ms]
             ]));
             plan.check().unwrap();
-            // With `Fault::ExitsOnDiskError`, the server has exited before the power loss.
-            for flaws in [&[][..], &[Fault::ExitsOnDiskError]] {
+            // With `Flaw::ExitsOnDiskError`, the server has exited before the power loss.
+            for flaws in [&[][..], &[Flaw::ExitsOnDiskError]] {
                 let trial = trial(&plan, flaws, None).await;
                 let done = trial.cluster.done();
                 assert_eq!(trial.summary.failed, [], "{done}");
@@ -65,7 +65,7 @@ async fn a_power_loss_needs_data_on_a_target_and_writes_under_load_on_some_disk(
         ("n1", Load, Never, true),
     ] {
         let plan = plan_from_rows(json!([["power-loss", target, 100, 100]]));
-        let trial = trial(&plan, &[Fault::DiskUse(n1, others)], None).await;
+        let trial = trial(&plan, &[Flaw::DiskUse(n1, others)], None).await;
         let script = trial.script();
         assert_eq!(trial.summary.effective == 1, is_effective, "{script}");
         assert_eq!(

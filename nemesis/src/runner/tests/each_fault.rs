@@ -28,7 +28,10 @@ async fn a_kill_is_journaled_injected_verified_and_healed() {
     let effective = trial.script.records[1].time;
     assert_eq!(trial.script.records[2].time - effective, 1_000_000_000);
     assert!(trial.cluster.is_whole());
-    let processes = trial.dir.path().join(crate::journal::PROCESSES_FILE);
+    let processes = trial
+        .dir
+        .path()
+        .join(crate::cleanup::journal::PROCESSES_FILE);
     let journal_text = std::fs::read_to_string(processes).unwrap();
     assert!(
         journal_text.contains(r#"{"node":"n1","pid":201,"started":2010}"#),
@@ -42,7 +45,7 @@ async fn two_faults_that_are_healed_together_start_one_server() {
     let dir = tempfile::tempdir().unwrap();
     let ctx = cluster.context(dir.path());
     let old = ctx.server(&ctx.node_ids()[0]).unwrap();
-    let restart = || crate::kill::restart(&ctx, &old);
+    let restart = || crate::faults::kill::restart(&ctx, &old);
     let (first, second) = tokio::join!(restart(), restart());
     assert_eq!(first.unwrap(), second.unwrap());
     assert_eq!(cluster.done(), "Kill n1 101\nstart n1");
@@ -135,15 +138,10 @@ async fn a_follower_that_catches_up_from_queued_appends_is_isolated_again() {
     let plan = plan(vec![fault(1, Kind::Lag, Target::Follower)]);
     // The log grows by 1,000 entries a second. Without resets, the attempts last 3, 6 and 12 seconds.
     for (faults, attempts, snapshots, max_seconds) in [
-        (
-            &[Fault::QueuedAppends(u64::MAX), Fault::Resets][..],
-            2,
-            1,
-            6,
-        ),
-        (&[Fault::QueuedAppends(5_000)], 2, 1, 9),
-        (&[Fault::QueuedAppends(9_000)], 3, 1, 23),
-        (&[Fault::QueuedAppends(u64::MAX)], 3, 0, 25),
+        (&[Flaw::QueuedAppends(u64::MAX), Flaw::Resets][..], 2, 1, 6),
+        (&[Flaw::QueuedAppends(5_000)], 2, 1, 9),
+        (&[Flaw::QueuedAppends(9_000)], 3, 1, 23),
+        (&[Flaw::QueuedAppends(u64::MAX)], 3, 0, 25),
     ] {
         let trial = trial(&plan, faults, None).await;
         let [.., heal, healed] = &trial.script.records[..] else {
@@ -160,7 +158,7 @@ async fn a_follower_that_catches_up_from_queued_appends_is_isolated_again() {
 #[tokio::test(start_paused = true)]
 async fn a_lag_does_not_wait_for_a_follower_that_has_crashed() {
     let plan = plan(vec![fault(1, Kind::Lag, Target::Follower)]);
-    let trial = trial(&plan, &[Fault::CrashesAtSnapshot], None).await;
+    let trial = trial(&plan, &[Flaw::CrashesAtSnapshot], None).await;
     let error = &trial.summary.failed[0].1;
     assert_eq!(error, "not healed: n3 exited while it was catching up");
     assert_eq!(trial.summary.unexpected_exits.len(), 1);
@@ -191,7 +189,7 @@ async fn a_transfer_is_proved_by_a_new_leader_and_needs_no_undoing() {
 #[tokio::test(start_paused = true)]
 async fn a_transfer_without_a_new_leader_fails() {
     let plan = plan(vec![fault(1, Kind::Transfer, Target::Leader)]);
-    let trial = trial(&plan, &[Fault::IgnoresTransfer], None).await;
+    let trial = trial(&plan, &[Flaw::IgnoresTransfer], None).await;
     let error = &trial.summary.failed[0].1;
     assert!(
         error.starts_with(
@@ -205,7 +203,7 @@ async fn a_transfer_without_a_new_leader_fails() {
 #[tokio::test(start_paused = true)]
 async fn a_refused_transfer_is_retried_until_a_timeout() {
     let plan = plan(vec![fault(1, Kind::Transfer, Target::Leader)]);
-    let trial = trial(&plan, &[Fault::RefusesTransfer], None).await;
+    let trial = trial(&plan, &[Flaw::RefusesTransfer], None).await;
     assert!(trial.cluster.done().matches("refused").count() > 1);
     assert_eq!(trial.summary.failed[0].1, "no standby yet");
 }
@@ -254,7 +252,7 @@ async fn every_slow_link_variant_is_verified_by_probes_and_healed() {
 async fn links_that_stay_fast_fail_the_fault() {
     for quality in Quality::ALL {
         let plan = plan(vec![slow_link(quality, Target::Leader)]);
-        let trial = trial(&plan, &[Fault::GoodLinks], None).await;
+        let trial = trial(&plan, &[Flaw::GoodLinks], None).await;
         let error = &trial.summary.failed[0].1;
         assert!(error.starts_with("no effect: "), "{quality}: {error}");
         assert!(trial.summary.unhealed.is_empty());
@@ -306,7 +304,7 @@ async fn a_clock_is_skewed_and_restored() {
 
 #[tokio::test(start_paused = true)]
 async fn a_clock_that_a_time_service_corrects_fails_the_fault() {
-    let trial = trial(&clock(Jump::MinuteAhead), &[Fault::TimeService], None).await;
+    let trial = trial(&clock(Jump::MinuteAhead), &[Flaw::TimeService], None).await;
     let error = &trial.summary.failed[0].1;
     assert!(
         error.starts_with("no effect: n1: ") && error.ends_with("a time service corrects it"),
@@ -338,7 +336,7 @@ async fn a_starved_server_runs_in_cycles_and_is_resumed_afterwards() {
 #[tokio::test(start_paused = true)]
 async fn a_server_that_computes_while_it_is_stopped_fails_the_fault() {
     let plan = plan(vec![fault(1, Kind::Starve, Target::Leader)]);
-    let trial = trial(&plan, &[Fault::RunsWhileStopped], None).await;
+    let trial = trial(&plan, &[Flaw::RunsWhileStopped], None).await;
     let error = &trial.summary.failed[0].1;
     assert!(error.starts_with("no effect: n1: ran for "), "{error}");
     assert!(trial.summary.unhealed.is_empty());
@@ -408,7 +406,7 @@ async fn a_wiped_server_is_removed_only_after_it_is_dead() {
 #[tokio::test(start_paused = true)]
 async fn a_membership_change_without_effect_fails() {
     let faults = plan(vec![members(Change::RemoveAdd, Target::Follower)]);
-    let retained = trial(&faults, &[Fault::NoRemovals], None).await;
+    let retained = trial(&faults, &[Flaw::NoRemovals], None).await;
     assert_eq!(
         retained.summary.failed[0].1,
         "no effect: n3 was removed but is still a member: n1 reports the voters n1 n2 n3 n4 n5"
@@ -416,7 +414,7 @@ async fn a_membership_change_without_effect_fails() {
     assert!(retained.cluster.is_whole());
 
     let faults = plan(vec![members(Change::Replace, Target::Follower)]);
-    let whole = trial(&faults, &[Fault::NeverCompacts], None).await;
+    let whole = trial(&faults, &[Flaw::NeverCompacts], None).await;
     let error = &whole.summary.failed[0].1;
     assert!(error.starts_with("no effect: n1 did not compact its log within 20s"));
     assert_eq!(whole.cluster.done(), "", "nothing was touched");
@@ -425,7 +423,7 @@ async fn a_membership_change_without_effect_fails() {
 #[tokio::test(start_paused = true)]
 async fn a_server_without_data_that_is_sent_only_changes_is_not_healed() {
     let plan = plan(vec![members(Change::Replace, Target::Follower)]);
-    let trial = trial(&plan, &[Fault::AlwaysSendsDeltas], None).await;
+    let trial = trial(&plan, &[Flaw::AlwaysSendsDeltas], None).await;
     assert_eq!(
         trial.summary.failed[0].1,
         "not healed: n3 had no data but was sent an incremental snapshot based on index 0"
@@ -435,7 +433,7 @@ async fn a_server_without_data_that_is_sent_only_changes_is_not_healed() {
 #[tokio::test(start_paused = true)]
 async fn a_server_that_cannot_be_killed_fails_the_fault_after_a_timeout() {
     let plan = plan(vec![fault(1, Kind::Kill, Target::Leader)]);
-    let trial = trial(&plan, &[Fault::Unkillable], None).await;
+    let trial = trial(&plan, &[Flaw::Unkillable], None).await;
     assert_eq!(
         trial.script(),
         "1 kill of n1: intend\n\
@@ -466,7 +464,7 @@ async fn a_rebooted_machine_has_a_new_boot_id_and_a_new_server() {
 #[tokio::test(start_paused = true)]
 async fn a_machine_that_does_not_reboot_fails_the_fault_and_keeps_its_server() {
     let faults = plan(vec![fault(1, Kind::Reboot, Target::Follower)]);
-    let trial = trial(&faults, &[Fault::NoReset], None).await;
+    let trial = trial(&faults, &[Flaw::NoReset], None).await;
     assert_eq!(
         trial.script(),
         "1 reboot of n3: intend\n\
@@ -478,7 +476,7 @@ async fn a_machine_that_does_not_reboot_fails_the_fault_and_keeps_its_server() {
 #[tokio::test(start_paused = true)]
 async fn a_lag_without_effect_reports_what_it_waited_for() {
     let plan = plan(vec![fault(1, Kind::Lag, Target::Follower)]);
-    let trial = trial(&plan, &[Fault::NeverCompacts], None).await;
+    let trial = trial(&plan, &[Flaw::NeverCompacts], None).await;
     let error = &trial.summary.failed[0].1;
     assert!(
         error.starts_with("no effect: in 30s the first log indexes of the other servers (n1: 1, n2: 1, n4: 1, n5: 1) did not all pass the last one of n3"),
@@ -547,7 +545,7 @@ async fn each_disk_fault_is_verified_with_a_test_file_and_healed() {
         let leader_hit = outcome.script.records[1].hit_leader;
         assert_eq!(leader_hit, kind != Kind::DiskSlow, "{kind}");
 
-        let ineffective = trial(&plan, &[Fault::GoodDisks], None).await;
+        let ineffective = trial(&plan, &[Flaw::GoodDisks], None).await;
         assert_eq!(ineffective.summary.effective, 0, "{kind}");
         let why = &ineffective.summary.failed[0].1;
         assert!(why.contains("no effect: n1"), "{kind}: {why}");
@@ -577,10 +575,10 @@ async fn an_archive_fault_affects_no_server() {
             outcome.proof(Step::Healed),
             r#"{"archive":"server requests affected: 7; the archive now lags by 500 ms"}"#
         );
-        let ineffective = trial(&plan, &[Fault::GoodDisks], None).await;
+        let ineffective = trial(&plan, &[Flaw::GoodDisks], None).await;
         let why = &ineffective.summary.failed[0].1;
         assert!(why.contains("no effect: the archive"), "{variant}: {why}");
-        let stale = trial(&plan, &[Fault::StaleArchive], None).await;
+        let stale = trial(&plan, &[Flaw::StaleArchive], None).await;
         let why = &stale.summary.failed[0].1;
         assert!(why.contains("still lags by 60000 ms"), "{variant}: {why}");
         assert!(
@@ -614,7 +612,7 @@ async fn data_lost_during_an_archive_fault_is_restored() {
 #[tokio::test(start_paused = true)]
 async fn a_server_that_exits_on_a_disk_fault_is_restarted() {
     let plan = plan(vec![fault(1, Kind::DiskError, Target::Follower)]);
-    let trial = trial(&plan, &[Fault::ExitsOnDiskError], None).await;
+    let trial = trial(&plan, &[Flaw::ExitsOnDiskError], None).await;
     assert!(trial.summary.unexpected_exits.is_empty());
     let proof = trial.proof(Step::Healed);
     assert!(
@@ -635,7 +633,7 @@ async fn a_corrupted_server_either_serves_or_is_repaired_and_restarted() {
     );
     assert!(serves.cluster.done().ends_with("start n1\nrepair n1"));
 
-    let refuses = trial(&plan, &[Fault::RefusesCorruptData], None).await;
+    let refuses = trial(&plan, &[Flaw::RefusesCorruptData], None).await;
     assert_eq!(refuses.summary.healed, 1);
     assert!(refuses.cluster.done().ends_with("repair n1\nstart n1"));
     assert!(refuses.proof(Step::Healed).contains("refused"));
@@ -645,12 +643,12 @@ async fn a_corrupted_server_either_serves_or_is_repaired_and_restarted() {
 #[tokio::test(start_paused = true)]
 async fn corruption_that_fails_on_one_node_is_undone_on_the_others() {
     let plan = plan(vec![fault(1, Kind::Corrupt, Target::All)]);
-    let half = trial(&plan, &[Fault::EmptyDisk], None).await;
+    let half = trial(&plan, &[Flaw::EmptyDisk], None).await;
     let done = half.cluster.done();
     assert!(done.contains("corrupt n2\nrepair n1\nstart n1"), "{done}");
     assert!(half.cluster.is_whole());
 
-    let stuck = trial(&plan, &[Fault::NoRepair, Fault::RefusesCorruptData], None).await;
+    let stuck = trial(&plan, &[Flaw::NoRepair, Flaw::RefusesCorruptData], None).await;
     let done = stuck.cluster.done();
     let (_, after) = done.split_once("repair n5").expect(&done);
     assert!(
@@ -664,7 +662,7 @@ async fn corruption_that_fails_on_one_node_is_undone_on_the_others() {
 async fn a_slow_server_is_awaited_twice_and_retries_keep_the_count_of_affected_requests() {
     let plan = plan(vec![fault(1, Kind::DiskError, Target::Leader)]);
     for (seconds, failed_tries) in [(190, 0), (250, 1)] {
-        let trial = trial(&plan, &[Fault::UnresponsiveFor(seconds)], None).await;
+        let trial = trial(&plan, &[Flaw::UnresponsiveFor(seconds)], None).await;
         assert_eq!(
             trial.summary.failed.len(),
             failed_tries,

@@ -8,16 +8,15 @@ mod search;
 mod whole_run;
 
 use super::*;
-use crate::Kind;
-use crate::archive::ArchiveVariant;
-use crate::clock::Jump;
-use crate::fakes::{FakeCluster, Fault};
-use crate::links::Shape;
-use crate::members::Change;
-use crate::plan::Variant;
-use crate::schedule::Schedule;
-use crate::slow_link::Quality;
-use crate::{FaultJournal, Stream, Target};
+use crate::cluster::links::Shape;
+use crate::fakes::{FakeCluster, Flaw};
+use crate::faults::archive::ArchiveVariant;
+use crate::faults::clock::Jump;
+use crate::faults::members::Change;
+use crate::faults::slow_link::Quality;
+use crate::planning::plan::Variant;
+use crate::planning::schedule::Schedule;
+use crate::{FaultJournal, Kind, Stream, Target};
 use checker::history::faults::Step;
 use serde_json::Value;
 
@@ -128,13 +127,13 @@ async fn run(
 }
 
 /// Runs the plan on five nodes led by n1; `stop_after` sends the stop signal.
-async fn trial(plan: &FaultPlan, flaws: &[Fault], stop_after: Option<Duration>) -> Trial {
+async fn trial(plan: &FaultPlan, flaws: &[Flaw], stop_after: Option<Duration>) -> Trial {
     trial_with_observer(plan, flaws, stop_after, Script::default()).await
 }
 
 async fn trial_with_observer(
     plan: &FaultPlan,
-    flaws: &[Fault],
+    flaws: &[Flaw],
     stop_after: Option<Duration>,
     mut script: Script,
 ) -> Trial {

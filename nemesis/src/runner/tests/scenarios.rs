@@ -5,7 +5,7 @@ use crate::explore::{Episode, Explorer};
 use crate::scenario::tests::parse;
 
 /// Plays one episode, and returns it with the faults that took effect.
-async fn play(steps: &str, flaws: &[Fault], stop_after: Duration) -> (Episode, Vec<FaultRecord>) {
+async fn play(steps: &str, flaws: &[Flaw], stop_after: Duration) -> (Episode, Vec<FaultRecord>) {
     let cluster = FakeCluster::new(5);
     flaws.iter().for_each(|flaw| cluster.enable_flaw(*flaw));
     play_on(&cluster, steps, stop_after).await
@@ -48,7 +48,7 @@ async fn play_and_cut(
     );
     let signal = async {
         tokio::time::sleep(cut_after).await;
-        crate::internal::cut_round(&explorer);
+        explorer.cut_round();
         tokio::time::sleep(stop_after - cut_after).await;
         sender.send_replace(true);
     };
@@ -59,6 +59,18 @@ async fn play_and_cut(
 }
 
 const NEVER: Duration = Duration::from_secs(600);
+
+#[tokio::test(start_paused = true)]
+async fn a_graceful_stop_is_journaled_as_a_stop_and_its_server_returns() {
+    let steps = "[{stop: {target: leader}}, {wait: 1s}, {heal: leader}]";
+    let (episode, faults) = play(steps, &[], NEVER).await;
+    assert!(episode.is_verified);
+    assert_eq!(
+        Vec::from_iter(faults.iter().map(FaultRecord::title)),
+        ["stop"]
+    );
+    assert!(faults[0].hit_leader && faults[0].traits().ends_servers);
+}
 
 #[tokio::test(start_paused = true)]
 async fn names_stay_with_their_servers_when_the_leader_changes() {
@@ -139,7 +151,7 @@ async fn a_long_wait_ends_with_the_time_of_the_search_and_the_servers_are_still_
 #[tokio::test(start_paused = true)]
 async fn a_fault_without_effect_abandons_the_scenario() {
     let steps = "[{fault: {kind: partition}}, {fault: {kind: kill}}]";
-    let (episode, faults) = play(steps, &[Fault::LeakyCuts], NEVER).await;
+    let (episode, faults) = play(steps, &[Flaw::LeakyCuts], NEVER).await;
     assert!(faults.is_empty() && episode.abandoned.unwrap().starts_with("a fault failed"));
 }
 
@@ -159,8 +171,8 @@ async fn an_absence_requests_snapshots_only_if_the_follower_can_return_by_itself
         ("kill", false, true, 0),
     ] {
         let cluster = FakeCluster::new(5);
-        cluster.enable_flaw(Fault::NeverCompacts);
-        cluster.enable_flaw(Fault::SnapshotsOnRequest { kills, strands });
+        cluster.enable_flaw(Flaw::NeverCompacts);
+        cluster.enable_flaw(Flaw::SnapshotsOnRequest { kills, strands });
         let steps = format!(
             "[{{name: {{as: absent, from: followers}}}},
               {{fault: {{kind: {absence}, target: absent}}}},

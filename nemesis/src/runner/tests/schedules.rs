@@ -129,7 +129,7 @@ async fn targets_refer_to_the_fault_before_and_to_the_name_of_the_leader() {
 #[tokio::test(start_paused = true)]
 async fn generated_overlaps_can_be_executed_and_replayed() {
     for seed in 0..4 {
-        let mut kinds = Kind::DEFAULT.to_vec();
+        let mut kinds = crate::DEFAULT_KINDS.to_vec();
         kinds.extend([
             Kind::Hold,
             Kind::SlowLink,
@@ -212,7 +212,7 @@ async fn details_set_the_parameters_of_a_fault() {
         ["disk-hang", "n1", 1, 1],
         ["corrupt", "n1", 2, 1, {"files": "og"}],
     ]));
-    let failed = trial(&idle, &[Fault::LeakyCuts, Fault::GoodDisks], None)
+    let failed = trial(&idle, &[Flaw::LeakyCuts, Flaw::GoodDisks], None)
         .await
         .summary
         .failed;
@@ -245,7 +245,7 @@ fn wrong_details_are_refused_by_name() {
     let rows = json!([
         ["kill", "n1", {"bits": 1}, "`bits` is for corrupt"],
         ["disk-slow", "n1", {"delay_ms": 5}, "outside 10 to 10000"],
-        ["power-loss", "n1", {"variant": "torn", "piece": 0}, "neither 512"],
+        ["power-loss", "n1", {"variant": "torn", "sector_bytes": 0}, "neither 512"],
         ["kill", "n1", {"when": {}}, "needs one of"],
         ["kill", "n1", {"led_by": "n6"}, "no node `n6`"],
         ["kill", "matched", {}, "needs a `when`"],

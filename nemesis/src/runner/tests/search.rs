@@ -107,7 +107,7 @@ impl Search {
         let mut stream = Stream::derive(self.seed, &format!("round {index}"));
         let explorer = self.explorer.fork();
         let is_quiet = nodes > 1 && index % 3 != 1;
-        let wanted = crate::internal::plan_round(&explorer, true, is_quiet, &OTHER_FAULTS);
+        let wanted = explorer.plan_round(true, is_quiet, &OTHER_FAULTS);
         let interval =
             Duration::from_millis(SNAPSHOT_INTERVALS_MS[index % SNAPSHOT_INTERVALS_MS.len()]);
         timing.snapshots = if wanted.has_rare_snapshots {
@@ -161,8 +161,8 @@ fn other_fault(kind: Kind, nodes: usize) -> ScheduledFault {
     };
     let mut fault = ScheduledFault::new(kind, target, 1_500);
     fault.variant = match kind {
-        Kind::Partition => Some(crate::links::Shape::One.into()),
-        Kind::Members => Some(crate::members::Change::RemoveAdd.into()),
+        Kind::Partition => Some(crate::cluster::links::Shape::One.into()),
+        Kind::Members => Some(crate::faults::members::Change::RemoveAdd.into()),
         _ => None,
     };
     fault

@@ -29,7 +29,7 @@ async fn a_fault_without_effect_is_undone_and_recorded_and_the_run_continues() {
         partition(Shape::Halves, Target::Minority),
         fault(2, Kind::Pause, Target::Leader),
     ];
-    let trial = trial(&plan(faults), &[Fault::LeakyCuts], None).await;
+    let trial = trial(&plan(faults), &[Flaw::LeakyCuts], None).await;
     assert_eq!(
         trial.script(),
         "1 partition halves of n2 n3: intend\n\
@@ -46,7 +46,7 @@ async fn a_fault_without_effect_is_undone_and_recorded_and_the_run_continues() {
 #[tokio::test(start_paused = true)]
 async fn a_failed_healing_is_retried_at_the_end_and_reported() {
     let faults = plan(vec![fault(1, Kind::Kill, Target::Follower)]);
-    let unhealed = trial(&faults, &[Fault::NoStarts], None).await;
+    let unhealed = trial(&faults, &[Flaw::NoStarts], None).await;
     assert_eq!(
         unhealed.script.lines.last().unwrap(),
         "1 kill of n3: failed: not healed: n3: the server does not start"
@@ -60,7 +60,7 @@ async fn a_failed_healing_is_retried_at_the_end_and_reported() {
     );
 
     let faults = plan(vec![partition(Shape::One, Target::One)]);
-    let healed_whole = trial(&faults, &[Fault::NoUnblocking], None).await;
+    let healed_whole = trial(&faults, &[Flaw::NoUnblocking], None).await;
     assert_eq!(healed_whole.summary.unhealed.len(), 1);
     assert!(
         healed_whole.cluster.is_whole(),
@@ -71,7 +71,7 @@ async fn a_failed_healing_is_retried_at_the_end_and_reported() {
 #[tokio::test(start_paused = true)]
 async fn without_a_leader_a_fault_on_the_leader_fails_by_name_after_a_bounded_wait() {
     let plan = plan(vec![fault(1, Kind::Kill, Target::Leader)]);
-    let trial = trial(&plan, &[Fault::NoLeader], None).await;
+    let trial = trial(&plan, &[Flaw::NoLeader], None).await;
     assert_eq!(
         trial.script(),
         "1 kill of : failed: no leader is known: n1 follower, n2 follower, n3 follower, n4 follower, n5 follower"
@@ -104,7 +104,7 @@ async fn a_stop_during_a_fault_heals_it_at_once_and_begins_no_other() {
 async fn a_stop_in_the_middle_of_an_injection_undoes_it() {
     let plan = plan(vec![fault(1, Kind::Lag, Target::Follower)]);
     let after = Some(Duration::from_millis(600));
-    let trial = trial(&plan, &[Fault::NeverCompacts], after).await;
+    let trial = trial(&plan, &[Flaw::NeverCompacts], after).await;
     assert_eq!(
         trial.script(),
         "1 lag of n3: intend\n1 lag of n3: failed: the run was stopped"
@@ -142,7 +142,7 @@ async fn an_unexpected_exit_is_recorded_and_the_server_restarted() {
 #[tokio::test(start_paused = true)]
 async fn a_lost_host_is_distinguished_from_an_unexpected_exit() {
     let cluster = FakeCluster::new(5);
-    cluster.enable_flaw(Fault::HostLost);
+    cluster.enable_flaw(Flaw::HostLost);
     let dir = tempfile::tempdir().unwrap();
     let ctx = cluster.context(dir.path());
     let journal = FaultJournal::create(dir.path()).unwrap();
@@ -165,7 +165,7 @@ async fn a_lost_host_is_distinguished_from_an_unexpected_exit() {
 #[tokio::test(start_paused = true)]
 async fn a_failed_healing_is_retried_before_the_next_fault() {
     let cluster = FakeCluster::new(5);
-    cluster.enable_flaw(Fault::NoUnblocking);
+    cluster.enable_flaw(Flaw::NoUnblocking);
     let dir = tempfile::tempdir().unwrap();
     let ctx = cluster.context(dir.path());
     let journal = FaultJournal::create(dir.path()).unwrap();
@@ -178,7 +178,7 @@ async fn a_failed_healing_is_retried_before_the_next_fault() {
     let plan = plan(vec![first, second]);
     let healing = async {
         tokio::time::sleep(end).await;
-        cluster.disable_flaw(Fault::NoUnblocking);
+        cluster.disable_flaw(Flaw::NoUnblocking);
     };
     let (summary, ()) = tokio::join!(run(&plan, &ctx, &journal, stop, &mut script), healing);
     let lines = script.lines.join("\n");
@@ -198,7 +198,11 @@ async fn no_fault_is_injected_if_the_journal_cannot_be_written() {
     let dir = tempfile::tempdir().unwrap();
     let ctx = cluster.context(dir.path());
     let full = tempfile::tempdir().unwrap();
-    std::os::unix::fs::symlink("/dev/full", full.path().join(crate::journal::FAULTS_FILE)).unwrap();
+    std::os::unix::fs::symlink(
+        "/dev/full",
+        full.path().join(crate::cleanup::journal::FAULTS_FILE),
+    )
+    .unwrap();
     let journal = FaultJournal::create(full.path()).unwrap();
     let (_sender, stop) = watch::channel(false);
     let mut script = Script::default();
@@ -216,7 +220,7 @@ async fn no_fault_is_injected_if_the_journal_cannot_be_written() {
 #[tokio::test(start_paused = true)]
 async fn the_default_plan_completes_and_every_fault_proves_its_effect() {
     for seed in [1, 2, 42] {
-        let schedule = Schedule::new(5, Duration::from_secs(60), &Kind::DEFAULT);
+        let schedule = Schedule::new(5, Duration::from_secs(60), &crate::DEFAULT_KINDS);
         let plan = schedule.generate(seed).unwrap();
         let trial = trial(&plan, &[], None).await;
         let summary = &trial.summary;
@@ -258,7 +262,7 @@ async fn healing_twice_does_nothing_the_second_time() {
         let view = View::take(&ctx).await;
         let planned = fault(1, kind, Target::Follower);
         let target = nemesis
-            .aim(&planned, &view, &mut Stream::derive(42, "twice"))
+            .select_target(&planned, &view, &mut Stream::derive(42, "twice"))
             .unwrap();
         nemesis.inject(&ctx, &target).await.unwrap();
         nemesis.heal(&ctx).await.unwrap();

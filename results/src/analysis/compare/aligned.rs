@@ -63,7 +63,7 @@ pub fn recoveries(recorded: &Recorded) -> Vec<Aligned> {
             Some(count as f64 * 1e3 / BIN_MS as f64)
         };
         Some(Aligned {
-            kind: lifecycle.kind.clone(),
+            kind: lifecycle.kind.to_string(),
             rate: (0..BINS).map(rate).collect(),
         })
     });

@@ -137,7 +137,9 @@ impl Cause {
         let has_conditions = match (self.needed_power_loss(), self.conditions.as_str()) {
             (Some(fault), _) => had(fault),
             (_, "" | "unknown" | "no-fault") => true,
-            (_, "io-error") => had("disk-error") || had("disk-full"),
+            (_, "io-error") => ["disk-error", "disk-full", "request-error"]
+                .into_iter()
+                .any(had),
             (_, "slow-request") => had("disk-slow"),
             (_, faults) => faults.split(", ").all(had),
         };

@@ -175,7 +175,7 @@ fn schedule(recorded: &Recorded, faults: &[FaultSummary]) -> Vec<String> {
         return found;
     }
     for kind in &recorded.run.nemesis {
-        if !effective().any(|fault| fault.kind == *kind) {
+        if !effective().any(|fault| fault.kind.name() == kind) {
             found.push(format!(
                 "Faults: {kind} was requested but never took effect."
             ));

@@ -5,18 +5,16 @@ use super::returns::{self, CatchUp};
 use super::rto::Rto;
 use crate::records::reading::Reading;
 use crate::records::recorded::Recorded;
-use checker::history::fault_kind::title;
-use checker::history::faults::{FaultColor, FaultRecord, FaultTraits, Step};
-use serde::{Deserialize, Serialize};
-
-/// The kinds of fault after which a leader that they hit cannot go on.
-const REMOVING_KINDS: [&str; 5] = ["kill", "pause", "partition", "power-loss", "reboot"];
+use checker::history::faults::{
+    FaultColor, FaultKind, FaultRecord, FaultTraits, Step, migrate_kind,
+};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// The lifecycle of one fault. Times are nanoseconds since the start of the run.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct FaultLifecycle {
     pub id: u32,
-    pub kind: String,
+    pub kind: FaultKind,
     pub traits: FaultTraits,
     pub variant: String,
     pub targets: Vec<String>,
@@ -44,9 +42,10 @@ pub struct FaultLifecycle {
 
 /// A fault's entry in `results.json`. Times are relative to the start of the run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct FaultSummary {
     pub id: u32,
-    pub kind: String,
+    pub kind: FaultKind,
     /// Color of the fault in plots. It is absent in the results of older versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub color: Option<FaultColor>,
@@ -78,6 +77,21 @@ pub struct FaultSummary {
     pub rto: Option<Rto>,
 }
 
+// `remote = "Self"` makes the derived implementations inherent functions, which these wrap.
+impl<'de> Deserialize<'de> for FaultSummary {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut summary = Self::deserialize(deserializer)?;
+        migrate_kind(&mut summary.kind, &mut summary.variant);
+        Ok(summary)
+    }
+}
+
+impl Serialize for FaultSummary {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        Self::serialize(self, serializer)
+    }
+}
+
 impl FaultLifecycle {
     /// Returns whether the fault counts toward the RTO, because it hit the leader or a majority.
     pub fn counts_toward_rto(&self) -> bool {
@@ -86,7 +100,7 @@ impl FaultLifecycle {
 
     /// Returns whether the fault stops the leader or cuts it off, as opposed to slowing it down or making it hand over.
     pub(super) fn removes_leader(&self) -> bool {
-        self.hit_leader && REMOVING_KINDS.contains(&self.kind.as_str())
+        self.hit_leader && self.kind.removes_leader()
     }
 
     /// Returns whether the other servers can restore the service before the fault is healed, by choosing a new leader.
@@ -105,7 +119,7 @@ impl FaultLifecycle {
 
     /// Returns the kind and the variant as one label.
     pub fn title(&self) -> String {
-        title(&self.kind, &self.variant)
+        self.kind.title(&self.variant)
     }
 
     fn is_in_force_at(&self, time: Option<u64>) -> bool {
@@ -118,13 +132,24 @@ impl FaultLifecycle {
     fn from_first_record(record: &FaultRecord) -> Self {
         Self {
             id: record.fault,
-            kind: record.kind.clone(),
+            kind: record.kind,
             traits: record.traits(),
             variant: record.variant.clone(),
             targets: record.targets.clone(),
             leader: record.leader.clone(),
+            hit_leader: false,
+            hit_majority: false,
             intend: record.time,
-            ..Self::default()
+            effective: None,
+            heal: None,
+            healed: None,
+            error: None,
+            proof: serde_json::Map::new(),
+            healed_proof: serde_json::Map::new(),
+            window_end: 0,
+            next: None,
+            together: Vec::new(),
+            already_hit: Vec::new(),
         }
     }
 
@@ -162,7 +187,7 @@ impl FaultSummary {
             .rto
             .as_ref()
             .filter(|rto| rto.due && !rto.carried_over)?;
-        if self.role != "leader" || !REMOVING_KINDS.contains(&self.kind.as_str()) {
+        if self.role != "leader" || !self.kind.removes_leader() {
             return None;
         }
         let t0 = self.effective_ms?;
@@ -179,11 +204,11 @@ impl FaultSummary {
     /// Returns the color of the fault in plots, with a fallback for older results.
     pub fn color(&self) -> FaultColor {
         self.color
-            .unwrap_or_else(|| FaultTraits::from_old_record(&self.kind, &self.variant).color)
+            .unwrap_or_else(|| FaultTraits::from_kind(self.kind, &self.variant).color)
     }
 
     pub fn title(&self) -> String {
-        title(&self.kind, &self.variant)
+        self.kind.title(&self.variant)
     }
 }
 
@@ -243,7 +268,7 @@ pub(super) fn summaries(
         .zip(rtos)
         .map(|(lifecycle, rto)| FaultSummary {
             id: lifecycle.id,
-            kind: lifecycle.kind.clone(),
+            kind: lifecycle.kind,
             color: Some(lifecycle.traits.color),
             variant: lifecycle.variant.clone(),
             targets: lifecycle.targets.clone(),

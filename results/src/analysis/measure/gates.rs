@@ -223,7 +223,7 @@ fn every_fault_healed(lifecycles: &[FaultLifecycle]) -> Gate {
 fn lag_installs_snapshot(recorded: &Recorded, lifecycles: &[FaultLifecycle]) -> Gate {
     let lags = lifecycles
         .iter()
-        .filter(|lifecycle| lifecycle.traits.forces_image && lifecycle.effective.is_some());
+        .filter(|lifecycle| lifecycle.traits.forces_snapshot && lifecycle.effective.is_some());
     let all_installed = match lags.clone().count() {
         0 => "no lag fault was injected".to_owned(),
         n => format!(

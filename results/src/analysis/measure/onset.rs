@@ -46,7 +46,7 @@ impl FaultSummary {
 
 pub(super) fn by_kind(faults: &[FaultSummary]) -> BTreeMap<String, Onset> {
     let effective = faults.iter().filter(|fault| fault.effective);
-    let kinds = effective.map(|entry| (&entry.kind, entry.onset_ms()));
+    let kinds = effective.map(|entry| (entry.kind.name(), entry.onset_ms()));
     let kinds = kinds.into_group_map();
     let onset = |took: Vec<Option<f64>>| Onset {
         unknown: took.iter().filter(|took| took.is_none()).count() as u64,

@@ -31,7 +31,7 @@ pub(super) fn rejoin(evidence: &Evidence<'_>, fault: &FaultLifecycle) -> Result<
         let until = next_on(evidence.lifecycles, fault, node).unwrap_or(recorded.marks.end);
         let rejoined_at = if has_indexes {
             // Log indexes from before a total loss do not apply to the restored cluster.
-            let since = if fault.traits.takes_back { heal } else { 0 };
+            let since = if fault.traits.rolls_back { heal } else { 0 };
             applied_at(recorded, node, since, heal..until)?
         } else {
             let mut probes = evidence.catch_ups.iter();

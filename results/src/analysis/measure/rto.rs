@@ -297,7 +297,10 @@ pub(super) fn report(observed: &Observed<'_>) -> RtoReport {
         .iter()
         .filter_map(|fault| Some((fault, fault.rto.as_ref()?)))
         .collect();
-    let by_kind = all.iter().copied().into_group_map_by(|entry| &entry.0.kind);
+    let by_kind = all
+        .iter()
+        .copied()
+        .into_group_map_by(|entry| entry.0.kind.name());
     let due = || all.iter().filter(|(_, rto)| rto.due);
     RtoReport {
         due: due().count() as u64,

@@ -3,13 +3,20 @@
 use crate::analysis::measure::{FaultLifecycle, lifecycles, ms};
 use crate::records::recorded::Recorded;
 use crate::records::story::{FaultEffect, StoryFault};
-use checker::history::faults::Step;
+use checker::history::faults::{FaultKind, Step};
 use serde_json::{Map, Value};
 
 type Proof = Map<String, Value>;
 
 /// The kinds of fault that allow servers to exit, but do not stop them when they take effect.
-const TOLERATE_EXITS: [&str; 4] = ["disk-error", "disk-full", "disk-hang", "archive"];
+const TOLERATE_EXITS: [FaultKind; 6] = [
+    FaultKind::DiskError,
+    FaultKind::DiskFull,
+    FaultKind::DiskHang,
+    FaultKind::Archive,
+    FaultKind::RequestError,
+    FaultKind::Takeover,
+];
 
 /// Returns the faults that took effect, in the order of their numbers.
 pub(super) fn effective(recorded: &Recorded) -> Vec<StoryFault> {
@@ -42,7 +49,7 @@ pub(super) fn effective(recorded: &Recorded) -> Vec<StoryFault> {
 /// only when the follower is far enough behind, just before it is healed.
 fn start(fault: &FaultLifecycle) -> Option<u64> {
     let effective = fault.effective?;
-    Some(if fault.kind == "lag" {
+    Some(if fault.kind == FaultKind::Lag {
         fault.intend
     } else {
         effective
@@ -50,12 +57,12 @@ fn start(fault: &FaultLifecycle) -> Option<u64> {
 }
 
 fn effect(fault: &FaultLifecycle, has_links: bool) -> FaultEffect {
-    match fault.kind.as_str() {
+    match fault.kind {
         // The variant of a pause names a helper program, whose server keeps running.
-        "pause" if fault.variant.is_empty() => FaultEffect::Pause,
-        "hold" if fault.variant == "requests" => FaultEffect::HeldRequests,
-        "hold" => FaultEffect::HeldLinks,
-        "slow-link" => FaultEffect::SlowLinks,
+        FaultKind::Pause if fault.variant.is_empty() => FaultEffect::Pause,
+        FaultKind::Hold if fault.variant == "requests" => FaultEffect::HeldRequests,
+        FaultKind::Hold => FaultEffect::HeldLinks,
+        FaultKind::SlowLink => FaultEffect::SlowLinks,
         _ if has_links => FaultEffect::CutLinks,
         kind if fault.traits.ends_servers && !TOLERATE_EXITS.contains(&kind) => FaultEffect::Crash,
         _ => FaultEffect::Other,

@@ -5,6 +5,7 @@ use crate::analysis::measure::{FaultSummary, Pacing, Recovery, Results, Rto};
 use crate::records::reading::Reading;
 use crate::records::recorded::Recorded;
 use crate::records::sweep::{Cost, Recovered, Repeat, Scenario, WaitTime};
+use checker::history::faults::FaultKind;
 use checker::history::observed::Sample;
 use std::collections::BTreeMap;
 
@@ -54,7 +55,7 @@ fn recovered(
     fault: &FaultSummary,
 ) -> Option<Recovered> {
     let rto = fault.rto.as_ref()?;
-    if fault.kind == "lag" && fault.snapshots_installed == 0 && rto.rejoin_ms.is_some() {
+    if fault.kind == FaultKind::Lag && fault.snapshots_installed == 0 && rto.rejoin_ms.is_some() {
         return None;
     }
     let t0 = fault.effective_ms?;

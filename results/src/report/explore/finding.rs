@@ -213,6 +213,7 @@ fn explain_conditions(name: &str) -> String {
     let meaning = match name {
         "no-fault" => "the load alone",
         "kill" => "a process crash; the disk loses nothing",
+        "stop" => "a graceful stop",
         "lost-data" => "a power loss that drops unsynced data",
         "torn-write" => "a power loss that keeps a part of the unsynced data",
         "ordered" => "a power loss that also undoes name operations, as ext4 and xfs can",

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const ROW: i32 = 24;
 
 pub(super) fn draw(recorded: &Recorded, time: &Timeline) -> Plot {
-    let kinds: BTreeSet<&str> = time.faults.iter().map(|band| band.kind.as_str()).collect();
+    let kinds: BTreeSet<&str> = time.faults.iter().map(|band| band.kind.name()).collect();
     let frame = Timeline::frame(8, (kinds.len() as i32 + 1) * ROW);
     let title = "Faults in effect and the leader, over time";
     Plot::draw("faults", title, frame, |canvas| {
@@ -17,7 +17,7 @@ pub(super) fn draw(recorded: &Recorded, time: &Timeline) -> Plot {
         let mut y = frame.top;
         for kind in &kinds {
             row_name(canvas, kind, y);
-            for band in time.faults.iter().filter(|band| band.kind == *kind) {
+            for band in time.faults.iter().filter(|band| band.kind.name() == *kind) {
                 let (from, to) = (time.x(band.from), time.x(band.to));
                 canvas.bar((from, to), (y + 3, y + ROW - 3), band.color, 0.3);
                 canvas.bar((from, from + 3), (y + 3, y + ROW - 3), band.color, 1.0);

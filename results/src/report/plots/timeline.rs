@@ -3,7 +3,7 @@
 use crate::analysis::measure::{lifecycles, served};
 use crate::records::recorded::Recorded;
 use crate::report::draw::{Axis, Canvas, Color, Font, Frame, Plot, Side, width};
-use checker::history::fault_kind::FaultKind;
+use checker::history::faults::FaultKind;
 use checker::history::observed::Probe;
 
 /// The time axis of a run, in nanoseconds since its start.
@@ -16,7 +16,7 @@ pub(super) struct Timeline {
 
 pub(super) struct Band {
     pub id: u32,
-    pub kind: String,
+    pub kind: FaultKind,
     pub color: Color,
     pub from: u64,
     pub to: u64,
@@ -29,7 +29,7 @@ impl Timeline {
         let faults = lifecycles(recorded).into_iter().filter_map(|lifecycle| {
             let mut from = lifecycle.effective?;
             // Its follower is cut off long before it is far enough behind.
-            if lifecycle.kind == "lag" {
+            if lifecycle.kind == FaultKind::Lag {
                 from = lifecycle.intend;
             }
             let to = lifecycle
@@ -41,9 +41,7 @@ impl Timeline {
                 from,
                 to: to.max(from),
                 targets: lifecycle.targets.join(" "),
-                kind: FaultKind::from_recorded(&lifecycle.kind, &lifecycle.variant)
-                    .name()
-                    .to_owned(),
+                kind: lifecycle.kind,
                 color: lifecycle.traits.color.into(),
             })
         });

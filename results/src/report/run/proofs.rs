@@ -12,6 +12,7 @@ use crate::report::document::{
 use crate::report::explanation;
 use crate::report::plots::Plots;
 use checker::explain::{Explanation, headline};
+use checker::history::faults::FaultKind;
 use checker::{Validity, Verdict};
 use itertools::Itertools;
 use serde_json::{Map, Value};
@@ -266,7 +267,7 @@ pub(super) fn faults(results: &Results, plots: &Plots) -> Section {
 fn when(fault: &FaultSummary) -> String {
     // A lag takes effect when its follower is far enough behind, but that has been cut off since the beginning.
     let begin_ms = match fault.effective_ms {
-        Some(_) if fault.kind == "lag" => Some(fault.intend_ms),
+        Some(_) if fault.kind == FaultKind::Lag => Some(fault.intend_ms),
         effective_ms => effective_ms,
     };
     match (begin_ms, fault.healed_ms) {

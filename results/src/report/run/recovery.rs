@@ -50,7 +50,7 @@ fn kinds(results: &Results) -> Rows<(&str, &KindRto, u64)> {
     let due = |kind: &String| {
         let due = results.faults.iter().filter(|fault| {
             let due = fault.rto.as_ref().is_some_and(|rto| rto.due);
-            due && fault.kind == *kind
+            due && fault.kind.name() == kind
         });
         due.count() as u64
     };

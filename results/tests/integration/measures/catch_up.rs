@@ -97,7 +97,7 @@ fn unreported_counters_are_not_treated_as_zero() {
 fn a_wiped_server_counts_its_snapshots_from_zero() {
     let mut recorded = specimen::recorded();
     for record in recorded.faults.iter_mut().filter(|r| r.fault == 4) {
-        record.kind = "members".into();
+        record.kind = checker::history::faults::FaultKind::Members;
         record.variant = "replace".into();
     }
     let heal = 46_000 * MS;

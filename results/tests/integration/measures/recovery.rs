@@ -110,6 +110,28 @@ fn distributions_cover_the_faults_that_count_toward_the_rto() {
 }
 
 #[test]
+fn a_graceful_stop_is_not_measured_as_a_kill() {
+    let after_kill = results::metrics::Metric::by_name("rto.leader_kill_p50").unwrap();
+    assert!(after_kill.reading(clean()).is_some());
+    // Release 0.3.0 wrote the second form.
+    for (kind, variant) in [("stop", ""), ("kill", "graceful")] {
+        let mut recorded = specimen::recorded();
+        for record in &mut recorded.faults {
+            let mut line = serde_json::json!(record);
+            if line["kind"] == "kill" {
+                line["kind"] = kind.into();
+                line["variant"] = variant.into();
+            }
+            *record = serde_json::from_value(line).unwrap();
+        }
+        let results = measure(&recorded);
+        assert_eq!(after_kill.reading(&results), None);
+        assert!(!results.rto.by_kind.contains_key("kill"));
+        assert_eq!(results.rto.by_kind["stop"].first_success.n, 2);
+    }
+}
+
+#[test]
 fn the_timeline_of_a_fault_has_every_milestone_with_a_time_or_a_reason() {
     let results = clean();
     let at = |id, moment| {

@@ -9,8 +9,7 @@
 use super::matching::is_unlocated;
 use itertools::Itertools;
 use nemesis::Kind;
-use nemesis::explore::{Action, Explorer};
-use nemesis::internal::Avoided;
+use nemesis::explore::{Action, Avoided, Explorer};
 use results::explore::{
     Cause, Finding, KnownFinding, Observation, Summary, Trigger, has_effect_of, kinds,
 };
@@ -294,7 +293,7 @@ impl LeftOut {
             }
             Trigger::ShortInterval(_) => self.short_interval = true,
             Trigger::Fault("torn-write") => self.faults.torn_writes = true,
-            Trigger::Fault("request-error") => self.faults.kinds.push(Kind::DiskError),
+            Trigger::Fault("request-error") => self.faults.kinds.push(Kind::RequestError),
             Trigger::Fault(name) => self.faults.kinds.push(
                 Explorer::EXCLUDABLE
                     .into_iter()

@@ -154,7 +154,7 @@ fn faults_at<'a>(
             && trade_off
                 .during
                 .iter()
-                .any(|kind| kind == record.true_kind().name())
+                .any(|kind| kind == record.kind.name())
     });
     begun.filter(move |begun| {
         let is_end =

@@ -7,19 +7,18 @@ use results::explore::{Cause, KnownFinding, kinds};
 use testbed::disk::Point;
 
 /// The conditions that are not the name of a fault.
-const CONDITIONS: [&str; 9] = [
+const CONDITIONS: [&str; 8] = [
     "no-fault",
     "lost-data",
     "torn-write",
     "ordered",
     "posix",
     "io-error",
-    "request-error",
     "slow-request",
     "unknown",
 ];
-/// The faults that are variants of another kind.
-const VARIANTS: [&str; 4] = ["torn-write", "request-error", "stop", "takeover"];
+/// The variants of `power-loss` count as one more fault.
+const TORN_WRITE: &str = "torn-write";
 /// Most episodes have one of these.
 const COMMON_FAULTS: [&str; 7] = [
     "kill",
@@ -52,7 +51,7 @@ pub(super) fn check(entry: &KnownFinding) -> Result<(), String> {
 /// Checks an entry as it is written.
 pub(super) fn check_words(entry: &KnownFinding) -> Result<(), String> {
     let KnownFinding { matches, avoid, .. } = entry;
-    let faults = Kind::ALL.map(Kind::name);
+    let faults = Vec::from_iter(Kind::injected().map(Kind::name));
     // The conditions say more about these.
     let mut conditions = [&CONDITIONS[..], &faults].concat();
     conditions.retain(|name| !["power-loss", "disk-error", "disk-full"].contains(name));
@@ -67,7 +66,7 @@ pub(super) fn check_words(entry: &KnownFinding) -> Result<(), String> {
     one_of(
         "faults",
         matches.faults.iter().chain(&avoid.faults),
-        &[&faults[..], &VARIANTS].concat(),
+        &[&faults[..], &[TORN_WRITE]].concat(),
     )?;
     one_of(
         "action",

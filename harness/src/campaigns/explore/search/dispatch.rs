@@ -306,8 +306,8 @@ impl<'a> Dispatcher<'a> {
         }
         // The injections of a stopped round may stay undecided, so this takes the newest round that has the fewest.
         let newest_first = live.into_iter().rev();
-        if let Some((_, stop)) = newest_first
-            .min_by_key(|(explorer, _)| nemesis::internal::injections_of_round(explorer))
+        if let Some((_, stop)) =
+            newest_first.min_by_key(|(explorer, _)| explorer.injections_of_round())
         {
             stop.send_replace(true);
         }
@@ -338,7 +338,7 @@ impl<'a> Dispatcher<'a> {
                 explorer.end_round();
             }
             if overtime > EPISODE_OVERTIME {
-                nemesis::internal::cut_round(explorer);
+                explorer.cut_round();
             }
             let is_stuck = waited > 2 * search.max_wait || overtime.min(waited) > search.max_wait;
             if is_stuck && !stop.send_replace(true) {

@@ -13,7 +13,7 @@ use crate::run::{machine_failure, replicas, traffic};
 
 use crate::run_store::remove_data;
 use checker::Validity;
-use nemesis::explore::RoundLog;
+use nemesis::explore::{Episode, RoundLog};
 use results::MachineFailureKind;
 use results::explore::{Entry, EpisodeRecord, Outcome, Reproduction, Round};
 use std::time::Duration;
@@ -22,6 +22,17 @@ fn reproduction(name: Option<String>, passes: u32) -> Option<Reproduction> {
     let mut reproduction = Reproduction::default();
     (reproduction.name, reproduction.passes) = (name?, passes);
     Some(reproduction)
+}
+
+/// Returns how often the steps of a round have passed. A round without faults counts as one repetition.
+fn passes(round: &Round, begun: &Begun) -> u32 {
+    let has_passed = |episode: &&EpisodeRecord| {
+        episode.outcome == Outcome::Survived && episode.abandoned.is_none()
+    };
+    match round.episodes.iter().filter(has_passed).count() {
+        0 if begun.spec.nemesis.is_empty() => u32::from(round.valid == Some(Validity::Valid)),
+        passes => passes as u32,
+    }
 }
 
 impl Search<'_> {
@@ -84,7 +95,7 @@ impl Search<'_> {
             _ => is_reproducer,
         };
         if !is_excused && (!has_worked || self.errors.should_stop(false)) {
-            let catalog = nemesis::internal::catalog(&self.explorer);
+            let catalog = self.explorer.catalog();
             if !has_worked && catalog.is_some_and(|catalog| !catalog.reached().is_empty()) {
                 return Err(Failure::harness(format!(
                     "{failure}\nThe tracer had set breakpoints in the server. If `shakedown system try` passes, the server may check \
@@ -103,106 +114,38 @@ impl Search<'_> {
     }
 
     fn record_round(&mut self, begun: Begun, checked: CheckedRun, usage: Usage) -> Result<()> {
-        let (took, log) = (begun.at.elapsed(), begun.explorer.take_round());
-        let marks = &checked.results.marks;
-        let overhead = took.saturating_sub(Duration::from_nanos(
-            marks.load_end.saturating_sub(marks.load_start),
-        ));
+        let took = begun.at.elapsed();
+        let log = begun.explorer.take_round();
         let is_stopped = self.launcher.rounds.interrupt().happened();
-        if checked.results.valid != Validity::Invalid && !is_stopped {
-            self.overhead = Some(self.overhead.map_or(overhead, |min| min.min(overhead)));
+        if checked.results.valid != Validity::Invalid {
+            self.learn_from_timing(&begun, &checked, &log, took, is_stopped);
         }
-
-        let load_time = took.saturating_sub(overhead);
-        if log.episodes.is_empty()
-            && load_time < begun.spec.time.0 / 2
-            && checked.results.valid != Validity::Invalid
-        {
-            self.lost_draws.extend(begun.new_index);
-        }
-
         let is_replay = begun.repeats.is_some() || begun.reproduces.is_some();
         if !is_replay {
             self.record_discoveries(&log)?;
         }
+
         let suspects = outcome::suspects(&checked, &log.episodes, &self.trade_offs);
         let mut round = outcome::round(&checked, &log, suspects.last().copied());
-        let was_starved = machine_failure::was_starved(&checked.results);
-        outcome::excuse_bypass(&mut round, was_starved, self.summary.injections > 0);
-        if let Some(obstacle) = crate::run::disk_limits::obstacle(&checked.results) {
-            (round.bypassed, round.reason) = (true, obstacle.to_owned());
-        }
-        (round.run, round.seconds) = (
-            self.launcher.relative(checked.folder.path()),
-            took.as_secs_f64(),
-        );
-        (round.share_s, round.steps) = (Some(usage.share.as_secs_f64()), usage.steps);
-        round.settings = begun.spec.system_settings();
-        round
-            .settings
-            .retain(|name, _| !self.header.settings.contains_key(name));
         let mut suspects = Vec::from_iter(suspects.iter().map(|at| log.episodes[*at].clone()));
-        round.repeats = begun.repeats;
-        round.traffic = workloads::traffic(&begun.spec);
-        round.workloads = workloads::names(&begun.spec);
-        round.traffic_tallies = traffic::read(&checked.folder)?;
-        round.digest_parts = replicas::compared_parts(&events::read(&checked.folder)?);
-        if let Some(first) = checked.recorded.faults.first() {
-            round.logged_errors = errors_only_after(
-                &ServerLogs::new(&checked.folder, marks.load_end),
-                first.time,
-            );
-        }
-        round.avoided_for = begun.avoided_for;
+        round.seconds = took.as_secs_f64();
+        round.share_s = Some(usage.share.as_secs_f64());
+        round.steps = usage.steps;
+        self.describe_round(&mut round, &begun, &checked)?;
+        self.revise_verdict(&mut round, &begun, &checked, &log);
+        round.reproduces = reproduction(begun.reproduces.clone(), passes(&round, &begun));
+
         if machine_failure::hiding_violation(&checked.results).is_some() {
-            outcome::excuse(&mut round, checked.results.reason.clone());
             if suspects.is_empty() {
                 suspects.extend(log.episodes.last().cloned());
             }
             repeat::save(checked.folder.path(), &begun.spec, &suspects)?;
         }
-        let is_exercised = begun.spec.nemesis.is_empty()
-            || log
-                .episodes
-                .iter()
-                .any(|episode| episode.abandoned.is_none());
-        let is_cut_short = self.launcher.session.interrupt().happened();
-        if round.repeats.is_some()
-            && round.valid == Some(Validity::Valid)
-            && (!is_exercised || is_cut_short)
-        {
-            round.valid = Some(Validity::Unknown);
-            round.reason = "the repeated steps did not run to their end".into();
+        if !is_replay {
+            self.retract_undecided(&round, &log);
         }
-        // An injection without a verdict has shown nothing, so the search tries it again.
-        let hits = log.episodes.iter().flat_map(|episode| &episode.hits);
-        for (hit, injection) in hits.zip(&round.injections) {
-            if injection.outcome == Outcome::Undecided && !is_replay {
-                nemesis::internal::retract(&self.explorer, hit);
-            }
-        }
-        let has_passed = |episode: &&EpisodeRecord| {
-            episode.outcome == Outcome::Survived && episode.abandoned.is_none()
-        };
-        let passes = match round.episodes.iter().filter(has_passed).count() {
-            0 if begun.spec.nemesis.is_empty() => usize::from(round.valid == Some(Validity::Valid)),
-            passes => passes,
-        };
-        round.reproduces = reproduction(begun.reproduces, passes as u32);
         if round.valid == Some(Validity::Invalid) {
-            let setup = self.setup(begun.spec, nemesis::internal::added_syncs(&begun.explorer));
-            let violations = cause::violations(checked);
-            for position in 0..violations.len() {
-                let mut violation = Violation::new(
-                    self.launcher,
-                    (&violations, position),
-                    setup.clone(),
-                    suspects.clone(),
-                    &self.trade_offs,
-                )?;
-                violation.reproduces = round.reproduces.as_ref().map(|run| run.name.clone());
-                self.record_violation(violation)?;
-            }
+            self.record_violations(begun, checked, &suspects)?;
             return self.append(Entry::Round(round));
         }
         if round.valid == Some(Validity::Unknown) && !is_stopped && round.reproduces.is_none() {
@@ -217,6 +160,107 @@ impl Search<'_> {
         remove_data(checked.folder.path())
     }
 
+    /// Learns how long a round takes beyond its load, and keeps its draw for another round if this one ended before any episode.
+    fn learn_from_timing(
+        &mut self,
+        begun: &Begun,
+        checked: &CheckedRun,
+        log: &RoundLog,
+        took: Duration,
+        is_stopped: bool,
+    ) {
+        let marks = &checked.results.marks;
+        let load_ns = marks.load_end.saturating_sub(marks.load_start);
+        let load_time = took.min(Duration::from_nanos(load_ns));
+        if !is_stopped {
+            let overhead = took - load_time;
+            self.overhead = Some(self.overhead.map_or(overhead, |min| min.min(overhead)));
+        }
+        if log.episodes.is_empty() && load_time < begun.spec.time.0 / 2 {
+            self.lost_draws.extend(begun.new_index);
+        }
+    }
+
+    /// Adds what the round has drawn, and what its run has recorded besides its episodes.
+    fn describe_round(&self, round: &mut Round, begun: &Begun, checked: &CheckedRun) -> Result<()> {
+        round.run = self.launcher.relative(checked.folder.path());
+        round.repeats.clone_from(&begun.repeats);
+        round.avoided_for.clone_from(&begun.avoided_for);
+        round.settings = begun.spec.system_settings();
+        round
+            .settings
+            .retain(|name, _| !self.header.settings.contains_key(name));
+        round.traffic = workloads::traffic(&begun.spec);
+        round.workloads = workloads::names(&begun.spec);
+        round.traffic_tallies = traffic::read(&checked.folder)?;
+        round.digest_parts = replicas::compared_parts(&events::read(&checked.folder)?);
+        if let Some(first) = checked.recorded.faults.first() {
+            let logs = ServerLogs::new(&checked.folder, checked.results.marks.load_end);
+            round.logged_errors = errors_only_after(&logs, first.time);
+        }
+        Ok(())
+    }
+
+    /// Withdraws a verdict that says nothing about the store, because of the machine, the disks or steps that did not run.
+    fn revise_verdict(
+        &self,
+        round: &mut Round,
+        begun: &Begun,
+        checked: &CheckedRun,
+        log: &RoundLog,
+    ) {
+        let results = &checked.results;
+        let was_starved = machine_failure::was_starved(results);
+        outcome::excuse_bypass(round, was_starved, self.summary.injections > 0);
+        if let Some(obstacle) = crate::run::disk_limits::obstacle(results) {
+            round.bypassed = true;
+            round.reason = obstacle.to_owned();
+        }
+        if machine_failure::hiding_violation(results).is_some() {
+            outcome::excuse(round, results.reason.clone());
+        }
+        let is_complete = |episode: &Episode| episode.abandoned.is_none();
+        let is_exercised = begun.spec.nemesis.is_empty() || log.episodes.iter().any(is_complete);
+        let is_cut_short = self.launcher.session.interrupt().happened();
+        let is_passed_repeat = round.repeats.is_some() && round.valid == Some(Validity::Valid);
+        if is_passed_repeat && (!is_exercised || is_cut_short) {
+            round.valid = Some(Validity::Unknown);
+            round.reason = "the repeated steps did not run to their end".into();
+        }
+    }
+
+    /// An injection without a verdict has shown nothing, so the search tries it again.
+    fn retract_undecided(&self, round: &Round, log: &RoundLog) {
+        let hits = log.episodes.iter().flat_map(|episode| &episode.hits);
+        for (hit, injection) in hits.zip(&round.injections) {
+            if injection.outcome == Outcome::Undecided {
+                self.explorer.retract(hit);
+            }
+        }
+    }
+
+    fn record_violations(
+        &mut self,
+        begun: Begun,
+        checked: CheckedRun,
+        suspects: &[Episode],
+    ) -> Result<()> {
+        let setup = self.setup(begun.spec, begun.explorer.added_syncs());
+        let violations = cause::violations(checked);
+        for position in 0..violations.len() {
+            let mut violation = Violation::new(
+                self.launcher,
+                (&violations, position),
+                setup.clone(),
+                suspects.to_vec(),
+                &self.trade_offs,
+            )?;
+            violation.reproduces.clone_from(&begun.reproduces);
+            self.record_violation(violation)?;
+        }
+        Ok(())
+    }
+
     /// Records the sites, the functions and the scenarios, if they have changed.
     fn record_discoveries(&mut self, log: &RoundLog) -> Result<()> {
         let sites = outcome::sites(log, &self.explorer);
@@ -227,7 +271,7 @@ impl Search<'_> {
         if last_sites != Some(&sites) {
             self.append(sites)?;
         }
-        if let Some(catalog) = nemesis::internal::catalog(&self.explorer) {
+        if let Some(catalog) = self.explorer.catalog() {
             let packages = self.summary.functions.news(catalog.coverage());
             if !packages.is_empty() {
                 self.append(Entry::Functions { packages })?;

@@ -8,8 +8,7 @@ use crate::campaigns::explore::replay::Replay;
 use crate::campaigns::explore::trials::MIN_REPETITIONS;
 use crate::exit::{At as _, Result};
 use crate::spec::TestSpec;
-use nemesis::explore::{Episode, Explorer};
-use nemesis::internal::Avoided;
+use nemesis::explore::{Avoided, Episode, Explorer};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -82,13 +81,10 @@ impl Search<'_> {
             },
             Explorer::repeating,
         );
-        nemesis::internal::avoid(
-            &explorer,
-            Avoided {
-                syncs,
-                ..Avoided::default()
-            },
-        );
+        explorer.avoid(Avoided {
+            syncs,
+            ..Avoided::default()
+        });
         let index = self.summary.rounds.len();
         Ok(Begun {
             new_index: None,

@@ -105,10 +105,9 @@ impl Search<'_> {
             known.matches.missing_sync != Some(sync.to_string()) && !prevents_tear
         });
         let mut begun = self.begin_replay(spec, syncs)?;
-        nemesis::internal::limit_repetitions(
-            &begun.explorer,
-            repetitions.unwrap_or(UNPROVEN_REPETITIONS),
-        );
+        begun
+            .explorer
+            .limit_repetitions(repetitions.unwrap_or(UNPROVEN_REPETITIONS));
         let what = format!("the reproducer of {}", known.name);
         self.launcher.session.progress().phase("explore", &what);
         begun.reproduces = Some(known.name.clone());

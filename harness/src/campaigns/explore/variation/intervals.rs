@@ -2,7 +2,7 @@
 
 use super::set_unless_given;
 use crate::spec::{Setting, TestSpec};
-use nemesis::stream::Stream;
+use nemesis::Stream;
 use systems::{IntervalSetting, System, Unit};
 
 /// Time between two snapshots, in tenths of a second. Rounds cycle through these values: short intervals reach the

@@ -3,7 +3,6 @@
 use super::{Draft, set_unless_given};
 use crate::spec::{Adaptable, TestSpec};
 use nemesis::Kind;
-use nemesis::internal::{needs_only_backups, wants_backups, wants_even_nodes};
 use results::explore::Cause;
 use systems::internal::promises;
 
@@ -82,7 +81,7 @@ static SPECIAL: [RoundKind; 5] = [
 impl RoundKind {
     /// Returns the special kind that is due, if the store allows it.
     pub fn due(draft: &Draft<'_>) -> Option<&'static Self> {
-        let kind = if needs_only_backups(draft.request.explorer) {
+        let kind = if draft.request.explorer.needs_only_backups() {
             &DISASTER
         } else {
             SPECIAL
@@ -114,7 +113,7 @@ fn can_restore(draft: &Draft<'_>) -> bool {
     // The check fails if a program for the backups is missing.
     draft.spec.is_automatic(Adaptable::Nemesis)
         && draft.system().backups().is_some()
-        && wants_backups(draft.request.explorer)
+        && draft.request.explorer.wants_backups()
         && draft.request.check(spec).is_ok()
 }
 
@@ -132,7 +131,7 @@ fn can_enlarge(draft: &Draft<'_>) -> bool {
     let system = draft.system();
     let is_useful = promises(system).needs_majority
         || system.admin().is_some_and(|admin| admin.changes_members());
-    is_useful && can_resize(draft) && wants_even_nodes(draft.request.explorer)
+    is_useful && can_resize(draft) && draft.request.explorer.wants_even_nodes()
 }
 
 fn can_resize(draft: &Draft<'_>) -> bool {

@@ -212,7 +212,7 @@ impl Draft<'_> {
 
     pub(super) fn announce_watchers(&self) {
         if names(&self.spec).iter().any(|name| name == WATCH) {
-            nemesis::internal::mark_as_watched(self.request.explorer);
+            self.request.explorer.mark_as_watched();
         }
     }
 

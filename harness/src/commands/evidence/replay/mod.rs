@@ -11,6 +11,7 @@ use crate::campaigns::shrink::search::invalid_checks;
 use checker::Phase;
 use checker::history::faults::Step;
 use checker::history::jsonl::single;
+use nemesis::Kind;
 use serde_json::{Value, json};
 
 const CANNOT_START: &str = "the script can't start this store";
@@ -106,7 +107,7 @@ fn recorded(case: &Case) -> Result<Value, String> {
     if let Some(other) = case
         .faults
         .iter()
-        .find(|fault| !["kill", "pause"].contains(&&*fault.kind) && !fault.is_exit())
+        .find(|fault| !matches!(fault.kind, Kind::Kill | Kind::Pause) && !fault.is_exit())
     {
         return Err(format!(
             "the script does not support the fault `{}`",

@@ -27,7 +27,7 @@ pub(super) fn spec(case: &Case) -> Result<Option<TestSpec>, String> {
         return Ok(Some(spec));
     }
     let needs_tracer =
-        |fault: &ScheduledFault| fault.kind == Kind::PowerLoss || fault.trigger.file.is_some();
+        |fault: &ScheduledFault| fault.kind == Kind::PowerLoss || fault.is_at_point();
     Ok(spec.schedule.iter().any(needs_tracer).then_some(spec))
 }
 
@@ -83,7 +83,7 @@ pub(super) fn load(
 }
 
 fn why_unsupported(fault: &ScheduledFault) -> Option<String> {
-    let (kind, at_point) = (fault.kind, fault.trigger.file.is_some());
+    let (kind, at_point) = (fault.kind, fault.is_at_point());
     let is_supported = match kind {
         Kind::Kill | Kind::PowerLoss => true,
         Kind::Pause | Kind::Transfer => !at_point,

@@ -5,9 +5,7 @@ use crate::exit::Result;
 use crate::run::recovery::events::EventKind;
 use crate::run::replicas::{IdleComparison, Written};
 use itertools::Itertools;
-use nemesis::stream::Stream;
-use nemesis::{Context, Kind, ScheduledFault, Target, View};
-use serde_json::json;
+use nemesis::{Capabilities, Context, Kind, ScheduledFault, Target, View};
 use std::time::{Duration, Instant};
 use systems::internal::Call;
 use systems::{Backups, ServerStatus, Snapshots};
@@ -130,7 +128,9 @@ impl Trial {
         }
         let context = self.context.clone();
         let take_over = async |view: View| {
-            Ok(nemesis::internal::take_over(&context, &view.nodes()[0], &view).await?)
+            let fault =
+                ScheduledFault::new(Kind::Takeover, Target::Node(view.nodes()[0].clone()), 0);
+            Ok(nemesis::inject_and_heal(&context, &fault, &view).await?)
         };
         self.try_procedure("second writer", take_over).await;
         if self.report.passed {
@@ -141,7 +141,8 @@ impl Trial {
 
     async fn try_fault(&mut self, kind: Kind) {
         let context = self.context.clone();
-        if nemesis::check(&[kind], self.environment.as_ref(), self.system.as_ref()).is_ok() {
+        let capabilities = Capabilities::from_environment(self.environment.as_ref());
+        if nemesis::check(&[kind], &capabilities, self.system.as_ref()).is_ok() {
             self.try_procedure(kind.name(), async |view| {
                 inject_and_heal(&context, kind, &view).await
             })
@@ -221,17 +222,11 @@ fn follower(view: &View) -> NodeId {
 }
 
 async fn inject_and_heal(context: &Context, kind: Kind, view: &View) -> anyhow::Result<()> {
-    let mut fault: ScheduledFault = serde_json::from_value(
-        json!({"kind": kind, "target": [follower(view)], "start_ms": 0, "duration_ms": 0}),
-    )?;
+    let mut fault = ScheduledFault::new(kind, Target::Nodes(vec![follower(view)]), 0);
     if kind == Kind::Transfer {
         fault.details.peers = Some(std::mem::replace(&mut fault.target, Target::Leader));
     }
-    let mut nemesis = nemesis::create_nemesis(&fault);
-    let target = nemesis.aim(&fault, view, &mut Stream::derive(0, kind.name()))?;
-    nemesis.inject(context, &target).await?;
-    nemesis.heal(context).await?;
-    Ok(())
+    Ok(nemesis::inject_and_heal(context, &fault, view).await?)
 }
 
 async fn repair(

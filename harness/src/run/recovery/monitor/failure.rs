@@ -135,7 +135,7 @@ impl Monitor<'_> {
             return Some(step);
         }
         if crash_loop.is_none()
-            && let Some(line) = nemesis::lag::stranded_line(self.ctx, &server.node).await
+            && let Some(line) = nemesis::stranded_line(self.ctx, &server.node).await
         {
             return Some(format!(
                 "it waits for the repair under `snapshots.stranded`, which only the fault `lag` performs: {line}. For other faults and for `explore`, let the servers retain more of their log"

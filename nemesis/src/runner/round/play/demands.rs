@@ -1,15 +1,24 @@
 //! What a store owes while faults are active: service by a healthy majority, no write without one, and the step `converge`.
 
 use super::{Acted, Halt, Play, Played, listed};
+use crate::cluster::links::Link;
 use crate::explore::pace::SLOW_POLL_INTERVAL;
-use crate::internal::{Breach, BreachKind, IdleRequest};
-use crate::links::Link;
+use crate::planning::overlap::stops_servers;
+use crate::runner::injection::Injection;
 use crate::scenario::RequestKind;
 use crate::scenario::load::Goal;
 use crate::scenario::step::Load;
-use crate::{Kind, runner::injection::Injection};
+use crate::{Breach, BreachKind, IdleRequest, Kind};
 use testbed::NodeId;
 use tokio::sync::oneshot::error::TryRecvError;
+
+/// What the servers have been through in an episode. Each may excuse a majority from serving.
+#[derive(Default)]
+pub(super) struct Setbacks {
+    pub has_restarted: bool,
+    pub has_lost_power: bool,
+    pub wiped: Vec<NodeId>,
+}
 
 impl Play<'_, '_, '_> {
     pub(super) async fn converge(&mut self) -> Played<Acted> {
@@ -110,11 +119,12 @@ impl Play<'_, '_, '_> {
             self.active.iter().map(|active| &active.injection)
         });
         let is_understood = |fault: &Injection| {
-            fault.fault.kind.stops_servers()
+            stops_servers(fault.fault.kind)
                 || fault.fault.kind == Kind::Transfer
                 || !fault.target.cuts.is_empty()
         };
-        let needs_all = conditions.may_need_all(self.has_restarted, self.has_lost_power);
+        let needs_all =
+            conditions.may_need_all(self.setbacks.has_restarted, self.setbacks.has_lost_power);
         if conditions.promises.is_partial
             || needs_all
             || !self.round.is_undamaged()
@@ -129,7 +139,7 @@ impl Play<'_, '_, '_> {
         let voters = |group: &[NodeId]| {
             group
                 .iter()
-                .filter(|node| !self.wiped.contains(node))
+                .filter(|node| !self.setbacks.wiped.contains(node))
                 .count()
         };
         isolated_group(&running, &cuts).filter(|group| 2 * voters(group) > self.order.len())
@@ -207,7 +217,7 @@ fn isolated_group(nodes: &[NodeId], cuts: &[Link]) -> Option<Vec<NodeId>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::links::isolate;
+    use crate::cluster::links::isolate;
 
     #[test]
     fn only_a_group_that_is_whole_and_cut_off_in_both_directions_must_serve() {

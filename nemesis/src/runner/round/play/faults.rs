@@ -4,12 +4,13 @@
 //! healed when a later step sees a response, or at the end of the episode.
 
 use super::{Acted, Halt, Play, Played};
+use crate::cluster::links::Link;
 use crate::explore::TURNS;
 use crate::faults::hold_requests::{self, HoldRequests};
 use crate::faults::lose_everything::needs_restore;
-use crate::faults::takeover::{self, Stalled, Takeover};
-use crate::links::Link;
-use crate::members::Change;
+use crate::faults::members::Change;
+use crate::faults::takeover::{Stalled, Takeover};
+use crate::planning::overlap::stops_servers;
 use crate::runner::RETRY_TIMEOUT;
 use crate::runner::injection::Injection;
 use crate::scenario::load::Goal;
@@ -67,7 +68,7 @@ impl Play<'_, '_, '_> {
             return Ok(Acted::No);
         }
         let mut nodes = self.servers(&step.target).await?;
-        nodes.retain(|node| !step.kind.stops_servers() || !self.is_down(node));
+        nodes.retain(|node| !stops_servers(step.kind) || !self.is_down(node));
         if nodes.is_empty() || peers.as_ref() == Some(&nodes) {
             // On another cluster, the same names may stand for servers that it applies to.
             let applies_elsewhere = step.kind == Kind::Transfer || !self.active.is_empty();
@@ -80,8 +81,11 @@ impl Play<'_, '_, '_> {
         let mut resolved = planned.clone();
         resolved.target = Target::Nodes(nodes.clone());
         resolved.details.peers = peers.clone().map(Target::Nodes);
-        let target =
-            crate::create_nemesis(&resolved).aim(&resolved, &self.view, &mut round.stream.lock());
+        let target = crate::create_nemesis(&resolved).select_target(
+            &resolved,
+            &self.view,
+            &mut round.stream.lock(),
+        );
         let target = target.map_err(|error| Halt::Abandoned(error.to_string()))?;
 
         planned.target = match step.kind {
@@ -90,7 +94,10 @@ impl Play<'_, '_, '_> {
         };
         planned.details.peers = peers.map(|peers| self.relative_target(&peers));
         let planned = self.begin(planned, &target);
-        let started = round.run.start(&planned, target, || ()).await?;
+        let started = round
+            .run
+            .start(Injection::new(&planned, target), || ())
+            .await?;
         self.keep(started, step.label.clone(), step.target.clone())?;
         Ok(Acted::Yes)
     }
@@ -149,9 +156,11 @@ impl Play<'_, '_, '_> {
                 error.unwrap_or_default()
             )));
         };
-        self.has_lost_power |= injection.fault.kind == Kind::PowerLoss;
+        self.setbacks.has_lost_power |= injection.fault.kind == Kind::PowerLoss;
         if injection.fault.kind == Kind::Wipe {
-            self.wiped.extend_from_slice(&injection.target.nodes);
+            self.setbacks
+                .wiped
+                .extend_from_slice(&injection.target.nodes);
         }
         self.evidence
             .record_fault(&injection, self.round.run.ctx.clock.now());
@@ -204,8 +213,7 @@ impl Play<'_, '_, '_> {
             }
             Result::Ok(())
         };
-        let (started, provoked) =
-            tokio::join!(round.run.start_injection(injection, || ()), provoke);
+        let (started, provoked) = tokio::join!(round.run.start(injection, || ()), provoke);
         round.load.cancel();
         provoked?;
         self.evidence
@@ -228,13 +236,13 @@ impl Play<'_, '_, '_> {
             Stalled::Predecessor
         };
         let injection = Injection {
-            fault: self.begin(ScheduledFault::new(Kind::Hold, Target::One, 0), &target),
+            fault: self.begin(ScheduledFault::new(Kind::Takeover, Target::One, 0), &target),
             nemesis: Box::new(Takeover::new(stalled, self.round.load.clone())),
             target,
-            variant: Some(takeover::VARIANT),
+            variant: None,
             may_exit: step.background,
         };
-        let started = self.round.run.start_injection(injection, || ()).await?;
+        let started = self.round.run.start(injection, || ()).await?;
         self.keep(started, Some(step.label.clone()), step.from.clone())
     }
 
@@ -269,7 +277,7 @@ impl Play<'_, '_, '_> {
         if round.stream.lock().below(TURNS.into()) == 0 {
             // The long faults get about as much time as all others together.
             fault.duration_ms *= u64::from(TURNS);
-        } else if fault.kind.stops_servers() && fault.kind != Kind::Pause {
+        } else if stops_servers(fault.kind) && fault.kind != Kind::Pause {
             fault.duration_ms = 0;
         }
         Some(fault).filter(|fault| !round.omitted.kinds.contains(&fault.kind))
@@ -379,7 +387,7 @@ impl Play<'_, '_, '_> {
             run.unwatched.lock().retain(|node| !exiting.contains(node));
             return Ok(());
         }
-        self.has_restarted = true;
+        self.setbacks.has_restarted = true;
         if injection.fault.kind == Kind::LoseEverything && needs_restore(run.ctx) {
             // The healing starts the servers. Before it has restored their data, they would serve an empty store.
             return self.finish_healing(injection, None).await;
@@ -485,13 +493,13 @@ impl Play<'_, '_, '_> {
     /// Returns whether an active fault keeps this node's server from responding.
     pub(super) fn is_silenced(&self, node: &NodeId) -> bool {
         (self.active_on(node))
-            .any(|injection| injection.fault.kind.stops_servers() || kills(injection))
+            .any(|injection| stops_servers(injection.fault.kind) || kills(injection))
     }
 }
 
 fn kills(injection: &Injection) -> bool {
     matches!(
         injection.fault.kind,
-        Kind::Kill | Kind::PowerLoss | Kind::LoseEverything
+        Kind::Kill | Kind::Stop | Kind::PowerLoss | Kind::LoseEverything
     )
 }

@@ -8,7 +8,7 @@ use crate::Kind;
 use crate::cluster::catch_up::highest_index;
 use crate::explore::pace::{ASSUMED_TIME, GRACE_TIME, SNAPSHOT_TIME};
 use crate::explore::{Action, Phase, Role, TURNS};
-use crate::lag::Witness;
+use crate::faults::lag::Witness;
 use crate::scenario::RequestKind;
 use crate::scenario::load::Goal;
 use crate::scenario::step::{Inject, Load, LoseUnsyncedFiles, Names, PlannedHit};
@@ -20,13 +20,22 @@ use tokio::time::Instant;
 /// The reads with which the search learns the functions that run without writes.
 const READS_TO_OBSERVE: u64 = 20;
 
+/// How the links of a chain go on.
+#[derive(Default)]
+pub(super) struct Links {
+    /// Whether the remaining ones are skipped.
+    pub are_over: bool,
+    /// Until then, they only crash followers.
+    spare_leader_until: Option<Instant>,
+}
+
 impl Play<'_, '_, '_> {
     /// Takes one link of a chain: waits until the cluster serves again, and injects within a burst of requests.
     pub(super) async fn link(&mut self, step: &mut Inject) -> Played<Acted> {
         let is_planned = step.hits.is_some();
         let names_before = self.names.clone();
-        self.is_chain_over = self.is_chain_over || !self.begin_link(is_planned).await?;
-        if self.is_chain_over {
+        self.links.are_over = self.links.are_over || !self.begin_link(is_planned).await?;
+        if self.links.are_over {
             (step.hits, step.actions, step.functions) = (Some(Vec::new()), Vec::new(), false);
         } else {
             self.inject(step).await?;
@@ -34,7 +43,7 @@ impl Play<'_, '_, '_> {
         if step.hits.iter().flatten().next().is_none() {
             // The steps after the chain are about the last server that was hit. They only need this step if it defines their names.
             self.names = names_before;
-            let has_run_task = step.task.is_some() && !self.is_chain_over;
+            let has_run_task = step.task.is_some() && !self.links.are_over;
             let mut acted = if has_run_task { Acted::Yes } else { Acted::No };
             for name in step.victim.iter().chain(&step.survivor) {
                 if !self.names.contains_key(name) {
@@ -46,7 +55,7 @@ impl Play<'_, '_, '_> {
         }
         // What an error has done to a server that keeps running must be exposed before another crash hides it.
         let survivor = step.survivor.as_ref().and_then(|name| self.names.get(name));
-        self.is_chain_over = !is_planned && survivor.is_some_and(|nodes| !nodes.is_empty());
+        self.links.are_over = !is_planned && survivor.is_some_and(|nodes| !nodes.is_empty());
         Ok(Acted::Yes)
     }
 
@@ -63,7 +72,7 @@ impl Play<'_, '_, '_> {
         let is_serving = round.begin_burst().await?;
         // Where an election takes as long as many restarts, the followers get their crashes in before the next one.
         if began.elapsed() > ASSUMED_TIME {
-            self.spares_leader_until = Some(Instant::now() + began.elapsed());
+            self.links.spare_leader_until = Some(Instant::now() + began.elapsed());
         }
         Ok(is_serving)
     }
@@ -81,7 +90,9 @@ impl Play<'_, '_, '_> {
             self.active.extend(healed);
             return Err(halt);
         }
-        if step.hits.is_none() && nodes.len() > 1 && self.spares_leader_until > Some(Instant::now())
+        if step.hits.is_none()
+            && nodes.len() > 1
+            && self.links.spare_leader_until > Some(Instant::now())
         {
             nodes.retain(|node| self.view.leader() != Some(node));
         }
@@ -104,7 +115,7 @@ impl Play<'_, '_, '_> {
         };
         let is_catch_up = matches!(step.phase, Phase::CatchUp | Phase::Truncation);
         if is_catch_up {
-            self.witness = Witness::new(round.run.ctx, &nodes[0]).await.ok();
+            self.catch_ups.witness = Witness::new(round.run.ctx, &nodes[0]).await.ok();
         }
         let chained = if holds {
             self.hold(window, chain, healed).await?
@@ -119,8 +130,8 @@ impl Play<'_, '_, '_> {
             round.chain(window, in_force, &self.view, chain).await?
         };
         let is_hit = !chained.hits.is_empty();
-        self.has_restarted |= is_hit;
-        self.has_lost_power |=
+        self.setbacks.has_restarted |= is_hit;
+        self.setbacks.has_lost_power |=
             (chained.hits.iter()).any(|hit| hit.action.kind() == Kind::PowerLoss);
         // A server that is held may not respond.
         if is_catch_up && !(holds && is_hit) {
@@ -272,7 +283,7 @@ impl Play<'_, '_, '_> {
         let missed = wanted.get(chained.hits.len());
         if let Some(missed) = missed.filter(|hit| !hit.at.has_any_path()) {
             let why = format!("no server reached `{}`", missed.at);
-            self.round.episode.lock().abandoned.get_or_insert(why);
+            self.abandon(why);
         }
         for injection in chained.interrupted.into_iter().chain(chained.in_force) {
             self.needs_scenario();
@@ -312,37 +323,5 @@ impl Play<'_, '_, '_> {
             step.allows(*action) && !(is_degraded && hits_others)
         });
         actions
-    }
-
-    /// Adds to the round's count those of a server's installations in this episode that it does not have yet.
-    pub(super) fn record_installations(&mut self, node: &NodeId, installed: u64) {
-        let counted = self.counted_installations.entry(node.clone()).or_default();
-        let log = &mut self.round.explorer.round().log;
-        *log.snapshots_installed.get_or_insert(0) += installed.saturating_sub(*counted);
-        *counted = installed.max(*counted);
-    }
-
-    /// Counts the snapshots that a server has installed since the episode began, and adapts the next absence to that.
-    async fn count_snapshots(&mut self, node: &NodeId, phase: Phase, was_hit: bool) {
-        let installed = self.installed_snapshots(node).await;
-        let known = match installed {
-            None => self.logged_snapshots(node).await,
-            counted => counted,
-        };
-        if let Some(installed) = known {
-            self.record_installations(node, installed);
-        }
-        let state = &mut *self.round.explorer.state();
-        // An injection may have reset the counter, in which case a count of zero proves nothing.
-        if phase == Phase::CatchUp && (installed != Some(0) || !was_hit) {
-            let needed_snapshot = installed.map(|count| count > 0);
-            if self.has_compacted_by_restart {
-                state
-                    .pace
-                    .record_restart_shortcut(needed_snapshot == Some(true));
-            } else {
-                state.pace.record_catch_up(needed_snapshot);
-            }
-        }
     }
 }

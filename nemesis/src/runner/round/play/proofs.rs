@@ -4,10 +4,11 @@
 //! without a proof is simply not counted.
 
 use super::{Play, Played, listed};
+use crate::cluster::links::Link;
 use crate::cluster::snapshots::SnapshotCounter;
 use crate::explore::Situation;
 use crate::explore::pace::ASSUMED_TIME;
-use crate::links::Link;
+use crate::planning::overlap::stops_servers;
 use crate::runner::injection::Injection;
 use crate::scenario::RequestKind;
 use crate::scenario::format::counted;
@@ -68,7 +69,7 @@ impl Evidence {
     }
 
     pub fn record_fault(&mut self, injection: &Injection, time: u64) {
-        if injection.fault.kind.stops_servers() || !injection.target.cuts.is_empty() {
+        if stops_servers(injection.fault.kind) || !injection.target.cuts.is_empty() {
             for node in &injection.target.nodes {
                 self.away_since.insert(node.clone(), time);
             }
@@ -279,6 +280,7 @@ impl Play<'_, '_, '_> {
     /// Like [`Self::installed_snapshots`], from the log of a server that has caught up. It counts at most one.
     pub(super) async fn logged_snapshots(&self, node: &NodeId) -> Option<u64> {
         let witness = self
+            .catch_ups
             .witness
             .as_ref()
             .filter(|witness| witness.follower == *node)?;

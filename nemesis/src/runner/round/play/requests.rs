@@ -2,7 +2,7 @@
 
 use super::{Play, Played, listed};
 use crate::explore::pace::{GRACE_TIME, POLL_INTERVAL, SETTLING_TIME};
-use crate::lag::filler;
+use crate::faults::lag::filler;
 use crate::scenario::RequestKind;
 use crate::scenario::load::Goal;
 use crate::scenario::step::{Fill, Load, Send, Write};

@@ -44,7 +44,7 @@ impl Play<'_, '_, '_> {
             Some(Release::Old) => injection.variant = Some("rollback"),
             None => {}
         }
-        let started = run.start_injection(injection, || ()).await;
+        let started = run.start(injection, || ()).await;
         run.unwatched.lock().retain(|node| !nodes.contains(node));
         self.keep(started?, step.label.clone(), step.target.clone())?;
         if let Some(active) = self.active.last_mut() {
@@ -76,7 +76,7 @@ impl Play<'_, '_, '_> {
         let ((done, is_done), (armed, is_armed)) = (watch::channel(false), oneshot::channel());
         let stop = async {
             let _ = is_armed.await;
-            let started = run.start_injection(injection, || ()).await;
+            let started = run.start(injection, || ()).await;
             done.send_replace(true);
             started
         };
@@ -112,9 +112,8 @@ impl Play<'_, '_, '_> {
                 round.failed_processes.clone(),
                 std::mem::take(&mut self.tasks_at_stop),
             )),
-            variant: Some("graceful"),
             ..Injection::new(
-                &self.begin(ScheduledFault::new(Kind::Kill, Target::One, 0), &target),
+                &self.begin(ScheduledFault::new(Kind::Stop, Target::One, 0), &target),
                 target,
             )
         }

@@ -292,7 +292,7 @@ impl Play<'_, '_, '_> {
             may_exit,
             ..Injection::new(&self.begin(planned, &target), target)
         };
-        let started = run.start_injection(injection, || ()).await?;
+        let started = run.start(injection, || ()).await?;
         self.keep(started, label, Names::default())?;
         let pair = (task.name, state.result.lock().target_state);
         *self
@@ -321,7 +321,7 @@ impl Play<'_, '_, '_> {
         // A server that runs again but does not serve is no excuse. One that cannot start has a finding of its own.
         let has_restarted = |unhealed: &Injection| {
             let is_running = |node| round.run.ctx.process(node).is_some();
-            unhealed.fault.kind == Kind::Kill
+            matches!(unhealed.fault.kind, Kind::Kill | Kind::Stop)
                 && unhealed.target.nodes.iter().all(is_running)
                 && !round.has_crash_loop()
         };

@@ -7,9 +7,9 @@ use crate::explore::MAX_ATTEMPTS;
 use crate::explore::pace::{
     ASSUMED_TIME, MAX_ABSENCE, POLL_INTERVAL, SLOW_POLL_INTERVAL, SNAPSHOT_TIME,
 };
-use crate::lag::FillerAmount;
-use crate::lag::compaction::have_discarded;
-use crate::lag::compaction::take_snapshots;
+use crate::faults::lag::FillerAmount;
+use crate::faults::lag::compaction::have_discarded;
+use crate::faults::lag::compaction::take_snapshots;
 use crate::runner::{SETTLE_POLL_INTERVAL, stopped};
 use crate::scenario::step::{Fault, Names, RestartShortcut, Wait};
 use std::time::Duration;
@@ -192,7 +192,7 @@ impl Play<'_, '_, '_> {
 
     /// Lets these servers write a snapshot, and restarts them.
     async fn compact_by_restart(&mut self, servers: &Names, snapshot_time: Duration) -> Played {
-        self.has_compacted_by_restart = true;
+        self.catch_ups.has_compacted_by_restart = true;
         self.sleep(snapshot_time).await?;
         self.round.load.set_needed(false);
         let mut kill = Fault {
@@ -288,11 +288,11 @@ impl Play<'_, '_, '_> {
             return;
         };
         if let Some(absence) = self.round.episode.lock().schedule.last_mut() {
-            absence.filler = Some(amount);
+            absence.details.filler = Some(amount);
         }
         tokio::select! {
             () = stopped(run.stop.clone()) => {}
-            () = crate::lag::write_filler(run.ctx, absent, amount) => {}
+            () = crate::faults::lag::write_filler(run.ctx, absent, amount) => {}
         }
     }
 }
