@@ -41,14 +41,3 @@ control_time: 15s
 warmup: 2s
 gap: 3s
 spread: 10s
-# Separate runs under the same load measure the parameters of the predictions.
-calibrations: 1
-calibrate:
-  - {scenario: control}
-  - {scenario: kill-leader}
-  - {scenario: kill-all}
-  - {scenario: lag, with: {checkpoint.every: 1000}}
-  # A growing log without checkpoints measures the replay rate.
-  - {scenario: kill-follower, with: {checkpoint.every: 0}}
-  # A large state with a short log measures the load rate.
-  - {scenario: kill-follower, with: {prefill: 128MiB, checkpoint.every: 1000}}

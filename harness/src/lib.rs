@@ -14,7 +14,6 @@
 pub mod campaigns;
 pub mod cli;
 pub mod commands;
-mod compat;
 #[cfg(test)]
 mod documents;
 pub mod exit;

@@ -2,6 +2,7 @@
 
 use crate::exit::{At as _, Result};
 use results::dir_lock::DirLock;
+use results::experiment::Kind;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -27,13 +28,14 @@ pub enum Contents {
 impl Contents {
     pub fn detect(directory: &Path) -> Self {
         let has = |name: &str| directory.join(name).exists();
-        match () {
-            () if has("sweep.json") => Self::Sweep,
-            () if has("tune.json") => Self::Tuning,
-            () if has("suite.json") => Self::Night,
-            () if has("compare.html") || has("sides.json") => Self::Comparison,
-            () if has("spec.yaml") || (has("results.json") && has("history.jsonl")) => Self::Run,
-            () => Self::Other,
+        match Kind::detect(directory) {
+            Some(Kind::Sweep) => Self::Sweep,
+            Some(Kind::Tuning) => Self::Tuning,
+            Some(Kind::Comparison) => Self::Comparison,
+            None if has("suite.json") => Self::Night,
+            None if has("compare.html") => Self::Comparison,
+            None if has("spec.yaml") || (has("results.json") && has("history.jsonl")) => Self::Run,
+            None => Self::Other,
         }
     }
 }
@@ -123,7 +125,8 @@ mod tests {
             ("a/1/nodes/n1", "log"),
             ("a/1", "spec.yaml"),
             ("s/runs/b/2", "spec.yaml"),
-            ("s", "sweep.json"),
+            ("s", "sweep.yaml"),
+            ("s", "experiment.json"),
         ] {
             std::fs::create_dir_all(root.path().join(directory)).unwrap();
             std::fs::write(root.path().join(directory).join(file), "").unwrap();

@@ -5,15 +5,16 @@
 //!   already recorded. Apart from a directory that a caller names, only this layer touches the disk, and it reads the
 //!   clock only to name a new directory.
 //! - [`analysis`] draws conclusions from records. [`measure()`] computes the [`Results`] of one run, which are stored
-//!   as `results.json`. [`suite`], [`sweep`], [`tune`] and [`compare`] analyze many runs.
+//!   as `results.json`. [`suite`], [`experiment`] and [`compare`] analyze many runs.
 //! - [`report`] presents the conclusions to people and to CI servers: as terminal output, HTML pages and plots.
 //!
+//! [`migrate`] converts what earlier releases have stored when it is read, and no other module knows those shapes.
 //! [`amounts`] formats quantities for all layers. The top-level modules for a subject, such as [`suite`], re-export its
 //! items from all three layers.
 
 pub mod amounts;
 pub mod analysis;
-mod compat;
+pub mod migrate;
 pub mod records;
 pub mod report;
 
@@ -37,17 +38,11 @@ pub mod compare {
     pub use crate::report::compare::{document, document_with, page, text};
 }
 
-/// Experiments, which tunings and sweeps run. Nothing here is stable.
+/// Experiments, which tunings, sweeps and comparisons of stores run.
 pub mod experiment {
     pub use crate::analysis::experiment::*;
     pub use crate::records::experiment::*;
     pub use crate::report::experiment::*;
-
-    /// The records and the JSON keys of earlier releases.
-    pub mod released {
-        pub use crate::compat::released_json::{sweep_json, tuning_json};
-        pub use crate::compat::tunings::{from_earlier_tuning, has_answer, record_in_tuning};
-    }
 }
 
 /// Explorations: which crash points a store has, and what happened at each.
@@ -67,21 +62,6 @@ pub mod suite {
     pub use crate::report::suite::{
         Links, annotations, document, document_with, junit, markdown, overview, page, table,
     };
-}
-
-/// Sweeps: the same runs over a grid of settings and faults.
-pub mod sweep {
-    pub use crate::analysis::sweep::*;
-    pub use crate::records::sweep::*;
-    pub use crate::report::sweep::document_with_buckets;
-    pub use crate::report::sweep::{document, markdown, page, text};
-}
-
-/// Tuning: which checkpoint interval meets a recovery time at the least cost.
-pub mod tune {
-    pub use crate::analysis::tune::*;
-    pub use crate::records::tune::*;
-    pub use crate::report::tune::{document, page, sentence, text};
 }
 
 #[cfg(test)]
@@ -113,10 +93,10 @@ mod tests {
         let src = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
         let none: [String; 0] = [];
         assert_eq!(
-            others(&src.join("records"), &["records", "amounts", "compat"]),
+            others(&src.join("records"), &["records", "amounts", "migrate"]),
             none
         );
-        let below = ["records", "amounts", "compat", "analysis"];
+        let below = ["records", "amounts", "migrate", "analysis"];
         assert_eq!(others(&src.join("analysis"), &below), none);
         assert_ne!(
             others(&src.join("report"), &below),

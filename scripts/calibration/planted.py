@@ -174,23 +174,25 @@ def sweep(setup: Setup) -> list[Row]:
         "shared": False,
     }
     report = setup.run(["sweep", "spec.yaml", "--rto", "1m"], spec)
-    scenarios = {cell["number"]: cell["scenario"] for cell in report["sweep"]["cells"]}
-    # Each scenario has a run of its own, and the store has logged them in the same order.
+    faults = {cell["number"]: cell["fault"] for cell in report["experiment"]["cells"]}
+    directory = next(setup.directory.glob("runs/sweep/*/*"))
+    trials = map(json.loads, (directory / "measurements.jsonl").read_text().splitlines())
+    # Each fault has a run of its own, and the store has logged them in the same order.
     clusters = dict.fromkeys(line["run"] for line in setup.truth("ready"))
-    rows, step = [], report["sweep"]["probe_ms"]
-    for run, cluster in zip(report["sweep"]["repeats"], clusters, strict=True):
+    rows = []
+    for trial, cluster in zip(trials, clusters, strict=True):
         ready, elected, caught_up = ([line for line in setup.truth(event) if line["run"] == cluster] for event in ("ready", "elected", "caught-up"))
-        scenario, recovery = scenarios[run["cell"]], run["recoveries"][0] if run["recoveries"] else {}
-        service, restart = Reading.waited(recovery.get("service")), Reading.waited(recovery.get("restart"))
-        if scenario == "kill-leader":
-            rows.append(row("sweep: failover", service, elected[0]["gap_ms"] if elected else setup.dials["failover.ms"], step))
-        elif scenario == "kill-follower":
-            rows.append(row("sweep: catch-up", restart, caught_up[0]["age_ms"], report["sweep"]["sample_ms"]))
-        elif scenario == "kill-all":
-            rows.append(row("sweep: restart of all", service, [line for line in ready if line["node"] == "n1"][-1]["age_ms"], step))
+        fault, samples = faults[trial["cell"]], {sample["metric"]: sample for sample in trial["samples"]}
+        history = json.loads((directory / trial["check"]["run"] / "results.json").read_text())
+        step = history["method"]["probe_interval"] / 1e6
+        if fault == "kill-leader":
+            rows.append(row("sweep: failover", Reading.typed(samples.get("rto"), 1e3), elected[0]["gap_ms"] if elected else setup.dials["failover.ms"], step))
+        elif fault == "kill-follower":
+            rows.append(row("sweep: catch-up", Reading.typed(samples.get("catch-up"), 1e3), caught_up[0]["age_ms"], history["method"]["sample_interval"] / 1e6))
+        elif fault == "kill-all":
+            rows.append(row("sweep: restart of all", Reading.typed(samples.get("rto"), 1e3), [line for line in ready if line["node"] == "n1"][-1]["age_ms"], step))
         else:
-            rows.append(row("sweep: memory", Reading.exact(run["cost"]["resident_bytes"] / (1 << 20)), setup.memory_mib(), unit="MiB"))
-            history = json.loads((next(setup.directory.glob("runs/sweep/*/*")) / run["run"] / "results.json").read_text())
+            rows.append(row("sweep: memory", Reading.typed(samples["memory"], 1 / (1 << 20)), setup.memory_mib(), unit="MiB"))
             seconds = (history["marks"]["load_end"] - history["marks"]["load_start"]) / 1e9
             refused = 0 if setup.dials["followers"] == "forward" else 4
             sent = (history["ops"]["ok"] + history["ops"]["fail"]) / seconds - refused
@@ -204,12 +206,7 @@ def tune(setup: Setup) -> list[Row]:
     spec = setup.spec(dials, nodes=1, clients=3, rate=50, background={"rate": WRITE_RATE, "clients": 8})
     every, targets = dials["every"], ["--rto", "20s", "--rpo", "20s", "--p99", "5s", "--memory", "1GiB"]
     report = setup.run(["tune", "spec.yaml", *targets, "--state", "1MiB", "--vary", "every", "--values", str(every), "--for", "150s"], spec, nodes=1)
-    (point,), tested = report["tradeoff"]["points"], report["answer"]["controlled"]["tested"][0]
-
-    def cost(name: str, released_name: str, scale: float = 1.0) -> Reading:
-        if "readings" in point:
-            return Reading.typed(point["readings"][name], scale)
-        return Reading.exact(point[released_name] and point[released_name]["mean"] * scale)
+    (result,) = report["summary"]["rows"]
 
     stall_s = median(line["ms"] for line in setup.truth("stall")) / 1e3
     checkpoint_ms = median(line["ms"] for line in setup.truth("checkpoint"))
@@ -217,14 +214,13 @@ def tune(setup: Setup) -> list[Row]:
     delayed = WRITE_RATE * stall_s / (1 - WRITE_RATE / dials["rate"])
     restarts = [line["age_ms"] for line in setup.truth("ready") if line["replayed"] >= FULL_LOG * every]
     rpo_ms = dials["sync.ms"] if dials["keeps"] == "synced" else 1e3 * every / WRITE_RATE + checkpoint_ms
-    rpo = Reading.typed(point["readings"]["rpo_ms"]) if "readings" in point else Reading.waited(point["power_loss"])
     return [
-        row("tune: restart", Reading.exact(tested["median_ms"]), median(restarts)),
-        row("tune: RPO", rpo, rpo_ms),
-        row("tune: p99", cost("p99_ms", "p99_ms"), 1e3 * stall_s * (1 - 0.01 * every / delayed)),
-        row("tune: maximum rate", cost("max_writes_per_s", "max_writes_per_s"), every / (every / dials["rate"] + stall_s), unit="/s"),
-        row("tune: bytes per write", cost("bytes_per_write", "disk_bytes_per_write", 1 / 1024), dials["checkpoint.kib"] / every, unit="KiB"),
-        row("tune: memory", cost("memory_bytes", "memory_bytes", 1 / (1 << 20)), setup.memory_mib(), unit="MiB"),
+        row("tune: restart", Reading.restart_ms(result), median(restarts)),
+        row("tune: RPO", Reading.typed(result["rpo"]["reading"], 1e3), rpo_ms),
+        row("tune: p99", Reading.cost(result, "p99", 1e3), 1e3 * stall_s * (1 - 0.01 * every / delayed)),
+        row("tune: maximum rate", Reading.cost(result, "throughput"), every / (every / dials["rate"] + stall_s), unit="/s"),
+        row("tune: bytes per write", Reading.cost(result, "bytes-per-write", 1 / 1024), dials["checkpoint.kib"] / every, unit="KiB"),
+        row("tune: memory", Reading.cost(result, "memory", 1 / (1 << 20)), setup.memory_mib(), unit="MiB"),
     ]
 
 
@@ -241,7 +237,7 @@ def power_loss(setup: Setup) -> list[Row]:
     kill_ms = median(line["age_ms"] for line in restarts if not line["has_lost"])
     # If no power loss has taken anything, the dial is the only truth.
     power_loss_ms = median([line["age_ms"] for line in restarts if line["has_lost"]] or [kill_ms + rebuild_ms])
-    rpo_ms = 1e3 * every / report["tuning"]["design"]["writes_per_s"] + median(line["ms"] for line in setup.truth("checkpoint"))
+    rpo_ms = 1e3 * every / report["experiment"]["tuning"]["design"]["writes_per_s"] + median(line["ms"] for line in setup.truth("checkpoint"))
     # Cycles vary, and the RPO is the worst of those that were watched before a power loss.
     crashes = [(before["at"], after["at"]) for before, after in itertools.pairwise(setup.truth("ready")) if after["has_lost"]]
     watched = [[line for line in setup.truth("checkpoint") if start < line["at"] < end][-3:] for start, end in crashes]

@@ -63,7 +63,7 @@ def ranking(seed: int, program: Path, directory: Path) -> list[Row]:
         medians = [Reading.typed(side["median"]).value for side in row["sides"]]
         known = {side: median for side, median in enumerate(medians) if median is not None}
         order = sorted(known, key=known.__getitem__, reverse=row["metric"] == "throughput")
-        title = f"compare: {row['metric']}" + ("" if row["fault"] == "none" else f" of {row['fault']}")
+        title = f"compare: {row['metric']}" + ("" if row["fault"] == "control" else f" of {row['fault']}")
         rows.append(Row(f"{title}, order", "", Reading.exact(digits(order)), digits(truth), 0))
         rows.append(Row(f"{title}, best", "", Reading.exact(digits([] if row["best"] is None else [row["best"]])), digits(truth[:1]), 0))
         if row["metric"] == "lost-writes":

@@ -25,7 +25,6 @@ SERVERS = {
     "zookeeper": ("zookeeper", "snap.count", "2000", 1500),
     "postgresql": ("postgresql-single", "max_wal_size", "33554432", 2000),
 }
-LINES = {"etcd": "--snapshot-count=2000", "redis": "save 3 1", "zookeeper": "snapCount=2000", "postgresql": "max_wal_size = 32MB"}
 
 
 def control(module: str, arguments: list[str], directory: Path) -> tuple[Any, str]:
@@ -60,32 +59,25 @@ def failover(store: str, program: Path, directory: Path) -> list[Row]:
 
 def tune(store: str, program: Path, directory: Path) -> list[Row]:
     system, setting, value, cycle_writes = SERVERS[store]
-    # Releases up to 0.2.0 have no profiles, and print no line of configuration.
-    is_recent = "--profile" in subprocess.check_output([program, "tune", "--help"], text=True)
-    flags = ["--system", system, *(["--profile", "test"] if is_recent else []), "--nodes", "1", "--set", f"{setting}={value}", "--vary", setting, "--values", value]
+    flags = ["--system", system, "--profile", "test", "--nodes", "1", "--set", f"{setting}={value}", "--vary", setting, "--values", value]
     sizes = ["--state", f"{STATE_MIB}MiB", "--write-rate", f"{WRITE_RATE}/s", "--rto", "1m", "--rpo", "1m", "--p99", "1m", "--for", "5m"]
     report = shakedown(program, directory, ["tune", *flags, *sizes])
-    (line,) = report["experiment"]["variants"][0]["config_lines"] if is_recent else [LINES[store]]
+    (line,) = report["experiment"]["variants"][0]["config_lines"]
     interval = int(value.split()[0])
     truth, _ = control("single_server", [store, line, *map(str, [interval, cycle_writes, STATE_MIB, WRITE_RATE])], directory)
-    (point,), tested = report["tradeoff"]["points"], report["answer"]["controlled"]["tested"][0]
+    (result,) = report["summary"]["rows"]
 
     def row(metric: str, unit: str, reading: Reading, values: list[float]) -> Row:
         low, high = (min(values), max(values)) if len(values) > 1 else (None, None)
         return Row(metric, unit, reading, median(values), TOLERANCE, 0, low, high)
 
-    def cost(name: str, released_name: str, scale: float) -> Reading:
-        if "readings" in point:
-            return Reading.typed(point["readings"][name], scale)
-        return Reading.exact(point[released_name] and point[released_name]["mean"] * scale)
-
     return [
         row(f"`{line}`", "", Reading.exact(interval), truth["interval"]),
-        row("cold restart", "ms", Reading.exact(tested["median_ms"]), truth["restart_ms"]),
+        row("cold restart", "ms", Reading.restart_ms(result), truth["restart_ms"]),
         # The other stores sync each write before they acknowledge it.
-        row("RPO", "ms", Reading.waited(point["power_loss"]), truth["rpo_ms"] or [0.0]),
-        row("bytes per write", "KiB", cost("bytes_per_write", "disk_bytes_per_write", 1 / 1024), truth["kib_per_write"]),
-        row("memory", "MiB", cost("memory_bytes", "memory_bytes", 1 / (1 << 20)), truth["memory_mib"]),
+        row("RPO", "ms", Reading.typed(result["rpo"]["reading"], 1e3), truth["rpo_ms"] or [0.0]),
+        row("bytes per write", "KiB", Reading.cost(result, "bytes-per-write", 1 / 1024), truth["kib_per_write"]),
+        row("memory", "MiB", Reading.cost(result, "memory", 1 / (1 << 20)), truth["memory_mib"]),
     ]
 
 

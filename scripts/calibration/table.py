@@ -23,19 +23,24 @@ class Reading:
         return Reading(MISSING if value is None else MEASURED, value)
 
     @staticmethod
-    def typed(json: dict[str, Any], scale: float = 1.0) -> Reading:
+    def typed(json: dict[str, Any] | None, scale: float = 1.0) -> Reading:
         """Converts a typed reading of shakedown."""
+        if json is None:
+            return Reading(MISSING, None)
         if json["basis"] == MISSING:
             return Reading(MISSING, None, json["value"])
         return Reading(json["basis"], json["value"] * scale)
 
     @staticmethod
-    def waited(json: dict[str, float] | None) -> Reading:
-        """Converts a duration of a sweep or a tuning."""
-        if json is None:
-            return Reading(MISSING, None)
-        ((kind, ms),) = json.items()
-        return Reading({"longer_than_ms": AT_LEAST, "shorter_than_ms": AT_MOST}.get(kind, MEASURED), ms)
+    def cost(result: dict[str, Any], metric: str, scale: float = 1.0) -> Reading:
+        """Returns a cost from a row of a summary."""
+        return Reading.typed(result["costs"][metric]["reading"], scale)
+
+    @staticmethod
+    def restart_ms(result: dict[str, Any]) -> Reading:
+        """Returns the median restart after a kill from a row of a summary."""
+        (kill,) = (fault for fault in result["faults"] if fault["fault"] == "kill-all")
+        return Reading.typed(kill["recovery"]["median"], 1e3)
 
 
 @dataclass(frozen=True)

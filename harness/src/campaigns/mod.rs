@@ -21,7 +21,7 @@ pub mod part;
 mod reducer;
 pub mod shrink;
 pub mod suite;
-pub mod sweep;
+pub(crate) mod sweep;
 pub mod tune;
 pub mod vary;
 

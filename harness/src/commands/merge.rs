@@ -5,7 +5,7 @@ use crate::campaigns::{explore, suite};
 use crate::exit::{Failure, Result};
 use crate::flags::{Output, ReportFiles, RunsDir, heading};
 use clap::Args;
-use results::sweep::Target;
+use results::experiment::Experiment;
 use std::path::PathBuf;
 
 #[derive(Debug, Args)]
@@ -66,8 +66,8 @@ pub fn run(args: &Merge) -> Result<u8> {
             Ok(summary.conclusion.status().exit_code())
         }
         PartKind::Sweep => {
-            let store = merge::sweep(&directories, &args.store.runs)?;
-            let reports = super::sweep::reports(&store, Target::default(), None);
+            let directory = merge::sweep(&directories, &args.store.runs)?;
+            let reports = super::sweep::reports(&directory, Experiment::read(&directory)?, None);
             super::experiment::finish(Ok(()), reports, (args.output, &args.pages))
         }
     }

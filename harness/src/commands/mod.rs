@@ -68,7 +68,9 @@ fn print_escaped(line: std::fmt::Arguments<'_>) {
 /// Opens the given run directory, or else the newest run.
 fn open_run(named: &Option<PathBuf>, runs: &Path) -> Result<RunDir> {
     let path = named.clone().unwrap_or_else(|| runs.join("latest"));
-    RunDir::open(&path).map_err(Failure::usage)
+    let directory = RunDir::open(&path).map_err(Failure::usage)?;
+    directory.check_format().map_err(Failure::usage)?;
+    Ok(directory)
 }
 
 /// Writes a result to the requested report files, and prints it as text or JSON. `report` is the path of its HTML

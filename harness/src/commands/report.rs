@@ -7,6 +7,7 @@ use crate::exit::{Failure, Result, VALID};
 use crate::flags::{Output, ReportFiles, RunsDir};
 use crate::run::evaluation;
 use clap::Args;
+use results::experiment::{Experiment, Kind};
 use results::explore::Store;
 use results::report::Document;
 use results::suite::SuiteRunDir;
@@ -54,13 +55,13 @@ fn campaign(path: &Path) -> Result<Option<(Document, PathBuf)>> {
     let document = if Store::exists_at(path) {
         let store = Store::at(path);
         explore::publish(&store, &store.summary().map_err(Failure::usage)?)?
-    } else if results::tune::Store::exists_at(path) {
-        write(super::tune::reports(path, None)?)?
-    } else if results::sweep::Store::exists_at(path) {
-        let store = results::sweep::Store::at(path);
-        write(super::sweep::reports(&store, Default::default(), None)?)?
-    } else if trials::SidesStore::exists_at(path) {
-        write(trials::reports(path, None)?)?
+    } else if let Some(kind) = Kind::detect(path) {
+        let experiment = Experiment::read(path).map_err(Failure::usage)?;
+        write(match kind {
+            Kind::Tuning => super::tune::reports(path, experiment, None)?,
+            Kind::Sweep => super::sweep::reports(path, experiment, None)?,
+            Kind::Comparison => trials::reports(path, experiment, None)?,
+        })?
     } else if SuiteRunDir::exists_at(path) {
         suite::rewrite(&SuiteRunDir::at(path))?
     } else {

@@ -1,11 +1,11 @@
 //! `shakedown sweep`.
 
 use super::experiment::{finish, stopped, why_stopped};
-use crate::campaigns::experiment::Reports;
+use crate::campaigns::experiment::{End, Reports, runs};
 use crate::campaigns::part::Part;
+use crate::campaigns::sweep::SweepRunner;
 use crate::campaigns::sweep::grid::{self, SweepGrid};
 use crate::campaigns::sweep::spec::{RESERVED_FIELDS, SweepSpec};
-use crate::campaigns::sweep::{SweepEnd, SweepRunner, estimate_runs};
 use crate::campaigns::{self, descriptions};
 use crate::exit::{self, Failure, Result};
 use crate::flags::{Deployment, Output, Profile, ReportFiles, RunsDir, heading};
@@ -16,9 +16,8 @@ use clap::Args;
 use results::amounts::pluralize;
 use results::conclusion::Item;
 use results::dir_lock::DirLock;
-use results::experiment::{Experiment, Report, backup_sections, released};
-use results::sweep::{self, Store, Sweep, Target};
-use std::path::PathBuf;
+use results::experiment::{Experiment, Kind, Report, Store, Targets, Trial, backup_sections};
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 #[derive(Debug, Args)]
@@ -88,69 +87,92 @@ pub fn run(args: &SweepArgs) -> Result<u8> {
 
 /// Runs a sweep of this spec: a new one, or the one whose directory the arguments name.
 pub(super) fn run_spec(args: &SweepArgs, spec: &SweepSpec, resumed: bool) -> Result<u8> {
-    let target = target(args.rto, args.rpo);
-    if resumed && args.report {
-        let store = Store::at(&args.sweep);
-        // A sweep that is running keeps its own targets.
-        if target.is_given()
-            && let Ok(_lock) = campaigns::lock(store.path())
-        {
-            store_target(&store, target)?;
-        }
-        return finish(
-            Ok(()),
-            reports(&store, target, None),
-            (args.output, &args.pages),
-        );
+    let targets = targets(args.rto, args.rpo);
+    if resumed && (args.report || is_closed(args)?) {
+        return report(args, targets);
     }
     let grid = grid::build(spec, &args.binary)?;
     let seed = spec.seed.unwrap_or_else(prepare::fresh_seed);
     if args.plan {
         session::preview(&grid.base, args.output)?;
-        return print_plan(args, spec, &grid, seed);
+        return print_plan(args, &grid, seed);
     }
-    let again = args.cell.map(|cell| grid.point(cell)).transpose()?;
+    args.cell.map(|cell| grid.check_cell(cell)).transpose()?;
     session::with_session(&grid.base, args.output.quiet, async |session| {
-        let (store, _lock) = if resumed {
-            (Store::at(&args.sweep), campaigns::lock(&args.sweep)?)
+        let (directory, _lock) = if resumed {
+            (args.sweep.clone(), campaigns::lock(&args.sweep)?)
         } else {
             begin(args, spec, &grid, seed)?
         };
-        let existing = Store::read(store.path())?;
-        let program = grid.base.program()?;
+        let mut experiment = Experiment::read(&directory).map_err(Failure::usage)?;
         let remedy = "pass the original with --binary, or start a new sweep";
-        campaigns::can_continue_with(&args.sweep, &existing.program, &program, remedy)?;
-        descriptions::pin(store.path(), grid.points.iter().map(|point| &point.spec))?;
-        store_target(&store, target)?;
-        remove_data_of_unfinished(store.path())?;
+        campaigns::can_continue_with(
+            &args.sweep,
+            &experiment.program,
+            &grid.base.program()?,
+            remedy,
+        )?;
+        descriptions::pin(&directory, grid.plans.iter().map(|plan| &plan.spec))?;
+        // A sweep that was merged from too few parts gets the cells of the others.
+        if experiment.cells.len() < grid.plans.len() {
+            experiment = grid.experiment(experiment);
+        }
+        experiment.targets = targets.or(experiment.targets);
+        experiment.write(&directory)?;
+        remove_data_of_unfinished(&directory)?;
         session
             .progress()
-            .note(&format!("if this is interrupted: {}", existing.resume));
-        let engine = SweepRunner {
-            spec,
+            .note(&format!("if this is interrupted: {}", experiment.resume));
+        let runner = SweepRunner {
             grid: &grid,
-            store: &store,
-            seed: existing.seed,
-            program: existing.program,
+            directory: &directory,
             binary: args.binary.clone(),
             until: args.time.map(|time| Instant::now() + time.0),
         };
-        let ran = match again {
-            Some(point) => engine.again(session, point).await,
-            None => engine.run(session).await,
-        };
+        let ran = runner.run(session, &mut experiment, args.cell).await;
         session.progress().finish();
-        let is_early = matches!(ran, Ok(SweepEnd::Early));
+        let is_early = matches!(ran, Ok(End::Early));
         let stopped = why_stopped(session, &ran).or(is_early.then(|| stopped("the time ran out")));
-        let reports = reports(&store, target, stopped);
+        let reports = reports(&directory, experiment, stopped);
         finish(ran.map(drop), reports, (args.output, &args.pages))
     })
 }
 
-pub(super) fn target(rto: Option<Span>, rpo: Option<Span>) -> Target {
-    Target {
-        rto_ms: rto.map(|span| span.0.as_secs_f64() * 1e3),
+/// Returns whether the sweep to resume takes no further runs, so that it can only be reported.
+fn is_closed(args: &SweepArgs) -> Result<bool> {
+    let is_closed = Experiment::read(&args.sweep)
+        .map_err(Failure::usage)?
+        .is_closed;
+    if is_closed && args.cell.is_some() {
+        return Err(Failure::usage(format!(
+            "--cell: the figures in {} cannot be mixed with those of this release; start a new sweep",
+            args.sweep.display()
+        )));
+    }
+    Ok(is_closed && !args.plan)
+}
+
+/// Writes the reports again, and stores the targets that were given.
+fn report(args: &SweepArgs, targets: Targets) -> Result<u8> {
+    // A sweep that is running keeps its own targets.
+    let lock = (targets != Targets::default()).then(|| campaigns::lock(&args.sweep));
+    let mut experiment = Experiment::read(&args.sweep).map_err(Failure::usage)?;
+    experiment.targets = targets.or(experiment.targets);
+    if let Some(Ok(_)) = &lock {
+        experiment.write(&args.sweep)?;
+    }
+    finish(
+        Ok(()),
+        reports(&args.sweep, experiment, None),
+        (args.output, &args.pages),
+    )
+}
+
+pub(super) fn targets(rto: Option<Span>, rpo: Option<Span>) -> Targets {
+    Targets {
+        rto_s: rto.map(|span| span.0.as_secs_f64()),
         rpo_s: rpo.map(|span| span.0.as_secs_f64()),
+        ..Targets::default()
     }
 }
 
@@ -168,7 +190,7 @@ fn read(args: &SweepArgs, resumed: bool) -> Result<SweepSpec> {
             && !spec
                 .scenarios
                 .iter()
-                .any(|planned| planned.scenario.may_lose())
+                .any(|planned| planned.fault.may_lose())
         {
             return Err(Failure::usage(
                 "--rpo: none of the sweep's scenarios measures lost writes; add `power-loss` to `scenarios`",
@@ -203,7 +225,7 @@ fn read(args: &SweepArgs, resumed: bool) -> Result<SweepSpec> {
             args.sweep.display()
         )));
     }
-    let path = Store::spec(&args.sweep);
+    let path = Kind::Sweep.spec(&args.sweep);
     if !path.is_file() {
         return Err(Failure::usage(format!(
             "{} is not a sweep directory: it has no sweep.yaml",
@@ -261,15 +283,15 @@ fn begin(
     spec: &SweepSpec,
     grid: &SweepGrid,
     seed: u64,
-) -> Result<(Store, DirLock)> {
+) -> Result<(PathBuf, DirLock)> {
     let (runs, binary) = (&args.store.runs, args.binary.as_deref());
     let directory = campaigns::new_dir(runs, "sweep", &spec.name, seed, binary)?;
     let stored = SweepSpec {
         seed: Some(seed),
         ..spec.clone()
     };
-    let sweep = Sweep {
-        name: spec.name.clone(),
+    let experiment = grid.experiment(Experiment {
+        title: format!("Sweep {}", spec.name),
         seed,
         system: grid.base.spec.system.clone(),
         started: jiff::Timestamp::now().to_string(),
@@ -277,48 +299,42 @@ fn begin(
         resume: directory.resume,
         program: grid.base.program()?,
         machine: machine::facts(),
-        varied: grid.varied.clone(),
-        recoveries_wanted: spec.recoveries,
-        precision: spec.precision,
-        controls_wanted: spec.controls,
-        target: target(args.rto, args.rpo),
-        probe_ms: grid.base.spec.probe_every.0.as_secs_f64() * 1e3,
-        sample_ms: grid.base.spec.status_every.0.as_secs_f64() * 1e3,
-        cells: grid.points.iter().map(|point| point.cell.clone()).collect(),
-        left_out: grid.left_out.clone(),
-        ..Sweep::default()
-    };
-    let store = Store::create(&directory.path, &serde_yaml::to_string(&stored)?, &sweep)?;
-    Ok((store, directory.lock))
+        targets: targets(args.rto, args.rpo),
+        ..Experiment::default()
+    });
+    Store::at(&directory.path).write(Kind::Sweep.spec_file(), &serde_yaml::to_string(&stored)?)?;
+    // The experiment comes last, because it marks the directory as complete.
+    experiment.write(&directory.path)?;
+    Ok((directory.path, directory.lock))
 }
 
-fn print_plan(args: &SweepArgs, spec: &SweepSpec, grid: &SweepGrid, seed: u64) -> Result<u8> {
-    let (runs, estimate) = estimate_runs(spec, grid, seed);
-    let cells = Vec::from_iter(grid.points.iter().map(|point| &point.cell));
+fn print_plan(args: &SweepArgs, grid: &SweepGrid, seed: u64) -> Result<u8> {
+    let experiment = grid.experiment(Experiment {
+        seed,
+        ..Experiment::default()
+    });
+    let (runs, estimate) = runs::estimate(&experiment, &grid.pace, &grid.plans);
+    let cells = Vec::from_iter(grid.plans.iter().map(|plan| &plan.cell));
     let document = serde_json::json!({
         "cells": cells, "left_out": grid.left_out, "runs": runs, "estimate_s": estimate.as_secs(),
     });
     args.output.print(&document, || {
-        for point in &grid.points {
-            let cell = &point.cell;
-            let title = grid::title(cell.scenario, &cell.settings);
+        for plan in &grid.plans {
+            let cell = &plan.cell;
+            let title = runs::title(cell.fault, &cell.settings);
             super::print_escaped(format_args!(
                 "{:>4}  {title:<50} {}",
                 cell.number,
-                pluralize(point.runs() as usize, "run")
+                pluralize(plan.runs() as usize, "run")
             ));
         }
         for line in &grid.left_out {
             super::print_escaped(format_args!("skipped: {line}"));
         }
         println!(
-            "{}, {} and {}, about {}",
-            pluralize(grid.points.len(), "cell"),
+            "{}, {}, about {}",
+            pluralize(grid.plans.len(), "cell"),
             pluralize(runs, "run"),
-            pluralize(
-                grid.cases.len() * spec.calibrations as usize,
-                "calibration run"
-            ),
             humantime::format_duration(estimate)
         );
     })?;
@@ -333,46 +349,26 @@ pub(super) fn rpo(text: &str) -> std::result::Result<Span, String> {
     }
 }
 
-/// Returns the targets that a sweep has been given.
-fn stored_target(store: &Store, sweep: &Sweep) -> Target {
-    if sweep.target.is_given() {
-        return sweep.target;
-    }
-    // 0.3.0 and earlier have them only in the last report.
-    let text = std::fs::read_to_string(store.path().join("results.json")).unwrap_or_default();
-    let results: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
-    serde_json::from_value(results["findings"]["recommendation"]["target"].clone())
-        .unwrap_or_default()
-}
-
-/// Adds these targets to those of a locked sweep.
-fn store_target(store: &Store, target: Target) -> Result<()> {
-    let sweep = store.header().map_err(Failure::usage)?;
-    let target = target.or(stored_target(store, &sweep));
-    if target != sweep.target {
-        store.write_header(&Sweep { target, ..sweep })?;
-    }
-    Ok(())
-}
-
-/// Returns the reports of the runs so far. `target` overrides the stored targets, and `stopped` says why the runs have ended early.
-pub(super) fn reports(store: &Store, target: Target, stopped: Option<Item>) -> Result<Reports> {
-    let sweep = Store::read(store.path()).map_err(Failure::usage)?;
-    let mut experiment = Experiment::read_sweep(store.path(), &sweep).map_err(Failure::usage)?;
-    experiment.targets = target.or(stored_target(store, &sweep)).into();
+/// Returns the reports of the runs so far. `stopped` says why they have ended early.
+pub(super) fn reports(
+    directory: &Path,
+    mut experiment: Experiment,
+    stopped: Option<Item>,
+) -> Result<Reports> {
     experiment.omissions.splice(0..0, stopped);
-    let usage = |run: &sweep::Repeat| {
+    let usage = |trial: &Trial| {
+        let run = &trial.check.as_ref()?.run;
         Some((
-            run.run.clone(),
-            results::BucketUsage::read(&store.path().join(&run.run))?,
+            run.clone(),
+            results::BucketUsage::read(&directory.join(run))?,
         ))
     };
-    let buckets = sweep.repeats.iter().filter_map(usage).collect();
+    let buckets = experiment.trials.iter().filter_map(usage).collect();
     let report = Report::new(&experiment);
-    let document = report.document(backup_sections(&sweep, &buckets));
-    let mut json = released::sweep_json(&report, &sweep);
+    let document = report.document(backup_sections(&experiment, &buckets));
+    let mut json = serde_json::json!({});
     if !buckets.is_empty() {
         json["buckets"] = serde_json::json!(buckets);
     }
-    Reports::with_advice(store.path(), &report, document, json)
+    Reports::with_advice(directory, &report, document, json)
 }

@@ -4,26 +4,23 @@ mod backups;
 pub(super) mod sizing;
 
 use super::experiment::{finish, why_stopped};
-use super::sweep::target;
-use crate::campaigns::experiment::Reports;
+use crate::campaigns::experiment::{Reports, why_no_disks};
+use crate::campaigns::tune::Tuner;
 use crate::campaigns::tune::design::is_time;
-use crate::campaigns::tune::setup::{self, MIN_TIME, Records};
-use crate::campaigns::tune::{Tuner, why_no_disks};
+use crate::campaigns::tune::setup::{self, MIN_TIME};
 use crate::campaigns::vary::{MAX_COMBINATIONS, check_digit_groups};
 use crate::campaigns::{self, descriptions};
 use crate::exit::{self, Failure, Result};
 use crate::flags::{Deployment, Output, Profile, ReportFiles, RunsDir, heading};
 use crate::run::prepare::{self, ValidatedTest};
-use crate::run::{machine, prefill, session};
+use crate::run::{prefill, session};
 use crate::run_store::remove_data_of_unfinished;
 use crate::spec::{Background, Setting, Size, Span, TestSpec};
 use clap::Args;
 use itertools::Itertools;
 use results::conclusion::Item;
 use results::dir_lock::DirLock;
-use results::experiment::{Report, released};
-use results::sweep::{Durability, Scenario};
-use results::tune::{Design, Limits, Sizing, Store, Tuning};
+use results::experiment::{Durability, Experiment, Fault, Kind, Report, Store, Targets, TunePlan};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use systems::IntervalSetting;
@@ -49,10 +46,11 @@ pub struct TuneArgs {
     /// Maximum disk usage of a server
     #[arg(long, value_name = "SIZE")]
     pub disk: Option<Size>,
-    /// Comma-separated faults that the RTO applies to: kill-all, power-loss, partition, lag, kill-leader, kill-follower; or
+    /// Comma-separated faults that the RTO applies to: kill-all, power-loss, partition, lag, kill-leader, pause-leader,
+    /// kill-follower; or
     /// lose-everything to tune backups. By default the first four are measured, and the RTO applies to kill-all
-    #[arg(long, alias = "nemesis", value_name = "FAULTS", value_delimiter = ',', value_parser = after)]
-    pub after: Vec<Scenario>,
+    #[arg(long, alias = "nemesis", value_name = "FAULTS", value_delimiter = ',')]
+    pub after: Vec<Fault>,
     /// Time budget; default: 10m, or 5m if neither a store nor a state is given
     #[arg(long = "for", alias = "time", value_name = "TIME")]
     pub time: Option<Span>,
@@ -76,9 +74,6 @@ pub struct TuneArgs {
     /// The values of the settings that are not given; default: stock, or test with a spec file
     #[arg(long, help_heading = heading::SYSTEM)]
     pub(crate) profile: Option<Profile>,
-    /// Give every variant this many writes, including those of a given --prefill; this bounds the intervals
-    #[arg(long, hide = true, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(500..=1_000_000_000))]
-    pub writes: Option<u64>,
     #[command(flatten)]
     pub sizing: Box<sizing::SizingArgs>,
     #[command(flatten)]
@@ -100,15 +95,26 @@ pub struct TuneArgs {
 const DEFAULT_TIME: Duration = Duration::from_secs(600);
 /// The time of a first look at strata.
 const DEMONSTRATION_TIME: Duration = Duration::from_secs(300);
+/// The fewest writes that each variant gets if the spec has `overwrites`.
+const MIN_FIXED_WRITES: u64 = 500;
 
 impl TuneArgs {
+    fn targets(&self) -> Targets {
+        Targets {
+            p99_s: self.p99.map(|time| time.0.as_secs_f64()),
+            memory_bytes: self.memory.map(|size| size.0 as f64),
+            disk_bytes: self.disk.map(|size| size.0 as f64),
+            ..super::sweep::targets(self.rto, self.rpo)
+        }
+    }
+
     fn budget(&self) -> Duration {
         let is_described = self.deployment.system.is_some()
             || fixes_prefill(self)
             || self.curves.is_some()
             // Its work is fixed, so it needs this time only on a very slow machine.
             || self.quick
-            || self.after == [Scenario::LoseEverything];
+            || self.after == [Fault::LoseEverything];
         self.time.map_or(
             if is_described {
                 DEFAULT_TIME
@@ -127,7 +133,7 @@ pub fn run(args: &TuneArgs) -> Result<u8> {
     if let Some(path) = args.from.as_ref().filter(|path| path.is_dir()) {
         // Wrong flags are refused before the environment is set up.
         resumed(args, path)?;
-        let base = TestSpec::read(&Store::spec(path))?;
+        let base = TestSpec::read(&Kind::Tuning.spec(path))?;
         let checked = setup::validate(base.clone(), args.binary.clone())?;
         return execute(args, &base, &checked, || reopen(args, path, &checked));
     }
@@ -139,7 +145,7 @@ pub fn run(args: &TuneArgs) -> Result<u8> {
             .insert("disk".into(), Setting("power-loss".into()));
         checked = setup::validate(base.clone(), args.binary.clone())?;
     }
-    if args.after.contains(&Scenario::LoseEverything) {
+    if args.after.contains(&Fault::LoseEverything) {
         if args.quick {
             return Err(Failure::usage(
                 "--quick does not apply to --after lose-everything; shorten that with --for",
@@ -158,30 +164,28 @@ pub fn run(args: &TuneArgs) -> Result<u8> {
     let setting = setting(&checked, args)?;
     check_targets(args, &checked)?;
     check_values(args, &base)?;
-    let mut sizing = sizing::new(args, &checked, setting)?;
+    let (mut experiment, plan) = new_tuning(args, &checked, setting)?;
     if let Some(why) = why_own_disk {
-        sizing.left_out.push(format!(
+        experiment.remarks.push(format!(
             "strata simulates the power losses itself, with disk=power-loss, because there are no simulated disks: {why}."
         ));
     }
     if args.plan {
         session::preview(&checked, args.output)?;
-        let tuning = new_tuning(args, &checked, setting, &sizing)?;
-        return print_plan(args, &tuning, &sizing, &checked);
+        return print_plan(args, experiment, plan, &checked);
     }
     execute(args, &base, &checked, || {
-        let mut tuning = new_tuning(args, &checked, setting, &sizing)?;
         let (runs, binary) = (&args.store.runs, args.binary.as_deref());
-        let directory = campaigns::new_dir(runs, "tune", &tuning.system, tuning.seed, binary)?;
-        tuning.resume = directory.resume;
-        if let Some(design) = &mut tuning.design {
-            design.control = repeat_command(args, &directory.path);
-        }
-        // The header comes last, because a directory with a `tune.json` counts as complete.
-        sizing.write(&directory.path)?;
+        let directory =
+            campaigns::new_dir(runs, "tune", &experiment.system, experiment.seed, binary)?;
+        experiment.resume = directory.resume;
+        experiment.tuning = Some(plan);
         descriptions::pin(&directory.path, [&base])?;
-        let store = Store::create(&directory.path, &serde_yaml::to_string(&base)?, &tuning)?;
-        Ok((store, directory.lock))
+        Store::at(&directory.path)
+            .write(Kind::Tuning.spec_file(), &serde_yaml::to_string(&base)?)?;
+        // The experiment comes last, because it marks the directory as complete.
+        experiment.write(&directory.path)?;
+        Ok((directory.path, experiment, directory.lock))
     })
 }
 
@@ -201,22 +205,21 @@ fn execute(
     args: &TuneArgs,
     base: &TestSpec,
     checked: &ValidatedTest,
-    open: impl FnOnce() -> Result<(Store, DirLock)>,
+    open: impl FnOnce() -> Result<(PathBuf, Experiment, DirLock)>,
 ) -> Result<u8> {
     session::with_session(checked, args.output.quiet, async |session| {
-        let (store, _lock) = open()?;
-        let resume = store.header()?.resume;
+        let (directory, mut experiment, _lock) = open()?;
         session
             .progress()
-            .note(&format!("if this is interrupted: {resume}"));
+            .note(&format!("if this is interrupted: {}", experiment.resume));
         let tuner = Tuner {
             base,
-            store: &store,
+            directory: &directory,
             binary: args.binary.clone(),
         };
-        let ran = tuner.run(session).await;
+        let ran = tuner.run(session, &mut experiment).await;
         session.progress().finish();
-        let reports = reports(store.path(), why_stopped(session, &ran));
+        let reports = reports(&directory, experiment, why_stopped(session, &ran));
         finish(ran, reports, (args.output, &args.pages))
     })
 }
@@ -224,11 +227,11 @@ fn execute(
 /// Prints the plan for a store of a typical speed. Nothing is started.
 fn print_plan(
     args: &TuneArgs,
-    tuning: &Tuning,
-    sizing: &Sizing,
+    mut experiment: Experiment,
+    plan: TunePlan,
     checked: &ValidatedTest,
 ) -> Result<u8> {
-    let (experiment, lines) = setup::preview(tuning, sizing, checked)?;
+    let lines = setup::preview(&mut experiment, plan, checked)?;
     args.output.print(&experiment, || {
         lines.iter().for_each(|line| super::print_escaped(format_args!("{line}")));
         println!("A pilot measures the speed of the store first, which may shift the intervals and change these estimates.");
@@ -237,25 +240,29 @@ fn print_plan(
 }
 
 /// Locks a tuning to resume, and stores its new targets and time, unless it cannot be continued.
-fn reopen(args: &TuneArgs, path: &Path, checked: &ValidatedTest) -> Result<(Store, DirLock)> {
-    let (store, lock) = (Store::at(path), campaigns::lock(path)?);
-    let records = setup::read_with(path, resumed(args, path)?)?;
+fn reopen(
+    args: &TuneArgs,
+    path: &Path,
+    checked: &ValidatedTest,
+) -> Result<(PathBuf, Experiment, DirLock)> {
+    let lock = campaigns::lock(path)?;
+    let experiment = resumed(args, path)?;
     // Other targets can be applied to the stored samples whatever has become of the store.
-    if records.has_work() {
+    if setup::plan_with_work(&experiment).is_some() {
         let remedy = "pass the original with --binary, or start a new tuning";
-        campaigns::can_continue_with(path, &records.tuning.program, &checked.program()?, remedy)?;
+        campaigns::can_continue_with(path, &experiment.program, &checked.program()?, remedy)?;
         descriptions::pin(path, [&checked.spec])?;
     }
-    store.write_header(&records.tuning)?;
+    experiment.write(path)?;
     remove_data_of_unfinished(path)?;
-    Ok((store, lock))
+    Ok((path.to_owned(), experiment, lock))
 }
 
 /// Reads a tuning to resume, and applies the new targets and the additional time.
-fn resumed(args: &TuneArgs, path: &Path) -> Result<Tuning> {
-    if !Store::exists_at(path) {
+fn resumed(args: &TuneArgs, path: &Path) -> Result<Experiment> {
+    if Kind::detect(path) != Some(Kind::Tuning) {
         return Err(Failure::usage(format!(
-            "{} is not a tuning directory: it has no tune.json",
+            "{} is not a tuning directory: it lacks tune.yaml or experiment.json",
             path.display()
         )));
     }
@@ -266,45 +273,27 @@ fn resumed(args: &TuneArgs, path: &Path) -> Result<Tuning> {
         || args.profile.is_some()
         || args.plan
         || args.quick
-        || args.seed.or(args.writes).is_some()
+        || args.seed.is_some()
     {
         return Err(Failure::usage(format!(
             "{} has already started: only --rto, --rpo, --memory, --p99, --disk and --for can change",
             path.display()
         )));
     }
-    let mut tuning = Store::read(path).map_err(Failure::usage)?;
-    let judged = setup::read(path)?.experiment.judged;
-    if !args.after.is_empty() && args.after != judged {
-        let [given, judged] = [&args.after, &judged].map(|faults| faults.iter().join(","));
+    let mut experiment = Experiment::read(path).map_err(Failure::usage)?;
+    if !args.after.is_empty() && args.after != experiment.judged {
+        let [given, judged] =
+            [&args.after, &experiment.judged].map(|faults| faults.iter().join(","));
         return Err(Failure::usage(format!(
             "--after {given}: {} measures {judged}; start a new tuning for other faults",
             path.display()
         )));
     }
     if let Some(more) = args.time {
-        tuning.budget_s += more.0.as_secs_f64() - tuning.left_s();
+        experiment.budget_s = Some(experiment.spent_s() + more.0.as_secs_f64());
     }
-    tuning.target = target(args.rto, args.rpo).or(tuning.target);
-    tuning.limits = limits(args, tuning.limits);
-    if tuning.design.is_none() && tuning.limits != Limits::default() {
-        return Err(Failure::usage(format!(
-            "{} was started by an earlier version: --memory, --p99 and --disk need a new tuning",
-            path.display()
-        )));
-    }
-    Ok(tuning)
-}
-
-fn limits(args: &TuneArgs, before: Limits) -> Limits {
-    Limits {
-        memory_bytes: args.memory.map(|size| size.0).or(before.memory_bytes),
-        p99_ms: args
-            .p99
-            .map(|time| time.0.as_secs_f64() * 1e3)
-            .or(before.p99_ms),
-        disk_bytes: args.disk.map(|size| size.0).or(before.disk_bytes),
-    }
+    experiment.targets = args.targets().or(experiment.targets);
+    Ok(experiment)
 }
 
 /// Returns the spec of a tuning without a file. Its load is a stream of writes that two cores sustain with room to spare.
@@ -339,7 +328,7 @@ fn base(args: &TuneArgs) -> Result<TestSpec> {
     spec.schedule.clear();
     args.sizing.apply(&mut spec)?;
     // A file keeps the settings that it was written for, and a tuning of backups times nothing that they change.
-    let is_own = args.from.is_none() && !args.after.contains(&Scenario::LoseEverything);
+    let is_own = args.from.is_none() && !args.after.contains(&Fault::LoseEverything);
     let profile = args.profile.unwrap_or(if is_own {
         Profile::Stock
     } else {
@@ -403,7 +392,7 @@ fn check_targets(args: &TuneArgs, checked: &ValidatedTest) -> Result<()> {
     }
 }
 
-/// Rejects values and write counts that cannot be tried.
+/// Rejects values that cannot be tried.
 fn check_values(args: &TuneArgs, base: &TestSpec) -> Result<()> {
     let curve_values = args.curves.as_ref().map_or(&[][..], |(_, values)| values);
     if args.values.len().max(1) * curve_values.len().max(1) > MAX_COMBINATIONS {
@@ -429,16 +418,7 @@ fn check_values(args: &TuneArgs, base: &TestSpec) -> Result<()> {
         spec.settings.insert(key.clone(), Setting(value.clone()));
         setup::validate(spec, args.binary.clone()).map_err(|failure| failure.context(flag))?;
     }
-    let keys = base.prefill.0 / prefill::VALUE;
-    match args.writes {
-        Some(writes) if fixes_prefill(args) && writes < keys + keys / 10 => {
-            Err(Failure::usage(format!(
-                "--writes {writes}: the prefill of {} already takes {keys} writes; pass at least 10 % more than that",
-                base.prefill
-            )))
-        }
-        _ => Ok(()),
-    }
+    Ok(())
 }
 
 fn fixes_prefill(args: &TuneArgs) -> bool {
@@ -447,105 +427,50 @@ fn fixes_prefill(args: &TuneArgs) -> bool {
         || args.deployment.prefill.or(args.sizing.state).is_some()
 }
 
-/// Returns the part of the design that is known before the pilot.
-fn design(args: &TuneArgs, checked: &ValidatedTest) -> Design {
-    let spec = &checked.spec;
-    Design {
-        only: args.vary.clone(),
-        values: args.values.clone(),
-        fixed_writes: args.writes.or(spec
-            .overwrites
-            .map(|more| more.max(500) + spec.prefill.0 / prefill::VALUE)),
-        fixed_prefill: fixes_prefill(args),
-        ..setup::design(checked)
-    }
-}
-
-/// Returns the command that repeats the tuning in a directory.
-fn repeat_command(args: &TuneArgs, directory: &Path) -> String {
-    let flags = [
-        ("--rto", args.rto.map(|time| time.to_string())),
-        ("--memory", args.memory.map(|size| size.to_string())),
-        ("--p99", args.p99.map(|time| time.to_string())),
-        ("--disk", args.disk.map(|size| size.to_string())),
-        (
-            "--after",
-            (!args.after.is_empty()).then(|| args.after.iter().join(",")),
-        ),
-        ("--for", args.time.map(|time| time.to_string())),
-        (
-            "--binary",
-            args.binary.as_ref().map(|path| path.display().to_string()),
-        ),
-    ];
-    let flags = Vec::from_iter(flags.into_iter().chain(args.sizing.trial_flags()));
-    let flags = flags
-        .iter()
-        .filter_map(|(flag, value)| Some([*flag, value.as_deref()?]));
-    let file = Store::spec(directory).display().to_string();
-    text::shell::command(
-        ["shakedown", "tune", &file]
-            .into_iter()
-            .chain(flags.flatten())
-            .chain(args.quick.then_some("--quick"))
-            .chain(args.sizing.shared_machine.then_some("--shared-machine")),
-    )
-}
-
-/// Returns the header of a new tuning, without the commands that name its directory.
+/// Returns the experiment and the plan of a new tuning, as far as they are known before the pilot.
 fn new_tuning(
     args: &TuneArgs,
     checked: &ValidatedTest,
     setting: IntervalSetting,
-    sizing: &Sizing,
-) -> Result<Tuning> {
-    let base = &checked.spec;
-    let seed = args.seed.unwrap_or_else(prepare::fresh_seed);
-    let system = checked.system.name();
-    let background = base.background.clone().unwrap_or_default();
-    let mut design = design(args, checked);
-    design.prefill_bytes = sizing.state_bytes;
-    Ok(Tuning {
-        name: system.to_owned(),
-        seed,
-        system: system.to_owned(),
-        started: jiff::Timestamp::now().to_string(),
-        version: text::RELEASE.into(),
-        resume: String::new(),
-        program: checked.program()?,
-        machine: machine::facts(),
-        setting: setting.key.to_owned(),
-        unit: setting.unit,
-        from: setting.from,
-        to: setting.to,
-        target: target(args.rto, args.rpo),
-        after: sizing.judged[0],
-        durability: checked.system.guarantees().durability,
-        budget_s: args.budget().as_secs_f64(),
-        // About half of the operations of a workload write.
-        aimed_per_s: base
-            .background
-            .as_ref()
-            .map_or(base.rate.div_ceil(2), |load| load.rate) as f64,
-        limits: limits(args, Limits::default()),
-        design: Some(design),
-        write_bytes: background.value.0,
-        trials: Vec::new(),
-    })
-}
-
-fn after(name: &str) -> std::result::Result<Scenario, String> {
-    // The name that `--nemesis` has for all kinds of kill.
-    if name == "kill" {
-        return Ok(Scenario::KillAll);
+) -> Result<(Experiment, TunePlan)> {
+    let axis = args.vary.as_deref().unwrap_or(setting.key);
+    if args.curves.as_ref().is_some_and(|(key, _)| key == axis) {
+        return Err(Failure::usage(format!(
+            "--curves: {axis} is already varied; pass its values with --values"
+        )));
     }
-    let mut known = Vec::from(Scenario::ALL);
-    known.retain(|scenario| *scenario != Scenario::Control);
-    let found = known.iter().find(|scenario| scenario.name() == name);
-    found.copied().ok_or_else(|| {
-        let names = Vec::from_iter(known.iter().map(|scenario| scenario.name()));
-        format!("expected one of {}", names.join(", "))
-    })
+    let (spec, faults) = (
+        &checked.spec,
+        args.after.iter().copied().unique().collect_vec(),
+    );
+    let (experiment, plan) = setup::begin(
+        checked,
+        args.binary.clone(),
+        setting.key,
+        &faults,
+        args.targets(),
+    )?;
+    let mut experiment = Experiment {
+        seed: args.seed.unwrap_or_else(prepare::fresh_seed),
+        program: checked.program()?,
+        axis: axis.to_owned(),
+        budget_s: Some(args.budget().as_secs_f64()),
+        is_quick: args.quick,
+        ..experiment
+    };
+    let mut plan = TunePlan {
+        axis: axis.to_owned(),
+        values: args.values.clone(),
+        curves: args.curves.clone(),
+        fixed_writes: spec
+            .overwrites
+            .map(|more| more.max(MIN_FIXED_WRITES) + spec.prefill.0 / prefill::VALUE),
+        fixed_prefill: fixes_prefill(args),
+        ..plan
+    };
+    sizing::complete(args, checked, &mut experiment, &mut plan)?;
+    plan.design.prefill_bytes = experiment.state_bytes;
+    Ok((experiment, plan))
 }
 
 fn curves(text: &str) -> std::result::Result<(String, Vec<String>), String> {
@@ -563,18 +488,13 @@ fn curves(text: &str) -> std::result::Result<(String, Vec<String>), String> {
 }
 
 /// Returns the reports of the trials so far. `stopped` says why they have ended early.
-pub(super) fn reports(directory: &Path, stopped: Option<Item>) -> Result<Reports> {
-    let Records {
-        tuning,
-        sizing,
-        mut experiment,
-    } = setup::read(directory)?;
+pub(super) fn reports(
+    directory: &Path,
+    mut experiment: Experiment,
+    stopped: Option<Item>,
+) -> Result<Reports> {
     experiment.omissions.splice(0..0, stopped);
     let report = Report::new(&experiment);
-    Reports::with_advice(
-        directory,
-        &report,
-        report.document(Vec::new()),
-        released::tuning_json(&report, &tuning, &sizing),
-    )
+    let json = serde_json::json!({"effects": experiment.effects()});
+    Reports::with_advice(directory, &report, report.document(Vec::new()), json)
 }

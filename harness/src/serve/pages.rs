@@ -371,11 +371,8 @@ fn collection(site: &Shared, id: &Id, found: &Listing) -> Collection {
     let mut reports = ["report.html", "compare.html"].into_iter();
     let report = reports.find(|name| store.metadata(id, name).is_some());
     let files = [
-        "sweep.json",
-        "tune.json",
-        "trials.jsonl",
+        "experiment.json",
         "suite.json",
-        "repeats.jsonl",
         "suite.jsonl",
         "explore.json",
         "rounds.jsonl",

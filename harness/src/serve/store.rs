@@ -16,7 +16,7 @@ use std::time::SystemTime;
 /// Maximum length of an [`Id`].
 const MAX_ID_BYTES: usize = 1_024;
 
-const SERVED_FILES: [&str; 38] = [
+const SERVED_FILES: [&str; 33] = [
     "report.html",
     "results.json",
     results::suite::store::FINDINGS,
@@ -34,13 +34,8 @@ const SERVED_FILES: [&str; 38] = [
     "shakedown.log",
     "report.md",
     "summary.md",
-    "sweep.json",
-    "tune.json",
     "tune.yaml",
-    "trials.jsonl",
     "sweep.yaml",
-    "repeats.jsonl",
-    "calibration.jsonl",
     "suite.json",
     "suite.jsonl",
     "explore.json",

@@ -181,7 +181,7 @@ fn the_violation_of_an_interrupted_run_is_kept() {
     let variant = "variant.yaml --nemesis none --time 10m";
     let compare = "--after kill-leader --state 1MiB --seed 1".split(' ');
     for (args, header, page) in [
-        (vec!["sweep", "sweep.yaml"], "sweep.json", "report.md"),
+        (vec!["sweep", "sweep.yaml"], "experiment.json", "report.md"),
         (
             vec!["compare", "--ab", variant, variant],
             "rounds.json",
@@ -228,7 +228,7 @@ fn trials_of_failing_store(message: &str) -> [Vec<Trial>; 2] {
         let directory = header.parent().unwrap();
         (
             directory.display().to_string(),
-            Experiment::read(directory).unwrap().unwrap().trials,
+            Experiment::read(directory).unwrap().trials,
         )
     };
     let (directory, first) = run(&["compare", "broken.yaml", "--nodes", "1", "--after", "none"]);

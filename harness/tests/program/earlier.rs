@@ -3,7 +3,7 @@
 
 use crate::faults::can_inject;
 use crate::fixtures::{
-    self, CUT_SHORT, OTHER_RUN, RUN, SUITE, SUITE_RUN, SWEEP, of_7a924fa, of_d0c0bd62,
+    self, CUT_SHORT, OTHER_RUN, Project, RUN, SUITE, SUITE_RUN, SWEEP, of_7a924fa, of_d0c0bd62,
 };
 use crate::sandbox::Sandbox;
 use serde_json::Value;
@@ -198,7 +198,7 @@ fn every_kind_of_directory_of_8ebd162_is_read_and_resumed() {
         "{stdout}"
     );
 
-    // No new run fits into this time, so the result comes from the stored runs.
+    // It gets no further trials, so the result comes from the stored runs.
     let tuning = "runs/tune/strata/20261222T121928Z-8";
     let (code, stdout, stderr) = sandbox.run(&["tune", tuning, "--for", "1s"]);
     assert_eq!(code, 0, "{stdout}{stderr}");
@@ -243,9 +243,7 @@ pub fn assert_preserved(before: &Value, after: &Value, path: &str) {
         (Value::Object(fields), Value::Object(_)) => {
             for (name, value) in fields {
                 let is_latency = path.contains("latency.operations") && name.ends_with("_ms");
-                // A 95th percentile is no longer below that of the samples themselves.
-                let is_p95 = path.contains("controlled.tested") && name == "p95_ms";
-                if is_latency || is_p95 || CORRECTED.contains(&name.as_str()) {
+                if is_latency || CORRECTED.contains(&name.as_str()) {
                     assert!(after.get(name).is_some(), "{path}.{name} is gone");
                 } else if name == "rows" {
                     assert_metrics_preserved(value, &after[name], path);
@@ -261,9 +259,7 @@ pub fn assert_preserved(before: &Value, after: &Value, path: &str) {
         }
         // An explanation may be reworded.
         (Value::String(_), Value::String(_))
-            if path.ends_with("_reason")
-                || path.ends_with(".reason")
-                || path.contains("findings.remarks[") => {}
+            if path.ends_with("_reason") || path.ends_with(".reason") => {}
         // Without serde_json's `float_roundtrip`, parsing may change the last digit.
         (Value::Number(old), Value::Number(new)) if old.is_f64() => {
             let (old, new) = (old.as_f64().unwrap(), new.as_f64().unwrap());
@@ -274,6 +270,60 @@ pub fn assert_preserved(before: &Value, after: &Value, path: &str) {
         }
         _ => assert_eq!(after, before, "{path}"),
     }
+}
+
+/// Returns the values of one metric in `samples.csv`.
+fn samples(csv: &str, metric: &str) -> Vec<f64> {
+    let rows = csv.lines().map(|row| Vec::from_iter(row.split(',')));
+    rows.filter(|row| row[3] == metric)
+        .map(|row| row[4].parse().unwrap())
+        .collect()
+}
+
+/// Asserts that `samples.csv` has the time to service of each recovery in the runs or restarts that an earlier release has reported.
+fn assert_recoveries_preserved<'a>(repeats: impl Iterator<Item = &'a Value>, csv: &str) {
+    let recoveries = repeats.flat_map(|repeat| repeat["recoveries"].as_array().unwrap());
+    let times_ms =
+        Vec::from_iter(recoveries.filter_map(|recovery| recovery["service"]["ms"].as_f64()));
+    let samples_s = samples(csv, "rto");
+    assert_eq!(samples_s.len(), times_ms.len(), "{csv}");
+    for (seconds, ms) in samples_s.iter().zip(times_ms) {
+        assert!((1e3 * seconds - ms).abs() < 1e-3, "{ms} ms: {csv}");
+    }
+}
+
+/// Asserts that a sweep of 0.2.0 or earlier is reported with its cells and its recovery times, and has no violation.
+pub fn assert_sweep_preserved(before: &Value, after: &Value, csv: &str) {
+    let names = |cells: &Value, key: &str| {
+        Vec::from_iter(
+            cells
+                .as_array()
+                .unwrap()
+                .iter()
+                .map(|cell| cell[key].clone()),
+        )
+    };
+    assert_eq!(
+        names(&after["experiment"]["cells"], "fault"),
+        names(&before["sweep"]["cells"], "scenario")
+    );
+    assert_recoveries_preserved(before["sweep"]["repeats"].as_array().unwrap().iter(), csv);
+    assert_eq!(after["conclusion"]["status"], "valid");
+}
+
+/// Asserts that a tuning of 0.2.0 or earlier keeps its RTO, its restart times and the setting that it has chosen.
+pub fn assert_tuning_preserved(before: &Value, after: &Value, csv: &str) {
+    let rto_ms = after["experiment"]["targets"]["rto_s"]
+        .as_f64()
+        .map(|seconds| 1e3 * seconds);
+    assert_eq!(rto_ms, before["tuning"]["target"]["rto_ms"].as_f64());
+    let trials = before["trials"].as_array().unwrap().iter();
+    let restarts = trials.filter(|trial| trial["purpose"]["is"] == "recovery");
+    assert_recoveries_preserved(restarts.map(|trial| &trial["repeat"]), csv);
+    assert_eq!(
+        after["summary"]["advice"]["chosen"],
+        before["answer"]["controlled"]["chosen"]
+    );
 }
 
 /// Like [`assert_preserved`] for the rows of a comparison, which may have gained metrics.
@@ -342,63 +392,12 @@ fn runs_of_7a924fa_keep_their_metrics_and_a_stop_at_a_full_disk_is_excused() {
 }
 
 #[test]
-fn a_sweep_and_a_tuning_of_7a924fa_keep_their_findings() {
-    let sandbox = third_sandbox();
-    let (sweep, tuning) = (
-        results(&sandbox, of_7a924fa::SWEEP),
-        results(&sandbox, of_7a924fa::TUNING),
-    );
-    for directory in [of_7a924fa::SWEEP, of_7a924fa::TUNING] {
-        fs::remove_file(
-            sandbox
-                .dir
-                .path()
-                .join("runs")
-                .join(directory)
-                .join("results.json"),
-        )
-        .unwrap();
-    }
-
-    let directory = format!("runs/{}", of_7a924fa::SWEEP);
-    succeed(&sandbox, &["sweep", &directory, "--report"]);
-    let regenerated = results(&sandbox, of_7a924fa::SWEEP);
-    assert_preserved(&sweep, &regenerated, "sweep");
-    // The remarks were reworded, but they must still be about the same things.
-    let remarks = regenerated["findings"]["remarks"].to_string();
-    for subject in [
-        "at least 20 recoveries per cell, and this sweep requested 2.",
-        "Not calibrated: replay rate, load rate, write rate,",
-        "For 1 setting, the checkpoint bytes come from all runs",
-    ] {
-        assert!(remarks.contains(subject), "{subject}: {remarks}");
-    }
-    // A sweep refuses to resume with another version of strata, so forget which one started it. It has no runs left.
-    let header = sandbox.dir.path().join(&directory).join("sweep.json");
-    let mut sweep_header: Value = serde_json::from_slice(&fs::read(&header).unwrap()).unwrap();
-    sweep_header["program"] = Value::Null;
-    fs::write(header, sweep_header.to_string()).unwrap();
-    succeed(&sandbox, &["sweep", &directory, "-q"]);
-    assert_preserved(
-        &sweep["findings"],
-        &results(&sandbox, of_7a924fa::SWEEP)["findings"],
-        "findings",
-    );
-
-    // No trial fits into this time.
-    succeed(
-        &sandbox,
-        &[
-            "tune",
-            &format!("runs/{}", of_7a924fa::TUNING),
-            "--for",
-            "1s",
-        ],
-    );
-    let after = results(&sandbox, of_7a924fa::TUNING);
-    for part in ["outcome", "answer", "effects", "trials"] {
-        assert_preserved(&tuning[part], &after[part], part);
-    }
+fn a_sweep_and_a_tuning_of_7a924fa_keep_their_recoveries_and_their_answer() {
+    let project = Project(third_sandbox());
+    let [sweep, tuning] =
+        [of_7a924fa::SWEEP, of_7a924fa::TUNING].map(|name| format!("runs/{name}"));
+    project.report_earlier_sweep(&sweep);
+    project.resume_earlier_tuning(&tuning);
 }
 
 #[test]

@@ -3,6 +3,13 @@
 use crate::disk::{UNKNOWN, VALID};
 use crate::earlier::assert_preserved;
 use crate::fixtures::{self, Project, of_054ccd3d};
+use crate::runs::cluster_permit;
+use results::experiment::{Experiment, Fault, Method};
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+
+const USAGE: i32 = 254;
+const STRATA_SOURCES: &str = "89734f01a04b034e9d41e99b4e2cd828a65314abbe1eeeaa4e97b6089f3db1a0";
 
 fn project() -> Project {
     Project::new(fixtures::copy_054ccd3d_to)
@@ -64,4 +71,98 @@ fn a_comparison_of_two_variants_is_reported_with_the_same_results() {
         VALID,
     );
     assert_preserved(&before, &after, directory);
+}
+
+/// Writes `./strata`, which stands in for the program of another release by reporting these sources.
+fn write_strata(project: &Project, sources: &str) {
+    let path = project.0.dir.path().join("strata");
+    let script = format!(
+        "#!/bin/sh\nif [ \"$1\" = sources ]; then echo {sources}; else exec '{}' strata \"$@\"; fi\n",
+        env!("CARGO_BIN_EXE_shakedown")
+    );
+    fs::write(&path, script).unwrap();
+    fs::set_permissions(path, Permissions::from_mode(0o755)).unwrap();
+}
+
+fn experiment(project: &Project, directory: &str) -> Experiment {
+    Experiment::read(&project.0.dir.path().join(directory)).unwrap()
+}
+
+#[test]
+fn an_unfinished_sweep_resumes_with_the_strata_that_started_it_and_keeps_its_target() {
+    let (_permit, project, sweep) = (cluster_permit(), project(), of_054ccd3d::SWEEP);
+    let complete = experiment(&project, sweep);
+    for file in ["repeats.jsonl", "measurements.jsonl"] {
+        project.remove_last_line(&format!("{sweep}/{file}"));
+    }
+    let resume = format!("sweep {sweep} --resume --binary ./strata");
+
+    write_strata(&project, &"0".repeat(64));
+    project.run(&resume, USAGE);
+    assert_eq!(
+        experiment(&project, sweep).trials.len(),
+        complete.trials.len() - 1
+    );
+
+    write_strata(&project, STRATA_SOURCES);
+    project.run(&resume, VALID);
+    let resumed = experiment(&project, sweep);
+    assert_eq!(resumed.trials.len(), complete.trials.len());
+    assert_eq!(resumed.targets.rto_s, Some(30.0));
+    assert_eq!(
+        project.json(&format!("{sweep}/experiment.json"))["format"],
+        1
+    );
+}
+
+#[test]
+#[ignore = "slow: CONTRIBUTING.md"]
+fn slow_a_resumed_tuning_keeps_its_plan_and_measures_its_power_losses_again() {
+    if !crate::faults::can_inject("power-loss") {
+        return;
+    }
+    let (_permit, project, tuning) = (cluster_permit(), project(), of_054ccd3d::TUNING);
+    let before = experiment(&project, tuning);
+    write_strata(&project, STRATA_SOURCES);
+    // The directory may be in memory, where a restart cannot meet an RTO.
+    project.0.run(&[
+        "tune", tuning, "--resume", "--for", "5m", "--binary", "./strata",
+    ]);
+    let resumed = experiment(&project, tuning);
+    assert_eq!(
+        (&resumed.cells, resumed.targets),
+        (&before.cells, before.targets)
+    );
+    for cell in resumed
+        .cells
+        .iter()
+        .filter(|cell| (cell.fault, cell.method) == (Fault::PowerLoss, Method::Crash))
+    {
+        assert_eq!(
+            [before.sample_count(cell), resumed.sample_count(cell)],
+            [0, 3]
+        );
+    }
+}
+
+#[test]
+fn a_directory_of_a_later_format_is_refused() {
+    let project = project();
+    for (directory, file) in [
+        (of_054ccd3d::RUN, "results.json"),
+        (of_054ccd3d::SUITE_RUN_WITH_BUDGET, "suite.json"),
+        (of_054ccd3d::SWEEP, "experiment.json"),
+        (of_054ccd3d::TUNING, "experiment.json"),
+        (of_054ccd3d::COMPARISON, "experiment.json"),
+        (of_054ccd3d::COMPARISON_OF_VARIANTS, "rounds.json"),
+    ] {
+        project
+            .0
+            .write(&format!("{directory}/{file}"), r#"{"format": 99}"#);
+        let (code, _, stderr) = project.0.run(&["report", directory]);
+        assert!(
+            code != 0 && stderr.contains("has format 99"),
+            "{directory}: {stderr}"
+        );
+    }
 }

@@ -25,7 +25,6 @@ fn campaigns_are_reported_with_the_same_results() {
     let project = project();
     for (command, directory, flags, file) in [
         ("report", of_c75d68da::EXPLORATION, "", "results.json"),
-        ("sweep", of_c75d68da::SWEEP, " --report", "results.json"),
         (
             "compare",
             of_c75d68da::COMPARISON,
@@ -64,14 +63,10 @@ fn a_suite_continues_its_history() {
 }
 
 #[test]
-fn a_tuning_is_resumed_with_the_same_answer() {
-    let file = format!("{}/results.json", of_c75d68da::TUNING);
-    // No trial fits into this time.
-    let resume = format!("tune {} --resume --for 1s", of_c75d68da::TUNING);
-    let (before, after) = project().regenerate(&file, &resume, 0);
-    for part in ["outcome", "answer", "effects", "trials"] {
-        assert_preserved(&before[part], &after[part], part);
-    }
+fn a_sweep_and_a_tuning_keep_their_recoveries_and_their_answer() {
+    let project = project();
+    project.report_earlier_sweep(of_c75d68da::SWEEP);
+    project.resume_earlier_tuning(of_c75d68da::TUNING);
 }
 
 #[test]

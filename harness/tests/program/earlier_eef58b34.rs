@@ -8,7 +8,6 @@ use crate::fixtures::{self, Project, of_eef58b34};
 use crate::runs::cluster_permit;
 use crate::tools::has;
 use flate2::read::GzDecoder;
-use serde_json::Value;
 use std::fs::{self, File};
 
 fn project() -> Project {
@@ -161,23 +160,7 @@ fn a_killed_suite_is_resumed_and_compared_with_a_finished_one() {
 
 #[test]
 fn a_sweep_is_reported_and_resumed_with_the_same_results() {
-    let project = project();
-    let file = format!("{}/results.json", of_eef58b34::SWEEP);
-    let (before, after) =
-        project.regenerate(&file, &format!("sweep {} --report", of_eef58b34::SWEEP), 0);
-    assert_preserved(&before, &after, "sweep");
-
-    // A sweep refuses to resume with another version of strata, so forget which one started it. It has no runs left.
-    let header_file = format!("{}/sweep.json", of_eef58b34::SWEEP);
-    let mut header = project.json(&header_file);
-    header["program"] = Value::Null;
-    project.0.write(&header_file, &header.to_string());
-    let (_, resumed) = project.regenerate(
-        &file,
-        &format!("sweep {} --resume -q", of_eef58b34::SWEEP),
-        0,
-    );
-    assert_preserved(&before["findings"], &resumed["findings"], "findings");
+    project().report_earlier_sweep(of_eef58b34::SWEEP);
 }
 
 #[test]
@@ -190,11 +173,5 @@ fn a_comparison_is_resumed_with_the_same_results() {
 
 #[test]
 fn a_tuning_is_resumed_with_the_same_answer() {
-    let file = format!("{}/results.json", of_eef58b34::TUNING);
-    // No trial fits into this time.
-    let resume = format!("tune {} --resume --for 1s", of_eef58b34::TUNING);
-    let (before, after) = project().regenerate(&file, &resume, 0);
-    for part in ["outcome", "answer", "effects", "trials"] {
-        assert_preserved(&before[part], &after[part], part);
-    }
+    project().resume_earlier_tuning(of_eef58b34::TUNING);
 }

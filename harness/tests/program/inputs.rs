@@ -113,7 +113,7 @@ fn the_flag_nemesis_replaces_a_schedule_and_takes_the_names_of_after() {
     assert_eq!(Vec::from_iter(faults(&killed, "kind")), ["kill"]);
     assert_eq!(Vec::from_iter(faults(&killed, "target")), ["all", "leader"]);
     assert_eq!(
-        plan(&sandbox, "tune --after kill")["judged"],
+        plan(&sandbox, "tune --after kill-all")["judged"],
         serde_json::json!(["kill-all"])
     );
 }

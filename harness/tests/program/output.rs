@@ -258,7 +258,6 @@ fn stored_campaigns() {
     for command in [
         format!("sweep runs/{} --report --rto 2s", fixtures::SWEEP),
         format!("sweep runs/{} --report", of_7a924fa::SWEEP),
-        // No trial fits into this time.
         format!("tune runs/{} --for 1s -q", of_7a924fa::TUNING),
         format!(
             "compare runs/{} runs/{}",

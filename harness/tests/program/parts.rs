@@ -87,21 +87,27 @@ fn sweep_parts_from_two_machines_are_merged_into_a_resumable_sweep() {
     let (code, text, stderr) = sandbox.run(&["merge", "one", "two", "--json"]);
     assert_eq!(code, 0, "{text}{stderr}");
     let document: Value = serde_json::from_str(&text).unwrap();
-    let sweep = &document["sweep"];
+    let sweep = &document["experiment"];
     let cells = sweep["cells"].as_array().unwrap();
     let numbers: Vec<u64> = cells
         .iter()
         .filter_map(|cell| cell["number"].as_u64())
         .collect();
     assert_eq!(numbers, [1, 2, 3]);
-    assert_eq!(sweep["repeats"].as_array().unwrap().len(), 3);
+    assert_eq!(document["conclusion"]["status"], "valid");
     // The merged sweep is complete, so resuming it runs nothing.
     let resume = sweep["resume"].as_str().unwrap();
     let directory = resume.strip_prefix("shakedown sweep ").unwrap();
     let directory = directory.strip_suffix(" --resume").unwrap();
     let (code, _, stderr) = sandbox.run(&["sweep", directory, "--resume", "-q"]);
     assert_eq!(code, 0, "{stderr}");
-    let lines = std::fs::read_to_string(sandbox.dir.path().join(directory).join("repeats.jsonl"));
+    let lines = std::fs::read_to_string(
+        sandbox
+            .dir
+            .path()
+            .join(directory)
+            .join("measurements.jsonl"),
+    );
     assert_eq!(lines.unwrap().lines().count(), 3);
 }
 

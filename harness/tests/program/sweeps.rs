@@ -22,8 +22,8 @@ fn sweep_dir(sandbox: &Sandbox) -> Option<PathBuf> {
     found.pop()
 }
 
-fn repeats(sweep_dir: &std::path::Path) -> Vec<Value> {
-    let text = std::fs::read_to_string(sweep_dir.join("repeats.jsonl")).unwrap_or_default();
+fn trials(sweep_dir: &std::path::Path) -> Vec<Value> {
+    let text = std::fs::read_to_string(sweep_dir.join("measurements.jsonl")).unwrap_or_default();
     let whole = text.rfind('\n').map_or(0, |end| end + 1);
     let lines = text[..whole].lines();
     lines
@@ -31,10 +31,17 @@ fn repeats(sweep_dir: &std::path::Path) -> Vec<Value> {
         .collect()
 }
 
-fn keys(repeats: &[Value]) -> Vec<String> {
-    let key =
-        |repeat: &Value| format!("{}/{} {}", repeat["cell"], repeat["number"], repeat["seed"]);
-    let mut keys: Vec<String> = repeats.iter().map(key).collect();
+fn keys(trials: &[Value]) -> Vec<String> {
+    // The name of a run ends in its seed.
+    let key = |trial: &Value| {
+        let (_, seed) = trial["check"]["run"]
+            .as_str()
+            .unwrap()
+            .rsplit_once('-')
+            .unwrap();
+        format!("{}/{} {seed}", trial["cell"], trial["round"])
+    };
+    let mut keys: Vec<String> = trials.iter().map(key).collect();
     keys.sort();
     keys
 }
@@ -54,10 +61,10 @@ fn a_sweep_runs_its_grid_and_writes_its_reports() {
     assert_eq!(code, 0, "{text}{stderr}");
     assert!(text.contains("2 settings were measured"), "{text}");
     let sweep_dir = sweep_dir(&sandbox).unwrap();
-    assert_eq!(repeats(&sweep_dir).len(), 4);
+    assert_eq!(trials(&sweep_dir).len(), 4);
     for file in [
         "sweep.yaml",
-        "sweep.json",
+        "experiment.json",
         "results.json",
         "report.html",
         "report.md",
@@ -72,10 +79,59 @@ fn a_sweep_runs_its_grid_and_writes_its_reports() {
     assert!(sweep_dir.join("figure.svg").is_file());
     // Resuming a complete sweep runs nothing, but `--cell` adds one run.
     assert_eq!(sandbox.run(&["sweep", &path]).0, 0);
-    assert_eq!(repeats(&sweep_dir).len(), 4);
+    assert_eq!(trials(&sweep_dir).len(), 4);
     assert_eq!(sandbox.run(&["sweep", &path, "--cell", "2"]).0, 0);
-    assert_eq!(repeats(&sweep_dir).len(), 5);
-    assert_eq!(repeats(&sweep_dir)[4]["cell"], 2);
+    assert_eq!(trials(&sweep_dir).len(), 5);
+    assert_eq!(trials(&sweep_dir)[4]["cell"], 2);
+}
+
+#[test]
+fn a_thousand_combinations_are_planned_within_seconds() {
+    let sandbox = Sandbox::new();
+    let intervals = Vec::from_iter((1..=1_000).map(|step| 100 * step));
+    sandbox.write(
+        "large.yaml",
+        &format!("vary: {{checkpoint.every: {intervals:?}}}"),
+    );
+    let start = Instant::now();
+    let (code, plan, stderr) = sandbox.run(&["sweep", "large.yaml", "--plan"]);
+    assert!(code == 0 && plan.contains("3,000 cells"), "{stderr}");
+    // A release build takes about a second. Grouping the tasks anew for each run takes hours.
+    assert!(start.elapsed() < Duration::from_secs(60));
+}
+
+#[test]
+fn the_fields_of_the_calibration_are_ignored_with_a_warning() {
+    let sandbox = Sandbox::new();
+    sandbox.write(
+        "quick.yaml",
+        &(quick_spec() + "calibrate:\n  - {scenario: control}\n"),
+    );
+    let (code, plan, stderr) = sandbox.run(&["sweep", "quick.yaml", "--plan"]);
+    assert!(code == 0 && plan.contains("2 cells, 4 runs"), "{plan}");
+    assert!(
+        stderr.contains("`calibrate` and `calibrations` are ignored"),
+        "{stderr}"
+    );
+}
+
+#[test]
+fn tune_sweep_and_compare_know_the_same_faults() {
+    let sandbox = Sandbox::new();
+    for fault in ["pause-leader", "kill-follower"] {
+        sandbox.write("sweep.yaml", &format!("scenarios: [{fault}]"));
+        for args in [
+            &["tune", "--after", fault][..],
+            &["compare", "strata", "--after", fault],
+            &["sweep", "sweep.yaml"],
+        ] {
+            let (code, plan, stderr) = sandbox.run(&[args, &["--plan"]].concat());
+            assert!(
+                code == 0 && plan.contains(fault),
+                "{args:?}: {plan}{stderr}"
+            );
+        }
+    }
 }
 
 #[test]
@@ -83,7 +139,7 @@ fn a_killed_sweep_resumes_with_the_same_runs() {
     let whole = Sandbox::new();
     whole.write("quick.yaml", &quick_spec());
     assert_eq!(whole.run(&["sweep", "quick.yaml"]).0, 0);
-    let expected = keys(&repeats(&sweep_dir(&whole).unwrap()));
+    let expected = keys(&trials(&sweep_dir(&whole).unwrap()));
 
     let sandbox = Sandbox::new();
     sandbox.write("quick.yaml", &quick_spec());
@@ -92,7 +148,7 @@ fn a_killed_sweep_resumes_with_the_same_runs() {
         .spawn()
         .unwrap();
     let end = Instant::now() + Duration::from_secs(60);
-    while sweep_dir(&sandbox).is_none_or(|sweep_dir| repeats(&sweep_dir).is_empty()) {
+    while sweep_dir(&sandbox).is_none_or(|sweep_dir| trials(&sweep_dir).is_empty()) {
         assert!(Instant::now() < end, "no run has ended in a minute");
         std::thread::sleep(Duration::from_millis(20));
     }
@@ -101,13 +157,13 @@ fn a_killed_sweep_resumes_with_the_same_runs() {
     child.kill().unwrap();
     child.wait().unwrap();
     let sweep_dir = sweep_dir(&sandbox).unwrap();
-    let before = repeats(&sweep_dir);
+    let before = trials(&sweep_dir);
     assert!(!before.is_empty() && before.len() < 4, "{before:?}");
 
     let path = sweep_dir.display().to_string();
     let (code, _, stderr) = sandbox.run(&["sweep", &path]);
     assert_eq!(code, 0, "{stderr}");
-    let after = repeats(&sweep_dir);
+    let after = trials(&sweep_dir);
     assert_eq!(after[..before.len()], before[..]);
     assert_eq!(keys(&after), expected);
 }
@@ -121,7 +177,7 @@ fn a_sweep_without_time_runs_nothing_and_prints_how_to_resume() {
         code == 2 && text.contains("resume: shakedown sweep"),
         "{code}: {text}"
     );
-    assert!(repeats(&sweep_dir(&sandbox).unwrap()).is_empty());
+    assert!(trials(&sweep_dir(&sandbox).unwrap()).is_empty());
 }
 
 #[test]
@@ -181,11 +237,7 @@ fn a_merge_without_one_part_is_incomplete_until_a_resume_has_run_its_cells() {
     let path = directory.to_str().unwrap();
     assert_eq!(sandbox.run(&["sweep", path, "--report"]).0, 2);
     let (code, stdout, stderr) = sandbox.run(&["sweep", path, "--resume"]);
-    assert_eq!(
-        (code, repeats(&directory).len()),
-        (0, 2),
-        "{stdout}{stderr}"
-    );
+    assert_eq!((code, trials(&directory).len()), (0, 2), "{stdout}{stderr}");
 }
 
 #[test]
@@ -249,7 +301,7 @@ fn no_series_is_resumed_after_its_description_or_a_file_of_it_has_changed() {
         (
             format!("tune --system idle.yaml {flags}"),
             "tune/idle",
-            "tune.json",
+            "experiment.json",
         ),
         (
             format!("compare idle.yaml {flags}"),

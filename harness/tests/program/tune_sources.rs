@@ -36,7 +36,7 @@ fn refusal(sandbox: &Sandbox, system: &str, source: &str) -> String {
 /// Runs a tuning until it has accepted the data, and returns the data directory of its base state.
 fn imported(sandbox: &Sandbox, system: &str, source: &str) -> PathBuf {
     let (args, parent) = (args(system, source), format!("runs/tune/{system}"));
-    let tuning = killed_at(sandbox, &args, &parent, "trials.jsonl", "pilot");
+    let tuning = killed_at(sandbox, &args, &parent, "measurements.jsonl", "\n");
     let states = Path::new(&tuning).join("states");
     assert_eq!(mode(&states), 0o700);
     let mut entries = fs::read_dir(states).unwrap().flatten();
@@ -121,8 +121,8 @@ fn slow_postgresql_starts_on_a_directory_as_initdb_creates_it() {
             [mode(&copy), mode(&copy.join("PG_VERSION"))],
             [0o700, 0o600]
         );
-        let tuning = results::tune::Store::read(copy.ancestors().nth(4).unwrap());
-        assert_eq!(tuning.unwrap().setting, "max_wal_size");
+        let tuning = results::experiment::Experiment::read(copy.ancestors().nth(4).unwrap());
+        assert_eq!(tuning.unwrap().axis, "max_wal_size");
         fs::remove_dir_all(sandbox.dir.path().join("runs")).unwrap();
     }
     assert!(control() == before);
@@ -153,7 +153,12 @@ fn slow_no_maintenance_changes_the_users_data() {
             .chain(flags)
             .chain([&*set]),
     );
-    let state = "\"is\":\"state\"";
-    killed_at(&sandbox, &args, "runs/tune/planted", "trials.jsonl", state);
+    killed_at(
+        &sandbox,
+        &args,
+        "runs/tune/planted",
+        "measurements.jsonl",
+        "throughput",
+    );
     assert!(!maintenance_log.exists());
 }

@@ -3,8 +3,7 @@
 use crate::runs::cluster_permit;
 use crate::sandbox::Sandbox;
 use crate::tools::has;
-use results::experiment::{Experiment, Method, Metric, Store, Trial};
-use results::sweep::Scenario;
+use results::experiment::{Experiment, Fault, Method, Metric, Store, Trial};
 use serde_json::Value;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
@@ -52,13 +51,13 @@ fn slow_a_killed_tuning_resumes_and_finds_the_setting_that_matters() {
     let sandbox = Sandbox::on_disk();
     let maintenance_log = sandbox.dir.path().join("upkeep.txt");
     let set = format!("told={}", maintenance_log.display());
-    let flags = "tune --env loopback --nodes 1 --rto 20s --vary every --values 5000 --writes 5000 --prefill 64KiB --for 3m";
+    let flags = "tune --env loopback --nodes 1 --rto 20s --vary every --values 5000 --prefill 64KiB --for 3m";
     let args = Vec::from_iter(flags.split(' ').chain(["--system", PLANTED, "--set", &set]));
     let directory = killed_at(
         &sandbox,
         &args,
         "runs/tune/planted",
-        "trials.jsonl",
+        "measurements.jsonl",
         "\"round\":2",
     );
 
@@ -77,8 +76,8 @@ fn slow_a_killed_tuning_resumes_and_finds_the_setting_that_matters() {
         ["of", "from", "to", "on", "finding"].map(|name| &effect[name]),
         ["every", "100", "5000", "recovery_ms", "differs"]
     );
-    let trials = results["trials"].as_array().unwrap();
-    assert!(trials.iter().any(|trial| trial["purpose"]["is"] == "check"));
+    let kill = fault_result(&results["summary"]["rows"][0], "kill-all");
+    assert_eq!(kill["correctness"]["verdict"], "valid");
     assert!(!std::path::Path::new(&directory).join("states").exists());
     // Maintenance runs once for each of the two states and for the run, and again during their loads.
     assert!(
@@ -88,6 +87,12 @@ fn slow_a_killed_tuning_resumes_and_finds_the_setting_that_matters() {
             .count()
             > 3
     );
+}
+
+/// Returns what a row of a summary says about one fault.
+pub fn fault_result<'a>(row: &'a Value, fault: &str) -> &'a Value {
+    let mut results = row["faults"].as_array().unwrap().iter();
+    results.find(|result| result["fault"] == fault).unwrap()
 }
 
 /// Tunes the interval of the planted store, and returns the results.
@@ -110,7 +115,7 @@ fn planted_effects_are_measured_within_a_fifth() {
     if !has(&["python3"]) {
         return;
     }
-    let results = tune_planted("--values 5000 --writes 8000 --prefill 1MiB --rto 5s --for 5m");
+    let results = tune_planted("--values 5000 --prefill 1MiB --rto 5s --for 5m");
     let effect = &results["effects"][0];
     assert_eq!([&effect["from"], &effect["to"]], ["100", "5000"]);
     assert_within_a_fifth(&effect["difference"], 0.2 * (5_000.0 - 100.0));
@@ -123,11 +128,10 @@ fn planted_recoveries_of_a_larger_state_are_predicted_within_a_fifth() {
         return;
     }
     let results = tune_planted("--values 300 --after kill-all --state 1GiB --rto 10m --for 4m");
-    let predictions = results["tradeoff"]["prediction"]["recoveries"].as_array();
-    let mut predictions = predictions.unwrap().iter();
-    let predicted = predictions.find(|recovery| recovery["state_bytes"] == 1 << 30);
+    let predicted = &fault_result(&results["summary"]["rows"][0], "kill-all")["recovery"]["median"];
+    assert_eq!(predicted["basis"], "predicted");
     // A key has 1 KiB. The log and the fixed 100 ms add less than a thousandth.
-    assert_within_a_fifth(&predicted.unwrap()["median_ms"], 0.3 * 1_048_576.0);
+    assert_within_a_fifth(&predicted["value"], 0.3e-3 * 1_048_576.0);
 }
 
 #[test]
@@ -138,24 +142,25 @@ fn slow_a_tuning_fills_the_logs_restarts_cold_and_warm_and_caches_its_base_state
     let flags = "tune --env loopback --rto 20s --state 1MiB --write-rate 500/s --set checkpoint.every=1000 --vary checkpoint.every --values 3000 --after kill-all --for 4m --json";
     let (_, stdout, stderr) = sandbox.run(&Vec::from_iter(flags.split(' ')));
     let results: Value = serde_json::from_str(&stdout).expect(&stderr);
-    for (variant, interval) in [(0, 1_000), (1, 3_000)] {
-        let log = results["answer"]["controlled"]["tested"][variant]["log"]
-            .as_u64()
-            .unwrap();
-        assert!(log >= interval * 8 / 10, "{log} of {interval}");
-        let point = &results["tradeoff"]["points"][variant];
+    for (position, interval) in [(0, 1_000.0), (1, 3_000.0)] {
+        let row = &results["summary"]["rows"][position];
+        let details = &fault_result(row, "kill-all")["details"];
+        assert!(details["log"].as_f64().unwrap() >= 0.8 * interval, "{row}");
         assert!(
-            point["warm_ms"].is_f64() && point["p99_ms"]["high"].is_f64(),
-            "{point}"
+            details["writes"].as_f64().unwrap() >= 0.5 * interval,
+            "{row}"
         );
-        assert!(point["breakdown"]["one_server_ms"].is_f64(), "{point}");
-        assert!(point["writes"].as_u64().unwrap() >= interval / 2, "{point}");
+        assert!(
+            details["warm-rto"].is_f64() && details["election"].is_f64(),
+            "{row}"
+        );
+        assert!(
+            row["costs"]["p99"]["samples"].as_array().unwrap().len() >= 2,
+            "{row}"
+        );
     }
-    let mut tunings = std::fs::read_dir(sandbox.dir.path().join("runs/tune/strata")).unwrap();
-    let directory = tunings.next().unwrap().unwrap().path();
-    let samples = std::fs::read_to_string(directory.join("samples.jsonl")).unwrap();
-    let counts = ["\"load\"", "\"empty-restarts\""].map(|kind| samples.matches(kind).count());
-    assert!(counts[0] >= 4 && counts[1] == 1, "{samples}");
+    let elections = &results["experiment"]["tuning"]["elections_ms"];
+    assert_eq!(elections.as_object().unwrap().len(), 1);
 
     let cache = sandbox.dir.path().join("runs/tune-cache");
     assert_eq!(std::fs::read_dir(&cache).unwrap().count(), 1);
@@ -184,7 +189,7 @@ fn slow_a_tuning_starts_from_a_backup_and_measures_what_a_power_loss_takes() {
         &sandbox,
         &args,
         "runs/tune/redis-rdb",
-        "trials.jsonl",
+        "measurements.jsonl",
         "\"round\":2",
     );
     let states = std::fs::read_dir(format!("{directory}/states")).unwrap();
@@ -197,7 +202,7 @@ fn slow_a_tuning_starts_from_a_backup_and_measures_what_a_power_loss_takes() {
     let (_, stdout, stderr) = sandbox.run(&["tune", &directory, "--json"]);
     let results: Value = serde_json::from_str(&stdout).expect(&stderr);
     let [short, long] = [0, 1].map(|at| {
-        results["tradeoff"]["points"][at]["power_loss"]["ms"]
+        results["summary"]["rows"][at]["rpo"]["reading"]["value"]
             .as_f64()
             .expect(&stdout)
     });
@@ -259,8 +264,8 @@ fn first_crash(setting: &str) -> Option<[Trial; 2]> {
     );
     let (parent, file) = ("runs/tune/durable", "measurements.jsonl");
     let directory = killed_at(&sandbox, &args, parent, file, "writes-at-stake");
-    let experiment = Experiment::read(directory.as_ref()).unwrap().unwrap();
-    Some([Scenario::KillAll, Scenario::PowerLoss].map(|fault| {
+    let experiment = Experiment::read(directory.as_ref()).unwrap();
+    Some([Fault::KillAll, Fault::PowerLoss].map(|fault| {
         let mut cells = experiment.cells.iter();
         let cell = cells.find(|cell| (cell.fault, cell.method) == (fault, Method::Crash));
         let mut trials = experiment.trials_of(cell.unwrap().number);
@@ -298,7 +303,7 @@ fn a_tuning_has_no_rpo_for_a_log_outside_the_disk() {
     let (parent, file) = ("runs/tune/durable", "measurements.jsonl");
     let error = "n1 wrote `wal` outside the simulated disk";
     let directory = killed_at(&sandbox, &args, parent, file, error);
-    let experiment = Experiment::read(directory.as_ref()).unwrap().unwrap();
+    let experiment = Experiment::read(directory.as_ref()).unwrap();
     let mut trials = experiment.trials.iter();
     assert!(trials.all(|trial| trial.value(Metric::Rpo).is_none()));
 }
@@ -320,29 +325,27 @@ fn the_power_losses_that_an_earlier_release_has_synced_are_not_reported() {
     let results = std::fs::read(tuning.join("results.json")).expect(&(stdout + &stderr));
     let results: Value = serde_json::from_slice(&results).unwrap();
     let row = &results["summary"]["rows"][0];
-    let [kill, power_loss] = ["kill-all", "power-loss"].map(|name| {
-        let mut faults = row["faults"].as_array().unwrap().iter();
-        &faults.find(|result| result["fault"] == name).unwrap()["recovery"]["median"]
-    });
+    let [kill, power_loss] =
+        ["kill-all", "power-loss"].map(|name| &fault_result(row, name)["recovery"]["median"]);
     assert_eq!(kill["basis"], "measured", "{row}");
     assert_eq!(power_loss["basis"], "not-measured", "{row}");
     assert_eq!(row["rpo"]["reading"]["basis"], "not-measured", "{row}");
     assert_eq!(row["status"], "undecided", "{row}");
-    assert_eq!(results["tradeoff"]["points"][0]["power_loss"], Value::Null);
     let report = std::fs::read_to_string(tuning.join("report.md")).unwrap();
     assert!(report.contains("synced the store's files"), "{report}");
     assert!(!report.contains("The RPO is 0"), "{report}");
 
     // Those cells are due again, and the trial that a resume adds is kept.
-    let experiment = Experiment::read(&tuning).unwrap().unwrap();
+    let experiment = Experiment::read(&tuning).unwrap();
     let mut cells = experiment.cells.iter();
-    let cell = cells.find(|cell| (cell.fault, cell.method) == (Scenario::PowerLoss, Method::Crash));
+    let cell = cells.find(|cell| (cell.fault, cell.method) == (Fault::PowerLoss, Method::Crash));
     let cell = cell.unwrap();
     assert_eq!(experiment.sample_count(cell), 0);
     let mut trial = Trial::new(cell.number, 4);
     trial.add_value(Metric::Rto, Some(1.0));
+    experiment.write(&tuning).unwrap();
     Store::at(&tuning).append(&trial).unwrap();
-    let resumed = Experiment::read(&tuning).unwrap().unwrap();
+    let resumed = Experiment::read(&tuning).unwrap();
     assert_eq!(resumed.sample_count(cell), 1);
 }
 
@@ -383,16 +386,19 @@ fn a_state_beyond_the_prefill_of_a_run_is_planned_as_a_prediction() {
         &sandbox,
         &args,
         "runs/tune/strata",
-        "tune.json",
-        "\"screened\"",
+        "experiment.json",
+        "\"full\"",
     );
-    let directory = std::path::Path::new(&directory);
-    let design = results::tune::Store::read(directory).unwrap().design;
-    let sizing = results::tune::Sizing::read(directory).unwrap().unwrap();
-    assert_eq!(sizing.state_bytes, 50_000_000_000);
-    assert!(design.unwrap().prefill_bytes < sizing.state_bytes);
-    assert_eq!(sizing.smaller.len(), 4);
-    assert!((sizing.smaller.iter()).all(|state| sizing.first.contains(&state.variant)));
+    let experiment = Experiment::read(directory.as_ref()).unwrap();
+    let design = &experiment.tuning.as_ref().unwrap().design;
+    assert_eq!(experiment.state_bytes, 50_000_000_000);
+    assert!(design.prefill_bytes < experiment.state_bytes);
+    assert_eq!(design.smaller.len(), 4);
+    let mut smaller = experiment
+        .cells
+        .iter()
+        .filter(|cell| design.smaller_state(cell.variant).is_some());
+    assert!(smaller.all(|cell| cell.priority == 0));
 }
 
 #[test]
@@ -430,11 +436,11 @@ fn a_killed_comparison_resumes_with_complete_pairs() {
 
 #[test]
 fn more_time_counts_from_the_end_of_a_trial_that_ran_over() {
-    let sandbox = started_earlier(150.0, &Value::Null);
+    let sandbox = started_earlier("0.1.0", 150.0);
     let (code, stdout, stderr) = sandbox.run(&["tune", "started", "--for", "2s", "--json"]);
     assert_eq!(code, 2, "{stdout}{stderr}");
     assert_eq!(
-        serde_json::from_str::<Value>(&stdout).unwrap()["tuning"]["budget_s"],
+        serde_json::from_str::<Value>(&stdout).unwrap()["experiment"]["budget_s"],
         152.0
     );
 }
@@ -519,18 +525,6 @@ fn invalid_arguments_are_rejected_by_name() {
             ],
             "--values: strata: setting `sync` cannot be `often`",
         ),
-        (
-            &[
-                "tune",
-                "--rto",
-                "1s",
-                "--prefill",
-                "8MiB",
-                "--writes",
-                "5000",
-            ],
-            "already takes 8192 writes",
-        ),
         (&["tune", "--rto", "1s", "--from", "absent.db"], "absent.db"),
         (&["tune", "--rto", "1s", "--from", "empty"], "it is empty"),
         (
@@ -577,8 +571,8 @@ fn a_limit_for_a_cost_is_checked_on_the_whole_cluster() {
     }
 }
 
-/// Creates the directory `started` as earlier versions left it after one run that took `seconds`.
-fn started_earlier(seconds: f64, design: &Value) -> Sandbox {
+/// Creates the directory `started` as an earlier release left it after a pilot that took `seconds`.
+fn started_earlier(version: &str, seconds: f64) -> Sandbox {
     let sandbox = Sandbox::on_disk();
     std::fs::create_dir(sandbox.dir.path().join("started")).unwrap();
     sandbox.write(
@@ -586,40 +580,30 @@ fn started_earlier(seconds: f64, design: &Value) -> Sandbox {
         "{nodes: 3, rate: 40, clients: 3, min_ops: 10, prefill: 0B, nemesis: []}",
     );
     let header = serde_json::json!({
-        "name": "strata", "seed": 1, "system": "strata", "started": "", "version": "", "resume": "", "machine": [],
+        "name": "strata", "seed": 1, "system": "strata", "started": "", "version": version, "resume": "", "machine": [],
         "setting": "checkpoint.every", "unit": "entries", "from": 1, "to": 9, "target": {"rto_ms": 1.0}, "after": "kill-all",
-        "budget_s": 120.0, "aimed_per_s": 500.0, "write_bytes": 1, "design": design,
+        "budget_s": 120.0, "aimed_per_s": 500.0, "write_bytes": 1, "design": {"settings": {"checkpoint.every": "1000"}},
     });
     sandbox.write("started/tune.json", &header.to_string());
+    let sizing = serde_json::json!({
+        "faults": ["kill-all"], "judged": ["kill-all"], "has_crashes": true, "why_no_power_loss": "none", "cache": sandbox.dir.path().join("cache"),
+    });
+    sandbox.write("started/sizing.json", &sizing.to_string());
     let trial = serde_json::json!({"cell": {"number": 1, "scenario": "kill-all", "settings": {}}, "seconds": seconds, "repeat": {}});
     sandbox.write("started/trials.jsonl", &format!("{trial}\n"));
     sandbox
 }
 
 #[test]
-fn tunings_of_earlier_releases_are_converted_and_keep_their_trials() {
+fn a_tuning_that_an_earlier_release_has_not_planned_keeps_its_time_and_is_planned() {
     let _permit = cluster_permit();
-    let levels = [(0, 1_000), (1, 300)].map(|(variant, number)| serde_json::json!({"value": number.to_string(), "variant": variant, "screened": true}));
-    let design = serde_json::json!({
-        "writes": 600, "writes_per_s": 500.0, "variants": [{}, {"checkpoint.every": "300"}],
-        "factors": [{"name": "checkpoint.every", "unit": "entries", "levels": levels}],
-    });
-    for (design, awaited) in [(Value::Null, "\"state\""), (design, "\"recovery\"")] {
-        let sandbox = started_earlier(98.0, &design);
-        let args = ["tune", "started", "--resume", "--for", "2m"];
-        let directory = killed_at(&sandbox, &args, ".", "trials.jsonl", awaited);
-        let tuning = results::tune::Store::read(directory.as_ref()).unwrap();
-        assert_eq!(tuning.trials[0].seconds, 98.0);
-        assert!(tuning.design.unwrap().is_laid_out());
-        // An existing design keeps its settings.
-        assert_eq!(setting_count(&directory) == 2, design.is_object());
-    }
-}
-
-fn setting_count(tuning: &str) -> usize {
-    let text = std::fs::read_to_string(format!("{tuning}/experiment.json")).unwrap();
-    let experiment: Value = serde_json::from_str(&text).unwrap();
-    experiment["variants"].as_array().unwrap().len()
+    let sandbox = started_earlier("0.3.0", 98.0);
+    let args = ["tune", "started", "--resume", "--for", "2m"];
+    let directory = killed_at(&sandbox, &args, ".", "measurements.jsonl", "throughput");
+    let experiment = Experiment::read(directory.as_ref()).unwrap();
+    assert_eq!(experiment.trials[0].seconds, 98.0);
+    assert_eq!(experiment.targets.rto_s, Some(0.001));
+    assert!(experiment.variants.len() > 1);
 }
 
 #[test]

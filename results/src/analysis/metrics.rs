@@ -10,25 +10,9 @@ use crate::analysis::measure::{
 };
 use crate::analysis::statistics::censored::{self, Reading};
 use crate::analysis::statistics::median;
-use crate::records::definitions::Definitions;
+use crate::migrate::Definitions;
 use checker::history::faults::FaultKind;
 use std::fmt;
-
-/// The metrics that [`Definitions::FromDueTime`] has changed.
-const CORRECTED: [&str; 12] = [
-    "latency.p50",
-    "latency.p99",
-    "latency.p99_9",
-    "latency.max",
-    "availability.up",
-    "outage.longest",
-    "outage.total",
-    "rto.leader_kill_p50",
-    "rto.failover_p50",
-    "rto.first_write_p50",
-    "rto.first_write_p95",
-    "rto.first_write_max",
-];
 
 /// A named scalar that is derived from the results of a run.
 pub struct Metric {
@@ -110,17 +94,6 @@ impl Metric {
         match self.source {
             Source::Number(number) => number(results).map(Reading::Exactly),
             Source::Reading(reading) => reading(results),
-        }
-    }
-
-    /// Returns the version that introduced the definition which it has in `version`. Two values can be compared if this is equal.
-    pub fn definition_in(&self, version: Definitions) -> Definitions {
-        if version >= Definitions::WithTimeouts && self.name.starts_with("latency.") {
-            Definitions::WithTimeouts
-        } else if version >= Definitions::FromDueTime && CORRECTED.contains(&self.name) {
-            Definitions::FromDueTime
-        } else {
-            Definitions::Original
         }
     }
 
@@ -273,7 +246,7 @@ fn outage(results: &Results, statistic: fn(&Lane) -> f64) -> Option<Reading> {
 fn stalled_connections(results: &Results) -> Option<f64> {
     let availability = &results.availability;
     let is_watched = availability.by_connection.contains_key("kept")
-        && results.latency.definitions() > Definitions::Original;
+        && Definitions::from_results(results).watches_stalls();
     let stalled = availability.by_connection.get(STALLED);
     is_watched.then(|| stalled.map_or(0.0, |lane| lane.outages.total_ms))
 }

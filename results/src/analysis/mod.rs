@@ -9,7 +9,4 @@ pub mod metrics;
 pub mod statistics;
 pub(crate) mod story;
 pub mod suite;
-pub mod sweep;
 pub mod trials;
-
-pub use crate::compat::tune;

@@ -6,7 +6,7 @@
 //! the time is up.
 
 use crate::analysis::statistics::random::Random;
-use crate::analysis::statistics::{mean, median, student, variance};
+use crate::analysis::statistics::{mean, student, variance};
 use serde::{Deserialize, Serialize};
 
 /// Confidence level of an effect's interval. It exceeds the usual 95 % because a report has several effects, and they
@@ -113,25 +113,6 @@ impl Effect {
         })
     }
 
-    /// Accounts for the variation between clusters, given the pairs that each pair of clusters has contributed. The interval
-    /// grows to include the median difference of each, and a difference stands only if each of them shows it.
-    pub(crate) fn across_clusters(mut self, clusters: &[Vec<(f64, f64)>]) -> Self {
-        let margin = NEGLIGIBLE * self.before.abs();
-        for pairs in clusters.iter().filter(|_| clusters.len() > 1) {
-            let own = median(&Vec::from_iter(pairs.iter().map(|(from, to)| to - from)));
-            let agrees = own.is_some_and(|own| match self.finding {
-                Finding::Differs => own * self.difference.signum() >= margin / 2.0,
-                _ => own.abs() <= self.at_most().max(2.0 * margin),
-            });
-            if !agrees {
-                self.finding = Finding::NotShown;
-            }
-            let own = own.unwrap_or(self.difference);
-            (self.low, self.high) = (self.low.min(own), self.high.max(own));
-        }
-        self
-    }
-
     pub fn differs(&self) -> bool {
         self.finding == Finding::Differs
     }
@@ -199,20 +180,6 @@ mod tests {
             false_positives <= 20 && true_positives >= 980,
             "{false_positives} and {true_positives} of 1,000"
         );
-    }
-
-    #[test]
-    fn a_difference_that_only_one_pair_of_clusters_shows_is_not_stated() {
-        for (second_ms, expected) in [(1_000.0, Finding::NotShown), (1_300.0, Finding::Differs)] {
-            let clusters = [1_400.0, second_ms].map(|ms| vec![(1_000.0, ms); 50]);
-            let pooled = Effect::estimate(["a", "1", "2"], "ms", &clusters.concat(), 1.0).unwrap();
-            assert!(pooled.differs());
-            let effect = pooled.across_clusters(&clusters);
-            assert_eq!(
-                (effect.finding, effect.low, effect.high),
-                (expected, second_ms - 1_000.0, 400.0)
-            );
-        }
     }
 
     #[test]

@@ -1,15 +1,15 @@
-//! The directory of a resumable campaign: a sweep, a tuning, or a suite run.
+//! The directory of a resumable campaign: an experiment, an exploration or a suite run.
 //!
 //! | file | content | written |
 //! |---|---|---|
-//! | `sweep.yaml`, `tune.yaml` | the resolved spec | once, first |
-//! | `sweep.json`, `tune.json`, `suite.json` | the [`Header`] | before the first run, and when the target or time changes |
-//! | `repeats.jsonl`, `trials.jsonl`, `suite.jsonl` | a line per run | as each run finishes |
+//! | `experiment.json`, `explore.json`, `suite.json` | the [`Header`] | before the first run, and when the targets or the time change |
+//! | `measurements.jsonl`, `rounds.jsonl`, `suite.jsonl` | a line per run | as each run finishes |
 //! | `runs/`, or a directory per test in a suite run | the run directories | by the runs |
 //! | `results.json`, `report.html` and others | the reports | whenever the campaign stops |
 
+use super::format::{self, Numbered};
 use super::lines::{Lines, read_lines};
-use super::run_dir::{Result, io_error, read_document, replace, write_document};
+use super::run_dir::{Result, io_error, replace, write_document};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::path::{Path, PathBuf};
@@ -21,6 +21,8 @@ pub trait Header: Serialize + DeserializeOwned {
     const NAME: &'static str;
     /// Name of the file to which a line is appended for each run.
     const LINES: &'static str;
+    /// The [format number](super::format) of the directory.
+    const FORMAT: u32;
     type Line: Serialize + DeserializeOwned;
 }
 
@@ -72,7 +74,11 @@ impl<H: Header> Campaign<H> {
 
     /// Writes the header, either initially or after the target or the time has changed.
     pub fn write_header(&self, contents: &H) -> Result<()> {
-        write_document(&header(&self.path, H::NAME), contents)
+        let numbered = Numbered {
+            format: H::FORMAT,
+            document: contents,
+        };
+        write_document(&header(&self.path, H::NAME), &numbered)
     }
 
     /// Replaces all lines, and then the header. No handle for this directory may have appended a line yet.
@@ -85,7 +91,7 @@ impl<H: Header> Campaign<H> {
     }
 
     pub fn header(&self) -> Result<H> {
-        read_document(&header(&self.path, H::NAME))
+        format::read(&header(&self.path, H::NAME), H::FORMAT)
     }
 
     /// Appends the line of a run and syncs it. Once this returns, the run is durably recorded.

@@ -1,20 +1,27 @@
 //! The records of an experiment, which is what `tune`, `sweep` and `compare` run: variants of a store, faults, targets and a budget.
 //!
-//! `experiment.json` holds the [`Experiment`]. `measurements.jsonl` gets a [`Trial`] whenever a [`Cell`] has been measured once. [`sides`] has
-//! what only a comparison records.
+//! `experiment.json` holds the [`Experiment`]. `measurements.jsonl` gets a [`Trial`] whenever a [`Cell`] has been measured once. Beside
+//! them is the spec from which the trials derive, whose name shows the [`Kind`]. [`sides`] has what only a comparison records, and
+//! [`tune_plan`] what only a tuning does.
 
+mod fault;
 mod sides;
+mod tune_plan;
 
-pub use sides::{ComparedFault, LoadStep, Side, Timeline};
+pub use checker::history::promises::{Durability, Interval};
+pub use fault::Fault;
+pub use sides::{LoadStep, Side, Timeline};
+pub use tune_plan::{BASELINE, Design, STATE_SIZE, SmallerState, TunePlan};
 
 use super::campaign::{Campaign, Header};
 use super::conclusion::{Item, Outcome, Subject};
 use super::measurement::Measurement;
 use super::recorded::Program;
-use super::sweep::{Durability, Interval, Scenario};
+use super::run_interval::RunInterval;
 use checker::Validity;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
 /// The cell of a trial that only prepares others, such as the loading of a state.
 pub const PREPARATION: u32 = 0;
@@ -24,7 +31,31 @@ pub type Store = Campaign<Experiment>;
 impl Header for Experiment {
     const NAME: &'static str = "experiment";
     const LINES: &'static str = "measurements.jsonl";
+    const FORMAT: u32 = 1;
     type Line = Trial;
+}
+
+/// The command that has built an experiment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    Tuning,
+    Sweep,
+    Comparison,
+}
+
+impl Kind {
+    /// Returns the name of the file from which a resume derives the trials.
+    pub fn spec_file(self) -> &'static str {
+        match self {
+            Self::Tuning => "tune.yaml",
+            Self::Sweep => "sweep.yaml",
+            Self::Comparison => "sides.json",
+        }
+    }
+
+    pub fn spec(self, directory: &Path) -> PathBuf {
+        directory.join(self.spec_file())
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -43,9 +74,10 @@ pub struct Experiment {
     /// The setting whose values lie along the axis of the figure.
     pub axis: String,
     pub variants: Vec<Variant>,
+    /// In the order of their numbers.
     pub cells: Vec<Cell>,
     /// The faults that the RTO applies to.
-    pub judged: Vec<Scenario>,
+    pub judged: Vec<Fault>,
     pub targets: Targets,
     /// Time limit for all trials together. With one, an undecided answer gets more samples than planned.
     pub budget_s: Option<f64>,
@@ -70,6 +102,12 @@ pub struct Experiment {
     pub understated: Vec<Metric>,
     /// Number of rounds that spare time has added to what each cell wants.
     pub extra_rounds: u32,
+    /// Set if it is a tuning that can be continued.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tuning: Option<TunePlan>,
+    /// Whether it takes no further trials, because its samples could not be mixed with new ones.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_closed: bool,
     #[serde(skip)]
     pub trials: Vec<Trial>,
     /// Number of trials that earlier commands have recorded. Those that failed are no [attempts](Self::attempts) of this one.
@@ -114,16 +152,13 @@ pub struct Variant {
     pub side: Option<Side>,
 }
 
-/// One fault with one variant. [`Scenario::Control`] stands for the costs without a fault.
+/// One fault with one variant. [`Fault::Control`] stands for the costs without a fault.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Cell {
     /// Its number, from 1.
     pub number: u32,
     pub variant: usize,
-    pub fault: Scenario,
-    /// Whether the leader is frozen instead of killed. [`Scenario`] is released, and cannot get a variant for that.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_pause: bool,
+    pub fault: Fault,
     pub method: Method,
     /// Number of samples to take. A cell that wants none is measured only if the answer depends on it.
     pub wanted: u32,
@@ -168,32 +203,27 @@ pub struct Trial {
     pub steps: Vec<LoadStep>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeline: Option<Timeline>,
-    #[serde(default = "Definitions::unrecorded")]
-    pub definitions: Definitions,
+    /// The part of a shared run that belongs to the cell.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub run_interval: Option<RunInterval>,
+    /// Set if the cell varies the interval between backups, or loses all disks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backups: Option<BackupUsage>,
 }
 
-/// The definitions by which the samples of a trial were measured. Several were corrected after 0.2.0, and one after 0.3.0.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Definitions {
-    #[default]
-    Current,
-    /// Those of 0.2.0 or earlier. The samples count as long as the experiment has no later ones.
-    Earlier,
-    /// Those of 0.3.0, which did not record them. [`Experiment::read`] replaces this by `Current` or `Superseded`.
-    Unrecorded,
-    /// The samples were wrong, or are `Earlier` in an experiment that has been continued. Only the verdict counts, and the trial is repeated.
-    Superseded,
-}
-
-impl Definitions {
-    fn unrecorded() -> Self {
-        Self::Unrecorded
-    }
-
-    pub fn is_current(&self) -> bool {
-        *self == Self::Current
-    }
+/// What a run shows about the backups or the uploads from which a store is restored.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct BackupUsage {
+    /// Number of backups, their total size, and their mean duration.
+    pub count: u64,
+    pub bytes: u64,
+    pub mean_ms: Option<f64>,
+    pub longest_upload_s: Option<f64>,
+    /// The acknowledged writes that the loss of all disks took, and the seconds that they span.
+    pub lost: Option<(u64, f64)>,
+    /// The milliseconds of the restore itself, of the start of the servers, and of their catch-up.
+    pub restore_ms: Option<[f64; 3]>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -323,7 +353,7 @@ impl Metric {
     }
 
     /// Returns the time that the RTO applies to after a fault.
-    pub fn recovery_from(fault: Scenario) -> Self {
+    pub fn recovery_from(fault: Fault) -> Self {
         if fault.takes_service() {
             Self::Rto
         } else {
@@ -347,6 +377,26 @@ impl Targets {
             .collect()
     }
 
+    /// Returns these targets, with those of `earlier` where they have none.
+    #[must_use]
+    pub fn or(self, earlier: Self) -> Self {
+        Self {
+            rto_s: self.rto_s.or(earlier.rto_s),
+            rpo_s: self.rpo_s.or(earlier.rpo_s),
+            p99_s: self.p99_s.or(earlier.p99_s),
+            memory_bytes: self.memory_bytes.or(earlier.memory_bytes),
+            disk_bytes: self.disk_bytes.or(earlier.disk_bytes),
+        }
+    }
+
+    /// Returns whether a cost has a limit.
+    pub fn limits_costs(&self) -> bool {
+        self.p99_s
+            .or(self.memory_bytes)
+            .or(self.disk_bytes)
+            .is_some()
+    }
+
     pub fn limit(&self, of: Metric) -> Option<f64> {
         self.limits()
             .into_iter()
@@ -356,7 +406,8 @@ impl Targets {
 
 impl Experiment {
     pub fn cell(&self, number: u32) -> Option<&Cell> {
-        self.cells.iter().find(|cell| cell.number == number)
+        let position = self.cells.binary_search_by_key(&number, |cell| cell.number);
+        self.cells.get(position.ok()?)
     }
 
     pub fn trials_of(&self, cell: u32) -> impl Iterator<Item = &Trial> + Clone {
@@ -387,7 +438,6 @@ impl Experiment {
     pub fn attempts(&self, cell: &Cell) -> u32 {
         let counts = |(position, trial): &(usize, &Trial)| {
             trial.cell == cell.number
-                && trial.definitions != Definitions::Superseded
                 && (*position >= self.earlier_trials || trial.sample_count(cell) > 0)
         };
         self.trials.iter().enumerate().filter(counts).count() as u32
@@ -405,6 +455,29 @@ impl Experiment {
 
     pub fn spent_s(&self) -> f64 {
         self.trials.iter().map(|trial| trial.seconds).sum()
+    }
+
+    /// Returns the seconds that remain of the budget. They are negative if a trial has run over.
+    pub fn left_s(&self) -> f64 {
+        self.budget_s
+            .map_or(f64::INFINITY, |budget_s| budget_s - self.spent_s())
+    }
+}
+
+impl Cell {
+    /// Returns a required cell that takes one sample in each trial, and wants none yet.
+    pub fn new(number: u32, variant: usize, fault: Fault, method: Method) -> Self {
+        Self {
+            number,
+            variant,
+            fault,
+            method,
+            wanted: 0,
+            per_trial: 1,
+            priority: 0,
+            estimate_s: 0.0,
+            state_bytes: 0,
+        }
     }
 }
 
@@ -426,9 +499,9 @@ impl Trial {
 
     /// Returns the number of its samples that count towards [`Cell::wanted`].
     fn sample_count(&self, cell: &Cell) -> u32 {
-        if self.is_undecided() || self.definitions == Definitions::Superseded {
+        if self.is_undecided() {
             0
-        } else if cell.fault == Scenario::Control || cell.method == Method::Check {
+        } else if cell.fault == Fault::Control || cell.method == Method::Check {
             u32::from(self.error.is_none())
         } else {
             self.readings(Metric::recovery_from(cell.fault)).count() as u32

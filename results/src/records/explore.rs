@@ -110,6 +110,7 @@ impl Exploration {
 impl Header for Exploration {
     const NAME: &'static str = "explore";
     const LINES: &'static str = "rounds.jsonl";
+    const FORMAT: u32 = 1;
     type Line = Entry;
 }
 

@@ -1,14 +1,14 @@
-//! The on-disk records: the directories of runs, suites, sweeps, tunings and explorations, and the files in them.
+//! The on-disk records: the directories of runs, suites, experiments and explorations, and the files in them.
 
 pub mod backups;
 pub(crate) mod bucket;
 pub mod campaign;
 pub mod conclusion;
-pub mod definitions;
 pub mod diagnosis;
 pub mod dir_lock;
 pub(crate) mod experiment;
 pub mod explore;
+pub(crate) mod format;
 pub(crate) mod known;
 pub mod lines;
 pub(crate) mod losses;
@@ -21,7 +21,5 @@ pub mod run_interval;
 pub mod story;
 pub mod suite;
 pub(crate) mod supplement;
-pub mod sweep;
-pub mod tune;
 
 pub(crate) mod traffic;

@@ -60,12 +60,6 @@ impl Reading {
         }
     }
 
-    /// Orders censored values after all exact ones, because they may be arbitrarily large.
-    pub(crate) fn order(self, other: Self) -> std::cmp::Ordering {
-        let exact_first = other.is_exact().cmp(&self.is_exact());
-        exact_first.then(self.known().total_cmp(&other.known()))
-    }
-
     /// Applies a function, such as a unit conversion, to the value or the bound.
     pub fn map(self, convert: impl FnOnce(f64) -> f64) -> Self {
         match self {

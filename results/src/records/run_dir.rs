@@ -35,6 +35,15 @@ pub enum Error {
         path: PathBuf,
         source: serde_json::Error,
     },
+    #[error(
+        "{} has format {found}, but this shakedown reads only formats up to {supported}; open it with a newer release",
+        path.display()
+    )]
+    NewerFormat {
+        path: PathBuf,
+        found: u32,
+        supported: u32,
+    },
     #[error("run name {0:?} is not a valid directory name: use letters, digits, `-`, `_` and `.`")]
     Name(String),
     #[error("{} is not a run directory: it has neither spec.yaml nor a history", .0.display())]

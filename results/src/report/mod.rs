@@ -22,7 +22,6 @@ pub mod table;
 
 pub mod web;
 
-pub use crate::compat::reports::{sweep, tune};
 pub(crate) use checker::page::draw;
 pub use document::Document;
 pub use run::render;

@@ -3,7 +3,7 @@
 use crate::specimen;
 use checker::ledger::Ledger;
 use checker::{History, Validity};
-use results::sweep::{self, Scenario};
+use results::experiment::{Fault, Observation};
 use results::{Recorded, RunInterval, measure};
 
 #[test]
@@ -115,8 +115,8 @@ fn a_lag_without_a_snapshot_makes_only_its_own_interval_unknown_and_is_no_sample
             faults: Some((fault, fault)),
         };
         let part = interval.extract(recorded);
-        let record = sweep::repeat(Scenario::Lag, &part, &interval.measure(&part, &whole));
-        (record.valid, record.recoveries.len())
+        let record = Observation::new(Fault::Lag, &part, &interval.measure(&part, &whole));
+        (record.check.verdict, record.recoveries.len())
     };
     assert_eq!(interval(&recorded, 1), (Validity::Valid, 1));
     assert_eq!(interval(&recorded, 4), (Validity::Unknown, 0));

@@ -5,9 +5,9 @@ mod explanations;
 mod intervals;
 mod long_run;
 mod measures;
+mod observations;
 mod onset;
 mod outputs;
-mod sweep_record;
 
 // What the tests share.
 #[path = "../long/mod.rs"]

@@ -11,8 +11,7 @@ use crate::spec::{Span, TestSpec};
 use itertools::Itertools;
 use results::amounts::{count, duration, size};
 use results::conclusion::Subject;
-use results::experiment::{Cell, ComparedFault, Experiment, Method, Side, Variant};
-use results::sweep::{Durability, Interval};
+use results::experiment::{Cell, Durability, Experiment, Fault, Interval, Method, Side, Variant};
 use std::time::Duration;
 use systems::System;
 use systems::durability::LossCause;
@@ -35,8 +34,8 @@ const TYPICAL_TIMEOUT_S: f64 = 3.0;
 /// `listed` are those of the faults that the user has named.
 pub(crate) fn experiment(
     sides: &[SideSpec],
-    faults: &[ComparedFault],
-    listed: &[ComparedFault],
+    faults: &[Fault],
+    listed: &[Fault],
     rounds: u32,
     environment: &str,
 ) -> Result<Experiment> {
@@ -69,11 +68,14 @@ pub(crate) fn experiment(
                     ))
                 })
                 .collect();
-            for (fault, why) in &facts.unavailable {
+            for fault in faults {
+                let Some(why) = facts.unavailable.get(fault) else {
+                    continue;
+                };
                 let is_possible_in =
                     |other: &str| why_unavailable(*fault, side, &checked, other).is_none();
                 if listed.contains(fault)
-                    || is_lost_to_machine(fault.scenario(), &side.spec, environment, is_possible_in)
+                    || is_lost_to_machine(*fault, &side.spec, environment, is_possible_in)
                 {
                     experiment.omit(
                         Subject::Fault,
@@ -87,7 +89,7 @@ pub(crate) fn experiment(
                     .iter()
                     .filter(|fault| !facts.unavailable.contains_key(fault)),
             );
-            let method = |fault: &ComparedFault| fault.cell(0, position).method;
+            let method = |fault: &Fault| fault.comparison_method();
             for fault in &applicable {
                 // The cells of a trial share its time equally.
                 let trial = Vec::from_iter(
@@ -104,7 +106,7 @@ pub(crate) fn experiment(
                 experiment.cells.push(Cell {
                     wanted: rounds,
                     estimate_s: trial_s / trial.len() as f64,
-                    ..fault.cell(number, position)
+                    ..Cell::new(number, position, **fault, method(fault))
                 });
             }
             experiment.conditions = conditions(&side.spec, environment);
@@ -264,15 +266,18 @@ fn acknowledgement(system: &dyn System) -> String {
 }
 
 fn why_unavailable(
-    fault: ComparedFault,
+    fault: Fault,
     side: &SideSpec,
     checked: &ValidatedTest,
     environment: &str,
 ) -> Option<String> {
-    if fault.cell(0, 0).method == Method::Crash {
+    if fault == Fault::LoseEverything {
+        return Some("its loss depends on the age of a backup; measure it with `shakedown tune --after lose-everything`".into());
+    }
+    if fault.comparison_method() == Method::Crash {
         return prefill::why_no_texts(&checked.spec, checked.system.as_ref());
     }
-    if fault != ComparedFault::PowerLoss && checked.spec.nodes < 3 {
+    if fault != Fault::PowerLoss && checked.spec.nodes < 3 {
         return Some("it needs at least 3 nodes, so that a majority remains".into());
     }
     let spec = faults::spec(&side.spec, &[fault], Duration::ZERO, 0);
@@ -288,10 +293,10 @@ fn deployment_s(checked: &ValidatedTest, method: Method) -> f64 {
     DEPLOYMENT_S + (bytes / VALUE) as f64 / TYPICAL_WRITES_PER_S
 }
 
-fn fault_s(fault: ComparedFault, checked: &ValidatedTest) -> f64 {
+fn fault_s(fault: Fault, checked: &ValidatedTest) -> f64 {
     let system = checked.system.as_ref();
     match fault {
-        ComparedFault::KillLeader | ComparedFault::PauseLeader | ComparedFault::Partition => {
+        Fault::KillLeader | Fault::PauseLeader | Fault::Partition => {
             let detection = system
                 .operator()
                 .and_then(|operator| operator.failure_detection());
@@ -301,13 +306,13 @@ fn fault_s(fault: ComparedFault, checked: &ValidatedTest) -> f64 {
                     detection.timeout.as_secs_f64().min(faults::MAX_FAILOVER_S)
                 })
         }
-        ComparedFault::Lag => match system.guarantees().interval {
+        Fault::Lag => match system.guarantees().interval {
             Some(Interval::Entries(entries)) => LAG_S + entries as f64 / TYPICAL_WRITES_PER_S,
             _ => LAG_S,
         },
-        ComparedFault::PowerLoss => POWER_LOSS_S,
-        ComparedFault::KillAll => RESTART_S,
-        ComparedFault::None => SPEED_S,
+        Fault::PowerLoss | Fault::LoseEverything => POWER_LOSS_S,
+        Fault::KillAll | Fault::KillFollower => RESTART_S,
+        Fault::Control => SPEED_S,
     }
 }
 

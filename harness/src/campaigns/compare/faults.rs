@@ -1,14 +1,15 @@
-//! The checked runs of a comparison. All failovers and the lag share one, and a power loss has its own.
+//! The checked runs of a comparison. All failovers and catch-ups share one, and a power loss has its own.
 
+use crate::campaigns::experiment::runs::schedule;
 use crate::campaigns::explore::known::trade_offs::explaining;
 use crate::run::evaluation::{CheckedRun, ledgers_of};
 use crate::spec::{Span, TestSpec};
 use checker::Validity;
 
-use nemesis::{Kind, ScheduledFault, Shape, Target, Variant};
+use nemesis::{Kind, ScheduledFault};
 use rand::RngExt;
 use results::RunInterval;
-use results::experiment::{Check, ComparedFault, Trial};
+use results::experiment::{Check, Fault, Trial};
 use std::time::Duration;
 use systems::System;
 
@@ -32,16 +33,17 @@ const TIME_PER_FAULT: Duration = Duration::from_secs(60);
 const AT_STAKE_BEFORE: u64 = PAUSE_MS * 1_000_000;
 
 /// Returns a fault's position in its trial. A frozen server may take long to be trusted again, and a lag needs no failover.
-pub(super) fn position(fault: ComparedFault) -> Option<usize> {
-    use ComparedFault::*;
+pub(super) fn position(fault: Fault) -> Option<usize> {
+    use Fault::*;
     [
         KillLeader,
         Partition,
         PauseLeader,
+        KillFollower,
         Lag,
         PowerLoss,
         KillAll,
-        None,
+        Control,
     ]
     .iter()
     .position(|other| *other == fault)
@@ -56,12 +58,7 @@ pub(super) fn demotion(system: &dyn System) -> Duration {
 }
 
 /// Returns the spec of a run with these faults, which are numbered from 1.
-pub(super) fn spec(
-    base: &TestSpec,
-    faults: &[ComparedFault],
-    demotion: Duration,
-    seed: u64,
-) -> TestSpec {
+pub(super) fn spec(base: &TestSpec, faults: &[Fault], demotion: Duration, seed: u64) -> TestSpec {
     let mut random = workloads::seed::stream(seed, "comparison");
     let mut start_ms = WARM_UP_MS + random.random_range(0..RANDOM_PAUSE_MS);
     let mut spec = TestSpec {
@@ -70,21 +67,12 @@ pub(super) fn spec(
         ..base.clone()
     };
     for (number, fault) in (1..).zip(faults) {
-        let (kind, target, variant) = match fault {
-            ComparedFault::KillLeader => (Kind::Kill, Target::Leader, None),
-            ComparedFault::PauseLeader => (Kind::Pause, Target::Leader, None),
-            ComparedFault::Partition => (
-                Kind::Partition,
-                Target::Leader,
-                Some(Variant::Partition(Shape::LeaderAlone)),
-            ),
-            ComparedFault::Lag => (Kind::Lag, Target::Follower, None),
-            ComparedFault::PowerLoss => {
-                spec.prefill.0 = spec.prefill.0.min(MAX_POWER_LOSS_STATE_BYTES);
-                (Kind::PowerLoss, Target::All, None)
-            }
-            ComparedFault::KillAll | ComparedFault::None => continue,
+        let Some((kind, target, variant)) = schedule::injection(*fault) else {
+            continue;
         };
+        if *fault == Fault::PowerLoss {
+            spec.prefill.0 = spec.prefill.0.min(MAX_POWER_LOSS_STATE_BYTES);
+        }
         let pause_ms = if kind == Kind::PowerLoss {
             // When the probes succeed again, each client may still wait for a request that was lost.
             base.deadline.millis() + PAUSE_MS
@@ -138,7 +126,7 @@ pub(super) fn check(run: &CheckedRun, name: String, system: &dyn System) -> Chec
 }
 
 /// Adds the samples of the fault with this number.
-pub(super) fn measure(trial: &mut Trial, fault: ComparedFault, number: u32, run: &CheckedRun) {
+pub(super) fn measure(trial: &mut Trial, fault: Fault, number: u32, run: &CheckedRun) {
     let CheckedRun {
         recorded, results, ..
     } = run;
@@ -158,7 +146,7 @@ pub(super) fn measure(trial: &mut Trial, fault: ComparedFault, number: u32, run:
         },
         // A leader that has been replaced may still acknowledge writes that it then loses.
         to: match fault {
-            ComparedFault::PowerLoss => own,
+            Fault::PowerLoss => own,
             _ => effective(&|other| other > number).map_or(results.marks.load_end, before),
         },
         faults: Some((number, number)),
@@ -177,7 +165,7 @@ mod tests {
 
     #[test]
     fn the_seed_alone_determines_the_faults_and_each_leader_stays_away_until_it_is_replaced() {
-        let mut faults = [&[ComparedFault::Lag][..], &ComparedFault::FAILOVERS].concat();
+        let mut faults = [&[Fault::Lag][..], &Fault::FAILOVERS].concat();
         faults.sort_by_key(|fault| position(*fault));
         let other = TestSpec {
             system: "etcd".into(),
@@ -207,7 +195,7 @@ mod tests {
     #[test]
     fn the_load_outlasts_the_requests_that_a_power_loss_left_unanswered() {
         let base = TestSpec::default();
-        let schedule = spec(&base, &[ComparedFault::PowerLoss], Duration::ZERO, 7).schedule;
+        let schedule = spec(&base, &[Fault::PowerLoss], Duration::ZERO, 7).schedule;
         assert!(schedule[0].pause_ms > base.deadline.millis());
     }
 
@@ -219,13 +207,7 @@ mod tests {
         let redis =
             systems::described::Described::uninstalled_with(description, &Default::default())
                 .unwrap();
-        let schedule = spec(
-            &TestSpec::default(),
-            &ComparedFault::FAILOVERS,
-            demotion(&redis),
-            7,
-        )
-        .schedule;
+        let schedule = spec(&TestSpec::default(), &Fault::FAILOVERS, demotion(&redis), 7).schedule;
         assert!(
             schedule[..2].iter().all(|fault| fault.pause_ms > 15_000),
             "{schedule:?}"

@@ -5,8 +5,8 @@
 //! round. An interrupted comparison resumes from these files.
 
 use super::{alignment, subject};
-use crate::campaigns::experiment::{self, Measure, Measured, machine_error};
-use crate::campaigns::sweep::queue::Task;
+use crate::campaigns::experiment::queue::Task;
+use crate::campaigns::experiment::{self, Measure, machine_error};
 use crate::campaigns::{expected_time, same_program};
 use crate::exit::{Failure, Result};
 use crate::run::prepare::{self, ValidatedTest};
@@ -16,9 +16,8 @@ use crate::spec::TestSpec;
 use checker::Validity;
 use results::compare::{self, Comparison, Context, Request, Side, headline};
 use results::conclusion::{Item, Outcome, Subject};
-use results::experiment::{Cell, Experiment, Method, Trial};
+use results::experiment::{Cell, Experiment, Fault, Method, Trial};
 use results::records::campaign::{Campaign, Header};
-use results::sweep::Scenario;
 use results::trials::{self, Finding, SUFFICIENT_PAIRS};
 use results::{Program, RunDir};
 use serde::{Deserialize, Serialize};
@@ -86,6 +85,7 @@ pub(crate) type ComparisonStore = Campaign<ComparisonPlan>;
 impl Header for ComparisonPlan {
     const NAME: &'static str = "rounds";
     const LINES: &'static str = "rounds.jsonl";
+    const FORMAT: u32 = 1;
     type Line = Round;
 }
 
@@ -198,10 +198,10 @@ struct Pairs<'a> {
 impl Measure for Pairs<'_> {
     async fn measure(
         &mut self,
-        _: &Experiment,
+        _: &mut Experiment,
         tasks: &[Task],
         _: Option<Instant>,
-    ) -> Result<Option<Vec<Measured>>> {
+    ) -> Result<Option<Vec<Trial>>> {
         let (plan, directory, number) = (self.plan, self.store.path(), tasks[0].number);
         plan.check_programs(directory)?;
         let Some(round) = plan
@@ -212,7 +212,7 @@ impl Measure for Pairs<'_> {
             return Ok(None);
         };
         self.store.append(&round)?;
-        Ok(Some(vec![(Trial::new(PAIR, number), None)]))
+        Ok(Some(vec![Trial::new(PAIR, number)]))
     }
 
     fn wants_another_round(&mut self, experiment: &Experiment, _: f64) -> Result<bool> {
@@ -291,7 +291,7 @@ impl ComparisonPlan {
             variants: vec![results::experiment::Variant::default()],
             cells: vec![Cell {
                 wanted: self.min_rounds().max(trials.len()) as u32,
-                ..Cell::new(PAIR, 0, Scenario::Control, Method::Check)
+                ..Cell::new(PAIR, 0, Fault::Control, Method::Check)
             }],
             budget_s: self.budget_s,
             trials,

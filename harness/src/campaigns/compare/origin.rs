@@ -1,13 +1,13 @@
 //! Determines which campaign a run belongs to, and whether it may be compared.
 //!
-//! Runs of a sweep are identified by their scenario and settings, not by their cell number or their random duration.
+//! Runs of a sweep are identified by their fault and settings, not by their cell number or their random duration.
 //! Among the runs of a suite, only the planned ones count, because reruns and corpus seeds were selected for failing.
 
 use crate::exit::{Failure, Result};
 use crate::run_store::Contents;
 use results::RunInterval;
+use results::experiment::{CellSetup, Experiment, Trial};
 use results::suite::{self, RunReason, SuiteRunDir};
-use results::sweep::{Cell, Store, Sweep};
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
@@ -19,7 +19,7 @@ const MAX_DEPTH: usize = 4;
 pub enum Origin {
     /// A standalone run, or a planned test of a suite.
     Own,
-    /// A cell of a sweep, with this scenario.
+    /// A cell of a sweep, with this fault.
     Cell(String),
     /// Several cells of a sweep, measured one after the other.
     Cells(Vec<CellInterval>),
@@ -30,9 +30,9 @@ pub enum Origin {
 /// The interval of a run that measured one cell.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CellInterval {
-    pub cell: Cell,
+    pub cell: CellSetup,
     /// The interval of the run that belongs to the cell.
-    pub stretch: RunInterval,
+    pub interval: RunInterval,
     /// The settings and fields that the sweep varies.
     pub varied: Vec<String>,
 }
@@ -44,7 +44,7 @@ pub struct Origins {
 }
 
 enum Record {
-    Sweep(Box<Sweep>),
+    Sweep(Box<Experiment>),
     SuiteRun(Vec<suite::Run>),
     None,
 }
@@ -76,7 +76,7 @@ impl Origins {
     fn record(&mut self, dir: &Path) -> Result<&Record> {
         if !self.read.contains_key(dir) {
             let record = match Contents::detect(dir) {
-                Contents::Sweep => Store::read(dir).map(|sweep| Record::Sweep(sweep.into())),
+                Contents::Sweep => Experiment::read(dir).map(|sweep| Record::Sweep(sweep.into())),
                 Contents::Night => SuiteRunDir::at(dir).lines().map(Record::SuiteRun),
                 _ => Ok(Record::None),
             };
@@ -87,20 +87,25 @@ impl Origins {
     }
 }
 
-fn in_sweep(sweep: &Sweep, run: &Path) -> Origin {
-    let repeats = sweep.repeats.iter();
-    let mut repeats = repeats.filter(|repeat| Path::new(&repeat.run) == run);
-    let intervals = repeats.clone().filter_map(|repeat| {
+fn in_sweep(sweep: &Experiment, run: &Path) -> Origin {
+    let is_in_run = |trial: &&Trial| {
+        trial
+            .check
+            .as_ref()
+            .is_some_and(|check| Path::new(&check.run) == run)
+    };
+    let mut trials = sweep.trials.iter().filter(is_in_run);
+    let intervals = trials.clone().filter_map(|trial| {
         Some(CellInterval {
-            cell: sweep.cell(repeat.cell)?.clone(),
-            stretch: repeat.stretch?,
-            varied: sweep.varied.clone(),
+            cell: sweep.setup(sweep.cell(trial.cell)?),
+            interval: trial.run_interval?,
+            varied: sweep.varied().into_iter().cloned().collect(),
         })
     });
     let intervals = Vec::from_iter(intervals);
-    match repeats.next().and_then(|repeat| sweep.cell(repeat.cell)) {
+    match trials.next().and_then(|trial| sweep.cell(trial.cell)) {
         _ if !intervals.is_empty() => Origin::Cells(intervals),
-        Some(cell) => Origin::Cell(cell.scenario.to_string()),
+        Some(cell) => Origin::Cell(cell.fault.to_string()),
         None => Origin::Aside("did not belong to a cell of the sweep"),
     }
 }
@@ -108,9 +113,9 @@ fn in_sweep(sweep: &Sweep, run: &Path) -> Origin {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use results::experiment::{Cell, Check, Fault, Kind, Method};
     use results::suite::Plan;
     use results::suite::store::SuiteDir;
-    use results::sweep::{Cell, Repeat, Scenario};
 
     fn dir(path: PathBuf) -> PathBuf {
         std::fs::create_dir_all(&path).unwrap();
@@ -118,35 +123,30 @@ mod tests {
     }
 
     #[test]
-    fn a_run_of_a_sweep_belongs_to_the_scenario_of_its_cell() {
+    fn a_run_of_a_sweep_belongs_to_the_fault_of_its_cell() {
         let root = tempfile::tempdir().unwrap();
-        let sweep = Sweep {
-            cells: vec![Cell {
-                number: 3,
-                scenario: Scenario::KillAll,
-                settings: Default::default(),
-                interval: None,
-                durability: None,
-                wanted: 1,
-            }],
-            ..Sweep::default()
-        };
-        let store = Store::create(&root.path().join("s"), "name: s\n", &sweep).unwrap();
-        let created = |name: &str| dir(store.runs().join(name).join("t-1"));
-        let (cell, calibration) = (created("s-003"), created("s-calibration-1"));
-        let repeat = Repeat {
-            cell: 3,
+        let check = Check {
             run: "runs/s-003/t-1".into(),
-            ..Repeat::default()
+            ..Check::default()
         };
-        store.append(&repeat).unwrap();
+        let sweep = Experiment {
+            variants: vec![Default::default()],
+            cells: vec![Cell::new(3, 0, Fault::KillAll, Method::Run)],
+            trials: vec![Trial {
+                check: Some(check),
+                ..Trial::new(3, 1)
+            }],
+            ..Experiment::default()
+        };
+        let directory = dir(root.path().join("s"));
+        std::fs::write(Kind::Sweep.spec(&directory), "name: s\n").unwrap();
+        sweep.write(&directory).unwrap();
+        let created = |name: &str| dir(directory.join("runs").join(name).join("t-1"));
+        let (cell, stray) = (created("s-003"), created("s-stray"));
         let mut origins = Origins::default();
         let origin = |origins: &mut Origins, run: &Path| origins.origin_of(run).unwrap();
         assert_eq!(origin(&mut origins, &cell), Origin::Cell("kill-all".into()));
-        assert!(matches!(
-            origin(&mut origins, &calibration),
-            Origin::Aside(_)
-        ));
+        assert!(matches!(origin(&mut origins, &stray), Origin::Aside(_)));
         let alone = dir(root.path().join("test/t-1"));
         assert_eq!(origin(&mut origins, &alone), Origin::Own);
     }

@@ -113,7 +113,7 @@ impl SpeedTrial<'_> {
             .cluster
             .restart(self.checked, PageCache::Cold, state_timeout(self.checked))
             .await?;
-        trial.add(Metric::Rto, restart.time.seconds());
+        trial.add(Metric::Rto, restart.time_s);
         Ok(())
     }
 

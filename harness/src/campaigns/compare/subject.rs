@@ -15,6 +15,7 @@ use results::compare::aligned::{self};
 use results::compare::circumstances::{BOOTS, MACHINE};
 use results::compare::environments::ENVIRONMENT;
 use results::compare::{Comparison, Entry, Side};
+use results::migrate::Definitions;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -117,23 +118,23 @@ fn entries(path: &Path, recoveries: bool, origin: &Origin) -> Result<Vec<Entry>>
     let directory = RunDir::open(path).map_err(Failure::usage)?;
     let recorded = recorded(&directory, &whole.results)?;
     let supplement = supplement(&directory)?;
-    let cell_entry = |interval: &CellInterval| {
+    let cell_entry = |measured: &CellInterval| {
         let (part, mut results) =
-            measure_interval_with(&interval.stretch, &recorded, &supplement, &whole.results);
-        results.run.name = interval.cell.scenario.to_string();
+            measure_interval_with(&measured.interval, &recorded, &supplement, &whole.results);
+        results.run.name = measured.cell.fault.to_string();
         let mut circumstances = whole.circumstances.clone();
         // The duration is random, because it depends on the times of the faults.
         circumstances.remove("time");
         let kinds = Vec::from_iter(results.faults.iter().map(|fault| fault.kind.to_string()));
         circumstances.insert("faults".into(), faults(kinds.iter()));
         let mut subject = whole.subject.clone();
-        subject.retain(|name, _| !interval.varied.contains(name));
+        subject.retain(|name, _| !measured.varied.contains(name));
         // Spec fields are already among the circumstances.
         let is_field = |name: &str| {
             let field = name.split('.').next().unwrap_or(name);
             circumstances.contains_key(field)
         };
-        let settings = interval.cell.settings.iter();
+        let settings = measured.cell.settings.iter();
         let settings = settings.filter(|(name, _)| !is_field(name));
         subject.extend(settings.map(|(name, value)| (name.clone(), value.clone())));
         Entry {
@@ -158,7 +159,7 @@ fn entry(path: &Path, recoveries: bool, origin: &Origin) -> Result<Entry> {
         return Err(format!("{why} {}", path.display())).usage_at(path);
     }
     let mut results = directory.read_results().map_err(Failure::usage)?;
-    if results.has_earlier_definitions() && directory.history().exists() {
+    if Definitions::from_results(&results) < Definitions::CURRENT && directory.history().exists() {
         // A baseline from an earlier release stays usable, with its verdict and the corrected metrics.
         let measured = results::measure::measure_with(
             &recorded(&directory, &results)?,

@@ -3,13 +3,13 @@
 use super::faults;
 use super::sides::SideSpec;
 use super::speed::SpeedTrial;
+use crate::campaigns::experiment::queue::Task;
 use crate::campaigns::experiment::{
-    self, Measure, Measured, Reports, blame_store, bounded, deadline, machine_error, queue,
+    self, Measure, Reports, blame_store, bounded, deadline, machine_error, queue,
 };
 use crate::campaigns::same_program;
-use crate::campaigns::sweep::queue::Task;
 use crate::campaigns::tune::restarts::Restarts;
-use crate::exit::{Failure, Result};
+use crate::exit::Result;
 use crate::run::prepare;
 use crate::run::session::Session;
 use crate::run_store::remove_data;
@@ -17,11 +17,8 @@ use crate::spec::{Span, TestSpec};
 use checker::Validity;
 use itertools::Itertools;
 use results::conclusion::Item;
-use results::experiment::{
-    Cell, ComparedFault, ComparisonReport, Experiment, Method, Store, Trial,
-};
+use results::experiment::{Cell, ComparisonReport, Experiment, Fault, Method, Store, Trial};
 use results::records::campaign::{Campaign, Header};
-use results::tune::Sizing;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -47,6 +44,7 @@ pub(crate) type SidesStore = Campaign<Sides>;
 impl Header for Sides {
     const NAME: &'static str = "sides";
     const LINES: &'static str = Experiment::LINES;
+    const FORMAT: u32 = 1;
     type Line = Trial;
 }
 
@@ -109,15 +107,15 @@ struct Trials<'a> {
 }
 
 /// The cells that share a trial, in the order in which it measures them.
-type Parts = Vec<(ComparedFault, Trial)>;
+type Parts = Vec<(Fault, Trial)>;
 
 impl Measure for Trials<'_> {
     async fn measure(
         &mut self,
-        experiment: &Experiment,
+        experiment: &mut Experiment,
         tasks: &[Task],
         until: Option<Instant>,
-    ) -> Result<Option<Vec<Measured>>> {
+    ) -> Result<Option<Vec<Trial>>> {
         let cells = Vec::from_iter(
             tasks
                 .iter()
@@ -138,9 +136,9 @@ impl Measure for Trials<'_> {
         let shared = cells.iter().filter(|(task, cell)| {
             (task.number, cell.variant, cell.method) == (first.number, *variant, *method)
         });
-        let mut parts = Vec::from_iter(shared.filter_map(|(task, cell)| {
-            Some((cell.compared_fault()?, Trial::new(cell.number, task.number)))
-        }));
+        let mut parts = Vec::from_iter(
+            shared.map(|(task, cell)| (cell.fault, Trial::new(cell.number, task.number))),
+        );
         parts.sort_by_key(|(fault, _)| faults::position(*fault));
 
         let side = &self.sides.sides[*variant];
@@ -179,15 +177,13 @@ impl Measure for Trials<'_> {
                 let error = systems::log_excerpt::one_line(&failure.to_string());
                 progress.note(&format!("{}: {error}", side.name));
                 // The loads for speed come last, so only their part may be half done.
-                let unfinished = parts.iter_mut().filter(|(fault, trial)| {
-                    *fault == ComparedFault::None || trial.samples.is_empty()
-                });
+                let unfinished = parts
+                    .iter_mut()
+                    .filter(|(fault, trial)| *fault == Fault::Control || trial.samples.is_empty());
                 unfinished.for_each(|(_, trial)| trial.error = Some(error.clone()));
             }
         }
-        Ok(Some(
-            parts.into_iter().map(|(_, trial)| (trial, None)).collect(),
-        ))
+        Ok(Some(parts.into_iter().map(|(_, trial)| trial).collect()))
     }
 
     fn wants_another_round(&mut self, experiment: &Experiment, left_s: f64) -> Result<bool> {
@@ -285,13 +281,13 @@ impl Trials<'_> {
             side.validate()?,
             self.directory.join("states"),
         );
-        let mut sizing = Sizing::default();
-        sizing.is_remote = prepare::requested_environment_kind(&checked.spec)?.is_remote();
+        let is_remote = prepare::requested_environment_kind(&checked.spec)?.is_remote();
         let cluster = Restarts::open(
             session.environment(),
             &checked,
             &states,
-            &sizing,
+            is_remote,
+            None,
             session.progress(),
         )
         .await?;
@@ -303,15 +299,13 @@ impl Trials<'_> {
         };
         let work = async {
             let mut unwanted = Trial::default();
-            let costs = parts
-                .iter_mut()
-                .find(|(fault, _)| *fault == ComparedFault::None);
+            let costs = parts.iter_mut().find(|(fault, _)| *fault == Fault::Control);
             speed
                 .load_state(costs.map_or(&mut unwanted, |(_, trial)| trial))
                 .await?;
             for (fault, trial) in parts {
                 match fault {
-                    ComparedFault::None => speed.measure_speed(trial).await?,
+                    Fault::Control => speed.measure_speed(trial).await?,
                     _ => speed.restart(trial).await?,
                 }
             }
@@ -325,8 +319,11 @@ impl Trials<'_> {
 }
 
 /// Returns the reports of the trials so far. `stopped` says why they have ended early.
-pub(crate) fn reports(directory: &Path, stopped: Option<Item>) -> Result<Reports> {
-    let mut experiment = read(directory)?;
+pub(crate) fn reports(
+    directory: &Path,
+    mut experiment: Experiment,
+    stopped: Option<Item>,
+) -> Result<Reports> {
     experiment.omissions.splice(0..0, stopped);
     let report = ComparisonReport::new(&experiment);
     let sentences =
@@ -336,14 +333,4 @@ pub(crate) fn reports(directory: &Path, stopped: Option<Item>) -> Result<Reports
     let mut reports = Reports::new(directory, &experiment, &report.conclusion, pages, json)?;
     reports.files.extend(report.plots());
     Ok(reports)
-}
-
-pub(crate) fn read(directory: &Path) -> Result<Experiment> {
-    let experiment = Experiment::read(directory).map_err(Failure::usage)?;
-    experiment.ok_or_else(|| {
-        Failure::usage(format!(
-            "{}: the comparison has no experiment.json",
-            directory.display()
-        ))
-    })
 }

@@ -9,24 +9,28 @@ pub(crate) mod queue;
 pub(crate) mod runs;
 
 use super::ConsecutiveErrors;
-use super::sweep::SweepEnd;
-use super::sweep::queue::Task;
 use crate::exit::{Failure, Result};
 use crate::run::prepare::ValidatedTest;
 use crate::run::session::Session;
 use crate::spec::TestSpec;
+use queue::Task;
 use results::MachineFailure;
 use results::conclusion::Conclusion;
-use results::experiment::{Experiment, PREPARATION, Report, Store, Trial};
+use results::experiment::{Experiment, Fault, PREPARATION, Report, Store, Trial};
 use results::report::Document;
-use results::sweep::{Repeat, Scenario};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 pub(crate) const FIGURE_FILE: &str = "figure.svg";
 
-/// A trial, with the released record of its run if it had one.
-pub(crate) type Measured = (Trial, Option<Repeat>);
+/// Why the trials have stopped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum End {
+    /// Every cell has its samples, or has used up its trials.
+    Complete,
+    /// The command was interrupted or ran out of time.
+    Early,
+}
 
 /// The reports of an experiment.
 pub(crate) struct Reports {
@@ -43,20 +47,10 @@ pub(crate) trait Measure {
     /// without a violation. Returns a [`machine_error`] if the machine has failed.
     async fn measure(
         &mut self,
-        experiment: &Experiment,
+        experiment: &mut Experiment,
         tasks: &[Task],
         until: Option<Instant>,
-    ) -> Result<Option<Vec<Measured>>>;
-
-    /// Appends a trial to the command's released records.
-    fn record(
-        &mut self,
-        _experiment: &Experiment,
-        _trial: &Trial,
-        _run: Option<Repeat>,
-    ) -> Result<()> {
-        Ok(())
-    }
+    ) -> Result<Option<Vec<Trial>>>;
 
     /// Returns whether the cells get another round, once all have their samples and `left_s` seconds remain.
     fn wants_another_round(&mut self, _experiment: &Experiment, _left_s: f64) -> Result<bool> {
@@ -72,7 +66,7 @@ pub(crate) async fn run(
     experiment: &mut Experiment,
     measure: &mut impl Measure,
     until: Option<Instant>,
-) -> Result<SweepEnd> {
+) -> Result<End> {
     let mut machine_failures = ConsecutiveErrors::default();
     loop {
         let start = Instant::now();
@@ -84,7 +78,7 @@ pub(crate) async fn run(
             if !queue::due(experiment).is_empty()
                 || !measure.wants_another_round(experiment, left_s)?
             {
-                return Ok(SweepEnd::Complete);
+                return Ok(End::Complete);
             }
             experiment
                 .cells
@@ -97,7 +91,7 @@ pub(crate) async fn run(
             continue;
         }
         if session.interrupt().happened() {
-            return Ok(SweepEnd::Early);
+            return Ok(End::Early);
         }
         let measured = match measure
             .measure(experiment, &tasks, until)
@@ -113,7 +107,7 @@ pub(crate) async fn run(
                     ..Trial::new(PREPARATION, 0)
                 };
                 // A full disk refuses the record too.
-                let recorded = record(store, experiment, measure, vec![(spoilt, None)], start);
+                let recorded = record(store, experiment, vec![spoilt], start);
                 if recorded.is_err() || machine_failures.should_stop(false) {
                     return Err(failure);
                 }
@@ -125,17 +119,11 @@ pub(crate) async fn run(
         let Some(measured) = measured else {
             // The time of an unfinished trial counts against a budget too.
             if experiment.budget_s.is_some() {
-                record(
-                    store,
-                    experiment,
-                    measure,
-                    vec![(Trial::new(PREPARATION, 0), None)],
-                    start,
-                )?;
+                record(store, experiment, vec![Trial::new(PREPARATION, 0)], start)?;
             }
-            return Ok(SweepEnd::Early);
+            return Ok(End::Early);
         };
-        record(store, experiment, measure, measured, start)?;
+        record(store, experiment, measured, start)?;
         if let Some(remark) = crate::run::tunnel::first_remark()
             && !experiment.remarks.iter().any(|earlier| earlier == remark)
         {
@@ -169,19 +157,6 @@ pub(crate) fn blame_store(failure: Failure) -> Result<Failure> {
     }
 }
 
-/// Discards the samples of an earlier release that must not be mixed with new ones. It replaces the file of the trials, so it
-/// must be called before any is appended.
-pub(crate) fn supersede_earlier_samples(
-    directory: &Path,
-    experiment: &mut Experiment,
-) -> Result<()> {
-    if experiment.has_earlier_samples() {
-        experiment.supersede_earlier_samples();
-        experiment.write(directory)?;
-    }
-    Ok(())
-}
-
 /// Returns `None` if the work was interrupted, or has not ended by `until`.
 pub(crate) async fn bounded<T>(
     session: &Session,
@@ -207,14 +182,12 @@ pub(crate) async fn deadline(until: Option<Instant>) {
 pub(crate) fn record(
     store: Option<&Store>,
     experiment: &mut Experiment,
-    measure: &mut impl Measure,
-    measured: Vec<Measured>,
+    measured: Vec<Trial>,
     start: Instant,
 ) -> Result<()> {
     let seconds = start.elapsed().as_secs_f64() / measured.len() as f64;
-    for (trial, run) in measured {
+    for trial in measured {
         let trial = Trial { seconds, ..trial };
-        measure.record(experiment, &trial, run)?;
         store.map(|store| store.append(&trial)).transpose()?;
         experiment.trials.push(trial);
     }
@@ -231,12 +204,7 @@ pub(crate) fn describe(experiment: &mut Experiment, current: &ValidatedTest) {
             .filter_map(|(key, value)| operator?.config_line(key, value));
         variant.config_lines = lines.collect();
     }
-    let varied = Vec::from_iter(
-        experiment
-            .variants
-            .iter()
-            .flat_map(|variant| variant.settings.keys()),
-    );
+    let varied = experiment.varied();
     let deviations = systems::internal::deviations(current.system.as_ref()).into_iter();
     experiment.deviations = deviations
         .filter(|deviation| !varied.iter().any(|key| *key == deviation.key))
@@ -249,16 +217,25 @@ pub(crate) fn describe(experiment: &mut Experiment, current: &ValidatedTest) {
     note_debug_build(experiment);
 }
 
+/// Returns why a trial cannot mount simulated disks in this environment, if that is so.
+pub(crate) fn why_no_disks(environment: &str) -> Option<String> {
+    match environment {
+        "netns" => testbed::disk::unavailable(),
+        // Only a machine's agent can tell.
+        "ssh" | "vagrant" => None,
+        other => Some(format!("the environment is {other}, which has none")),
+    }
+}
+
 /// Returns whether a default fault is unavailable through this machine, and neither through the store nor through the user's choice
 /// of `loopback`. `is_possible_in` checks the fault for an environment.
 pub(crate) fn is_lost_to_machine(
-    fault: Scenario,
+    fault: Fault,
     spec: &TestSpec,
     environment: &str,
     is_possible_in: impl Fn(&str) -> bool,
 ) -> bool {
-    let lacks_disks =
-        fault == Scenario::PowerLoss && super::tune::why_no_disks(environment).is_some();
+    let lacks_disks = fault == Fault::PowerLoss && why_no_disks(environment).is_some();
     let lacks_namespaces = spec.env == "auto" && is_possible_in("netns");
     spec.env != "loopback" && (lacks_disks || lacks_namespaces)
 }
@@ -294,22 +271,22 @@ impl Reports {
         })
     }
 
-    /// Returns the reports of a tuning or a sweep. `released` has the keys of `results.json` from earlier releases.
+    /// Returns the reports of a tuning or a sweep. `json` has the keys of `results.json` that only one of them has.
     pub fn with_advice(
         directory: &Path,
         report: &Report<'_>,
         document: Document,
-        mut released: serde_json::Value,
+        mut json: serde_json::Value,
     ) -> Result<Self> {
-        released["sentence"] = report.sentence().into();
-        released["summary"] = serde_json::to_value(&report.summary)?;
+        json["sentence"] = report.sentence().into();
+        json["summary"] = serde_json::to_value(&report.summary)?;
         let conclusion = &report.summary.conclusion;
         Self::new(
             directory,
             report.experiment,
             conclusion,
             (document, report.figure()),
-            released,
+            json,
         )
     }
 

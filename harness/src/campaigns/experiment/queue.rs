@@ -4,15 +4,14 @@
 //! Trials come in [rounds](results::trials), so every cell is measured once before any is repeated. If time is short, the cells with
 //! the lowest priority are left out entirely, so that the others get all their samples.
 
-use crate::campaigns::sweep::queue::Task;
 use checker::Validity;
 use itertools::Itertools;
 use results::experiment::{
-    Cell, Experiment, MIN_SAMPLES, Method, Summary, Trial, relative_half_width,
+    Cell, Experiment, Fault, MIN_SAMPLES, Method, Summary, Trial, relative_half_width,
 };
 use results::statistics::mean;
-use results::sweep::Scenario;
 use results::trials;
+use std::collections::HashMap;
 
 /// A trial may yield fewer samples than planned. A cell gets up to this share of extra trials, and at least one.
 const EXTRA_TRIALS_SHARE: f64 = 0.5;
@@ -22,6 +21,16 @@ const JOINED_ROUND_SHARE: f64 = 0.5;
 const MAX_REQUIRED_SHARE: f64 = 0.5;
 /// A recovery time that is still too close to its target with this many samples stays undecided.
 const MAX_SAMPLES: u32 = 20;
+
+/// A pending trial of a cell.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Task {
+    pub cell: u32,
+    /// The number of the trial within its cell, from 1. That is its round.
+    pub number: u32,
+    pub faults: u32,
+    pub seed: u64,
+}
 
 /// Returns the tasks that are due and fit into the time, in order.
 pub(crate) fn next(experiment: &Experiment, left_s: f64) -> Vec<Task> {
@@ -45,7 +54,13 @@ pub(crate) fn due(experiment: &Experiment) -> Vec<Task> {
             .flat_map(|cell| remaining(experiment, cell, experiment.wanted_samples(cell))),
     );
     tasks.extend(deciding(experiment, &tasks));
-    tasks.sort_by_cached_key(|task| turn(experiment, task));
+    let mut rounds = HashMap::new();
+    tasks.sort_by_cached_key(|task| {
+        let order = rounds
+            .entry(task.number)
+            .or_insert_with(|| random_order(experiment, task.number));
+        turn(experiment, task, order.get(&task.cell).copied())
+    });
     tasks
 }
 
@@ -72,13 +87,17 @@ struct Turn {
     random: Option<usize>,
 }
 
-fn turn(experiment: &Experiment, task: &Task) -> Turn {
+/// Returns the position of each cell in a round.
+fn random_order(experiment: &Experiment, round: u32) -> HashMap<u32, usize> {
+    let cells = experiment.cells.iter().map(|cell| cell.number);
+    trials::order(experiment.seed, round, cells)
+        .into_iter()
+        .zip(0..)
+        .collect()
+}
+
+fn turn(experiment: &Experiment, task: &Task, random: Option<usize>) -> Turn {
     let cell = experiment.cell(task.cell);
-    let order = trials::order(
-        experiment.seed,
-        task.number,
-        experiment.cells.iter().map(|cell| cell.number),
-    );
     let is_next = task.number == last_round(experiment, task.cell) + 1;
     // A comparison keeps its rounds whole, and everything within them in random order.
     let is_run =
@@ -94,7 +113,7 @@ fn turn(experiment: &Experiment, task: &Task) -> Turn {
         is_run,
         round: task.number,
         priority: cell.map_or(0, |cell| if task.number == 1 { cell.priority } else { 0 }),
-        random: order.iter().position(|number| *number == task.cell),
+        random,
     }
 }
 
@@ -117,7 +136,7 @@ pub(crate) fn task(experiment: &Experiment, cell: &Cell, samples: u32) -> Task {
 }
 
 fn numbered(experiment: &Experiment, cell: &Cell, number: u32, samples: u32) -> Task {
-    let faults = if cell.fault == Scenario::Control {
+    let faults = if cell.fault == Fault::Control {
         0
     } else {
         samples.clamp(1, cell.per_trial)
@@ -306,7 +325,7 @@ fn expected_s(experiment: &Experiment, cell: &Cell) -> f64 {
 }
 
 /// Keeps the tasks whose cells have not reached the precision, the least precise first. Controls are always kept.
-pub(crate) fn by_need(experiment: &Experiment, tasks: Vec<Task>, precision: f64) -> Vec<Task> {
+fn by_need(experiment: &Experiment, tasks: Vec<Task>, precision: f64) -> Vec<Task> {
     let width = |task: &Task| match experiment.cell(task.cell) {
         Some(cell) if !awaits_own_run(experiment, cell.number) => {
             relative_half_width(experiment, cell)

@@ -1,150 +1,158 @@
-//! Expands a sweep's spec into cells: every combination of settings with every scenario, plus a control for each
+//! Expands a sweep's spec into cells: every combination of settings with every fault, plus a control for each
 //! combination.
 
-use super::shared_setup::SharedSetup;
-use super::spec::{ScenarioSpec, SweepSpec};
+use super::spec::{FaultSpec, SweepSpec};
+use crate::campaigns::experiment;
+use crate::campaigns::experiment::runs::{CellPlan, CellPlanner, Pace, set_cells, title};
 use crate::campaigns::part::Part;
 use crate::campaigns::vary::{self, Axes};
 use crate::exit::{Failure, Result};
 use crate::run::prepare::{self, ValidatedTest};
-use crate::spec::TestSpec;
 use itertools::Itertools;
-use results::sweep::{Cell, Interval, Scenario};
-use std::collections::BTreeMap;
+use results::experiment::{CellSetup, Experiment, Fault, Interval};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use systems::internal::{bucket_use, time_unit};
-use systems::{System, Unit};
-use text::units;
+use systems::backups::INTERVAL_SETTING;
 
 /// The cells of a sweep, and the spec that their runs derive from.
 pub(crate) struct SweepGrid {
-    pub points: Vec<GridPoint>,
+    /// The cells of this machine's part.
+    pub plans: Vec<CellPlan>,
     /// Combinations that are skipped, each with the reason.
     pub left_out: Vec<String>,
-    /// The names of the varied settings, in the order of the spec.
-    pub varied: Vec<String>,
-    /// The calibration cases, in the order of the spec.
-    pub cases: Vec<GridPoint>,
     pub base: ValidatedTest,
-}
-
-/// A cell and the parameters of its runs.
-pub(crate) struct GridPoint {
-    pub cell: Cell,
-    /// The spec of its runs, before their faults are scheduled.
-    pub spec: TestSpec,
-    pub recoveries: u32,
-    /// Number of faults in one run; 0 for a control.
-    pub per_run: u32,
-    /// `None` if it cannot share a run with other cells.
-    pub common: Option<SharedSetup>,
+    pub pace: Pace,
+    /// The variants of the whole grid, so that all parts have the same axis, and the cells of this part.
+    layout: Experiment,
 }
 
 impl SweepGrid {
-    /// Returns the cell with this number.
-    pub fn point(&self, number: u32) -> Result<&GridPoint> {
-        Ok(&self.points[self.position(number)?])
-    }
-
-    /// Returns the index of the cell with this number in `points`.
-    pub fn position(&self, number: u32) -> Result<usize> {
-        let mut points = self.points.iter();
-        let found = points.position(|point| point.cell.number == number);
-        found.ok_or_else(|| {
-            // A part of a sweep has only some of the numbers.
-            let numbers = self.points.iter().map(|point| point.cell.number);
-            let cells = if numbers.clone().eq(1..=self.points.len() as u32) {
-                format!("1 to {}", self.points.len())
-            } else {
-                numbers.map(|number| number.to_string()).join(", ")
-            };
-            Failure::usage(format!(
-                "--cell {number}: no such cell; the cells are {cells}"
-            ))
-        })
-    }
-}
-
-impl GridPoint {
-    /// Returns the number of runs that are needed if every fault yields a recovery.
-    pub fn runs(&self) -> u32 {
-        match self.per_run {
-            0 => self.recoveries,
-            faults_per_run => self.recoveries.div_ceil(faults_per_run),
+    /// Returns an error unless it has a cell with this number.
+    pub fn check_cell(&self, number: u32) -> Result<()> {
+        let mut numbers = self.plans.iter().map(|plan| plan.cell.number);
+        if numbers.clone().contains(&number) {
+            return Ok(());
         }
+        // A part of a sweep has only some of the numbers.
+        let cells = if numbers.clone().eq(1..=self.plans.len() as u32) {
+            format!("1 to {}", self.plans.len())
+        } else {
+            numbers.join(", ")
+        };
+        Err(Failure::usage(format!(
+            "--cell {number}: no such cell; the cells are {cells}"
+        )))
+    }
+
+    /// Returns the experiment of this grid. It keeps the origin, the targets and the trials of `begun`.
+    pub fn experiment(&self, begun: Experiment) -> Experiment {
+        let layout = self.layout.clone();
+        let mut experiment = Experiment {
+            axis: layout.axis,
+            variants: layout.variants,
+            cells: layout.cells,
+            judged: layout.judged,
+            precision: layout.precision,
+            remarks: self
+                .left_out
+                .iter()
+                .map(|what| format!("Left out: {what}"))
+                .collect(),
+            omissions: Vec::new(),
+            conditions: Vec::new(),
+            ..begun
+        };
+        let mut settings = self.base.settings();
+        // The default interval between backups is that of our tests, which is nobody's current one.
+        if !self.base.spec.settings.contains_key(INTERVAL_SETTING) {
+            settings.remove(INTERVAL_SETTING);
+        }
+        for variant in &mut experiment.variants {
+            variant.is_current = variant
+                .settings
+                .iter()
+                .all(|(key, value)| settings.get(key) == Some(value));
+        }
+        experiment::describe(&mut experiment, &self.base);
+        experiment
     }
 }
 
 /// Builds the grid. Anything that a run would reject is rejected here, with the name of its cell.
 pub(crate) fn build(sweep: &SweepSpec, binary: &Option<PathBuf>) -> Result<SweepGrid> {
     sweep.validate()?;
-    let base = sweep.base_spec()?;
-    let checked = prepare::validate(base.clone(), binary.clone())?;
-    let system = checked.system.clone();
-    let builder = Builder {
+    let spec = sweep.base_spec()?;
+    let base = prepare::validate(spec.clone(), binary.clone())?;
+    let mut pace = sweep.pace();
+    let mut builder = Builder {
         sweep,
-        base: &base,
-        system: system.as_ref(),
-        binary,
-    };
-    let scenario_axes = sweep
-        .scenarios
-        .iter()
-        .flat_map(|scenario_spec| scenario_spec.vary.names());
-    let mut grid = SweepGrid {
-        points: Vec::new(),
+        planner: CellPlanner {
+            pace: &pace,
+            base: &spec,
+            system: base.system.as_ref(),
+            binary,
+        },
+        plans: Vec::new(),
         left_out: Vec::new(),
-        varied: sweep
-            .vary
-            .names()
-            .chain(scenario_axes)
-            .unique()
-            .map_into()
-            .collect(),
-        cases: Vec::new(),
-        base: checked,
+        controlled: BTreeSet::new(),
     };
-    let has_no_axes = |planned: &&ScenarioSpec| planned.vary.is_empty();
-    let (common, own): (Vec<&ScenarioSpec>, Vec<&ScenarioSpec>) =
+    let has_no_axes = |entry: &&FaultSpec| entry.vary.is_empty();
+    let (common, own): (Vec<&FaultSpec>, Vec<&FaultSpec>) =
         sweep.scenarios.iter().partition(has_no_axes);
-    builder.add(&mut grid, &sweep.vary, &common)?;
-    for planned in own {
-        let axes = sweep.vary.overridden(&planned.vary);
-        builder.add(&mut grid, &axes, &[planned])?;
+    builder.add(&sweep.vary, &common)?;
+    for entry in own {
+        builder.add(&sweep.vary.overridden(&entry.vary), &[entry])?;
     }
+    let Builder {
+        mut plans,
+        left_out,
+        ..
+    } = builder;
+    let mut layout = Experiment {
+        precision: sweep.precision,
+        ..Experiment::default()
+    };
+    set_cells(&mut layout, &plans, &sweep.varied());
     if let Some(part) = sweep.part {
-        retain_part(part, &mut grid.points)?;
+        retain_part(part, &mut plans)?;
+        layout
+            .cells
+            .retain(|cell| plans.iter().any(|plan| plan.cell.number == cell.number));
+        layout
+            .judged
+            .retain(|fault| plans.iter().any(|plan| plan.cell.fault == *fault));
     }
-    for (number, case) in (1..).zip(&sweep.calibrate) {
-        let with = texts(&case.with);
-        let named = |error: Failure| error.context(format_args!("calibrate, {number}"));
-        let mut point = builder
-            .point(number, case.scenario, &BTreeMap::new(), &with)
-            .map_err(named)?;
-        point.spec.name = format!("{}-calibration-{number}", sweep.name);
-        point.recoveries = point.per_run.max(1) * sweep.calibrations;
-        grid.cases.push(point);
+    // Without sharing, the pauses have their full range whatever the interval.
+    if pace.is_shared {
+        let background = plans.first().and_then(|plan| plan.spec.background.as_ref());
+        pace.write_per_s = background.map(|load| load.rate as f64);
     }
-    Ok(grid)
+    Ok(SweepGrid {
+        plans,
+        left_out,
+        base,
+        pace,
+        layout,
+    })
 }
 
 /// Keeps only the cells of one part. Cells stay with their control, because they are only comparable on the same
 /// machine.
-fn retain_part(part: Part, points: &mut Vec<GridPoint>) -> Result<()> {
-    let cells: Vec<Cell> = points.iter().map(|point| point.cell.clone()).collect();
-    let controls = cells
-        .iter()
-        .filter(|cell| cell.scenario == Scenario::Control);
-    let controls: Vec<&Cell> = controls.collect();
+fn retain_part(part: Part, plans: &mut Vec<CellPlan>) -> Result<()> {
+    let cells: Vec<CellSetup> = plans.iter().map(|plan| plan.cell.clone()).collect();
+    let controls = cells.iter().filter(|cell| cell.fault == Fault::Control);
+    let controls: Vec<&CellSetup> = controls.collect();
     let mut position = 0..;
-    points.retain(|point| {
-        let cell = &point.cell;
-        let control = controls.iter().position(|control| cell.belongs_to(control));
+    plans.retain(|plan| {
+        let cell = &plan.cell;
+        let control = controls
+            .iter()
+            .position(|control| belongs_to(cell, control));
         // Without controls, each cell is assigned separately.
         let own = position.next().unwrap_or_default();
         part.has(control.unwrap_or(own))
     });
-    if points.is_empty() {
+    if plans.is_empty() {
         Err(Failure::usage(format!(
             "--part {part}: this part is empty, because there are fewer combinations of settings ({}) than parts",
             controls.len().max(1)
@@ -154,157 +162,69 @@ fn retain_part(part: Part, points: &mut Vec<GridPoint>) -> Result<()> {
     }
 }
 
-/// Returns the interval that a cell's own settings give. A store may have others, and its guarantees name only the first.
-fn varied_interval(system: &dyn System, settings: &BTreeMap<String, String>) -> Option<Interval> {
-    let is_varied = |key: &str| {
-        settings
-            .keys()
-            .any(|name| name.strip_prefix("settings.").unwrap_or(name) == key)
+/// Returns whether a cell has the settings of `control`: the same values for those that both set, and the same interval and
+/// durability.
+fn belongs_to(cell: &CellSetup, control: &CellSetup) -> bool {
+    let is_same = |(name, value): (&String, &String)| {
+        control
+            .settings
+            .get(name)
+            .is_none_or(|other| other == value)
     };
-    let setting = system
-        .intervals()
-        .into_iter()
-        .find(|setting| is_varied(setting.key))?;
-    let value = system
-        .operator()?
-        .setting(setting.key)
-        .filter(|value| Some(value.as_str()) != setting.never)?;
-    match setting.unit {
-        Unit::Entries => value.parse().ok().map(Interval::Entries),
-        Unit::Bytes => units::Unit::Bytes.count(&value).ok().map(Interval::Bytes),
-        Unit::Seconds | Unit::SecondsAndChanges => value
-            .split_whitespace()
-            .next()?
-            .parse()
-            .ok()
-            .map(Interval::Seconds),
-        Unit::SecondsWithUnit => {
-            units::duration(&value).map(|time| Interval::Seconds(time.as_secs_f64()))
-        }
-        _ => None,
-    }
+    cell.interval == control.interval
+        && cell.durability == control.durability
+        && cell.settings.iter().all(is_same)
 }
 
-/// Derives the specs of cells from a base.
-pub(crate) struct Builder<'a> {
-    pub sweep: &'a SweepSpec,
-    pub base: &'a TestSpec,
-    pub system: &'a dyn System,
-    pub binary: &'a Option<PathBuf>,
+struct Builder<'a> {
+    sweep: &'a SweepSpec,
+    planner: CellPlanner<'a>,
+    plans: Vec<CellPlan>,
+    left_out: Vec<String>,
+    /// The combinations that have a control.
+    controlled: BTreeSet<BTreeMap<String, String>>,
 }
 
 impl Builder<'_> {
-    fn add(&self, grid: &mut SweepGrid, axes: &Axes, scenarios: &[&ScenarioSpec]) -> Result<()> {
+    fn add(&mut self, axes: &Axes, entries: &[&FaultSpec]) -> Result<()> {
         for combination in axes.combinations() {
             let settings = combination.into_iter();
             let settings = settings.map(|(name, value)| (name.to_owned(), vary::text(value)));
             let settings: BTreeMap<String, String> = settings.collect();
-            let known = |point: &GridPoint| {
-                point.cell.scenario == Scenario::Control && point.cell.settings == settings
-            };
-            if self.sweep.controls > 0 && !grid.points.iter().any(known) {
-                let control = ScenarioSpec {
+            if self.sweep.controls > 0 && self.controlled.insert(settings.clone()) {
+                let control = FaultSpec {
                     recoveries: Some(self.sweep.controls),
-                    ..ScenarioSpec::new(Scenario::Control)
+                    ..FaultSpec::new(Fault::Control)
                 };
-                self.push(grid, &control, &settings)?;
+                self.push(&control, &settings)?;
             }
-            for planned in scenarios {
-                self.push(grid, planned, &settings)?;
+            for entry in entries {
+                self.push(entry, &settings)?;
             }
         }
         Ok(())
     }
 
-    fn push(
-        &self,
-        grid: &mut SweepGrid,
-        planned: &ScenarioSpec,
-        settings: &BTreeMap<String, String>,
-    ) -> Result<()> {
-        let scenario = planned.scenario;
-        let number = grid.points.len() as u32 + 1;
-        let title = title(scenario, settings);
-        let mut point = self
-            .point(number, scenario, settings, &texts(&planned.with))
+    fn push(&mut self, entry: &FaultSpec, settings: &BTreeMap<String, String>) -> Result<()> {
+        let (fault, number) = (entry.fault, self.plans.len() as u32 + 1);
+        let title = title(fault, settings);
+        let mut plan = self
+            .planner
+            .plan(number, fault, settings, &texts(&entry.with))
             .map_err(|error| error.context(format_args!("cell {title}")))?;
-        if scenario == Scenario::Lag && point.cell.interval == Some(Interval::Never) {
-            grid.left_out.push(format!(
+        if fault == Fault::Lag && plan.cell.interval == Some(Interval::Never) {
+            self.left_out.push(format!(
                 "{title}: a log that is never compacted cannot force a snapshot transfer."
             ));
             return Ok(());
         }
-        point.per_run = planned.per_run.unwrap_or(point.per_run);
-        point.recoveries = planned.recoveries.unwrap_or(point.recoveries);
-        point.cell.wanted = point.recoveries;
-        grid.points.push(point);
-        Ok(())
-    }
-
-    /// Returns a point with the sweep's default numbers of recoveries and faults.
-    pub fn point(
-        &self,
-        number: u32,
-        scenario: Scenario,
-        settings: &BTreeMap<String, String>,
-        with: &BTreeMap<String, String>,
-    ) -> Result<GridPoint> {
-        let mut spec = self.base.clone();
-        vary::apply_values(&mut spec, self.system, with)?;
-        vary::apply_values(&mut spec, self.system, settings)?;
-        spec.name = format!("{}-{number:03}", self.sweep.name);
-        spec.schedule = Vec::from_iter(super::schedule::bare(scenario));
-        spec.validate()?;
-        let checked = prepare::validate(spec.clone(), self.binary.clone())?;
-        let guarantees = checked.system.guarantees();
-        let common = if self.sweep.is_shared() {
-            SharedSetup::new(&spec, scenario, checked.system.as_ref())
-        } else {
-            None
-        };
-        let mut cell = Cell {
-            number,
-            scenario,
-            settings: settings.clone(),
-            interval: varied_interval(checked.system.as_ref(), settings).or(guarantees.interval),
-            durability: guarantees.durability,
-            wanted: 0,
-        };
-        cell.interval = cell
-            .backup_interval_s()
-            .map(Interval::Seconds)
-            .or(cell.interval);
-        if let Some(bucket) =
-            bucket_use(checked.system.as_ref()).filter(|bucket| bucket.restores_itself)
-        {
-            let time = |name: &String| {
-                Some(time_unit(name)? * checked.system.operator()?.setting(name)?.parse().ok()?)
-            };
-            let varied = settings
-                .keys()
-                .filter(|name| !name.starts_with("bucket."))
-                .find_map(time);
-            cell.interval = varied
-                .map(|time| Interval::Seconds(time.as_secs_f64()))
-                .or(cell.interval);
-            cell.durability = bucket
-                .upload_interval
-                .as_ref()
-                .and_then(time)
-                .map(|time| systems::Durability::WithinSeconds(time.as_secs_f64()));
+        // Lost writes are counted at the end of a run and cannot be attributed to one of several faults.
+        if fault != Fault::Control && !fault.may_lose() {
+            plan.per_run = entry.per_run.unwrap_or(self.sweep.per_run).max(1);
         }
-        Ok(GridPoint {
-            cell,
-            spec,
-            recoveries: self.sweep.recoveries,
-            per_run: match scenario {
-                Scenario::Control => 0,
-                // Lost writes are counted at the end of a run and cannot be attributed to one of several faults.
-                _ if scenario.may_lose() => 1,
-                _ => self.sweep.per_run,
-            },
-            common,
-        })
+        plan.wanted = entry.recoveries.unwrap_or(self.sweep.recoveries);
+        self.plans.push(plan);
+        Ok(())
     }
 }
 
@@ -315,19 +235,10 @@ fn texts(with: &BTreeMap<String, crate::spec::Setting>) -> BTreeMap<String, Stri
     texts.collect()
 }
 
-/// Formats a cell, as in `kill-leader, checkpoint.every=100 sync=always`.
-pub fn title(scenario: Scenario, settings: &BTreeMap<String, String>) -> String {
-    if settings.is_empty() {
-        scenario.to_string()
-    } else {
-        format!("{scenario}, {}", results::amounts::assigned(settings, " "))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use results::sweep::Durability;
+    use results::experiment::Durability;
 
     fn build(text: &str) -> Result<SweepGrid> {
         let sweep = SweepSpec::parse(text, "my.yaml").unwrap();
@@ -336,9 +247,9 @@ mod tests {
     }
 
     fn titles(grid: &SweepGrid) -> Vec<String> {
-        let cells = grid.points.iter().map(|point| &point.cell);
+        let cells = grid.plans.iter().map(|plan| &plan.cell);
         cells
-            .map(|cell| title(cell.scenario, &cell.settings))
+            .map(|cell| title(cell.fault, &cell.settings))
             .collect()
     }
 
@@ -356,11 +267,11 @@ mod tests {
             ]
         );
         assert!(grid.left_out[0].starts_with("lag, checkpoint.every=0: a log"));
-        let numbers: Vec<u32> = grid.points.iter().map(|point| point.cell.number).collect();
+        let numbers: Vec<u32> = grid.plans.iter().map(|plan| plan.cell.number).collect();
         assert_eq!(numbers, [1, 2, 3, 4, 5]);
-        assert_eq!(grid.points[0].cell.interval, Some(Interval::Entries(100)));
-        assert_eq!(grid.points[1].runs(), 4);
-        assert_eq!(grid.points[0].runs(), 3);
+        assert_eq!(grid.plans[0].cell.interval, Some(Interval::Entries(100)));
+        assert_eq!(grid.plans[1].runs(), 4);
+        assert_eq!(grid.plans[0].runs(), 3);
     }
 
     #[test]
@@ -381,12 +292,15 @@ mod tests {
                 "power-loss, checkpoint.every=100 sync=never",
             ]
         );
-        assert_eq!(grid.varied, ["checkpoint.every", "sync"]);
-        let loss = &grid.points[3];
+        assert_eq!(
+            Vec::from_iter(grid.layout.varied()),
+            ["checkpoint.every", "sync"]
+        );
+        let loss = &grid.plans[3];
         assert_eq!((loss.per_run, loss.runs()), (1, 20));
         assert_eq!(loss.spec.system_settings()["disk"], "power-loss");
         assert_eq!(loss.cell.durability, Some(Durability::Always));
-        assert!(!grid.points[2].spec.system_settings().contains_key("disk"));
+        assert!(!grid.plans[2].spec.system_settings().contains_key("disk"));
     }
 
     #[test]
@@ -401,10 +315,6 @@ mod tests {
                 "cell power-loss: nemesis: cannot inject `power-loss`",
             ),
             ("vary: {nodes: [3, 30]}", "nodes: 30 is outside 1 to 9"),
-            (
-                "calibrate: [{scenario: lag, with: {nodse: 3}}]",
-                "calibrate, 1: vary: nodse",
-            ),
         ] {
             let failure = build(text).err().expect("it is refused");
             assert_eq!(failure.code(), crate::exit::USAGE);

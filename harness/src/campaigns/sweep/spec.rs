@@ -1,12 +1,14 @@
 //! The YAML file that defines a sweep.
 
-use super::schedule::QUIET;
+use crate::campaigns::experiment::runs::Pace;
+use crate::campaigns::experiment::runs::schedule::{DOWN, QUIET};
 use crate::campaigns::part::Part;
 use crate::campaigns::vary::Axes;
 use crate::exit::{Failure, Result};
 use crate::spec::renamed::RENAMED;
 use crate::spec::{Setting, Span, TestSpec, check_name};
-use results::sweep::Scenario;
+use itertools::Itertools;
+use results::experiment::{Fault, Kind};
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, IntoDeserializer, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
@@ -28,7 +30,7 @@ pub struct SweepSpec {
     /// Settings of the system and fields of the base, each with the values to try.
     pub vary: Axes,
     #[serde(deserialize_with = "scenarios")]
-    pub scenarios: Vec<ScenarioSpec>,
+    pub scenarios: Vec<FaultSpec>,
     /// Number of recoveries to measure in each cell that has faults.
     pub recoveries: u32,
     /// Maximum number of faults in one run.
@@ -45,10 +47,6 @@ pub struct SweepSpec {
     pub gap: Span,
     /// Maximum random addition to `gap`, so that faults hit checkpoints of all ages.
     pub spread: Span,
-    /// Runs that measure the parameters of the predictions.
-    pub calibrate: Vec<Case>,
-    /// Number of runs for each entry of `calibrate`.
-    pub calibrations: u32,
     /// A cell stops early once the half-width of the 95 % interval of its mean is at most this share of the mean.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub precision: Option<f64>,
@@ -61,11 +59,12 @@ pub struct SweepSpec {
     pub part: Option<Part>,
 }
 
-/// A scenario and its options.
+/// An entry of `scenarios`: a fault and its options.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct ScenarioSpec {
-    pub scenario: Scenario,
+pub struct FaultSpec {
+    #[serde(rename = "scenario")]
+    pub fault: Fault,
     /// Settings and fields that apply only to its runs.
     #[serde(default)]
     pub with: BTreeMap<String, Setting>,
@@ -76,15 +75,6 @@ pub struct ScenarioSpec {
     pub per_run: Option<u32>,
 }
 
-/// A calibration case: a scenario with some settings, which runs before the cells.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Case {
-    pub scenario: Scenario,
-    #[serde(default)]
-    pub with: BTreeMap<String, Setting>,
-}
-
 impl Default for SweepSpec {
     fn default() -> Self {
         let seconds = |s| Span(Duration::from_secs(s));
@@ -93,19 +83,17 @@ impl Default for SweepSpec {
             seed: None,
             base: serde_yaml::Mapping::new(),
             vary: Axes::default(),
-            scenarios: [Scenario::KillFollower, Scenario::KillLeader]
-                .map(ScenarioSpec::new)
+            scenarios: [Fault::KillFollower, Fault::KillLeader]
+                .map(FaultSpec::new)
                 .to_vec(),
             recoveries: 20,
             per_run: 5,
             controls: 3,
             control_time: seconds(20),
             warmup: seconds(3),
-            down: Span(Duration::from_millis(100)),
+            down: Span(DOWN),
             gap: seconds(3),
             spread: seconds(10),
-            calibrate: Vec::new(),
-            calibrations: 2,
             precision: None,
             shared: None,
             part: None,
@@ -113,10 +101,10 @@ impl Default for SweepSpec {
     }
 }
 
-impl ScenarioSpec {
-    pub(super) fn new(scenario: Scenario) -> Self {
+impl FaultSpec {
+    pub(super) fn new(fault: Fault) -> Self {
         Self {
-            scenario,
+            fault,
             with: BTreeMap::new(),
             vary: Axes::default(),
             recoveries: None,
@@ -127,33 +115,33 @@ impl ScenarioSpec {
 
 fn scenarios<'de, D: Deserializer<'de>>(
     deserializer: D,
-) -> std::result::Result<Vec<ScenarioSpec>, D::Error> {
+) -> std::result::Result<Vec<FaultSpec>, D::Error> {
     let named = Vec::<Named>::deserialize(deserializer)?;
     Ok(named.into_iter().map(|Named(planned)| planned).collect())
 }
 
 /// Either the name of a scenario or a map with the field `scenario`.
-struct Named(ScenarioSpec);
+struct Named(FaultSpec);
 
 impl<'de> Deserialize<'de> for Named {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> std::result::Result<Self, D::Error> {
         struct NameOrMapVisitor;
         impl<'de> Visitor<'de> for NameOrMapVisitor {
-            type Value = ScenarioSpec;
+            type Value = FaultSpec;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("the name of a scenario, or {scenario: its name, ...}")
             }
 
-            fn visit_str<E: Error>(self, name: &str) -> std::result::Result<ScenarioSpec, E> {
-                Scenario::deserialize(name.into_deserializer()).map(ScenarioSpec::new)
+            fn visit_str<E: Error>(self, name: &str) -> std::result::Result<FaultSpec, E> {
+                Fault::deserialize(name.into_deserializer()).map(FaultSpec::new)
             }
 
             fn visit_map<A: MapAccess<'de>>(
                 self,
                 map: A,
-            ) -> std::result::Result<ScenarioSpec, A::Error> {
-                ScenarioSpec::deserialize(MapAccessDeserializer::new(map))
+            ) -> std::result::Result<FaultSpec, A::Error> {
+                FaultSpec::deserialize(MapAccessDeserializer::new(map))
             }
         }
         deserializer.deserialize_any(NameOrMapVisitor).map(Named)
@@ -167,7 +155,17 @@ pub(crate) const RESERVED_FIELDS: [&str; 6] =
 impl SweepSpec {
     /// Reads a spec; errors name the file, line and column.
     pub fn read(path: &Path) -> Result<Self> {
-        let text = crate::spec::settings(path)?;
+        let mut text = crate::spec::settings(path)?;
+        if let Some(migrated) = results::migrate::without_calibration(&text) {
+            text = migrated;
+            if path.parent().and_then(Kind::detect).is_none() {
+                let file = path.display().to_string();
+                eprintln!(
+                    "shakedown: {}: `calibrate` and `calibrations` are ignored; remove them",
+                    text::shown::inline(&file)
+                );
+            }
+        }
         let mut spec = Self::parse(&text, &path.display().to_string())?;
         spec.base = crate::spec::paths::resolve_fields(spec.base, path);
         Ok(spec)
@@ -195,6 +193,26 @@ impl SweepSpec {
 
     pub fn is_shared(&self) -> bool {
         self.shared.unwrap_or_default()
+    }
+
+    /// Returns the timing of its runs, without a write rate.
+    pub(crate) fn pace(&self) -> Pace {
+        Pace {
+            name: self.name.clone(),
+            control_time: self.control_time,
+            warmup: self.warmup,
+            down: self.down,
+            gap: self.gap,
+            spread: self.spread,
+            is_shared: self.is_shared(),
+            write_per_s: None,
+        }
+    }
+
+    /// Returns the names of the varied settings, in the order of the spec.
+    pub(crate) fn varied(&self) -> Vec<String> {
+        let own = self.scenarios.iter().flat_map(|entry| entry.vary.names());
+        self.vary.names().chain(own).unique().map_into().collect()
     }
 
     /// Returns the base as a test spec without faults.
@@ -242,7 +260,6 @@ impl SweepSpec {
             ("recoveries", self.recoveries.into(), 1, 10_000),
             ("per_run", self.per_run.into(), 1, 100),
             ("controls", self.controls.into(), 0, 1_000),
-            ("calibrations", self.calibrations.into(), 0, 100),
             ("control_time", ms(self.control_time), 1_000, 3_600_000),
             ("warmup", ms(self.warmup), 0, 600_000),
             ("down", ms(self.down), 0, 600_000),
@@ -259,9 +276,8 @@ impl SweepSpec {
         }
         let used = |name: &str| {
             let fixed = self.scenarios.iter().flat_map(|entry| entry.with.keys());
-            let cases = self.calibrate.iter().flat_map(|case| case.with.keys());
             let varied = self.scenarios.iter().flat_map(|entry| entry.vary.names());
-            let all = fixed.chain(cases).map(String::as_str).chain(varied);
+            let all = fixed.map(String::as_str).chain(varied);
             all.chain(self.vary.names()).any(|other| other == name)
         };
         if let Some(field) = RESERVED_FIELDS.iter().find(|field| used(field)) {
@@ -275,16 +291,16 @@ impl SweepSpec {
             ));
         }
         for planned in &self.scenarios {
-            if planned.scenario == Scenario::Control {
+            if planned.fault == Fault::Control {
                 return Err(Failure::usage(
                     "scenarios: control: control runs are added automatically; set their number with `controls`",
                 ));
             }
             let per_run = planned.per_run.unwrap_or(self.per_run);
-            if planned.scenario.may_lose() && planned.per_run.is_some() && per_run != 1 {
+            if planned.fault.may_lose() && planned.per_run.is_some() && per_run != 1 {
                 return Err(Failure::usage(format!(
                     "scenarios: {}: per_run: {per_run}: must be 1, so that lost writes can be attributed to a fault",
-                    planned.scenario
+                    planned.fault
                 )));
             }
         }
@@ -312,7 +328,7 @@ mod tests {
     fn a_scenario_is_a_name_or_a_map() {
         let text = "scenarios:\n  - kill-all\n  - {scenario: power-loss, with: {disk: power-loss}}";
         let spec = SweepSpec::parse(text, "my.yaml").unwrap();
-        assert_eq!(spec.scenarios[0], ScenarioSpec::new(Scenario::KillAll));
+        assert_eq!(spec.scenarios[0], FaultSpec::new(Fault::KillAll));
         assert_eq!(spec.scenarios[1].with["disk"].0, "power-loss");
     }
 

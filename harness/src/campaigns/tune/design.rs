@@ -8,10 +8,10 @@ mod tests;
 mod variants;
 
 pub(crate) use estimate::Capacity;
-pub(crate) use planner::{Plan, Planner};
+pub(crate) use planner::{Layout, Planner};
 
-use results::tune::{Design, Tuning};
-use systems::{IntervalSetting, System, Unit};
+use results::experiment::{Design, TunePlan};
+use systems::{IntervalSetting, Unit};
 
 /// Share of its interval to which a log is filled before the crash.
 pub(super) const LOG_FILL: f64 = 0.97;
@@ -29,21 +29,6 @@ const HEADROOM: f64 = 0.8;
 /// Approximate log overhead of a write, in bytes.
 const ENTRY_BYTES: u64 = 64;
 
-/// The settings of a system that may change a recovery.
-pub struct Candidates {
-    pub intervals: Vec<IntervalSetting>,
-    pub others: Vec<(&'static str, Vec<String>)>,
-}
-
-impl Candidates {
-    pub fn for_system(system: &dyn System) -> Self {
-        Self {
-            intervals: system.intervals(),
-            others: system.recovery_settings(),
-        }
-    }
-}
-
 /// The speed of a store, as measured by the pilot.
 #[derive(Clone, Copy)]
 pub struct Speed {
@@ -54,10 +39,10 @@ pub struct Speed {
 
 impl Speed {
     /// Returns the speed that is assumed without a pilot.
-    pub(crate) fn assumed(tuning: &Tuning) -> Self {
+    pub(crate) fn assumed(plan: &TunePlan) -> Self {
         Self {
             deploy_s: 3.0,
-            most_per_s: 2.0 * tuning.aimed_per_s,
+            most_per_s: 2.0 * plan.requested_writes_per_s,
         }
     }
 }
@@ -65,11 +50,11 @@ impl Speed {
 /// Returns the number of writes in one unit of an interval. A percentage refers to `checkpoint_bytes`.
 pub(super) fn writes_per_unit(
     unit: Unit,
-    tuning: &Tuning,
+    plan: &TunePlan,
     design: &Design,
     checkpoint_bytes: u64,
 ) -> f64 {
-    let write_bytes = tuning.write_bytes;
+    let write_bytes = plan.write_bytes;
     match unit {
         Unit::Bytes => writes_in(1, write_bytes),
         Unit::Percent => writes_in(checkpoint_bytes.max(write_bytes), write_bytes) / 100.0,

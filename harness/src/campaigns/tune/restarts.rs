@@ -31,6 +31,7 @@ mod tail;
 pub use catch_up::Absence;
 pub use observe::largest;
 pub use power_loss::{Crash, Crashed, Loss, Moment};
+pub(super) use source::make_private;
 pub use tail::{FilledLog, Tail, Writer};
 
 use super::page_cache::PageCache;
@@ -41,8 +42,8 @@ use crate::run::prefill::{VALUE, Writes};
 use crate::run::prepare::ValidatedTest;
 use crate::run::{background, servers};
 use futures::future::try_join_all;
-use results::sweep::WaitTime;
-use results::tune::{Design, Sizing};
+use results::Measurement;
+use results::experiment::Design;
 use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -85,25 +86,23 @@ pub struct Restarts {
 
 /// The measurements of one restart.
 pub struct Restart {
-    /// The time until the first write.
-    pub time: WaitTime,
+    /// The seconds until the first write.
+    pub time_s: Measurement,
     pub replayed_entries: Option<u64>,
     /// The CPU time of the first server until the first write, and the bytes that it had read from disk.
     pub usage: Option<(Duration, Option<u64>)>,
 }
 
 impl Restarts {
+    /// `throttle` limits the bytes per second and delays each operation of the disks during cold restarts.
     pub async fn open(
         environment: &str,
         checked: &ValidatedTest,
         directory: &Path,
-        sizing: &Sizing,
+        is_remote: bool,
+        throttle: Option<(Option<u64>, Duration)>,
         progress: &Progress,
     ) -> Result<Self> {
-        let is_remote = sizing.is_remote;
-        if sizing.source.is_some() {
-            source::make_private(directory)?;
-        }
         let environment = if is_remote {
             // The machines keep nothing from before an interruption.
             files::remove_dir(directory)?;
@@ -113,10 +112,6 @@ impl Restarts {
         } else {
             open_nodes(environment, checked.spec.nodes, directory).await?
         };
-        let throttle = sizing.is_throttled().then(|| {
-            let latency_s = sizing.disk_latency_ms.unwrap_or(0.0) / 1e3;
-            (sizing.disk_bytes_per_s, Duration::from_secs_f64(latency_s))
-        });
         Ok(Self {
             environment: Some(environment),
             directory: directory.to_owned(),
@@ -257,7 +252,7 @@ impl Restarts {
     ) -> Result<Restart> {
         let system = checked.system.as_ref();
         self.prepare_disks(cache).await?;
-        let time = self.time_to_serve(system, limit).await?;
+        let time_s = self.time_to_serve(system, limit).await?;
         let usage = self.first_server_usage(system).await;
         let leader = self
             .leader(system)
@@ -266,7 +261,7 @@ impl Restarts {
         let replayed_entries =
             leader.and_then(|(_, status)| status.recovery_counts.get("replayed_entries").copied());
         Ok(Restart {
-            time,
+            time_s,
             replayed_entries,
             usage,
         })
@@ -327,14 +322,15 @@ impl Restarts {
         Ok(())
     }
 
-    async fn time_to_serve(&self, system: &dyn System, limit: Duration) -> Result<WaitTime> {
+    /// Starts the servers, and returns the seconds until the first write.
+    async fn time_to_serve(&self, system: &dyn System, limit: Duration) -> Result<Measurement> {
         let start = Instant::now();
         self.start(system).await?;
         let first_write_result = timeout(limit, self.first_write(system)).await;
-        let ms = start.elapsed().as_secs_f64() * 1e3;
+        let seconds = start.elapsed().as_secs_f64();
         match first_write_result {
-            Ok(first_write_result) => first_write_result.map(|()| WaitTime::Ms(ms)),
-            Err(_) => Ok(WaitTime::LongerThanMs(ms)),
+            Ok(first_write_result) => first_write_result.map(|()| Measurement::Measured(seconds)),
+            Err(_) => Ok(Measurement::AtLeast(seconds)),
         }
     }
 

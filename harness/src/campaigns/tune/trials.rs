@@ -10,21 +10,20 @@ mod runs;
 mod states;
 
 use super::Tuner;
-use super::design::{Candidates, Capacity, Planner, Speed, is_time};
-use super::restarts::Restarts;
-use super::setup::{self, Records};
-use crate::campaigns::experiment::{self, Measure, Measured, bounded};
-use crate::campaigns::sweep::executor::RunExecutor;
-use crate::campaigns::sweep::queue::Task;
+use super::design::{Capacity, Speed, is_time};
+use super::restarts::{Restarts, make_private};
+use super::setup;
+use crate::campaigns::experiment::queue::Task;
+use crate::campaigns::experiment::runs::RunExecutor;
+use crate::campaigns::experiment::{self, Measure, bounded};
 use crate::exit::{Failure, Result};
 use crate::run::prepare::ValidatedTest;
 use crate::run::session::Session;
 use crate::spec::{Setting, Size, Span};
 use results::experiment::{
-    Experiment, Method, Outcome, PREPARATION, Store, Summary, Trial, released,
+    BASELINE, Experiment, Method, Outcome, PREPARATION, STATE_SIZE, Store, Summary, Targets, Trial,
+    TunePlan,
 };
-use results::sweep::Repeat;
-use results::tune::{BASELINE, Design, STATE_SIZE, Sizing, Tuning};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -37,44 +36,45 @@ const QUICK_PILOT_LOAD_TIME: Duration = Duration::from_secs(1);
 const MAX_PILOT_BYTES: u64 = 128 << 20;
 
 /// Runs until there is an answer, the time runs out, or it is interrupted.
-pub(super) async fn run(engine: &Tuner<'_>, session: &Session) -> Result<()> {
+pub(super) async fn run(
+    engine: &Tuner<'_>,
+    session: &Session,
+    experiment: &mut Experiment,
+) -> Result<()> {
     let start = Instant::now();
-    let Some(Records {
-        tuning,
-        sizing,
-        mut experiment,
-    }) = setup::open(engine, session.progress())?
-    else {
+    let Some(plan) = setup::plan_with_work(experiment) else {
         return Ok(());
     };
+    let runs = Store::at(engine.directory).runs();
     let mut trials = Trials {
         engine,
         session,
         executor: RunExecutor::new(
-            engine.store.path(),
-            engine.store.runs(),
+            engine.directory,
+            runs,
             engine.binary.clone(),
-            tuning.program.clone(),
+            experiment.program.clone(),
         ),
-        design: tuning.design.clone().unwrap_or_default(),
-        until: start + Duration::from_secs_f64(tuning.left_s().max(0.0)),
-        tuning,
-        sizing,
+        plan: plan.clone(),
+        targets: experiment.targets,
+        budget_s: experiment.budget_s.unwrap_or_default(),
+        is_quick: experiment.is_quick,
+        until: start + Duration::from_secs_f64(experiment.left_s().max(0.0)),
         restarts: None,
         bases: BTreeSet::new(),
         is_worst_before_sync: false,
     };
-    let ran = trials.run(&mut experiment, start).await;
+    let ran = trials.run(experiment, start).await;
     let closed = trials.close().await;
     // The base states take long to load, so they are kept if the tuning is likely to be resumed.
-    let is_open = ran.is_ok() && Summary::new(&experiment).advice.outcome == Outcome::Unsure;
+    let is_open = ran.is_ok() && Summary::new(experiment).advice.outcome == Outcome::Unsure;
     let states = trials.states();
-    if (session.interrupt().happened() || is_open) && states.exists() && !trials.sizing.is_remote {
+    if (session.interrupt().happened() || is_open) && states.exists() && !trials.plan.is_remote {
         trials.note(&format!(
             "keeping the servers' data in {} for a resume",
             states.display()
         ));
-    } else if !matches!(ran, Err(Failure::Harness(_))) || trials.sizing.source.is_some() {
+    } else if !matches!(ran, Err(Failure::Harness(_))) || trials.plan.source.is_some() {
         testbed::files::remove_dir(&states)?;
     }
     ran.and(closed)
@@ -84,9 +84,10 @@ struct Trials<'a> {
     engine: &'a Tuner<'a>,
     session: &'a Session,
     executor: RunExecutor,
-    tuning: Tuning,
-    design: Design,
-    sizing: Sizing,
+    plan: TunePlan,
+    targets: Targets,
+    budget_s: f64,
+    is_quick: bool,
     /// The end of the time budget.
     until: Instant,
     /// The nodes of the crash trials, while they are open.
@@ -100,10 +101,10 @@ struct Trials<'a> {
 impl Measure for Trials<'_> {
     async fn measure(
         &mut self,
-        experiment: &Experiment,
+        experiment: &mut Experiment,
         tasks: &[Task],
         until: Option<Instant>,
-    ) -> Result<Option<Vec<Measured>>> {
+    ) -> Result<Option<Vec<Trial>>> {
         if experiment
             .cell(tasks[0].cell)
             .is_some_and(|cell| cell.method == Method::Crash)
@@ -120,39 +121,19 @@ impl Measure for Trials<'_> {
         self.close().await?;
         self.checked_run(experiment, tasks, until).await
     }
-
-    fn record(
-        &mut self,
-        experiment: &Experiment,
-        trial: &Trial,
-        run: Option<Repeat>,
-    ) -> Result<()> {
-        Ok(released::record_in_tuning(
-            self.engine.store,
-            &mut self.tuning,
-            &mut self.sizing,
-            (experiment.cell(trial.cell), trial),
-            run,
-        )?)
-    }
 }
 
 impl Trials<'_> {
     async fn run(&mut self, experiment: &mut Experiment, start: Instant) -> Result<()> {
-        let (directory, session, until) = (self.engine.store.path(), self.session, self.until);
-        // A tuning without a plan gets a new experiment.
-        if self.design.is_laid_out() {
-            experiment::supersede_earlier_samples(directory, experiment)?;
-        }
+        let (session, until) = (self.session, self.until);
         let is_prepared = bounded(session, Some(until), self.prepare(experiment))
             .await?
             .is_some();
-        let store = Store::at(directory);
+        let store = Store::at(self.engine.directory);
         experiment::record(
             Some(&store),
             experiment,
-            self,
-            vec![(Trial::new(PREPARATION, 0), None)],
+            vec![Trial::new(PREPARATION, 0)],
             start,
         )?;
         if is_prepared {
@@ -163,8 +144,8 @@ impl Trials<'_> {
 
     /// Plans the tuning unless it has a plan, and does what all crash trials need.
     async fn prepare(&mut self, experiment: &mut Experiment) -> Result<()> {
-        if !self.design.is_laid_out() {
-            *experiment = self.plan().await?;
+        if !self.plan.design.is_laid_out() {
+            self.lay_out(experiment).await?;
         }
         let due = experiment::queue::due(experiment);
         let cells = due.iter().filter_map(|task| experiment.cell(task.cell));
@@ -174,7 +155,7 @@ impl Trials<'_> {
                 .map(|cell| cell.variant),
         );
         for variant in &variants {
-            self.measure_elections(*variant).await?;
+            self.measure_elections(experiment, *variant).await?;
         }
         for variant in variants {
             self.provide_base(variant).await?;
@@ -183,63 +164,40 @@ impl Trials<'_> {
     }
 
     /// Lays out the tuning, announces what it will measure, and stores its experiment.
-    async fn plan(&mut self) -> Result<Experiment> {
-        let (current, directory) = (self.checked(BASELINE)?, self.engine.store.path());
+    async fn lay_out(&mut self, experiment: &mut Experiment) -> Result<()> {
+        let current = self.checked(BASELINE)?;
         let setting = self.interval_setting(&current)?;
-        let mut capacity = if self.sizing.has_crashes {
+        let mut capacity = if self.plan.has_crashes {
             self.pilot(setting).await?
         } else {
-            Capacity::from_speed(Speed::assumed(&self.tuning))
+            Capacity::from_speed(Speed::assumed(&self.plan))
         };
-        capacity.run_nodes = if self.sizing.is_remote {
+        capacity.run_nodes = if self.plan.is_remote {
             1
         } else {
             current.spec.nodes as u64
         };
-        let candidates = Candidates::for_system(current.system.as_ref());
-        let planner = Planner {
-            tuning: &self.tuning,
-            design: &self.design,
-            sizing: &self.sizing,
-            setting,
-            candidates: &candidates,
-            capacity,
-        };
-        let plan = planner.plan().map_err(Failure::usage)?;
-        let mut experiment = setup::experiment(&self.tuning, &plan, &current);
-        self.session
-            .progress()
-            .note(&planner.lines(&plan, &experiment).join("\n"));
-        // The pilots of earlier attempts have used a part of the budget.
-        experiment.trials.push(Trial {
-            seconds: self.tuning.budget_s - self.tuning.left_s(),
-            ..Trial::new(PREPARATION, 0)
-        });
-        experiment.write(directory)?;
-        plan.sizing.write(directory)?;
-        self.tuning.design = Some(plan.design.clone());
-        (self.design, self.sizing) = (plan.design, plan.sizing);
-        // This comes last, because it marks the plan as complete.
-        self.engine.store.write_header(&self.tuning)?;
-        Ok(experiment)
+        let lines = setup::lay_out(experiment, &mut self.plan, capacity, &current)?;
+        self.session.progress().note(&lines.join("\n"));
+        Ok(experiment.write(self.engine.directory)?)
     }
 
     /// Measures the speed of the store and the resources of the machine.
     async fn pilot(&mut self, setting: IntervalSetting) -> Result<Capacity> {
         self.open().await?;
         self.try_one_server().await?;
-        if self.sizing.source.is_some() {
+        if self.plan.source.is_some() {
             // Data that cannot be used must be refused before anything is measured.
             self.provide_base(BASELINE).await?;
         }
         self.note("measuring how fast the store accepts writes");
-        let load_time = if self.sizing.is_quick {
+        let load_time = if self.is_quick {
             QUICK_PILOT_LOAD_TIME
         } else {
-            Duration::from_secs_f64(PILOT_LOAD_SHARE * self.tuning.budget_s)
+            Duration::from_secs_f64(PILOT_LOAD_SHARE * self.budget_s)
         };
         let mut piloted = if is_time(setting.unit) {
-            self.loading(setting, self.design.prefill_bytes)?.0
+            self.loading(setting, self.plan.design.prefill_bytes)?.0
         } else {
             self.timed(BASELINE)?
         };
@@ -249,27 +207,34 @@ impl Trials<'_> {
             .measure_capacity(&piloted, load_time)
             .await?;
         capacity.is_clonable = self.is_clonable(&piloted);
-        self.sizing.is_in_memory = self.restarts().is_in_memory().await?;
+        self.plan.is_in_memory = self.restarts().is_in_memory().await?;
         Ok(capacity)
     }
 
     fn states(&self) -> PathBuf {
-        self.engine.store.path().join("states")
+        self.engine.directory.join("states")
     }
 
     async fn open(&mut self) -> Result<()> {
         if self.restarts.is_none() {
             let (session, current) = (self.session, self.timed(BASELINE)?);
-            self.restarts = Some(
-                Restarts::open(
-                    session.environment(),
-                    &current,
-                    &self.states(),
-                    &self.sizing,
-                    session.progress(),
-                )
-                .await?,
+            let (plan, states) = (&self.plan, self.states());
+            if plan.source.is_some() {
+                make_private(&states)?;
+            }
+            let latency = Duration::from_secs_f64(plan.disk_latency_ms.unwrap_or(0.0) / 1e3);
+            let throttle = plan
+                .is_throttled()
+                .then_some((plan.disk_bytes_per_s, latency));
+            let opened = Restarts::open(
+                session.environment(),
+                &current,
+                &states,
+                plan.is_remote,
+                throttle,
+                session.progress(),
             );
+            self.restarts = Some(opened.await?);
         }
         Ok(())
     }
@@ -298,12 +263,12 @@ impl Trials<'_> {
     }
 
     fn interval_setting(&self, checked: &ValidatedTest) -> Result<IntervalSetting> {
-        setup::interval_setting(&self.tuning, checked)
+        setup::interval_setting(&self.plan, checked)
     }
 
     /// Returns the number of servers in the clusters whose restarts are timed.
     fn timed_nodes(&self) -> usize {
-        if self.sizing.is_isolated {
+        if self.plan.is_isolated {
             1
         } else {
             self.engine.base.nodes
@@ -323,8 +288,9 @@ impl Trials<'_> {
     fn with_nodes(&self, variant: usize, nodes: usize) -> Result<ValidatedTest> {
         let mut spec = self.engine.base.clone();
         spec.nodes = nodes;
-        spec.prefill = Size(self.design.prefill_bytes);
+        spec.prefill = Size(self.plan.design.prefill_bytes);
         for (key, value) in self
+            .plan
             .design
             .variants
             .get(variant)
@@ -349,7 +315,7 @@ impl Trials<'_> {
 
     /// Adds the remaining time to a progress message, unless this is a quick tuning, which ends long before its time budget.
     fn with_time_left(&self, what: &str) -> String {
-        if self.sizing.is_quick {
+        if self.is_quick {
             what.to_owned()
         } else {
             format!("{} left; {what}", self.left())

@@ -17,10 +17,19 @@ use crate::spec::{Size, Span};
 use clap::Args;
 use itertools::Itertools;
 use results::amounts::{pluralize, size};
-use results::experiment::{ComparedFault, Experiment, MIN_SAMPLES};
+use results::experiment::{Experiment, Fault, MIN_SAMPLES};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+/// The faults of a comparison without `--after`.
+const DEFAULT_FAULTS: [Fault; 6] = [
+    Fault::KillLeader,
+    Fault::PauseLeader,
+    Fault::Partition,
+    Fault::KillAll,
+    Fault::Lag,
+    Fault::PowerLoss,
+];
 const DEFAULT_STATE: Size = Size(8 << 20);
 const DEFAULT_WRITE_RATE: u64 = 1_000;
 const DEFAULT_VALUE_SIZE: Size = Size(256);
@@ -34,9 +43,9 @@ const MIN_BUDGET_SHARE: f64 = 0.75;
 #[derive(Debug, Default, PartialEq, Args)]
 #[command(next_help_heading = "All sides")]
 pub(super) struct SideFlags {
-    /// Comma-separated faults: kill-leader, pause-leader, partition, kill-all, lag, power-loss; or none. Default: all. The speed is always measured
+    /// Comma-separated faults: kill-leader, pause-leader, partition, kill-all, lag, power-loss, kill-follower; or none. Default: all but kill-follower. The speed is always measured
     #[arg(long, alias = "nemesis", value_name = "FAULTS", value_delimiter = ',', value_parser = fault)]
-    after: Vec<ComparedFault>,
+    after: Vec<Fault>,
     /// Size of the data; default: 8MiB
     #[arg(long, value_name = "SIZE", value_parser = state)]
     state: Option<Size>,
@@ -71,11 +80,14 @@ impl SideFlags {
         *self != Self::default()
     }
 
-    fn faults(&self) -> Vec<ComparedFault> {
-        let is_wanted = |fault: &ComparedFault| {
-            self.after.is_empty() || self.after.contains(fault) || *fault == ComparedFault::None
+    fn faults(&self) -> Vec<Fault> {
+        let listed: &[Fault] = if self.after.is_empty() {
+            &DEFAULT_FAULTS
+        } else {
+            &self.after
         };
-        ComparedFault::ALL.into_iter().filter(is_wanted).collect()
+        let is_wanted = |fault: &Fault| listed.contains(fault) || *fault == Fault::Control;
+        Fault::all_with_control().filter(is_wanted).collect()
     }
 
     fn common(&self) -> Common<'_> {
@@ -99,17 +111,12 @@ fn state(text: &str) -> std::result::Result<Size, String> {
     size.ok_or_else(|| format!("expected a size from 1MiB to {MAX_STATE}, because every trial loads all of it. `shakedown tune` predicts the recovery of a larger state"))
 }
 
-fn fault(name: &str) -> std::result::Result<ComparedFault, String> {
-    // `--nemesis` has these names without a target.
-    let name = match name.trim() {
-        "kill" => "kill-leader",
-        "pause" => "pause-leader",
-        other => other,
-    };
-    let found = ComparedFault::ALL
-        .into_iter()
-        .find(|fault| fault.name() == name);
-    found.ok_or_else(|| format!("expected one of {}", ComparedFault::ALL.iter().join(", ")))
+fn fault(name: &str) -> std::result::Result<Fault, String> {
+    if name.trim() == "none" {
+        return Ok(Fault::Control);
+    }
+    name.parse()
+        .map_err(|expected| format!("{expected}; or none"))
 }
 
 pub(super) fn begin(args: &Compare) -> Result<u8> {
@@ -198,7 +205,7 @@ pub(super) fn resume(args: &Compare, directory: &Path) -> Result<u8> {
         args.output.quiet,
         async |session| {
             let _lock = campaigns::lock(directory)?;
-            let mut experiment = trials::read(directory)?;
+            let mut experiment = Experiment::read(directory).map_err(Failure::usage)?;
             if let Some(rounds) = args.repeats {
                 experiment
                     .cells
@@ -217,7 +224,7 @@ pub(super) fn resume(args: &Compare, directory: &Path) -> Result<u8> {
                 }
                 descriptions::pin(directory, sides.specs())?;
             }
-            results::experiment::Store::at(directory).write_header(&experiment)?;
+            experiment.write(directory)?;
             store.write_header(&sides)?;
             remove_data_of_unfinished(directory)?;
             execute(args, session, &sides, directory, experiment).await
@@ -268,10 +275,7 @@ fn plan(experiment: &Experiment, rounds: u32, is_only_plan: bool) -> Result<Vec<
             .cells
             .iter()
             .filter(|cell| cell.variant == position);
-        let faults = cells
-            .filter_map(|cell| cell.compared_fault())
-            .map(ComparedFault::title)
-            .join(", ");
+        let faults = cells.map(|cell| cell.fault.title()).join(", ");
         lines.push(side.error.map_or(format!("{name}: {faults}"), |error| {
             format!("{name} cannot run, and its column will be empty: {error}")
         }));
@@ -347,6 +351,6 @@ async fn execute(
         .note(&format!("if this is interrupted: {}", experiment.resume));
     let ran = sides.run(session, directory, &mut experiment).await;
     session.progress().finish();
-    let reports = trials::reports(directory, why_stopped(session, &ran));
+    let reports = trials::reports(directory, experiment, why_stopped(session, &ran));
     finish(ran, reports, (args.output, &args.pages))
 }

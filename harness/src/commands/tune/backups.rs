@@ -56,7 +56,6 @@ pub(super) fn run(args: &TuneArgs, mut base: TestSpec) -> Result<u8> {
         ("--memory", args.memory.is_some()),
         ("--p99", args.p99.is_some()),
         ("--disk", args.disk.is_some()),
-        ("--writes", args.writes.is_some()),
         ("--curves", args.curves.is_some()),
         ("--after", args.after.len() > 1),
         (

@@ -1,18 +1,16 @@
 //! The flags of `shakedown tune` that describe the user's system.
 
 use super::{DEFAULT_TIME, TuneArgs, fixes_prefill};
-use crate::campaigns::tune::{setup, why_no_disks};
+use crate::campaigns::experiment::why_no_disks;
+use crate::campaigns::tune::setup;
 use crate::exit::{At as _, Failure, Result};
 use crate::run::prepare::ValidatedTest;
 use crate::run::session;
 use crate::spec::{Adaptable, Background, Size, Span, TestSpec};
 use clap::Args;
-use itertools::Itertools;
-use results::sweep::Scenario;
-use results::tune::Sizing;
+use results::experiment::{Experiment, Fault, TunePlan};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use systems::IntervalSetting;
 
 /// Default state size, and the same for less than the default time. It is reduced if the store is too slow for it.
 const DEFAULT_STATE_BYTES: (u64, u64) = (64 << 20, 16 << 20);
@@ -100,53 +98,32 @@ impl SizingArgs {
         Ok(())
     }
 
-    /// Returns the flags that change a recovery trial and have no field in a spec, each with its value if it was given.
-    pub fn trial_flags(&self) -> [(&'static str, Option<String>); 4] {
-        [
-            (
-                "--from",
-                self.source.as_ref().map(|path| path.display().to_string()),
-            ),
-            ("--downtime", self.away.map(|time| time.to_string())),
-            (
-                "--disk-bandwidth",
-                self.disk_bandwidth.map(|size| format!("{size}/s")),
-            ),
-            (
-                "--disk-latency",
-                self.disk_latency.map(|time| time.to_string()),
-            ),
-        ]
-    }
-
-    /// Returns the first of [`Self::trial_flags`] that was given.
+    /// Returns the first flag that was given of those that change a crash trial.
     pub fn restart_flag(&self) -> Option<&'static str> {
-        let mut flags = self.trial_flags().into_iter();
-        flags.find_map(|(flag, value)| value.map(|_| flag))
+        let flags = [
+            ("--from", self.source.is_some()),
+            ("--downtime", self.away.is_some()),
+            ("--disk-bandwidth", self.disk_bandwidth.is_some()),
+            ("--disk-latency", self.disk_latency.is_some()),
+        ];
+        flags
+            .into_iter()
+            .find_map(|(flag, is_given)| is_given.then_some(flag))
     }
 }
 
-/// Returns the sizing of a new tuning.
-pub fn new(args: &TuneArgs, checked: &ValidatedTest, setting: IntervalSetting) -> Result<Sizing> {
+/// Adds what these flags say to a new tuning.
+pub fn complete(
+    args: &TuneArgs,
+    checked: &ValidatedTest,
+    experiment: &mut Experiment,
+    plan: &mut TunePlan,
+) -> Result<()> {
     let (flags, spec) = (&args.sizing, &checked.spec);
-    let faults = Vec::from_iter(args.after.iter().copied().unique());
-    let is_lag = faults.contains(&Scenario::Lag);
+    let is_lag = args.after.contains(&Fault::Lag);
     if flags.away.is_some() && !is_lag {
         return Err(Failure::usage("--downtime needs --after lag"));
     }
-    let axis = args.vary.as_deref().unwrap_or(setting.key);
-    if args.curves.as_ref().is_some_and(|(key, _)| key == axis) {
-        return Err(Failure::usage(format!(
-            "--curves: {axis} is already varied; pass its values with --values"
-        )));
-    }
-    let mut sizing = setup::sizing(
-        &faults,
-        args.rpo.is_some(),
-        checked,
-        args.binary.clone(),
-        setting.key,
-    )?;
     if let Some(why) = crate::run::prefill::why_no_texts(spec, checked.system.as_ref()) {
         let load_flags = [
             ("--state", flags.state.is_some()),
@@ -160,15 +137,15 @@ pub fn new(args: &TuneArgs, checked: &ValidatedTest, setting: IntervalSetting) -
         if let Some((flag, _)) = load_flags.iter().find(|(_, is_given)| *is_given) {
             return Err(Failure::usage(format!("{flag}: {why}")));
         }
-        sizing.left_out.push(format!(
+        experiment.remarks.push(format!(
             "The store got no state and no background writes, because {why}."
         ));
     }
     if let Some(flag) = flags.restart_flag() {
-        let has_restart = sizing
+        let has_restart = plan
             .faults
             .iter()
-            .any(|fault| fault.hits_all() || *fault == Scenario::Lag);
+            .any(|fault| fault.hits_all() || *fault == Fault::Lag);
         let unmet = [
             (!has_restart).then_some("--after kill-all, power-loss or lag"),
             setup::crash_requirement(checked),
@@ -178,16 +155,16 @@ pub fn new(args: &TuneArgs, checked: &ValidatedTest, setting: IntervalSetting) -
         }
         if is_lag {
             // A run can neither start from the user's data, nor limit a disk.
-            sizing.away_s = flags
+            plan.downtime_s = flags
                 .away
                 .map_or(DEFAULT_ABSENCE, |time| time.0)
                 .as_secs_f64();
-            sizing.is_isolated = false;
+            plan.is_isolated = false;
         }
     }
     let cache = args.store.runs.join(CACHE);
-    if sizing.has_crashes && !fixes_prefill(args) {
-        sizing.state_bytes = if args.quick {
+    if plan.has_crashes && !fixes_prefill(args) {
+        experiment.state_bytes = if args.quick {
             QUICK_STATE_BYTES
         } else if args.budget() < DEFAULT_TIME {
             DEFAULT_STATE_BYTES.1
@@ -195,27 +172,25 @@ pub fn new(args: &TuneArgs, checked: &ValidatedTest, setting: IntervalSetting) -
             DEFAULT_STATE_BYTES.0
         };
     }
-    sizing.is_quick = args.quick;
-    sizing.curves.clone_from(&args.curves);
     // One server does not replicate, so its costs say too little about a limit. The user's data may start only one.
-    let limits_costs = args.memory.is_some() || args.p99.is_some() || args.disk.is_some();
+    let limits_costs = experiment.targets.limits_costs();
     let needs_cluster = flags.shared_machine || limits_costs && flags.source.is_none();
-    sizing.is_isolated &= !needs_cluster || spec.nodes == 1;
+    plan.is_isolated &= !needs_cluster || spec.nodes == 1;
     if let Some(source) = &flags.source {
-        sizing.source = Some(check_source(source, &sizing, args, checked)?);
+        plan.source = Some(check_source(source, plan, args, checked)?);
     }
-    sizing.disk_bytes_per_s = flags.disk_bandwidth.map(|size| size.0);
-    sizing.disk_latency_ms = flags.disk_latency.map(|time| time.0.as_secs_f64() * 1e3);
-    sizing.cache = std::path::absolute(&cache).usage_at(&cache)?;
-    sizing.max_cache_bytes = flags.cache_size.map_or(DEFAULT_CACHE_BYTES, |size| size.0);
-    check_environment(&sizing, &session::choose_environment(checked)?.name)?;
-    Ok(sizing)
+    plan.disk_bytes_per_s = flags.disk_bandwidth.map(|size| size.0);
+    plan.disk_latency_ms = flags.disk_latency.map(|time| time.0.as_secs_f64() * 1e3);
+    plan.cache = std::path::absolute(&cache).usage_at(&cache)?;
+    plan.max_cache_bytes = flags.cache_size.map_or(DEFAULT_CACHE_BYTES, |size| size.0);
+    check_environment(plan, &session::choose_environment(checked)?.name)?;
+    Ok(())
 }
 
 /// Rejects data that cannot be used, and returns their absolute path.
 fn check_source(
     source: &Path,
-    sizing: &Sizing,
+    plan: &TunePlan,
     args: &TuneArgs,
     checked: &ValidatedTest,
 ) -> Result<PathBuf> {
@@ -250,11 +225,11 @@ fn check_source(
                 );
             }
         }
-    } else if sizing.is_remote {
+    } else if plan.is_remote {
         return refuse(
             "on other machines, a server could reach the peers that a data directory names; pass a backup file instead",
         );
-    } else if !sizing.is_isolated {
+    } else if !plan.is_isolated {
         return refuse("a data directory starts only one server; pass a backup file instead");
     } else if existing.is_some_and(|path| path.starts_with(&resolved)) {
         return refuse("the tuning would be written into it; pass --runs with another directory");
@@ -263,14 +238,14 @@ fn check_source(
 }
 
 /// Rejects what the environment cannot do safely: limit the disks, or start a server on the user's data directory.
-fn check_environment(sizing: &Sizing, environment: &str) -> Result<()> {
-    let source = sizing.source.as_deref();
+fn check_environment(plan: &TunePlan, environment: &str) -> Result<()> {
+    let source = plan.source.as_deref();
     if source.is_some_and(Path::is_dir) && environment != "netns" {
         return Err(Failure::usage(
             "--from with a data directory needs --env netns, where the server cannot reach the peers that its data name",
         ));
     }
-    if !sizing.is_throttled() {
+    if !plan.is_throttled() {
         return Ok(());
     }
     let why_unavailable = why_no_disks(environment);

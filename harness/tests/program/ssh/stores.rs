@@ -236,10 +236,18 @@ fn tuning() {
         .unwrap();
     let text = output_text(&output);
     let results: serde_json::Value = serde_json::from_slice(&output.stdout).expect(&text);
-    assert_eq!(results["sizing"]["is_remote"], true);
-    let longest = &results["answer"]["controlled"]["tested"][1];
-    assert!(longest["log"].as_u64().expect(&text) > 800, "{text}");
-    assert!(!longest["recoveries"].as_array().unwrap().is_empty());
+    assert_eq!(results["experiment"]["tuning"]["is_remote"], true);
+    let longest = &crate::tunes::fault_result(&results["summary"]["rows"][1], "kill-all");
+    assert!(
+        longest["details"]["log"].as_f64().expect(&text) > 800.0,
+        "{text}"
+    );
+    assert!(
+        !longest["recovery"]["samples"]
+            .as_array()
+            .unwrap()
+            .is_empty()
+    );
     for machine in lab::machines(3) {
         assert_eq!(machine.left(), "");
     }

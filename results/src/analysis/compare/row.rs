@@ -5,7 +5,7 @@ use crate::analysis::metrics::{self, Better, Metric, Unit};
 use crate::analysis::statistics::censored::{self, Reading};
 use crate::analysis::statistics::family::{self, Design, Measure};
 use crate::analysis::statistics::{Interval, bootstrap, mean, median, student};
-use crate::records::definitions::Definitions;
+use crate::migrate::Definitions;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -171,14 +171,11 @@ pub(super) fn rows(
     let versions = base
         .iter()
         .chain(new)
-        .map(|entry| entry.results.latency.definitions());
+        .map(|entry| Definitions::from_results(&entry.results));
     let oldest = versions.min().unwrap_or(Definitions::CURRENT);
-    let was_corrected = |metric: &Metric| {
-        metric.definition_in(oldest) != metric.definition_in(Definitions::CURRENT)
-    };
     let refusal = |samples: &MetricSamples| match refused {
         Some(reason) => Some(reason.to_owned()),
-        None if was_corrected(samples.metric) => {
+        None if oldest.was_corrected(samples.metric) => {
             Some("its definition was corrected after some of these runs".to_owned())
         }
         None => samples.refusal(alpha),

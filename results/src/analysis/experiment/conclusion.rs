@@ -8,8 +8,7 @@ use super::estimate::relative_half_width;
 use super::standings::Standings;
 use crate::amounts::{count, pluralize};
 use crate::records::conclusion::{Conclusion, Outcome, Subject};
-use crate::records::experiment::{Cell, Check, Experiment, Method, Metric, Trial};
-use crate::records::sweep::Scenario;
+use crate::records::experiment::{Cell, Check, Experiment, Fault, Method, Metric, Trial};
 use checker::Validity;
 use itertools::Itertools;
 
@@ -56,11 +55,7 @@ impl Experiment {
             .iter()
             .filter(|cell| self.why_unjudged(cell).is_none())
         {
-            for row in standings
-                .rows
-                .iter()
-                .filter(|row| Some(row.fault) == cell.compared_fault())
-            {
+            for row in standings.rows.iter().filter(|row| row.fault == cell.fault) {
                 let standing = &row.sides[cell.variant];
                 let values = standing
                     .samples
@@ -161,13 +156,13 @@ impl Experiment {
 
     fn cell_name(&self, cell: &Cell) -> String {
         let variant = &self.variants[cell.variant].name;
-        match (cell.compared_fault(), cell.fault) {
-            (Some(fault), _) if self.is_comparison() => format!("{} of {variant}", fault.title()),
-            (_, Scenario::Control) => format!("costs with {variant}"),
-            (_, fault) if cell.method == Method::Check => {
+        match cell.fault {
+            fault if self.is_comparison() => format!("{} of {variant}", fault.title()),
+            Fault::Control => format!("costs with {variant}"),
+            fault if cell.method == Method::Check => {
                 format!("check of {fault} with {variant}")
             }
-            (_, fault) => format!("{fault} with {variant}"),
+            fault => format!("{fault} with {variant}"),
         }
     }
 

@@ -1,7 +1,8 @@
 //! Extracts the samples of a comparison's fault from the run that had it.
 
+use super::observation::Observation;
 use crate::analysis::measure::{FaultSummary, Results, completions};
-use crate::records::experiment::{ComparedFault, Metric, Timeline, Trial};
+use crate::records::experiment::{Fault, Metric, Timeline, Trial};
 use crate::records::measurement::Measurement;
 use crate::records::recorded::{LedgerMetrics, Recorded};
 use checker::Phase;
@@ -18,7 +19,7 @@ impl Trial {
     /// not have its effect.
     pub fn add_fault(
         &mut self,
-        fault: ComparedFault,
+        fault: Fault,
         number: u32,
         (recorded, results): (&Recorded, &Results),
         ledgers: &[LedgerMetrics],
@@ -27,14 +28,9 @@ impl Trial {
             self.error = Some("the run ended before this fault".into());
             return;
         };
-        let repeat = crate::analysis::sweep::repeat(fault.scenario(), recorded, results);
-        let recovery = repeat
-            .recoveries
-            .iter()
-            .find(|recovery| recovery.fault == number);
-        let time = recovery
-            .and_then(|recovery| fault.scenario().measure().value_in(recovery))
-            .map(|time| time.seconds());
+        let recoveries = Observation::new(fault, recorded, results).recoveries;
+        let recovery = recoveries.iter().find(|recovery| recovery.fault == number);
+        let time = recovery.and_then(|recovery| recovery.time_s(fault));
         let problem = match fault {
             _ if !summary.effective => Some(
                 summary
@@ -42,11 +38,11 @@ impl Trial {
                     .as_deref()
                     .unwrap_or("the fault did not take effect"),
             ),
-            ComparedFault::PowerLoss => None,
-            ComparedFault::Lag if summary.snapshots_installed == 0 => {
+            Fault::PowerLoss => None,
+            Fault::Lag if summary.snapshots_installed == 0 => {
                 Some("the follower was not seen to need a snapshot")
             }
-            ComparedFault::Lag if time.is_none() => Some(
+            _ if time.is_none() && !fault.takes_service() => Some(
                 "the store shows neither an index nor a local copy by which a catch-up can be seen",
             ),
             _ if time.is_none() => Some("the cluster was not serving before the fault"),
@@ -56,21 +52,21 @@ impl Trial {
             self.error = Some(problem.to_owned());
             return;
         }
-        if let (Some(time), false) = (time, fault == ComparedFault::PowerLoss) {
-            self.add(Metric::recovery_from(fault.scenario()), time);
+        if let (Some(time), false) = (time, fault == Fault::PowerLoss) {
+            self.add(Metric::recovery_from(fault), time);
         }
-        if ComparedFault::FAILOVERS.contains(&fault) {
+        if Fault::FAILOVERS.contains(&fault) {
             self.timeline = time.and_then(|time| timeline(recorded, summary, time.value()?));
         }
-        if fault != ComparedFault::Lag && !ledgers.is_empty() {
+        if fault.takes_service() && !ledgers.is_empty() {
             self.add_losses(fault, results, ledgers);
         }
     }
 
-    fn add_losses(&mut self, fault: ComparedFault, results: &Results, ledgers: &[LedgerMetrics]) {
+    fn add_losses(&mut self, fault: Fault, results: &Results, ledgers: &[LedgerMetrics]) {
         let sum = |count: fn(&LedgerMetrics) -> u64| ledgers.iter().map(count).sum::<u64>() as f64;
         let (lost, at_stake) = (sum(|ledger| ledger.lost), sum(|ledger| ledger.acknowledged));
-        let is_limited_by_load = fault == ComparedFault::PowerLoss && lost >= NEARLY_ALL * at_stake;
+        let is_limited_by_load = fault == Fault::PowerLoss && lost >= NEARLY_ALL * at_stake;
         let reading = if !results.rpo.measured || at_stake == 0.0 {
             Measurement::default()
         } else if is_limited_by_load || results.rpo.unread_lists > 0 {

@@ -2,21 +2,27 @@
 //!
 //! [`estimate`] reduces the samples of one metric, [`prediction`] extends them to a longer log or a larger state, and
 //! [`correctness`] combines verdicts. A [`Summary`] has all that for each variant, and [`advice`] chooses among the variants.
-//! [`sources`] builds an experiment from the records of a sweep or a tuning, and [`definitions`] keeps those of earlier releases apart.
+//! [`layout`] builds the variants and the cells. An [`observation`] is what a run shows about one cell, and [`run_trial`] makes a
+//! trial of it.
 //!
 //! A comparison has [`standings`] in place of a summary, and a [`ranking`] in place of advice. [`failover`] extracts its samples from runs.
 //! For all of them, [`conclusion`] lists what was judged and what was not.
 
 mod advice;
+mod backups;
 mod conclusion;
 mod correctness;
-mod definitions;
+mod effects;
 mod estimate;
 mod failover;
+mod layout;
+mod loss;
+mod observation;
 mod prediction;
 mod ranking;
-mod sources;
+mod run_trial;
 mod standings;
+mod stored;
 mod summary;
 #[cfg(test)]
 pub(crate) mod synthetic;
@@ -24,9 +30,12 @@ pub(crate) mod synthetic;
 mod tests;
 
 pub use advice::{Advice, Outcome};
+pub(crate) use backups::BackupCell;
 pub use correctness::Correctness;
 pub use estimate::{Estimate, MIN_SAMPLES, relative_half_width};
+pub use layout::CellSetup;
+pub(crate) use layout::{BACKUP_INTERVAL, rank};
+pub use observation::{Cost, Observation, ObservedRecovery};
 pub use prediction::Fit;
-pub(crate) use sources::rank;
 pub use standings::{CheckCounts, Standing, Standings, StandingsRow};
 pub use summary::{COSTS, FaultResult, Row, Summary, TargetResult};

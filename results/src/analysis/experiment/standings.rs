@@ -3,31 +3,32 @@
 use super::estimate::Estimate;
 use super::ranking;
 use crate::analysis::statistics::median;
-use crate::records::experiment::{Check, ComparedFault, Experiment, Metric, Trial};
+use crate::records::experiment::{Check, Experiment, Fault, Metric, Trial};
 use crate::records::measurement::Measurement;
 use checker::Validity;
 use itertools::Itertools;
 use serde::Serialize;
 
 /// The rows of a report with all faults.
-const ROWS: [(ComparedFault, Metric); 15] = {
-    use ComparedFault::*;
+const ROWS: [(Fault, Metric); 16] = {
+    use Fault::*;
     [
         (KillLeader, Metric::Rto),
         (PauseLeader, Metric::Rto),
         (Partition, Metric::Rto),
         (KillAll, Metric::Rto),
+        (KillFollower, Metric::CatchUp),
         (Lag, Metric::CatchUp),
         (KillLeader, Metric::LostWrites),
         (PauseLeader, Metric::LostWrites),
         (Partition, Metric::LostWrites),
         (PowerLoss, Metric::LostWrites),
-        (None, Metric::Throughput),
-        (None, Metric::P50),
-        (None, Metric::P99),
-        (None, Metric::Cpu),
-        (None, Metric::Memory),
-        (None, Metric::Disk),
+        (Control, Metric::Throughput),
+        (Control, Metric::P50),
+        (Control, Metric::P99),
+        (Control, Metric::Cpu),
+        (Control, Metric::Memory),
+        (Control, Metric::Disk),
     ]
 };
 
@@ -51,7 +52,7 @@ pub struct CheckCounts {
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct StandingsRow {
-    pub fault: ComparedFault,
+    pub fault: Fault,
     pub metric: Metric,
     pub sides: Vec<Standing>,
     /// The side that was shown to be better than all others to which the row applies.
@@ -75,19 +76,16 @@ pub struct Standing {
 impl Standings {
     pub fn new(experiment: &Experiment) -> Self {
         let sides = 0..experiment.variants.len();
-        let was_requested = |fault: ComparedFault| {
+        let was_requested = |fault: Fault| {
             let mut facts = experiment
                 .variants
                 .iter()
                 .filter_map(|variant| variant.side.as_ref());
             facts.any(|side| side.unavailable.contains_key(&fault))
-                || experiment
-                    .cells
-                    .iter()
-                    .any(|cell| cell.compared_fault() == Some(fault))
+                || experiment.cells.iter().any(|cell| cell.fault == fault)
         };
         let rows = Vec::from_iter(ROWS.into_iter().filter(|(fault, _)| was_requested(*fault)));
-        let row = |&(fault, metric): &(ComparedFault, Metric)| {
+        let row = |&(fault, metric): &(Fault, Metric)| {
             let sides = Vec::from_iter(
                 sides
                     .clone()
@@ -121,7 +119,7 @@ impl Standings {
         }
     }
 
-    pub fn row(&self, fault: ComparedFault, metric: Metric) -> Option<&StandingsRow> {
+    pub fn row(&self, fault: Fault, metric: Metric) -> Option<&StandingsRow> {
         self.rows
             .iter()
             .find(|row| (row.fault, row.metric) == (fault, metric))
@@ -130,15 +128,11 @@ impl Standings {
 
 impl Experiment {
     /// Returns the trials of one side of a comparison with one fault.
-    pub fn trials_with(
-        &self,
-        side: usize,
-        fault: ComparedFault,
-    ) -> impl Iterator<Item = &Trial> + Clone {
+    pub fn trials_with(&self, side: usize, fault: Fault) -> impl Iterator<Item = &Trial> + Clone {
         let cells = self
             .cells
             .iter()
-            .filter(move |cell| cell.variant == side && cell.compared_fault() == Some(fault));
+            .filter(move |cell| cell.variant == side && cell.fault == fault);
         cells.flat_map(|cell| self.trials_of(cell.number))
     }
 }
@@ -178,7 +172,7 @@ impl CheckCounts {
 }
 
 impl Standing {
-    pub fn new(experiment: &Experiment, side: usize, fault: ComparedFault, metric: Metric) -> Self {
+    pub fn new(experiment: &Experiment, side: usize, fault: Fault, metric: Metric) -> Self {
         let mut standing = Self::default();
         let trials = experiment.trials_with(side, fault);
         for trial in trials.clone() {

@@ -3,13 +3,14 @@
 use super::advice::Advice;
 use super::correctness::Correctness;
 use super::estimate::Estimate;
+use super::layout::rank;
 use super::prediction::Fit;
-use super::sources::rank;
 use crate::analysis::statistics::median;
 use crate::records::conclusion::Conclusion;
-use crate::records::experiment::{Cell, Check, Experiment, Method, Metric, Sample, Trial};
+use crate::records::experiment::{
+    Cell, Check, Durability, Experiment, Fault, Method, Metric, Sample, Trial,
+};
 use crate::records::measurement::{Measurement, TargetStatus};
-use crate::records::sweep::{Durability, Scenario};
 use checker::Validity;
 use itertools::Itertools;
 use serde::Serialize;
@@ -60,7 +61,7 @@ pub struct Row {
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct FaultResult {
-    pub fault: Scenario,
+    pub fault: Fault,
     /// The time that the RTO applies to, in seconds.
     pub recovery: Estimate,
     /// The lines by which it was predicted, or that have failed their test.
@@ -75,7 +76,7 @@ pub struct FaultResult {
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct TargetResult {
     pub metric: Metric,
-    pub fault: Option<Scenario>,
+    pub fault: Option<Fault>,
     pub reading: Measurement,
     pub status: TargetStatus,
 }
@@ -128,7 +129,7 @@ fn natural_order(a: &str, b: &str) -> std::cmp::Ordering {
 }
 
 impl Row {
-    pub fn fault(&self, fault: Scenario) -> Option<&FaultResult> {
+    pub fn fault(&self, fault: Fault) -> Option<&FaultResult> {
         self.faults.iter().find(|result| result.fault == fault)
     }
 
@@ -265,7 +266,7 @@ impl Experiment {
             for (fault, estimate) in estimates {
                 let (mut reading, mut status) = (estimate.reading, estimate.against(limit));
                 // Of the recoveries, only a restart depends on how the disk is read.
-                if self.understated.contains(&metric) && fault.is_none_or(Scenario::hits_all) {
+                if self.understated.contains(&metric) && fault.is_none_or(Fault::hits_all) {
                     reading = reading.as_lower_bound();
                     status = status.max(TargetStatus::Undecided);
                 }
@@ -292,8 +293,7 @@ impl Experiment {
         }
         // What a log loses does not depend on the interval, so the power losses of other variants apply.
         let others = self.cells.iter().filter(|cell| {
-            cell.fault == Scenario::PowerLoss
-                && self.variants[cell.variant].durability == durability
+            cell.fault == Fault::PowerLoss && self.variants[cell.variant].durability == durability
         });
         match Estimate::worst(self.readings(others, Metric::Rpo))
             .reading
@@ -304,7 +304,7 @@ impl Experiment {
         }
     }
 
-    fn fault_result(&self, variant: usize, fault: Scenario) -> FaultResult {
+    fn fault_result(&self, variant: usize, fault: Fault) -> FaultResult {
         let cells = self.cells_of(variant).filter(|cell| cell.fault == fault);
         let trials = Vec::from_iter(cells.clone().flat_map(|cell| self.trials_of(cell.number)));
         let metric = Metric::recovery_from(fault);
@@ -336,7 +336,7 @@ impl Experiment {
     }
 
     /// Returns the cell whose crashes time a fault, and their times as they were measured.
-    fn crashes(&self, variant: usize, fault: Scenario) -> Option<(&Cell, Estimate)> {
+    fn crashes(&self, variant: usize, fault: Fault) -> Option<(&Cell, Estimate)> {
         let cell = self
             .cells_of(variant)
             .find(|cell| cell.fault == fault && cell.method == Method::Crash)?;
@@ -403,7 +403,7 @@ impl Experiment {
         Some(estimate)
     }
 
-    fn state_fit(&self, variant: usize, fault: Scenario) -> Option<Fit> {
+    fn state_fit(&self, variant: usize, fault: Fault) -> Option<Fit> {
         let sizes = (0..self.variants.len()).filter(|other| {
             *other == variant || self.variants[*other].smaller_than == Some(variant)
         });

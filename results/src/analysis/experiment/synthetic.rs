@@ -1,11 +1,11 @@
 //! Experiments with planted samples, for tests.
 
+use super::{Observation, ObservedRecovery};
 use crate::records::experiment::{
-    Cell, Check, ComparedFault, Experiment, LoadStep, Method, Metric, Side, Targets, Timeline,
+    Cell, Check, Experiment, Fault, Interval, LoadStep, Method, Metric, Side, Targets, Timeline,
     Trial, Variant,
 };
 use crate::records::measurement::Measurement::{self, Measured};
-use crate::records::sweep::{Interval, Scenario};
 use checker::Validity;
 use itertools::Itertools;
 
@@ -23,7 +23,7 @@ pub fn tuning(rto_s: Option<f64>) -> Experiment {
     let mut experiment = Experiment {
         system: "planted".into(),
         axis: "every".into(),
-        judged: vec![Scenario::KillAll],
+        judged: vec![Fault::KillAll],
         targets: Targets {
             rto_s,
             ..Targets::default()
@@ -36,7 +36,7 @@ pub fn tuning(rto_s: Option<f64>) -> Experiment {
         let log = interval as f64;
         experiment.plant(
             variant,
-            Scenario::Control,
+            Fault::Control,
             &[
                 (Metric::BytesPerWrite, 1e3 + 3e7 / log),
                 (Metric::P99, 0.01),
@@ -46,7 +46,7 @@ pub fn tuning(rto_s: Option<f64>) -> Experiment {
         );
         experiment.plant(
             variant,
-            Scenario::KillAll,
+            Fault::KillAll,
             &[
                 (Metric::Rto, restart_s(log)),
                 (Metric::Log, log),
@@ -55,7 +55,7 @@ pub fn tuning(rto_s: Option<f64>) -> Experiment {
         );
         experiment.plant(
             variant,
-            Scenario::PowerLoss,
+            Fault::PowerLoss,
             &[
                 (Metric::Rto, restart_s(log)),
                 (Metric::Rpo, 0.0),
@@ -74,7 +74,7 @@ pub fn checked_tuning(rto_s: Option<f64>) -> Experiment {
         experiment.cells.push(Cell {
             wanted: 1,
             priority: 1 + variant as u32,
-            ..Cell::new(number, variant, Scenario::KillAll, Method::Check)
+            ..Cell::new(number, variant, Fault::KillAll, Method::Check)
         });
         experiment.trials.push(Trial {
             check: check(Validity::Valid, &format!("runs/{number}")),
@@ -85,11 +85,7 @@ pub fn checked_tuning(rto_s: Option<f64>) -> Experiment {
 }
 
 /// The cells of each side of a [`comparison`].
-pub const FAULTS: [ComparedFault; 3] = [
-    ComparedFault::PauseLeader,
-    ComparedFault::Lag,
-    ComparedFault::None,
-];
+pub const FAULTS: [Fault; 3] = [Fault::PauseLeader, Fault::Lag, Fault::Control];
 
 /// Returns three rounds of sides whose times grow, and whose rates shrink, by a factor of three from one to the next.
 pub fn comparison(names: &[&str]) -> Experiment {
@@ -109,12 +105,12 @@ pub fn comparison(names: &[&str]) -> Experiment {
     for (number, (side, fault)) in (1..).zip((0..names.len()).cartesian_product(FAULTS)) {
         experiment.cells.push(Cell {
             wanted: 3,
-            ..fault.cell(number, side)
+            ..Cell::new(number, side, fault, fault.comparison_method())
         });
         for round in 1..=3 {
             let scale = 3f64.powi(side as i32) * (0.9 + 0.05 * f64::from(round));
             let mut trial = Trial::new(number, round);
-            if fault == ComparedFault::None {
+            if fault == Fault::Control {
                 trial.add(Metric::Throughput, Measured(9_000.0 / scale));
                 for metric in [
                     Metric::P50,
@@ -133,7 +129,7 @@ pub fn comparison(names: &[&str]) -> Experiment {
                     is_saturated: false,
                 }];
             } else {
-                trial.add(Metric::recovery_from(fault.scenario()), Measured(scale));
+                trial.add(Metric::recovery_from(fault), Measured(scale));
                 trial.add(Metric::LostWrites, Measured(0.0));
                 trial.timeline = Some(Timeline {
                     start_s: -1.0,
@@ -164,6 +160,23 @@ pub fn check(verdict: Validity, run: &str) -> Option<Check> {
     })
 }
 
+/// Returns a valid run. It has one recovery if `service_s` is given.
+pub fn valid_run(service_s: Option<Measurement>) -> Observation {
+    let recovery = |seconds| ObservedRecovery {
+        service_s: Some(seconds),
+        ..ObservedRecovery::default()
+    };
+    Observation {
+        check: Check {
+            verdict: Validity::Valid,
+            ..Check::default()
+        },
+        recoveries: Vec::from_iter(service_s.map(recovery)),
+        acknowledged: 100,
+        ..Observation::default()
+    }
+}
+
 impl Experiment {
     pub(crate) fn add_variant(&mut self, interval: u64) -> usize {
         let settings = [("every".to_owned(), interval.to_string())].into();
@@ -177,12 +190,7 @@ impl Experiment {
     }
 
     /// Adds a cell with three trials, and returns its number.
-    pub(crate) fn plant(
-        &mut self,
-        variant: usize,
-        fault: Scenario,
-        values: &[(Metric, f64)],
-    ) -> u32 {
+    pub(crate) fn plant(&mut self, variant: usize, fault: Fault, values: &[(Metric, f64)]) -> u32 {
         let number = self.cells.len() as u32 + 1;
         self.cells.push(Cell {
             wanted: 3,

@@ -1,10 +1,9 @@
-use super::synthetic::{INTERVALS, check, restart_s, tuning};
+use super::synthetic::{INTERVALS, check, restart_s, tuning, valid_run};
 use super::*;
 use crate::analysis::statistics::random::Random;
-use crate::records::experiment::{Experiment, Metric, Trial};
+use crate::records::experiment::{Experiment, Fault, Interval, Metric, Trial};
 use crate::records::measurement::Measurement::{self, AtLeast, Measured, Predicted};
 use crate::records::measurement::TargetStatus::{Met, Missed, Undecided};
-use crate::records::sweep::{self, Interval, Recovered, Repeat, Scenario, Sweep, WaitTime};
 use checker::Validity;
 
 /// Returns the outcome, and the name of the chosen variant.
@@ -218,7 +217,7 @@ fn a_short_log_is_extended_only_by_a_line_that_passes_its_test() {
         experiment.change(4, Metric::Rto, |_| Measured(measured_s));
         let summary = Summary::new(&experiment);
         let (row, truth) = (&summary.rows[4], restart_s(1e5));
-        match row.fault(Scenario::KillAll).unwrap().recovery.median {
+        match row.fault(Fault::KillAll).unwrap().recovery.median {
             Predicted(seconds) => assert!(
                 is_predicted && (seconds - truth).abs() < 0.01 && row.status == Met,
                 "{seconds}"
@@ -234,7 +233,7 @@ fn a_short_log_is_extended_only_by_a_line_that_passes_its_test() {
 #[test]
 fn a_larger_state_is_predicted_from_smaller_ones() {
     let mut experiment = Experiment {
-        judged: vec![Scenario::KillAll],
+        judged: vec![Fault::KillAll],
         ..Experiment::default()
     };
     for (bytes, smaller_than) in [(400, None), (200, Some(0)), (100, Some(0))] {
@@ -243,7 +242,7 @@ fn a_larger_state_is_predicted_from_smaller_ones() {
         experiment.variants[variant].smaller_than = smaller_than;
         experiment.plant(
             variant,
-            Scenario::KillAll,
+            Fault::KillAll,
             &[
                 (Metric::Rto, 1.0 + bytes as f64 / 100.0),
                 (Metric::Memory, 1.0),
@@ -279,7 +278,7 @@ fn a_shared_violation_stands_against_all_its_cells_until_one_repeats_it_alone() 
         });
         let summary = Summary::new(&experiment);
         assert_eq!(summary.rows[0].status, Missed);
-        [Scenario::KillAll, Scenario::PowerLoss].map(|fault| {
+        [Fault::KillAll, Fault::PowerLoss].map(|fault| {
             Some(
                 summary.rows[0]
                     .fault(fault)?
@@ -360,41 +359,20 @@ fn removed_readings_meet_no_target_and_the_order_of_the_variants_changes_no_advi
 fn the_same_samples_give_the_same_answer_in_a_tuning_and_in_a_sweep() {
     for rto_s in [0.4, 0.65, 0.71, 0.9, 1.5, 5.0] {
         let mut tuning = tuning(Some(rto_s));
-        tuning.cells.retain(|cell| cell.fault == Scenario::KillAll);
-        let mut sweep = Sweep {
-            varied: vec!["every".into()],
-            ..Sweep::default()
-        };
-        for cell in &tuning.cells {
-            let (variant, number) = (&tuning.variants[cell.variant], cell.number);
-            sweep.cells.push(sweep::Cell {
-                number,
-                scenario: cell.fault,
-                settings: variant.settings.clone(),
-                interval: variant.interval,
-                durability: None,
-                wanted: 3,
-            });
-            sweep.repeats.extend(tuning.trials_of(number).map(|trial| {
-                let service = trial
-                    .value(Metric::Rto)
-                    .map(|seconds| WaitTime::Ms(1e3 * seconds));
-                Repeat {
-                    cell: number,
-                    number: trial.round,
-                    valid: Validity::Valid,
-                    recoveries: vec![Recovered {
-                        service,
-                        ..Recovered::default()
-                    }],
-                    ..Repeat::default()
-                }
-            }));
-        }
+        tuning.cells.retain(|cell| cell.fault == Fault::KillAll);
+        let grid = Vec::from_iter(tuning.cells.iter().map(|cell| tuning.setup(cell)));
         let mut swept = Experiment {
             targets: tuning.targets,
-            ..Experiment::from_sweep(&sweep)
+            ..Experiment::default()
         };
+        swept.set_grid(&grid, &["every".into()]);
+        swept.cells.iter_mut().for_each(|cell| cell.wanted = 3);
+        for cell in &grid {
+            for trial in tuning.trials_of(cell.number) {
+                let run = valid_run(trial.readings(Metric::Rto).next());
+                swept.trials.push(Trial::from_run(cell, trial.round, &run));
+            }
+        }
         swept.variants[2].is_current = true;
         assert_eq!(swept.variants[4].interval, Some(Interval::Entries(100_000)));
         assert_eq!(
@@ -403,4 +381,19 @@ fn the_same_samples_give_the_same_answer_in_a_tuning_and_in_a_sweep() {
             "{rto_s}"
         );
     }
+}
+
+#[test]
+fn an_effect_compares_each_interval_with_the_first_within_the_rounds() {
+    let effects = tuning(None).effects();
+    assert_eq!(effects.len(), 4);
+    let effect = &effects[3];
+    assert_eq!(
+        [&effect.of, &effect.from, &effect.to],
+        ["every", "1000", "100000"]
+    );
+    assert!(
+        effect.differs() && (effect.difference - 1_980.0).abs() < 1.0,
+        "{effect:?}"
+    );
 }

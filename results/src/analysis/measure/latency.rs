@@ -10,7 +10,6 @@
 use super::availability::in_load;
 use super::pace;
 use super::quantiles::{Latencies, Quantiles};
-use crate::records::definitions::Definitions;
 use crate::records::recorded::{Recorded, Run};
 use checker::Phase;
 use checker::history::observed::Connection;
@@ -87,15 +86,6 @@ impl Latency {
     /// Returns whether an error says that a request, or the connection for it, timed out.
     pub(crate) fn is_timeout(error: &str) -> bool {
         error.split(':').next() == Some("timeout") || error == "connect: timed out"
-    }
-
-    /// Returns the definitions by which the metrics of its run were measured. Each version has changed those of the latency.
-    pub fn definitions(&self) -> Definitions {
-        match (self.pacing(), self.timeouts) {
-            (None, _) => Definitions::Original,
-            (Some(_), None) => Definitions::FromDueTime,
-            (Some(_), Some(_)) => Definitions::WithTimeouts,
-        }
     }
 
     /// Returns `None` for the results of 0.2.0 and earlier, which ignored the requests that a stall delayed.

@@ -47,7 +47,6 @@ pub use rto::{KindRto, Recovery, Rto, RtoReport};
 pub use steady::Rate;
 
 use crate::records::conclusion::Conclusion;
-use crate::records::definitions::Definitions;
 use crate::records::machine_failure::MachineFailure;
 use crate::records::recorded::{Marks, Method, Recorded, Run};
 use crate::records::run_interval::RunInterval;
@@ -59,6 +58,9 @@ use std::collections::BTreeMap;
 /// The contents of `results.json`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Results {
+    /// The format number of the run's directory. Results that were read have been converted to the current one.
+    #[serde(skip_deserializing, default = "Results::format")]
+    pub format: u32,
     pub valid: Validity,
     /// One line that states why the run is not valid, or what it showed.
     pub reason: String,
@@ -130,6 +132,7 @@ pub fn measure_with(recorded: &Recorded, supplement: &Supplement) -> Results {
         .extend(missed_rate.filter(|remark| !recorded.run.remarks.contains(remark)));
     let gates = gates::gates(recorded, &fault_lifecycles, &faults, &ops);
     let mut results = Results {
+        format: Results::format(),
         valid: overall(recorded.verdicts.values(), gates.values()),
         reason: overall_reason(&recorded.verdicts, &gates, &faults),
         machine_failure: None,
@@ -170,11 +173,6 @@ impl Results {
     /// Returns the duration of the load phase.
     pub fn load_seconds(&self) -> f64 {
         self.marks.load_end.saturating_sub(self.marks.load_start) as f64 / 1e9
-    }
-
-    /// Returns whether the definition of a metric has changed since it was measured.
-    pub fn has_earlier_definitions(&self) -> bool {
-        self.latency.definitions() < Definitions::CURRENT
     }
 
     fn sum_up_faults(&mut self) {

@@ -1,11 +1,13 @@
 //! Measures simulated runs, whose true downtime, failover and latency are known.
 
 use super::{Results, measure_with};
+use crate::analysis::experiment::Observation;
 use crate::analysis::metrics::Metric;
+use crate::records::experiment::Fault;
+use crate::records::measurement::Measurement;
 use crate::records::reading::Reading;
 use crate::records::recorded::Recorded;
 use crate::records::supplement::{CatchUpProbe, Supplement};
-use crate::records::sweep::{Scenario, WaitTime};
 use checker::history::observed::{Connection, Probe};
 use checker::{Event, Key, Op, Phase, ProcessId, Ret};
 use serde_json::json;
@@ -186,11 +188,8 @@ fn the_return_of_the_old_leader_is_no_failover() {
         reading(&results, "rto.leader_kill_p50"),
         Reading::AtLeast(2_000.0)
     );
-    let run = crate::analysis::sweep::repeat(Scenario::KillLeader, &recorded, &results);
-    assert_eq!(
-        run.recoveries[0].service,
-        Some(WaitTime::LongerThanMs(2_000.0))
-    );
+    let run = Observation::new(Fault::KillLeader, &recorded, &results);
+    assert_eq!(run.recoveries[0].service_s, Some(Measurement::AtLeast(2.0)));
 }
 
 #[test]
@@ -234,14 +233,13 @@ fn a_catch_up_without_indexes_is_timed_by_a_marker_and_is_otherwise_not_measured
     .records();
     let restart = |supplement: &Supplement| {
         let results = measure_with(&recorded, supplement);
-        crate::analysis::sweep::repeat(Scenario::KillFollower, &recorded, &results).recoveries[0]
-            .restart
+        Observation::new(Fault::KillFollower, &recorded, &results).recoveries[0].catch_up_s
     };
     assert_eq!(restart(&supplement), None);
     supplement
         .catch_ups
         .push(CatchUpProbe::new(1, "n3".into(), Some(9_100 * MS)));
-    assert_eq!(restart(&supplement), Some(WaitTime::Ms(1_100.0)));
+    assert_eq!(restart(&supplement), Some(Measurement::Measured(1.1)));
 }
 
 /// Measures one client that is to send 200 writes a second, and waits for each response.

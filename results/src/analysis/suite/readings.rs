@@ -5,7 +5,7 @@ use crate::amounts::{duration, percent};
 use crate::analysis::measure::Results;
 use crate::analysis::metrics::{self, Metric};
 use crate::analysis::statistics::censored::Reading;
-use crate::records::definitions::Definitions;
+use crate::migrate::Definitions;
 use crate::records::measurement::TargetStatus;
 use crate::records::suite::{Resolution, Run, ThresholdResult};
 use itertools::Itertools;
@@ -15,7 +15,7 @@ impl Run {
     /// Records every metric that the results provide.
     pub fn measured(&mut self, results: &Results) {
         self.resolution = Resolution::from_results(results);
-        self.definitions = Some(results.latency.definitions());
+        self.definitions = Some(Definitions::from_results(results));
         for metric in metrics::ALL {
             // JSON cannot represent infinity.
             let reading = metric.reading(results);
@@ -46,19 +46,6 @@ impl Run {
         self.gates
             .iter()
             .filter(|gate| self.status_of(gate) == TargetStatus::Undecided)
-    }
-
-    /// Returns the definitions of its metrics, or `None` if it has none. Every run of 0.3.0 that measured anything has `ops.fail`.
-    fn metric_definitions(&self) -> Option<Definitions> {
-        if self.metrics.is_empty() {
-            return None;
-        }
-        self.definitions
-            .or(Some(if self.metrics.contains_key("ops.fail") {
-                Definitions::FromDueTime
-            } else {
-                Definitions::Original
-            }))
     }
 
     /// Describes the thresholds that were not met, or returns an empty string if there are none.
@@ -142,7 +129,7 @@ pub(super) fn with_one_definition<'a>(
     metric: &Metric,
 ) -> (Vec<&'a Run>, usize) {
     let runs = Vec::from_iter(history.iter().filter(|run| run.test == test));
-    let definition = |run: &Run| Some(metric.definition_in(run.metric_definitions()?));
+    let definition = |run: &Run| Some(Definitions::from_suite_run(run)?.version_of(metric));
     let newest = runs.iter().filter_map(|run| definition(run)).max();
     let (earlier, current): (Vec<_>, Vec<_>) = runs
         .into_iter()

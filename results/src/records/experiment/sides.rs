@@ -1,30 +1,14 @@
 //! What a comparison adds to the records of an experiment. Its variants are the *sides*, which may be different stores.
 
-use super::{Cell, Experiment, Method};
+use super::{Experiment, Fault, Method};
 use crate::records::recorded::Program;
-use crate::records::sweep::Scenario;
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::fmt;
 
 /// A side that has never worked is given up after this many failed trials, or after failing for this long.
 const MAX_FAILED_STARTS: usize = 2;
 const MAX_FAILED_START_S: f64 = 60.0;
-
-/// What a comparison does to each side, in the order of its report.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum ComparedFault {
-    KillLeader,
-    PauseLeader,
-    Partition,
-    KillAll,
-    Lag,
-    PowerLoss,
-    /// The loads that measure the speed.
-    None,
-}
 
 /// The facts about a side that its report states.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -46,7 +30,7 @@ pub struct Side {
     /// The anomalies that the store documents, by name: an explanation, and the address of its source.
     pub trade_offs: BTreeMap<String, (String, String)>,
     /// Why each of these faults does not apply.
-    pub unavailable: BTreeMap<ComparedFault, String>,
+    pub unavailable: BTreeMap<Fault, String>,
     /// Why it cannot run on this machine at all.
     pub error: Option<String>,
 }
@@ -71,83 +55,23 @@ pub struct Timeline {
     pub writes: Vec<u32>,
 }
 
-impl ComparedFault {
-    pub const ALL: [Self; 7] = [
-        Self::KillLeader,
-        Self::PauseLeader,
-        Self::Partition,
-        Self::KillAll,
-        Self::Lag,
-        Self::PowerLoss,
-        Self::None,
-    ];
-    pub const FAILOVERS: [Self; 3] = [Self::KillLeader, Self::PauseLeader, Self::Partition];
-
-    /// Returns its name in `--after`.
-    pub fn name(self) -> &'static str {
+impl Fault {
+    /// Returns how a comparison measures this fault. The cells of a side that have the same method share each trial.
+    pub fn comparison_method(self) -> Method {
         match self {
-            Self::PauseLeader => "pause-leader",
-            Self::None => "none",
-            other => other.scenario().name(),
-        }
-    }
-
-    /// Returns what a cell with it measures, in a list of such cells.
-    pub fn title(self) -> &'static str {
-        if self == Self::None {
-            "speed"
-        } else {
-            self.name()
-        }
-    }
-
-    /// Returns the scenario that is measured in the same way.
-    pub fn scenario(self) -> Scenario {
-        match self {
-            Self::KillLeader | Self::PauseLeader => Scenario::KillLeader,
-            Self::Partition => Scenario::Partition,
-            Self::KillAll => Scenario::KillAll,
-            Self::Lag => Scenario::Lag,
-            Self::PowerLoss => Scenario::PowerLoss,
-            Self::None => Scenario::Control,
-        }
-    }
-
-    /// Returns a cell for this fault. The cells of a side that have the same method share each trial.
-    pub fn cell(self, number: u32, variant: usize) -> Cell {
-        let method = match self {
-            Self::KillAll | Self::None => Method::Crash,
+            Self::KillAll | Self::Control => Method::Crash,
             // It needs simulated disks, which would slow down everything else.
             Self::PowerLoss => Method::Check,
             _ => Method::Run,
-        };
-        Cell {
-            is_pause: self == Self::PauseLeader,
-            ..Cell::new(number, variant, self.scenario(), method)
         }
-    }
-}
-
-impl fmt::Display for ComparedFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.name())
-    }
-}
-
-impl Cell {
-    /// Returns its fault, if a comparison can have that.
-    pub fn compared_fault(&self) -> Option<ComparedFault> {
-        let is_own = |fault: &ComparedFault| {
-            fault.scenario() == self.fault
-                && self.is_pause == (*fault == ComparedFault::PauseLeader)
-        };
-        ComparedFault::ALL.into_iter().find(is_own)
     }
 }
 
 impl Experiment {
     pub fn is_comparison(&self) -> bool {
-        self.variants.iter().any(|variant| variant.side.is_some())
+        self.variants
+            .first()
+            .is_some_and(|variant| variant.side.is_some())
     }
 
     /// Returns why a side of a comparison does not start, once that is certain enough to stop trying.

@@ -4,7 +4,7 @@
 //! and `suite.jsonl` gets a line as each run finishes. The parent directory has `history.jsonl`, with the same lines
 //! for all suite runs, and `corpus.jsonl`, with the failing seeds.
 
-use crate::records::definitions::Definitions;
+use crate::migrate::Definitions;
 use crate::records::recorded::Program;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

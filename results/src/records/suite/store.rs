@@ -160,6 +160,7 @@ pub const RUNS: &str = <Plan as Header>::LINES;
 impl Header for Plan {
     const NAME: &'static str = "suite";
     const LINES: &'static str = "suite.jsonl";
+    const FORMAT: u32 = 1;
     type Line = Run;
 }
 

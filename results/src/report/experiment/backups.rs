@@ -2,9 +2,9 @@
 
 use crate::BucketUsage;
 use crate::amounts::{assigned, count, optional, size};
+use crate::analysis::experiment::BackupCell;
 use crate::analysis::statistics::mean;
-use crate::analysis::sweep::backups::BackupCell;
-use crate::records::sweep::Sweep;
+use crate::records::experiment::Experiment;
 use crate::report::document::{Rows, Section, code};
 use itertools::Itertools;
 use std::collections::BTreeMap;
@@ -16,22 +16,25 @@ const BUCKET_METHOD: &str = "Each run loses all disks once, at a random moment. 
          finished: the interval plus the slowest upload, or the largest loss if that is longer. The RPO target applies to that case. RTO runs from the start on an empty disk to the first successful request.";
 
 /// `buckets` has the usage of each run that had a bucket, by its directory. Any other sweep gets no section.
-pub fn backup_sections(sweep: &Sweep, buckets: &BTreeMap<String, BucketUsage>) -> Vec<Section> {
-    if sweep.varies_backups() {
-        let cells = BackupCell::all(sweep, &BTreeMap::new());
+pub fn backup_sections(
+    experiment: &Experiment,
+    buckets: &BTreeMap<String, BucketUsage>,
+) -> Vec<Section> {
+    if experiment.varies_backups() {
+        let cells = BackupCell::all(experiment, &BTreeMap::new());
         let rows = losses(&cells)
             .group("RTO")
-            .number("restore", |cell| optional(cell.phases_ms[1]))
-            .number("start", |cell| optional(cell.phases_ms[2]))
-            .number("catch-up", |cell| optional(cell.phases_ms[3]));
+            .number("restore", |cell| optional(cell.restore_ms[0]))
+            .number("start", |cell| optional(cell.restore_ms[1]))
+            .number("catch-up", |cell| optional(cell.restore_ms[2]));
         vec![
             Section::new("losses", "Losses")
                 .push(rows)
                 .explain(BACKUP_METHOD),
             backup_cost(&cells),
         ]
-    } else if sweep.only_restores() && !buckets.is_empty() {
-        let cells = BackupCell::all(sweep, buckets);
+    } else if experiment.only_restores() && !buckets.is_empty() {
+        let cells = BackupCell::all(experiment, buckets);
         vec![
             Section::new("losses", "Losses")
                 .push(losses(&cells))
@@ -51,7 +54,7 @@ fn bytes(value: Option<f64>) -> Option<String> {
     value.map(|bytes| size(bytes.round() as u64))
 }
 
-fn losses<'a>(cells: &'a [BackupCell<'a>]) -> Rows<&'a BackupCell<'a>> {
+fn losses(cells: &[BackupCell]) -> Rows<&BackupCell> {
     let mean_lost = |cell: &BackupCell, metric: fn(&(u64, f64)) -> f64| {
         mean(&cell.lost.iter().map(metric).collect_vec())
     };

@@ -19,8 +19,7 @@ pub use comparison::ComparisonReport;
 use crate::amounts::{count, duration, pluralize, rate, size};
 use crate::analysis::experiment::{Outcome, Row, Summary};
 use crate::records::conclusion::Status;
-use crate::records::experiment::{Check, Experiment, Metric, PREPARATION, Unit, Variant};
-use crate::records::sweep::Scenario;
+use crate::records::experiment::{Check, Experiment, Fault, Metric, PREPARATION, Unit, Variant};
 use crate::report::document::{
     Block, Card, Document, Facts, Section, Tone, code, footer, report_of, texts,
 };
@@ -123,13 +122,13 @@ impl<'a> Report<'a> {
             .collect()
     }
 
-    fn faults(&self) -> Vec<Scenario> {
+    fn faults(&self) -> Vec<Fault> {
         let all = self
             .experiment
             .cells
             .iter()
             .map(|cell| cell.fault)
-            .filter(|fault| *fault != Scenario::Control);
+            .filter(|fault| *fault != Fault::Control);
         // The faults that hit all servers are the ones that an interval affects most.
         all.unique()
             .sorted_by_key(|fault| (!fault.hits_all(), *fault))
@@ -174,7 +173,8 @@ fn method(experiment: &Experiment, explanation: &str) -> Section {
         .push_detail(facts);
     // A resume adds nothing to a quick tuning that is complete.
     let is_complete = |cell| experiment.sample_count(cell) > 0;
-    if experiment.is_quick && experiment.cells.iter().all(is_complete) {
+    let is_finished = experiment.is_quick && experiment.cells.iter().all(is_complete);
+    if is_finished || experiment.is_closed {
         section
     } else {
         section.push(resume)

@@ -1,8 +1,7 @@
 //! Exports every sample of an experiment as CSV.
 
-use crate::records::experiment::{ComparedFault, Experiment, Sample, Unit};
+use crate::records::experiment::{Experiment, Fault, Sample, Unit};
 use crate::records::measurement::Measurement;
-use crate::records::sweep::Scenario;
 use std::borrow::Cow;
 
 impl Experiment {
@@ -15,8 +14,7 @@ impl Experiment {
             };
             let variant = field(&self.variants[cell.variant].name);
             let fault = match cell.fault {
-                Scenario::Control => "",
-                _ if cell.is_pause => ComparedFault::PauseLeader.name(),
+                Fault::Control => "",
                 fault => fault.name(),
             };
             for Sample { metric, reading } in self.samples(cell, trial) {

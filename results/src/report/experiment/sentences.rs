@@ -4,9 +4,8 @@ use super::{Report, first_line};
 use crate::amounts::{count, listed, pluralize};
 use crate::analysis::experiment::{MIN_SAMPLES, Outcome, Row, TargetResult};
 use crate::records::conclusion::Status;
-use crate::records::experiment::Metric;
+use crate::records::experiment::{Fault, Metric};
 use crate::records::measurement::{Measurement, MissingReason, TargetStatus};
-use crate::records::sweep::Scenario;
 use itertools::Itertools;
 
 impl Report<'_> {
@@ -271,9 +270,6 @@ impl Report<'_> {
         remarks.extend(self.incomplete());
         remarks.extend(self.failures());
         remarks.extend(experiment.remarks.iter().cloned());
-        if experiment.has_earlier_samples() {
-            remarks.push("Shakedown 0.2.0 or earlier measured these figures, and some of its definitions were wrong. The changelog lists them.".into());
-        }
         remarks.extend(listed(&experiment.deviations).map(|settings| {
             format!("These settings are not the store's own defaults: {settings}.")
         }));
@@ -400,8 +396,8 @@ impl Report<'_> {
                 .sorted()
                 .dedup(),
         );
-        let name = |fault: Scenario| {
-            if fault == Scenario::Control {
+        let name = |fault: Fault| {
+            if fault == Fault::Control {
                 "costs"
             } else {
                 fault.name()

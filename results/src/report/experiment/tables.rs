@@ -2,9 +2,8 @@
 
 use super::Report;
 use crate::analysis::experiment::{COSTS, Estimate, FaultResult, Row};
-use crate::records::experiment::{Check, Metric, Trial};
+use crate::records::experiment::{Check, Fault, Metric, Trial};
 use crate::records::measurement::{Measurement, TargetStatus};
-use crate::records::sweep::Scenario;
 use crate::report::document::{Rows, Section, Text, bad, code, good, link, report_of, strong};
 use checker::Validity;
 use itertools::Itertools;
@@ -190,7 +189,7 @@ impl Report<'_> {
                 code(&experiment.variants[cell.variant].name)
             })
             .text("fault", |(.., cell)| {
-                if cell.fault == Scenario::Control {
+                if cell.fault == Fault::Control {
                     "none"
                 } else {
                     cell.fault.name()

@@ -2,8 +2,7 @@ use super::Report;
 use super::samples::field;
 use crate::Measurement::{AtLeast, Measured};
 use crate::analysis::experiment::synthetic::{check, checked_tuning, tuning};
-use crate::records::experiment::{Experiment, Metric, Trial};
-use crate::records::sweep::Scenario;
+use crate::records::experiment::{Experiment, Fault, Metric, Trial};
 use crate::report::document::Tone;
 use checker::Validity;
 
@@ -50,7 +49,7 @@ fn each_outcome_gives_its_reason() {
 #[test]
 fn a_fault_that_is_not_judged_is_mentioned_if_it_takes_longer_than_the_rto() {
     let mut experiment = tuning(Some(0.9));
-    experiment.plant(2, Scenario::Lag, &[(Metric::CatchUp, 3.0)]);
+    experiment.plant(2, Fault::Lag, &[(Metric::CatchUp, 3.0)]);
     let text = terminal(&experiment);
     assert!(
         text.starts_with("KEEP")
@@ -173,7 +172,7 @@ fn there_is_no_advice_if_the_checks_are_unknown() {
 #[test]
 fn advice_is_provisional_and_not_green_while_a_fault_has_never_run() {
     let mut experiment = checked_tuning(Some(0.9));
-    let lag = experiment.plant(2, Scenario::Lag, &[(Metric::CatchUp, 0.1)]);
+    let lag = experiment.plant(2, Fault::Lag, &[(Metric::CatchUp, 0.1)]);
     experiment.cells.last_mut().unwrap().priority = 9;
     assert!(terminal(&experiment).starts_with("KEEP"));
     experiment.trials.retain(|trial| trial.cell != lag);

@@ -12,7 +12,6 @@ mod progression;
 mod recovery;
 mod series;
 mod strips;
-pub use crate::compat::plots as sweep;
 mod timeline;
 
 use crate::amounts::rate;

@@ -1,7 +1,6 @@
 use super::*;
 use results::Measurement::Measured;
-use results::experiment::{Check, Metric, Targets, Variant};
-use results::sweep::Interval;
+use results::experiment::{Check, Interval, Metric, Targets, Variant};
 
 /// Returns a tuning of three intervals, whose trials take 10 s each. The first is the current one, and only that is required.
 fn tuning(method: Method, rto_s: f64) -> Experiment {
@@ -14,12 +13,12 @@ fn tuning(method: Method, rto_s: f64) -> Experiment {
         wanted: 3,
         priority: index,
         estimate_s: 10.0,
-        ..Cell::new(index + 1, index as usize, Scenario::KillAll, method)
+        ..Cell::new(index + 1, index as usize, Fault::KillAll, method)
     };
     Experiment {
         variants: (0..3).map(variant).collect(),
         cells: (0..3).map(cell).collect(),
-        judged: vec![Scenario::KillAll],
+        judged: vec![Fault::KillAll],
         targets: Targets {
             rto_s: Some(rto_s),
             ..Targets::default()
@@ -186,7 +185,7 @@ fn the_checks_of_a_reserve_are_due_once_it_has_been_measured() {
     (experiment.cells[2].wanted, experiment.cells[2].priority) = (0, 0);
     experiment.cells.push(Cell {
         priority: 9,
-        ..Cell::new(4, 2, Scenario::KillAll, Method::Check)
+        ..Cell::new(4, 2, Fault::KillAll, Method::Check)
     });
     let is_due = |experiment: &Experiment| due(experiment).iter().any(|task| task.cell == 4);
     assert!(!is_due(&experiment));

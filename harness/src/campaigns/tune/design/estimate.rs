@@ -1,6 +1,6 @@
 //! Estimates what the cells of a plan cost, from the speeds that the pilot has measured, and describes the plan to the user.
 
-use super::planner::{Plan, Planner};
+use super::planner::{Layout, Planner};
 use super::{
     CYCLES_TO_ALIGN, ENTRY_BYTES, MAX_CYCLE_SHARE, PACED_SHARE, Speed, WATCHED_SHARE, is_time,
     target_log,
@@ -9,8 +9,7 @@ use crate::run::prefill::VALUE;
 use crate::spec::Span;
 use itertools::Itertools;
 use results::amounts::{count, size};
-use results::experiment::{Cell, Experiment, Method};
-use results::sweep::Scenario;
+use results::experiment::{Cell, Experiment, Fault, Method};
 use std::time::Duration;
 
 /// Assumed time that any restart takes.
@@ -79,14 +78,14 @@ impl Planner<'_> {
     }
 
     /// Fills in the time of each cell, the write rate of runs, and the disk space.
-    pub(super) fn estimate(&self, plan: &mut Plan) {
-        let estimates = Vec::from_iter(plan.cells.iter().map(|cell| self.cell_s(plan, cell)));
-        for (cell, seconds) in plan.cells.iter_mut().zip(estimates) {
+    pub(super) fn estimate(&self, layout: &mut Layout) {
+        let estimates = Vec::from_iter(layout.cells.iter().map(|cell| self.cell_s(layout, cell)));
+        for (cell, seconds) in layout.cells.iter_mut().zip(estimates) {
             cell.estimate_s = seconds;
         }
-        let (capacity, design) = (self.capacity, &plan.design);
+        let (capacity, design) = (self.capacity, &layout.design);
 
-        plan.sizing.run_writes_per_s = design
+        let run_writes_per_s = design
             .writes_per_s
             .min(BACKGROUND_SHARE * capacity.speed.most_per_s / self.cluster_slowdown());
         let logs = (0..design.variants.len()).map(|variant| {
@@ -98,38 +97,39 @@ impl Planner<'_> {
             )
         });
         let written = design.prefill_bytes as f64
-            + logs.fold(0.0, f64::max) * (self.tuning.write_bytes + ENTRY_BYTES) as f64;
-        plan.sizing.disk_bytes = (COPIES
+            + logs.fold(0.0, f64::max) * (self.plan.write_bytes + ENTRY_BYTES) as f64;
+        layout.disk_bytes = (COPIES
             * capacity.nodes as f64
             * (capacity.empty_bytes as f64 + capacity.amplification * written))
             as u64;
+        layout.design.run_writes_per_s = run_writes_per_s;
     }
 
     /// Returns the time until the required cells are complete.
-    pub(super) fn required_s(&self, plan: &Plan) -> f64 {
-        let bytes = plan.design.prefill_bytes as f64;
+    pub(super) fn required_s(&self, layout: &Layout) -> f64 {
+        let bytes = layout.design.prefill_bytes as f64;
         let base_s = bytes / self.capacity.load_bytes_per_s
             + 2.0 * bytes * self.capacity.settling_s_per_byte;
-        base_s + cells_s(plan.cells.iter().filter(|cell| cell.priority == 0))
+        base_s + cells_s(layout.cells.iter().filter(|cell| cell.priority == 0))
     }
 
     /// Returns the time until all cells are complete.
-    pub(super) fn total_s(&self, plan: &Plan) -> f64 {
-        self.required_s(plan) + cells_s(plan.cells.iter().filter(|cell| cell.priority > 0))
+    pub(super) fn total_s(&self, layout: &Layout) -> f64 {
+        self.required_s(layout) + cells_s(layout.cells.iter().filter(|cell| cell.priority > 0))
     }
 
-    fn cell_s(&self, plan: &Plan, cell: &Cell) -> f64 {
-        let (design, max_per_s) = (&plan.design, self.capacity.speed.most_per_s);
+    fn cell_s(&self, layout: &Layout, cell: &Cell) -> f64 {
+        let (design, max_per_s) = (&layout.design, self.capacity.speed.most_per_s);
         let interval = self.interval(design, cell.variant, cell.state_bytes);
         if cell.method == Method::Crash {
-            let parts = plan
+            let parts = layout
                 .cells
                 .iter()
                 .filter(|other| (other.variant, other.method) == (cell.variant, Method::Crash));
             let faults = Vec::from_iter(parts.map(|other| other.fault));
-            return self.crash_s(plan, &faults, interval, cell.state_bytes) / faults.len() as f64;
+            return self.crash_s(layout, &faults, interval, cell.state_bytes) / faults.len() as f64;
         }
-        let sharing = plan
+        let sharing = layout
             .cells
             .iter()
             .filter(|other| other.method == cell.method)
@@ -138,10 +138,10 @@ impl Planner<'_> {
             / self.capacity.load_bytes_per_s
             + self.capacity.speed.deploy_s;
         let compaction_s = match (cell.fault, self.setting.unit, interval) {
-            (Scenario::Lag, systems::Unit::Entries, Some(writes)) => {
+            (Fault::Lag, systems::Unit::Entries, Some(writes)) => {
                 MIN_LAG_S.max(writes * self.cluster_slowdown() / max_per_s)
             }
-            (Scenario::Lag, ..) => MIN_LAG_S,
+            (Fault::Lag, ..) => MIN_LAG_S,
             _ => 0.0,
         };
         let fault_s = FAULT_S.0 + FAULT_S.1 * self.capacity.speed.deploy_s;
@@ -150,12 +150,12 @@ impl Planner<'_> {
 
     fn crash_s(
         &self,
-        plan: &Plan,
-        faults: &[Scenario],
+        layout: &Layout,
+        faults: &[Fault],
         interval: Option<f64>,
         state_bytes: u64,
     ) -> f64 {
-        let (capacity, design, trial_s) = (self.capacity, &plan.design, plan.sizing.trial_s);
+        let (capacity, design, trial_s) = (self.capacity, &layout.design, layout.design.trial_s);
         let log = target_log(design, self.setting.unit, interval, state_bytes);
         let cycle_s = interval.map_or(f64::INFINITY, |writes| writes / design.writes_per_s);
         let is_watched = CYCLES_TO_ALIGN * cycle_s <= WATCHED_SHARE * trial_s
@@ -166,8 +166,8 @@ impl Planner<'_> {
             log / capacity.speed.most_per_s
         };
         let restart_s = |bytes: f64| {
-            let throttled_s = plan
-                .sizing
+            let throttled_s = self
+                .plan
                 .disk_bytes_per_s
                 .map_or(0.0, |rate| bytes / rate as f64);
             RESTART_S
@@ -191,24 +191,20 @@ impl Planner<'_> {
         let start_s =
             capacity.speed.deploy_s + loading_s + restart_s(state_bytes as f64) + SETTLING_S;
         let parts = faults.iter().map(|fault| match fault {
-            Scenario::Control => costs_s,
-            Scenario::Lag => {
-                plan.sizing.away_s * design.writes_per_s / capacity.speed.most_per_s
+            Fault::Control => costs_s,
+            Fault::Lag => {
+                self.plan.downtime_s * design.writes_per_s / capacity.speed.most_per_s
                     + restart_s(state_bytes as f64)
                     + SETTLING_S
             }
-            _ => restart_s(state_bytes as f64 + log * self.tuning.write_bytes as f64),
+            _ => restart_s(state_bytes as f64 + log * self.plan.write_bytes as f64),
         });
         start_s + filling_s + parts.sum::<f64>()
     }
 
     /// Describes what will be measured and what will be predicted.
-    pub fn lines(&self, plan: &Plan, experiment: &Experiment) -> Vec<String> {
-        let Plan {
-            design,
-            sizing,
-            cells,
-        } = plan;
+    pub fn lines(&self, layout: &Layout, experiment: &Experiment) -> Vec<String> {
+        let Layout { design, cells, .. } = layout;
         let mut lines = vec![format!(
             "plan: a state of {} at {} writes per second",
             size(design.prefill_bytes),
@@ -216,7 +212,7 @@ impl Planner<'_> {
         )];
         let planned = cells
             .iter()
-            .filter(|cell| cell.wanted > 0 && !sizing.is_smaller(cell.variant));
+            .filter(|cell| cell.wanted > 0 && design.smaller_state(cell.variant).is_none());
         let planned = Vec::from_iter(planned.map(|cell| cell.variant).unique());
         let names = |variants: &[usize]| {
             variants
@@ -230,23 +226,23 @@ impl Planner<'_> {
         ));
         lines.push(format!(
             "  faults: {}; the RTO applies to {}",
-            sizing.faults.iter().join(", "),
-            sizing.judged.iter().join(", ")
+            self.plan.faults.iter().join(", "),
+            self.experiment.judged.iter().join(", ")
         ));
         let unfilled = Vec::from_iter(
             planned
                 .into_iter()
-                .filter(|variant| !self.can_fill(plan, *variant)),
+                .filter(|variant| !self.can_fill(layout, *variant)),
         );
-        if !unfilled.is_empty() && sizing.has_crashes {
+        if !unfilled.is_empty() && self.plan.has_crashes {
             lines.push(format!(
                 "  predicted, if {} writes do not fill the log: {}",
                 count(design.writes),
                 names(&unfilled)
             ));
         }
-        if design.prefill_bytes < sizing.state_bytes {
-            lines.push(format!("  predicted: your state of {}, which does not fit into the time (--for) or the memory", size(sizing.state_bytes)));
+        if design.prefill_bytes < layout.state_bytes {
+            lines.push(format!("  predicted: your state of {}, which does not fit into the time (--for) or the memory", size(layout.state_bytes)));
         }
         lines.extend(
             experiment
@@ -264,9 +260,9 @@ impl Planner<'_> {
 
         lines.push(format!(
             "  needs about {} of disk space, {} for an answer, and {} for everything",
-            size(sizing.disk_bytes),
-            minutes(self.required_s(plan)),
-            minutes(self.total_s(plan))
+            size(layout.disk_bytes),
+            minutes(self.required_s(layout)),
+            minutes(self.total_s(layout))
         ));
         lines
     }

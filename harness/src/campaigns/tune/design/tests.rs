@@ -1,7 +1,6 @@
 use super::*;
-use results::experiment::Method;
-use results::sweep::Scenario;
-use results::tune::Sizing;
+use itertools::Itertools;
+use results::experiment::{Experiment, Fault, Method};
 
 const EVERY: IntervalSetting = IntervalSetting {
     key: "every",
@@ -10,36 +9,35 @@ const EVERY: IntervalSetting = IntervalSetting {
     to: 10_000_000,
     never: None,
 };
-const FAULTS: [Scenario; 4] = [
-    Scenario::KillAll,
-    Scenario::PowerLoss,
-    Scenario::Partition,
-    Scenario::Lag,
+const FAULTS: [Fault; 4] = [
+    Fault::KillAll,
+    Fault::PowerLoss,
+    Fault::Partition,
+    Fault::Lag,
 ];
-
-fn tuning() -> Tuning {
-    let header = serde_json::json!({
-        "name": "", "seed": 1, "system": "", "started": "", "version": "", "resume": "", "machine": [],
-        "setting": "every", "unit": "entries", "from": 100, "to": 10_000_000, "target": {"rto_ms": 2_000.0}, "after": "kill-all",
-        "budget_s": 600.0, "aimed_per_s": 2_000.0, "write_bytes": 1_024,
-    });
-    serde_json::from_value(header).unwrap()
-}
 
 /// Plans ten minutes for a store that loads 20 MiB and accepts 10,000 writes a second.
 fn plan(
     setting: IntervalSetting,
     current: &str,
-    change: impl FnOnce(&mut Sizing, &mut Capacity),
-) -> Result<Plan, String> {
-    let design = Design {
+    change: impl FnOnce(&mut Experiment, &mut TunePlan, &mut Capacity),
+) -> Result<Layout, String> {
+    let mut experiment = Experiment {
+        budget_s: Some(600.0),
+        state_bytes: 64 << 20,
+        judged: vec![Fault::KillAll],
+        ..Experiment::default()
+    };
+    let mut plan = TunePlan {
+        axis: "every".into(),
         settings: [("every".into(), current.into())].into(),
         fixed_prefill: true,
-        ..Design::default()
+        has_crashes: true,
+        faults: FAULTS.to_vec(),
+        requested_writes_per_s: 2_000.0,
+        write_bytes: 1_024,
+        ..TunePlan::default()
     };
-    let mut sizing = Sizing::default();
-    (sizing.state_bytes, sizing.has_crashes) = (64 << 20, true);
-    (sizing.faults, sizing.judged) = (FAULTS.to_vec(), vec![Scenario::KillAll]);
     let mut capacity = Capacity {
         load_bytes_per_s: 2e7,
         restart_s_per_byte: 1e-8,
@@ -49,27 +47,38 @@ fn plan(
             most_per_s: 10_000.0,
         })
     };
-    change(&mut sizing, &mut capacity);
-    let candidates = Candidates {
-        intervals: vec![setting],
-        others: Vec::new(),
-    };
-    Planner {
-        tuning: &tuning(),
-        design: &design,
-        sizing: &sizing,
+    change(&mut experiment, &mut plan, &mut capacity);
+    let planner = Planner {
+        experiment: &experiment,
+        plan: &plan,
         setting,
-        candidates: &candidates,
+        suggestions: Vec::new(),
         capacity,
-    }
-    .plan()
+    };
+    planner.lay_out()
 }
 
-fn values(plan: &Plan) -> Vec<&str> {
-    plan.design.factors[0]
-        .screened()
-        .map(|level| level.value.as_str())
+/// Returns the variants that are not kept in reserve.
+fn planned(plan: &Layout) -> Vec<usize> {
+    let cells = plan.cells.iter().filter(|cell| cell.wanted > 0);
+    cells.map(|cell| cell.variant).unique().collect()
+}
+
+/// Returns the intervals of these variants.
+fn intervals<'a>(plan: &'a Layout, variants: &[usize], current: &'a str) -> Vec<&'a str> {
+    let changes = variants
+        .iter()
+        .map(|variant| &plan.design.variants[*variant]);
+    changes
+        .map(|changes| changes.get("every").map_or(current, String::as_str))
         .collect()
+}
+
+/// Returns the planned intervals, from the shortest to the longest.
+fn values<'a>(plan: &'a Layout, current: &'a str) -> Vec<&'a str> {
+    let mut values = intervals(plan, &planned(plan), current);
+    values.sort_by_key(|value| plan.design.intervals[*value]);
+    values
 }
 
 #[test]
@@ -107,7 +116,7 @@ fn five_intervals_surround_the_current_one_as_far_as_their_logs_can_be_filled() 
         (seconds, "60", ["2", "3", "5", "10", "60"]),
     ] {
         assert_eq!(
-            values(&plan(setting, current, |_, _| {}).unwrap()),
+            values(&plan(setting, current, |_, _, _| {}).unwrap(), current),
             expected
         );
     }
@@ -115,12 +124,12 @@ fn five_intervals_surround_the_current_one_as_far_as_their_logs_can_be_filled() 
 
 #[test]
 fn each_interval_has_three_samples_and_a_check_for_each_fault() {
-    let plan = plan(EVERY, "10000", |_, _| {}).unwrap();
-    for (level, fault) in itertools::iproduct!(plan.design.factors[0].screened(), FAULTS) {
+    let plan = plan(EVERY, "10000", |_, _, _| {}).unwrap();
+    for (variant, fault) in itertools::iproduct!(planned(&plan), FAULTS) {
         let cells = plan
             .cells
             .iter()
-            .filter(|cell| (cell.variant, cell.fault) == (level.variant, fault));
+            .filter(|cell| (cell.variant, cell.fault) == (variant, fault));
         let expected = if fault.hits_all() {
             vec![(Method::Crash, 3), (Method::Check, 1)]
         } else {
@@ -131,19 +140,13 @@ fn each_interval_has_three_samples_and_a_check_for_each_fault() {
             expected
         );
     }
-    let required = Vec::from_iter(
-        plan.sizing
-            .first
-            .iter()
-            .map(|variant| plan.design.factors[0].level_of(*variant).unwrap().number),
-    );
-    assert_eq!(required, [Some(10_000), Some(1_000)]);
+    assert_eq!(intervals(&plan, &plan.required, "10000"), ["10000", "1000"]);
 }
 
 #[test]
 fn a_second_setting_repeats_the_intervals_for_each_value() {
-    let plan = plan(EVERY, "10000", |sizing, _| {
-        sizing.curves = Some(("mode".into(), vec!["full".into(), "incremental".into()]))
+    let plan = plan(EVERY, "10000", |_, plan, _| {
+        plan.curves = Some(("mode".into(), vec!["full".into(), "incremental".into()]))
     })
     .unwrap();
     let with_mode = |mode: &str| {
@@ -158,29 +161,32 @@ fn a_second_setting_repeats_the_intervals_for_each_value() {
     let planned = plan
         .cells
         .iter()
-        .filter(|cell| cell.wanted > 0 && cell.fault == Scenario::Control);
+        .filter(|cell| cell.wanted > 0 && cell.fault == Fault::Control);
     assert_eq!(planned.count(), 11);
 }
 
 #[test]
 fn a_state_of_any_size_is_reduced_to_one_that_predicts_it() {
-    let plan = plan(EVERY, "10000", |sizing, _| sizing.state_bytes = 1 << 40).unwrap();
+    let plan = plan(EVERY, "10000", |experiment, _, _| {
+        experiment.state_bytes = 1 << 40
+    })
+    .unwrap();
     assert!(
         (64 << 20..4 << 30).contains(&plan.design.prefill_bytes),
         "{}",
         plan.design.prefill_bytes
     );
-    assert_eq!(plan.sizing.smaller.len(), 4);
+    assert_eq!(plan.design.smaller.len(), 4);
     assert!(
         plan.cells
             .iter()
-            .all(|cell| !plan.sizing.is_smaller(cell.variant) || cell.priority == 0)
+            .all(|cell| plan.design.smaller_state(cell.variant).is_none() || cell.priority == 0)
     );
 }
 
 #[test]
 fn a_plan_that_exceeds_the_free_disk_space_is_refused() {
-    let refusal = plan(EVERY, "10000", |_, capacity| {
+    let refusal = plan(EVERY, "10000", |_, _, capacity| {
         capacity.free_disk_bytes = 100 << 20
     })
     .err()
@@ -190,21 +196,24 @@ fn a_plan_that_exceeds_the_free_disk_space_is_refused() {
 
 #[test]
 fn without_simulated_disks_a_power_loss_is_timed_in_runs() {
-    let plan = plan(EVERY, "10000", |sizing, _| {
-        sizing.why_no_power_loss = Some("ssh".into())
+    let plan = plan(EVERY, "10000", |_, plan, _| {
+        plan.why_no_power_loss = Some("ssh".into())
     })
     .unwrap();
     assert!(
         plan.cells
             .iter()
-            .all(|cell| cell.fault != Scenario::PowerLoss || cell.method == Method::Run)
+            .all(|cell| cell.fault != Fault::PowerLoss || cell.method == Method::Run)
     );
 }
 
 #[test]
 fn a_quick_tuning_takes_one_sample_of_the_current_interval_and_two_shorter_ones() {
-    let plan = plan(EVERY, "10000", |sizing, _| sizing.is_quick = true).unwrap();
-    assert_eq!(values(&plan), ["100", "1000", "10000"]);
+    let plan = plan(EVERY, "10000", |experiment, _, _| {
+        experiment.is_quick = true
+    })
+    .unwrap();
+    assert_eq!(values(&plan, "10000"), ["100", "1000", "10000"]);
     assert!(plan.cells.iter().all(|cell| cell.wanted == 1));
     for fault in FAULTS {
         let cells = plan.cells.iter();

@@ -2,8 +2,10 @@
 
 use super::planner::Planner;
 use super::{LOG_FILL, is_time, number_of, writes_per_unit};
+use crate::run::prefill::VALUE;
+use crate::spec::Size;
 use itertools::Itertools;
-use results::tune::{BASELINE, Design, Factor, Level, STATE_SIZE, SmallerState};
+use results::experiment::{BASELINE, Design, STATE_SIZE, SmallerState};
 use systems::Unit;
 
 /// Number of intervals besides the current one. Five steps of 1, 3, 10 span two orders of magnitude.
@@ -17,27 +19,31 @@ impl Planner<'_> {
     /// Adds the variants along the axis, and repeats them for each further curve. Returns the variant that is kept in reserve.
     /// The intervals go up to the share `reach` of the longest log.
     pub(super) fn add_variants(&self, design: &mut Design, reach: f64) -> Option<usize> {
-        let (axis, mut reserve) = (
-            self.design.only.as_deref().unwrap_or(self.setting.key),
-            None,
-        );
+        let (axis, mut reserve) = (&self.plan.axis, None);
         if axis == self.setting.key {
             reserve = self.add_intervals(design, reach);
         } else {
-            let suggested = self.candidates.others.iter().find(|(key, _)| *key == axis);
+            let suggested = self.suggestions.iter().find(|(key, _)| key == axis);
             let values = match suggested {
-                Some((_, values)) if self.design.values.is_empty() => values,
-                _ => &self.design.values,
+                Some((_, values)) if self.plan.values.is_empty() => values,
+                _ => &self.plan.values,
             };
-            add_choice(design, axis, values);
+            let current = self
+                .plan
+                .settings
+                .get(axis)
+                .map_or("default", String::as_str);
+            for value in values.iter().filter(|value| *value != current) {
+                self.add_variant(design, BASELINE, axis, value);
+            }
         }
-        if let Some((key, values)) = &self.sizing.curves {
+        if let Some((key, values)) = &self.plan.curves {
             let on_axis = (0..design.variants.len()).filter(|variant| Some(*variant) != reserve);
             for (variant, value) in Vec::from_iter(on_axis)
                 .into_iter()
                 .cartesian_product(values)
             {
-                add_variant(design, variant, key, value);
+                self.add_variant(design, variant, key, value);
             }
         }
         reserve
@@ -45,20 +51,20 @@ impl Planner<'_> {
 
     fn add_intervals(&self, design: &mut Design, reach: f64) -> Option<usize> {
         let setting = &self.setting;
-        let per_unit = writes_per_unit(setting.unit, self.tuning, design, design.prefill_bytes);
-        let current = design.settings.get(setting.key).cloned();
-        let (mut values, mut reserve) = (self.design.values.clone(), None);
+        let per_unit = writes_per_unit(setting.unit, self.plan, design, design.prefill_bytes);
+        let current = self.plan.settings.get(setting.key).cloned();
+        let (mut values, mut reserve) = (self.plan.values.clone(), None);
         if values.is_empty() {
             let current = current.as_ref().and_then(|value| number_of(setting, value));
             // With fixed writes, a checkpoint must still precede the longest log.
             let reachable = design.writes as f64
                 / per_unit
-                / if self.design.fixed_writes.is_some() {
+                / if self.plan.fixed_writes.is_some() {
                     2.0
                 } else {
                     LOG_FILL
                 };
-            if self.sizing.is_quick {
+            if self.experiment.is_quick {
                 // Shorter intervals are quickest to measure, and every second one of them spans the same range.
                 let below_current = current.map_or(reachable, |number| number as f64);
                 let (ladder, _) = self.ladder(current, below_current.min(reachable));
@@ -69,41 +75,25 @@ impl Planner<'_> {
                 values.extend(ladder.into_iter().map(|number| setting.unit.text(number)));
                 reserve = below.map(|number| setting.unit.text(number));
             }
-            if self.design.fixed_writes.is_none() {
-                values.extend(self.sizing.store_default.clone());
+            if self.plan.fixed_writes.is_none() {
+                values.extend(self.plan.store_default.clone());
             }
         }
         // The current value comes first, so that it survives if another value has the same number.
         let mut values = Vec::from_iter(current.into_iter().chain(values).chain(reserve.clone()));
         values.sort_by_key(|value| number_of(setting, value).unwrap_or(u64::MAX));
         values.dedup_by_key(|value| number_of(setting, value));
-        let levels = Vec::from_iter(values.into_iter().map(|value| {
-            let number = number_of(setting, &value);
-            let interval = number.map(|number| number as f64 * per_unit);
-            Level {
-                variant: add_variant(design, BASELINE, setting.key, &value),
-                screened: Some(&value) != reserve.as_ref(),
-                log: Some(super::target_log(
-                    design,
-                    setting.unit,
-                    interval,
-                    design.prefill_bytes,
-                )),
-                interval,
-                number,
-                value,
+        design.unit = Some(setting.unit);
+        let mut reserved = None;
+        for value in values {
+            let variant = self.add_variant(design, BASELINE, setting.key, &value);
+            if Some(&value) == reserve.as_ref() {
+                reserved = Some(variant);
             }
-        }));
-        let reserve = levels
-            .iter()
-            .find(|level| !level.screened)
-            .map(|level| level.variant);
-        design.factors.push(Factor {
-            name: setting.key.to_owned(),
-            unit: Some(setting.unit),
-            levels,
-        });
-        reserve
+            let number = number_of(setting, &value);
+            design.intervals.insert(value, number);
+        }
+        reserved
     }
 
     /// Returns the intervals around the current one, and a shorter one for the case that none of them meets the targets. They are
@@ -147,64 +137,35 @@ impl Planner<'_> {
             reserve.copied(),
         )
     }
-}
 
-/// Adds copies of these variants with a half and a quarter of the state.
-pub(super) fn add_smaller_states(design: &mut Design, variants: &[usize]) -> Vec<SmallerState> {
-    let states = STATE_DIVISORS
-        .into_iter()
-        .cartesian_product(variants)
-        .map(|(divisor, full)| {
-            let value_bytes = crate::run::prefill::VALUE;
-            let bytes = design.prefill_bytes / divisor / value_bytes * value_bytes;
-            let variant = add_variant(
-                design,
-                *full,
-                STATE_SIZE,
-                &crate::spec::Size(bytes).to_string(),
-            );
-            SmallerState::new(variant, *full, bytes)
-        });
-    states.collect()
-}
-
-/// Returns the variant that differs from `base` in one setting, and adds it if it is new.
-fn add_variant(design: &mut Design, base: usize, key: &str, value: &str) -> usize {
-    let mut changes = design.variants[base].clone();
-    if design
-        .settings
-        .get(key)
-        .is_none_or(|current| current != value)
-    {
-        changes.insert(key.to_owned(), value.to_owned());
-    }
-    let known = design.variants.iter().position(|known| *known == changes);
-    known.unwrap_or_else(|| {
-        design.variants.push(changes);
-        design.variants.len() - 1
-    })
-}
-
-/// Adds a factor that compares each value with the current one.
-fn add_choice(design: &mut Design, key: &str, values: &[String]) {
-    let level = |value: &str, variant| Level {
-        value: value.to_owned(),
-        variant,
-        screened: true,
-        ..Level::default()
-    };
-    let mut levels = vec![level(
-        design.settings.get(key).map_or("default", String::as_str),
-        BASELINE,
-    )];
-    for value in values {
-        if *value != levels[0].value {
-            levels.push(level(value, add_variant(design, BASELINE, key, value)));
+    /// Adds copies of these variants with a half and a quarter of the state.
+    pub(super) fn add_smaller_states(&self, design: &mut Design, variants: &[usize]) {
+        for (divisor, &full) in STATE_DIVISORS.into_iter().cartesian_product(variants) {
+            let bytes = design.prefill_bytes / divisor / VALUE * VALUE;
+            let variant = self.add_variant(design, full, STATE_SIZE, &Size(bytes).to_string());
+            design.smaller.push(SmallerState {
+                variant,
+                full,
+                bytes,
+            });
         }
     }
-    design.factors.push(Factor {
-        name: key.to_owned(),
-        unit: None,
-        levels,
-    });
+
+    /// Returns the variant that differs from `base` in one setting, and adds it if it is new.
+    fn add_variant(&self, design: &mut Design, base: usize, key: &str, value: &str) -> usize {
+        let mut changes = design.variants[base].clone();
+        if self
+            .plan
+            .settings
+            .get(key)
+            .is_none_or(|current| current != value)
+        {
+            changes.insert(key.to_owned(), value.to_owned());
+        }
+        let known = design.variants.iter().position(|known| *known == changes);
+        known.unwrap_or_else(|| {
+            design.variants.push(changes);
+            design.variants.len() - 1
+        })
+    }
 }

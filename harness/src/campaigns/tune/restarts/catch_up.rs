@@ -10,8 +10,8 @@ use crate::run::maintenance::Maintenance;
 use crate::run::prepare::ValidatedTest;
 use crate::run::servers;
 use crate::watch::{catch_up::Marker, requests::Requests};
-use results::sweep::WaitTime;
-use results::tune::Design;
+use results::Measurement;
+use results::experiment::Design;
 use std::time::Duration;
 use systems::System;
 use testbed::NodeId;
@@ -40,7 +40,7 @@ impl Restarts {
         checked: &ValidatedTest,
         absence: &Absence<'_>,
         progress: &Progress,
-    ) -> Result<(WaitTime, Option<bool>)> {
+    ) -> Result<(Measurement, Option<bool>)> {
         let (system, environment) = (checked.system.as_ref(), self.environment().clone());
         self.settle(checked).await;
         let leader = self
@@ -88,8 +88,10 @@ impl Restarts {
             }
         };
         let caught_up = timeout(absence.limit, catching_up).await;
-        let ms = start.elapsed().as_secs_f64() * 1e3;
-        let waited = caught_up.map_or(WaitTime::LongerThanMs(ms), |()| WaitTime::Ms(ms));
+        let seconds = start.elapsed().as_secs_f64();
+        let waited = caught_up.map_or(Measurement::AtLeast(seconds), |()| {
+            Measurement::Measured(seconds)
+        });
 
         sleep(COUNTER_DELAY).await;
         let installed = status(system, follower.id())

@@ -10,7 +10,6 @@ use crate::campaigns::tune::design::{LOG_FILL, MAX_CYCLE_SHARE, PACED_SHARE, is_
 use crate::exit::Result;
 use results::experiment::{Metric, Trial};
 use results::statistics::quantile;
-use results::tune::Limits;
 use results::{Measurement, MissingReason};
 use std::cell::Cell;
 use std::time::Duration;
@@ -76,10 +75,10 @@ impl Writer<'_> {
         let mut max_cycle_s = MAX_CYCLE_SHARE * trial_s;
         // Such a cycle cannot be predicted, because its first writes may add whole pages to the log.
         let needs_long_cycle = tail.setting.unit == Unit::Bytes && was_full && trial.round == 1;
-        if needs_long_cycle || tail.tuning.limits != Limits::default() {
+        if needs_long_cycle || tail.targets.limits_costs() {
             // A trial that runs out of time loses its other samples too.
             let long_cycle_s =
-                (LIMITED_CYCLE_SHARE * tail.tuning.budget_s).min(left_s / MAX_CYCLES_AWAITED);
+                (LIMITED_CYCLE_SHARE * tail.budget_s).min(left_s / MAX_CYCLES_AWAITED);
             max_cycle_s = max_cycle_s.max(long_cycle_s);
         }
         let interval = self.writes_per_cycle().await?;
@@ -98,7 +97,7 @@ impl Writer<'_> {
             }
         };
         // The requested rate may be beyond what the store can sustain.
-        let p99_ms = if rate < tail.tuning.aimed_per_s {
+        let p99_ms = if rate < tail.plan.requested_writes_per_s {
             paced.p99_ms.as_lower_bound()
         } else {
             paced.p99_ms
@@ -122,7 +121,7 @@ impl Writer<'_> {
             return Ok(());
         }
         let unpaced_s = UNPACED_SHARE * trial_s;
-        let writes = (tail.sizing.max_writes_per_s.unwrap_or(rate) * unpaced_s / 2.0) as u64;
+        let writes = (tail.design.max_writes_per_s.unwrap_or(rate) * unpaced_s / 2.0) as u64;
         let unpaced = self
             .measure(
                 "full speed",
@@ -143,7 +142,7 @@ impl Writer<'_> {
         } else {
             1.0
         };
-        share * self.tail.sizing.trial_s
+        share * self.tail.design.trial_s
     }
 
     /// Returns the interval in writes. If it is set in bytes, a few writes show how much each adds to the log, which may be a whole page.
@@ -238,7 +237,7 @@ impl Writer<'_> {
                 })
                 .await;
         };
-        let speed = rate.or(tail.sizing.max_writes_per_s).unwrap_or(write_rate);
+        let speed = rate.or(tail.design.max_writes_per_s).unwrap_or(write_rate);
         let cycle_s = interval / if is_time(unit) { write_rate } else { speed };
         let fits = cycle_s <= max_cycle_s;
         let is_visible = restarts.shows_checkpoints(system).await;
@@ -278,7 +277,7 @@ impl Writer<'_> {
         };
         let limit = cycle_timeout(
             self.checked,
-            Duration::from_secs_f64(longest_cycle_s.min(tail.tuning.budget_s)),
+            Duration::from_secs_f64(longest_cycle_s.min(tail.budget_s)),
         );
         let next_checkpoint = async || {
             timeout(limit, restarts.next_checkpoint(system))

@@ -5,7 +5,7 @@ use crate::campaigns::tune::design::LOG_FILL;
 use crate::exit::Result;
 use crate::run::prefill::Writes;
 use crate::run::prepare::ValidatedTest;
-use results::sweep::Interval;
+use results::experiment::Interval;
 use std::time::{Duration, SystemTime};
 use systems::{LogFiles, ServerStatus, System};
 use tokio::time::{Instant, sleep, timeout};

@@ -4,7 +4,7 @@ use super::{Restarts, state_timeout};
 use crate::exit::{Failure, Result};
 use crate::run::prepare::ValidatedTest;
 use crate::run::{READY_TIMEOUT, servers};
-use results::sweep::WaitTime;
+use results::Measurement;
 use std::time::Duration;
 use systems::System;
 use tokio::time::{Instant, timeout};
@@ -39,8 +39,8 @@ impl Restarts {
     /// Starts the servers on existing data, and returns the milliseconds to the first write. A timeout is an error.
     pub(super) async fn start_serving(&self, checked: &ValidatedTest) -> Result<f64> {
         let (system, limit) = (checked.system.as_ref(), state_timeout(checked));
-        if let WaitTime::Ms(ms) = self.time_to_serve(system, limit).await? {
-            return Ok(ms);
+        if let Measurement::Measured(seconds) = self.time_to_serve(system, limit).await? {
+            return Ok(1e3 * seconds);
         }
         self.kill(system).await?;
         Err(Failure::harness(format!(

@@ -7,7 +7,7 @@ use crate::run::prepare::ValidatedTest;
 use crate::run::servers;
 use futures::future::join_all;
 
-use results::sweep::Interval;
+use results::experiment::Interval;
 use std::time::Duration;
 use systems::{LogFiles, ServerStatus, System};
 use testbed::process::device_writes::WriteCounters;

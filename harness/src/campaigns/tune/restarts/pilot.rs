@@ -98,7 +98,7 @@ impl Restarts {
         let copy_bytes_per_s = self.measure_copy_speed().await?;
         self.evict().await?;
         let restart = self.time_to_serve(system, state_timeout(checked)).await?;
-        let loading_s = (restart.reading().known() / 1e3 - empty_start_s).max(0.0);
+        let loading_s = (restart.value().unwrap_or_default() - empty_start_s).max(0.0);
         let restarted = Instant::now();
         self.settle(checked).await;
         let settling = restarted.elapsed().saturating_sub(2 * IDLE.1);

@@ -6,7 +6,7 @@
 mod copy;
 mod opened;
 
-pub(super) use copy::make_private;
+pub(crate) use copy::make_private;
 
 use super::{Restarts, state_timeout};
 use crate::exit::{At as _, Failure, Result};
@@ -15,7 +15,6 @@ use futures::future::join_all;
 use itertools::{Either, Itertools};
 use opened::{OpenedFiles, Watch};
 use results::amounts::size;
-use results::sweep::WaitTime;
 use std::path::Path;
 use systems::{System, Tunable};
 
@@ -122,7 +121,7 @@ impl Restarts {
 
         let watch = Watch::start(&target)
             .inspect_err(|error| tracing::warn!(%error, "cannot watch the copied files"));
-        if let WaitTime::Ms(_) = self.time_to_serve(system, limit).await? {
+        if self.time_to_serve(system, limit).await?.is_measured() {
             return Ok(watch.ok().and_then(Watch::finish));
         }
         Err(Failure::usage(format!(

@@ -12,7 +12,7 @@ use crate::run::maintenance::Maintenance;
 use crate::run::prefill::Writes;
 use crate::run::prepare::ValidatedTest;
 use results::amounts::count;
-use results::tune::{Design, Sizing, Tuning};
+use results::experiment::{Design, Targets, TunePlan};
 use std::cell::Cell;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -46,9 +46,11 @@ pub const MAX_MAINTENANCE_PERIOD: Duration = Duration::from_secs(30);
 
 /// The parameters that the tails of all variants share.
 pub struct Tail<'a> {
-    pub tuning: &'a Tuning,
+    pub plan: &'a TunePlan,
     pub design: &'a Design,
-    pub sizing: &'a Sizing,
+    pub targets: Targets,
+    /// The time budget of the whole tuning.
+    pub budget_s: f64,
     pub setting: IntervalSetting,
     /// Whether time is short, so that the costs are measured with shorter loads.
     pub is_hurried: bool,
@@ -127,13 +129,13 @@ impl<'a> Writer<'a> {
     /// Returns the variant's interval in writes, or `None` if it has no checkpoints. A percentage refers to `checkpoint_bytes`.
     pub fn interval(&self, checkpoint_bytes: u64) -> Option<f64> {
         let Tail {
-            tuning,
+            plan,
             design,
             setting,
             ..
         } = self.tail;
         let number = number_of(setting, self.checked.settings().get(setting.key)?)?;
-        Some(number as f64 * writes_per_unit(setting.unit, tuning, design, checkpoint_bytes))
+        Some(number as f64 * writes_per_unit(setting.unit, plan, design, checkpoint_bytes))
     }
 
     /// Writes at full speed until a checkpoint is almost due, less `reserved` writes that the caller adds.
@@ -143,7 +145,7 @@ impl<'a> Writer<'a> {
         } = self.tail;
         let state_bytes = self.checked.spec.prefill.0;
         let mut longest = target_log(design, setting.unit, None, state_bytes);
-        if is_time(setting.unit) || design.fixed_writes.is_some() {
+        if is_time(setting.unit) || self.tail.plan.fixed_writes.is_some() {
             // A timer cannot be hurried, but the log can get its writes sooner.
             let later = if is_time(setting.unit) {
                 0.0
@@ -253,7 +255,7 @@ impl<'a> Writer<'a> {
         };
         let can_fill = LOG_FILL * interval <= max_writes
             && !is_time(self.tail.setting.unit)
-            && self.tail.design.fixed_writes.is_none();
+            && self.tail.plan.fixed_writes.is_none();
         if !can_fill
             || self.cycle_start.get().is_some()
             || system.tunable().is_none()

@@ -6,8 +6,8 @@
 
 use super::Trials;
 use super::loss::Search;
-use crate::campaigns::experiment::{Measured, blame_store, queue};
-use crate::campaigns::sweep::queue::Task;
+use crate::campaigns::experiment::queue::Task;
+use crate::campaigns::experiment::{blame_store, queue};
 use crate::campaigns::tune::design::{CYCLES_TO_ALIGN, WATCHED_SHARE, is_time};
 use crate::campaigns::tune::page_cache::PageCache;
 use crate::campaigns::tune::restarts::{
@@ -18,8 +18,7 @@ use crate::run::prepare::ValidatedTest;
 use itertools::Itertools;
 use results::Measurement;
 use results::amounts::duration;
-use results::experiment::{Experiment, Method, Metric, Trial};
-use results::sweep::Scenario;
+use results::experiment::{Experiment, Fault, Method, Metric, Trial};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -27,7 +26,7 @@ use std::time::{Duration, Instant};
 const USABLE_TIME_SHARE: f64 = 0.9;
 
 /// The trial of each cell that a crash trial serves.
-pub(super) type Parts = BTreeMap<Scenario, Trial>;
+pub(super) type Parts = BTreeMap<Fault, Trial>;
 
 /// One execution of a crash trial.
 pub(super) struct CrashTrial<'a> {
@@ -49,9 +48,9 @@ impl Trials<'_> {
     /// Measures the first task, and the other cells of its variant that are due. A failure makes only these cells unknown.
     pub(super) async fn crash_trial(
         &mut self,
-        experiment: &Experiment,
+        experiment: &mut Experiment,
         tasks: &[Task],
-    ) -> Result<Vec<Measured>> {
+    ) -> Result<Vec<Trial>> {
         let cells = tasks
             .iter()
             .filter_map(|task| Some((experiment.cell(task.cell)?, task.number)));
@@ -64,8 +63,8 @@ impl Trials<'_> {
         let mut parts = Parts::from_iter(
             own.map(|(cell, round)| (cell.fault, Trial::new(cell.number, *round))),
         );
+        self.measure_elections(experiment, variant).await?;
         let name = &experiment.variants[variant].name;
-        self.measure_elections(variant).await?;
         self.provide_base(variant).await?;
         self.session
             .progress()
@@ -76,18 +75,20 @@ impl Trials<'_> {
         let is_hurried = queue::remaining_s(experiment) > USABLE_TIME_SHARE * self.left_s();
         let tail = Tail {
             is_hurried,
-            tuning: &self.tuning,
-            design: &self.design,
-            sizing: &self.sizing,
+            plan: &self.plan,
+            design: &self.plan.design,
+            targets: self.targets,
+            budget_s: self.budget_s,
             setting: self.interval_setting(&checked)?,
             is_clonable: self.is_clonable(&checked),
             seed: tasks[0].seed,
             progress: self.session.progress(),
         };
         // Each round has an election of its own, which all variants share.
-        let elections = self.sizing.elections_ms(self.electing_variant(variant));
+        let elections = self.plan.elections_ms.get(&self.electing_variant(variant));
         let election_s = elections
-            .iter()
+            .into_iter()
+            .flatten()
             .cycle()
             .nth(round as usize - 1)
             .map(|ms| ms / 1e3);
@@ -123,7 +124,7 @@ impl Trials<'_> {
                 closed?;
             }
         }
-        let time = |(fault, part): (&Scenario, &Trial)| {
+        let time = |(fault, part): (&Fault, &Trial)| {
             Some(format!(
                 "{fault} {}",
                 duration(1e3 * part.value(Metric::recovery_from(*fault))?)
@@ -133,7 +134,7 @@ impl Trials<'_> {
         if !times.is_empty() {
             self.session.progress().note(&times);
         }
-        Ok(parts.into_values().map(|part| (part, None)).collect())
+        Ok(parts.into_values().collect())
     }
 }
 
@@ -141,7 +142,7 @@ impl CrashTrial<'_> {
     /// Returns whether the worst loss came before a sync. With `has_bound`, an earlier trial has failed to find the worst moment.
     async fn run(&self, parts: &mut Parts, has_bound: bool) -> Result<bool> {
         let (restarts, checked) = (self.trials.restarts(), self.checked);
-        let mut search = Search::new(self, parts.contains_key(&Scenario::PowerLoss));
+        let mut search = Search::new(self, parts.contains_key(&Fault::PowerLoss));
         let crash = search.first_crash();
         let has_crash = parts.keys().any(|fault| fault.hits_all());
         let writer = restarts
@@ -163,10 +164,10 @@ impl CrashTrial<'_> {
             self.add_log(&crashed, loss, parts);
             restarts.continue_warm(checked).await?;
         }
-        if let Some(part) = parts.get_mut(&Scenario::Lag) {
+        if let Some(part) = parts.get_mut(&Fault::Lag) {
             self.catch_up(&writer, part).await?;
         }
-        if let Some(part) = parts.get_mut(&Scenario::Control) {
+        if let Some(part) = parts.get_mut(&Fault::Control) {
             writer
                 .measure_costs(part, was_full, self.trials.left_s())
                 .await?;
@@ -181,8 +182,8 @@ impl CrashTrial<'_> {
     /// Returns when to crash. A short cycle is watched at the write rate, and so is one that cannot be hurried.
     async fn moment(&self, writer: &Writer<'_>) -> Moment {
         let Tail {
+            plan,
             design,
-            sizing,
             setting,
             ..
         } = self.tail;
@@ -190,7 +191,7 @@ impl CrashTrial<'_> {
             return Moment::FullLog;
         };
         let cycle = Duration::from_secs_f64(interval / design.writes_per_s);
-        let is_short = CYCLES_TO_ALIGN * cycle.as_secs_f64() <= WATCHED_SHARE * sizing.trial_s
+        let is_short = CYCLES_TO_ALIGN * cycle.as_secs_f64() <= WATCHED_SHARE * design.trial_s
             && self
                 .trials
                 .restarts()
@@ -199,7 +200,7 @@ impl CrashTrial<'_> {
         let is_watched = if is_time(setting.unit) {
             interval <= design.writes as f64
         } else {
-            is_short && design.fixed_writes.is_none()
+            is_short && plan.fixed_writes.is_none()
         };
         if is_watched {
             Moment::BeforeCheckpoint(cycle)
@@ -213,7 +214,7 @@ impl CrashTrial<'_> {
         let (restarts, checked) = (self.trials.restarts(), self.checked);
         let (is_power_loss, is_kill) = (
             crash == Crash::PowerLoss,
-            parts.contains_key(&Scenario::KillAll),
+            parts.contains_key(&Fault::KillAll),
         );
         // A warm restart is only reported, so one is enough.
         let has_warm = is_kill && self.round == 1;
@@ -223,28 +224,27 @@ impl CrashTrial<'_> {
         let mut loss = None;
         if is_power_loss {
             restarts.lose_power()?;
-            self.time_restart(parts.get_mut(&Scenario::PowerLoss))
-                .await?;
+            self.time_restart(parts.get_mut(&Fault::PowerLoss)).await?;
             loss = Some(restarts.read_loss(checked, crashed).await?);
         }
         if is_kill || !is_power_loss {
             if is_power_loss {
                 restarts.restore(checked).await?;
             }
-            self.time_restart(parts.get_mut(&Scenario::KillAll)).await?;
+            self.time_restart(parts.get_mut(&Fault::KillAll)).await?;
             let own = restarts.read_loss(checked, crashed).await?;
-            if let (Some(part), true) = (parts.get_mut(&Scenario::KillAll), own.is_any()) {
+            if let (Some(part), true) = (parts.get_mut(&Fault::KillAll), own.is_any()) {
                 // This only shows that a kill loses writes. The worst loss goes to the cell that has the RPO.
                 part.add(Metric::Rpo, Measurement::AtLeast(f64::MIN_POSITIVE));
             }
             loss = loss.or(Some(own));
         }
-        if let (Some(part), true) = (parts.get_mut(&Scenario::KillAll), has_warm) {
+        if let (Some(part), true) = (parts.get_mut(&Fault::KillAll), has_warm) {
             restarts.restore(checked).await?;
             let warm = restarts
                 .restart(checked, PageCache::Warm, self.timeout())
                 .await?;
-            part.add(Metric::WarmRto, self.with_election(warm.time.seconds()));
+            part.add(Metric::WarmRto, self.with_election(warm.time_s));
         }
         loss.ok_or_else(|| Failure::harness("the crash was not followed by a restart"))
     }
@@ -265,7 +265,7 @@ impl CrashTrial<'_> {
             restarted
                 .as_ref()
                 .map_or(Measurement::default(), |restart| {
-                    self.with_election(restart.time.seconds())
+                    self.with_election(restart.time_s)
                 }),
         );
         let restart = restarted?;
@@ -282,7 +282,7 @@ impl CrashTrial<'_> {
             Metric::Log,
             restart.replayed_entries.map(|entries| entries as f64),
         );
-        if restart.time.reading().is_exact() {
+        if restart.time_s.is_measured() {
             Ok(())
         } else {
             Err(Failure::harness(format!(
@@ -302,16 +302,17 @@ impl CrashTrial<'_> {
     }
 
     fn timeout(&self) -> Duration {
-        let rto = Duration::from_secs_f64(self.tail.tuning.target.rto_ms.unwrap_or_default() / 1e3);
+        let rto = Duration::from_secs_f64(self.tail.targets.rto_s.unwrap_or_default());
         state_timeout(self.checked).max(2 * rto)
     }
 
-    /// Adds the log at the crash to the trials of its restarts. The released records have it with the costs too.
+    /// Adds the log at the crash to the trials of its restarts. The trial of the costs gets it too.
     fn add_log(&self, crashed: &Crashed, loss: Loss, parts: &mut Parts) {
         let replayed = parts.values().find_map(|part| part.value(Metric::Log));
-        for (fault, part) in parts.iter_mut().filter(|(fault, part)| {
-            **fault == Scenario::Control || part.value(Metric::Rto).is_some()
-        }) {
+        for (fault, part) in parts
+            .iter_mut()
+            .filter(|(fault, part)| **fault == Fault::Control || part.value(Metric::Rto).is_some())
+        {
             part.add_value(Metric::Writes, Some(crashed.writes as f64));
             // A store that goes back to its checkpoint has no log to fill.
             let Some(log) = crashed
@@ -332,7 +333,7 @@ impl CrashTrial<'_> {
                 );
             }
             part.add_value(Metric::LogBytes, log.bytes.map(|bytes| bytes as f64));
-            if *fault != Scenario::Control {
+            if *fault != Fault::Control {
                 let basis = if log.is_observed {
                     Measurement::Measured
                 } else {
@@ -352,17 +353,17 @@ impl CrashTrial<'_> {
         }
         let absence = Absence {
             design: self.tail.design,
-            seconds: self.tail.sizing.away_s,
+            seconds: self.tail.plan.downtime_s,
             seed: self.tail.seed,
             limit: self.timeout(),
             round: self.round,
         };
-        let (waited, snapshot) = self
+        let (time_s, snapshot) = self
             .trials
             .restarts()
             .catch_up(self.checked, &absence, self.tail.progress)
             .await?;
-        part.add(Metric::CatchUp, waited.seconds());
+        part.add(Metric::CatchUp, time_s);
         part.add_value(Metric::Transfers, snapshot.map(f64::from));
         self.trials.restarts().continue_warm(self.checked).await
     }

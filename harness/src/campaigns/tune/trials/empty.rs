@@ -2,7 +2,8 @@
 
 use super::Trials;
 use crate::exit::Result;
-use results::tune::{BASELINE, STATE_SIZE, Sample};
+use results::experiment::{BASELINE, Experiment, STATE_SIZE};
+use results::statistics::median;
 use std::time::Duration;
 
 /// Share of the time budget for the empty restarts of one cluster.
@@ -23,7 +24,7 @@ impl Trials<'_> {
             self.note(&format!(
                 "timing all servers together, because one does not work alone: {failure}"
             ));
-            self.sizing.is_isolated = false;
+            self.plan.is_isolated = false;
             self.reset(self.timed_nodes()).await?;
         }
         Ok(())
@@ -32,9 +33,9 @@ impl Trials<'_> {
     /// Returns the variant whose elections a variant has: the first one that differs from it only in its interval or its state.
     pub(super) fn electing_variant(&self, variant: usize) -> usize {
         let others = |variant: usize| {
-            self.design.variants[variant]
+            self.plan.design.variants[variant]
                 .iter()
-                .filter(|(key, _)| **key != self.tuning.setting && *key != STATE_SIZE)
+                .filter(|(key, _)| **key != self.plan.interval_setting && *key != STATE_SIZE)
         };
         (0..variant)
             .find(|earlier| others(*earlier).eq(others(variant)))
@@ -42,14 +43,17 @@ impl Trials<'_> {
     }
 
     /// Measures the elections of a variant, unless they are known or all servers are timed.
-    pub(super) async fn measure_elections(&mut self, variant: usize) -> Result<()> {
+    pub(super) async fn measure_elections(
+        &mut self,
+        experiment: &mut Experiment,
+        variant: usize,
+    ) -> Result<()> {
         let (nodes, variant) = (self.engine.base.nodes, self.electing_variant(variant));
-        let is_known = |sample: &Sample| matches!(sample, Sample::EmptyRestarts { variant: of, .. } if *of == variant);
-        if self.timed_nodes() == nodes || self.sizing.samples.iter().any(is_known) {
+        if self.timed_nodes() == nodes || self.plan.elections_ms.contains_key(&variant) {
             return Ok(());
         }
         self.note("measuring the election");
-        let budget = Duration::from_secs_f64(RESTARTS_SHARE * self.tuning.budget_s);
+        let budget = Duration::from_secs_f64(RESTARTS_SHARE * self.budget_s);
         self.reset(nodes).await?;
         let cluster_ms = self
             .restarts()
@@ -60,13 +64,10 @@ impl Trials<'_> {
             .restarts()
             .time_empty(&self.timed(variant)?, budget)
             .await?;
-        Ok(self.sizing.append(
-            self.engine.store.path(),
-            Sample::EmptyRestarts {
-                variant,
-                cluster_ms,
-                server_ms,
-            },
-        )?)
+        let alone_ms = median(&server_ms).unwrap_or_default();
+        let elections = cluster_ms.iter().map(|ms| (ms - alone_ms).max(0.0));
+        self.plan.elections_ms.insert(variant, elections.collect());
+        experiment.tuning = Some(self.plan.clone());
+        Ok(experiment.write(self.engine.directory)?)
     }
 }

@@ -5,8 +5,7 @@ use crate::campaigns::tune::design::{MAX_CYCLE_SHARE, is_time, number_of, writes
 use crate::campaigns::tune::restarts::{Crash, Loss, Moment};
 use crate::exit::Result;
 use results::Measurement;
-use results::experiment::Metric;
-use results::sweep::Scenario;
+use results::experiment::{Fault, Metric};
 use std::time::Duration;
 
 /// The load before a crash at no particular moment.
@@ -29,7 +28,7 @@ impl CrashTrial<'_> {
         let (restarts, checked) = (self.trials.restarts(), self.checked);
         let lacks_restart = |parts: &Parts| {
             parts
-                .get(&Scenario::PowerLoss)
+                .get(&Fault::PowerLoss)
                 .is_some_and(|part| part.value(Metric::Rto).is_none())
         };
         loop {
@@ -44,7 +43,7 @@ impl CrashTrial<'_> {
                 restarts.lose_power()?;
             }
             let part = if lacks_restart(parts) {
-                parts.get_mut(&Scenario::PowerLoss)
+                parts.get_mut(&Fault::PowerLoss)
             } else {
                 None
             };
@@ -53,9 +52,9 @@ impl CrashTrial<'_> {
             restarts.stop(checked).await?;
         }
         let fault = if search.has_disks {
-            Scenario::PowerLoss
+            Fault::PowerLoss
         } else {
-            Scenario::KillAll
+            Fault::KillAll
         };
         if let (Some(part), Some(loss)) = (parts.get_mut(&fault), search.result()) {
             part.samples.retain(|sample| sample.metric != Metric::Rpo);
@@ -95,10 +94,10 @@ pub(super) struct Search {
 impl Search {
     pub fn new(trial: &CrashTrial<'_>, has_disks: bool) -> Self {
         let (tail, state_bytes) = (trial.tail, trial.checked.spec.prefill.0);
-        let (tuning, setting, rpo_s) = (tail.tuning, tail.setting, tail.tuning.target.rpo_s);
-        let usual_s = MAX_CYCLE_SHARE * tail.sizing.trial_s;
+        let (setting, rpo_s) = (tail.setting, tail.targets.rpo_s);
+        let usual_s = MAX_CYCLE_SHARE * tail.design.trial_s;
         let max_s = rpo_s.map_or(usual_s, |_| {
-            usual_s.max(MAX_CYCLE_SHARE_FOR_TARGET * tuning.budget_s)
+            usual_s.max(MAX_CYCLE_SHARE_FOR_TARGET * tail.budget_s)
         });
         let number = trial
             .checked
@@ -106,7 +105,7 @@ impl Search {
             .get(setting.key)
             .and_then(|value| number_of(&setting, value));
         let cycle_s = number.map(|number| {
-            number as f64 * writes_per_unit(setting.unit, tuning, tail.design, state_bytes)
+            number as f64 * writes_per_unit(setting.unit, tail.plan, tail.design, state_bytes)
                 / tail.design.writes_per_s
         });
         let long_s = rpo_s.map_or(0.0, |seconds| (RPO_MARGIN * seconds).min(2.0 * max_s));

@@ -1,18 +1,12 @@
 //! The cells of a tuning that are measured or checked in runs of the whole cluster.
 
 use super::Trials;
-use crate::campaigns::experiment::Measured;
-use crate::campaigns::experiment::runs::Runs;
-use crate::campaigns::sweep::grid::{Builder, GridPoint};
-use crate::campaigns::sweep::queue::Task;
-use crate::campaigns::sweep::schedule::QUIET;
-use crate::campaigns::sweep::shared_setup::SharedSetup;
-use crate::campaigns::sweep::spec::SweepSpec;
+use crate::campaigns::experiment::queue::Task;
+use crate::campaigns::experiment::runs::schedule::{DOWN, QUIET};
+use crate::campaigns::experiment::runs::{CellPlan, CellPlanner, Pace, Runs, SharedSetup};
 use crate::exit::Result;
 use crate::spec::{Size, Span};
-use results::experiment::{Cell, Check, Experiment, Method, Metric, Trial};
-use results::sweep::Scenario;
-use results::tune::BASELINE;
+use results::experiment::{BASELINE, Cell, Check, Experiment, Fault, Method, Metric, Trial};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use systems::System;
@@ -32,9 +26,9 @@ impl Trials<'_> {
         experiment: &Experiment,
         tasks: &[Task],
         until: Option<Instant>,
-    ) -> Result<Option<Vec<Measured>>> {
-        let (mut points, mut excused) = (Vec::new(), Vec::new());
-        let spec = self.pace(experiment);
+    ) -> Result<Option<Vec<Trial>>> {
+        let (mut plans, mut excused) = (Vec::new(), Vec::new());
+        let pace = self.pace(experiment);
         for cell in experiment
             .cells
             .iter()
@@ -48,15 +42,12 @@ impl Trials<'_> {
                     reason: UNDECLARED_LOSS.into(),
                     ..Check::default()
                 });
-                excused.push((
-                    Trial {
-                        check,
-                        ..Trial::new(cell.number, task.number)
-                    },
-                    None,
-                ));
+                excused.push(Trial {
+                    check,
+                    ..Trial::new(cell.number, task.number)
+                });
             } else {
-                points.push(self.point(&spec, experiment, cell)?);
+                plans.push(self.cell_plan(&pace, experiment, cell)?);
             }
         }
         if !excused.is_empty() {
@@ -69,15 +60,13 @@ impl Trials<'_> {
                 .copied()
                 .filter(|task| tasks[0].number > 1 || task.number == 1),
         );
-        let write_per_s = Some(self.sizing.run_writes_per_s);
         let mut runs = Runs {
             session: self.session,
-            spec: &spec,
-            points: &points,
+            pace: &pace,
+            plans: &plans,
             executor: &mut self.executor,
-            write_per_s,
         };
-        runs.measure(experiment, &tasks, until).await
+        runs.next(experiment, &tasks, until).await
     }
 
     /// Returns whether a check would only repeat a loss that the report gives as the RPO.
@@ -96,7 +85,7 @@ impl Trials<'_> {
         ))
     }
 
-    fn pace(&self, experiment: &Experiment) -> SweepSpec {
+    fn pace(&self, experiment: &Experiment) -> Pace {
         let times_restarts = |cell: &Cell| {
             cell.method == Method::Run
                 && cell.fault.restarts()
@@ -110,7 +99,7 @@ impl Trials<'_> {
             let enough_s = MIN_OPS_MARGIN * base.min_ops as f64 / base.rate as f64;
             warm_up = warm_up.max(Duration::from_secs_f64(enough_s));
         }
-        SweepSpec {
+        Pace {
             name: "tune".into(),
             warmup: Span(warm_up),
             gap: Span(MAX_GAP * scale),
@@ -119,57 +108,59 @@ impl Trials<'_> {
             } else {
                 SPREADS.0
             }),
-            control_time: Span(Duration::from_secs_f64(self.sizing.trial_s / 2.0).max(WARM_UP)),
-            shared: Some(true),
-            ..SweepSpec::default()
+            control_time: Span(
+                Duration::from_secs_f64(self.plan.design.trial_s / 2.0).max(WARM_UP),
+            ),
+            down: Span(DOWN),
+            is_shared: true,
+            write_per_s: Some(self.plan.design.run_writes_per_s),
         }
     }
 
-    fn point(&self, pace: &SweepSpec, experiment: &Experiment, cell: &Cell) -> Result<GridPoint> {
+    fn cell_plan(&self, pace: &Pace, experiment: &Experiment, cell: &Cell) -> Result<CellPlan> {
         let current = self.checked(BASELINE)?;
         let mut base = self.engine.base.clone();
         (base.prefill, base.bulk_writes) = (Size(cell.state_bytes), true);
         base.quiet_period.0 = base.quiet_period.0.min(QUIET);
         if let Some(background) = &mut base.background {
-            background.rate = (self.sizing.run_writes_per_s as u64).max(1);
+            background.rate = (self.plan.design.run_writes_per_s as u64).max(1);
         }
         crate::run::prefill::remove_unsupported(&mut base, current.system.as_ref());
         // A crash trial times the return of a follower that was killed.
-        let fault = if (cell.fault, cell.method) == (Scenario::Lag, Method::Check) {
-            Scenario::KillFollower
+        let fault = if (cell.fault, cell.method) == (Fault::Lag, Method::Check) {
+            Fault::KillFollower
         } else {
             cell.fault
         };
-        let builder = Builder {
-            sweep: pace,
+        let planner = CellPlanner {
+            pace,
             base: &base,
             system: current.system.as_ref(),
             binary: &self.engine.binary,
         };
-        let mut point = builder.point(
+        let mut plan = planner.plan(
             cell.number,
             fault,
             &experiment.variants[cell.variant].settings,
             &BTreeMap::new(),
         )?;
-        point.recoveries = cell.wanted;
+        plan.wanted = cell.wanted;
         // A loss would be a violation here, and the crash trials have seen none, so power losses can follow each other in one run.
         let checked = self.checked(cell.variant)?;
-        if fault == Scenario::PowerLoss
+        if fault == Fault::PowerLoss
             && cell.method == Method::Check
             && !declares_losses(checked.system.as_ref())
         {
-            point.common =
-                SharedSetup::new(&point.spec, Scenario::KillAll, checked.system.as_ref());
+            plan.common = SharedSetup::new(&plan.spec, Fault::KillAll, checked.system.as_ref());
         }
-        if let Some(common) = &mut point.common {
+        if let Some(common) = &mut plan.common {
             common.joins_rounds = true;
             // Simulated disks would slow down the catch-ups of a run that has a power loss too.
             if cell.method == Method::Check || fault.may_lose() {
                 common.separate();
             }
         }
-        Ok(point)
+        Ok(plan)
     }
 }
 

@@ -16,11 +16,8 @@ const LOADING_INTERVAL: u64 = 1_000;
 impl Trials<'_> {
     /// Returns whether all variants can start from one base state.
     pub(super) fn is_clonable(&self, checked: &ValidatedTest) -> bool {
-        let second = self.sizing.curves.as_ref().map(|(key, _)| key);
-        let mut varied =
-            second
-                .into_iter()
-                .chain([self.design.only.as_ref().unwrap_or(&self.tuning.setting)]);
+        let second = self.plan.curves.as_ref().map(|(key, _)| key);
+        let mut varied = second.into_iter().chain([&self.plan.axis]);
         checked
             .system
             .tunable()
@@ -60,13 +57,14 @@ impl Trials<'_> {
         if !self.is_clonable(&checked) || self.bases.contains(&own_bytes) {
             return Ok(());
         }
-        let sizing = &self.sizing;
+        let plan = &self.plan;
         let cache = Cache {
-            directory: &sizing.cache,
-            max_bytes: sizing.max_cache_bytes,
+            directory: &plan.cache,
+            max_bytes: plan.max_cache_bytes,
         };
         let (progress, mut smaller) = (self.session.progress(), None);
-        let sizes = sizing
+        let sizes = plan
+            .design
             .smaller
             .iter()
             .map(|state| state.bytes)
@@ -74,7 +72,7 @@ impl Trials<'_> {
         let (restarts, sizes) = (self.restarts(), Vec::from_iter(sizes.sorted().dedup()));
         for bytes in sizes.iter().copied() {
             let (checked, flush_writes) = self.loading(setting, bytes)?;
-            match &sizing.source {
+            match &plan.source {
                 Some(source) => {
                     let imported = restarts.import_base(&checked, source, flush_writes, progress);
                     imported.await?;

@@ -1,10 +1,12 @@
-use crate::analysis::experiment::synthetic::{check, checked_tuning, comparison};
+use crate::analysis::experiment::CellSetup;
+use crate::analysis::experiment::synthetic::{check, checked_tuning, comparison, valid_run};
 use crate::analysis::experiment::{Standings, Summary};
 use crate::analysis::statistics::random::Random;
 use crate::records::conclusion::{Conclusion, Outcome, Status, Subject};
-use crate::records::experiment::{Experiment, Method, Metric, PREPARATION, Trial};
+use crate::records::experiment::{
+    Durability, Experiment, Fault, Method, Metric, PREPARATION, Trial,
+};
 use crate::records::measurement::Measurement;
-use crate::records::sweep::{self, Durability, Recovered, Repeat, Scenario, Sweep, WaitTime};
 use checker::Validity;
 
 fn conclusion(experiment: &Experiment) -> Conclusion {
@@ -20,31 +22,27 @@ fn status(experiment: &Experiment) -> Status {
 }
 
 /// Returns the records of a sweep with two settings, whose faults share their runs.
-fn sweep() -> Sweep {
-    let mut sweep = Sweep::default();
-    let scenarios = [Scenario::Control, Scenario::KillAll, Scenario::PowerLoss];
-    for (number, (value, scenario)) in (1..).zip(itertools::iproduct!(["1", "2"], scenarios)) {
-        sweep.cells.push(sweep::Cell {
-            number,
-            scenario,
-            settings: [("every".to_owned(), value.to_owned())].into(),
-            interval: None,
-            durability: Some(Durability::WithinSeconds(1.0)),
-            wanted: 3,
+fn sweep() -> Experiment {
+    let faults = [Fault::Control, Fault::KillAll, Fault::PowerLoss];
+    let cells = (1..).zip(itertools::iproduct!(["1", "2"], faults));
+    let grid = Vec::from_iter(cells.map(|(number, (value, fault))| CellSetup {
+        number,
+        fault,
+        settings: [("every".to_owned(), value.to_owned())].into(),
+        interval: None,
+        durability: Some(Durability::WithinSeconds(1.0)),
+    }));
+    let mut sweep = Experiment::default();
+    sweep.set_grid(&grid, &[]);
+    sweep.cells.iter_mut().for_each(|cell| cell.wanted = 3);
+    for (cell, round) in itertools::iproduct!(&grid, 1..=3) {
+        let has_fault = cell.fault != Fault::Control;
+        let mut run = valid_run(has_fault.then_some(Measurement::Measured(0.1)));
+        run.check.run = format!("runs/{round}");
+        sweep.trials.push(Trial {
+            is_shared: true,
+            ..Trial::from_run(cell, round, &run)
         });
-        let recovery = Recovered {
-            service: Some(WaitTime::Ms(100.0)),
-            ..Recovered::default()
-        };
-        sweep.repeats.extend((1..=3).map(|round| Repeat {
-            cell: number,
-            number: round,
-            run: format!("runs/{round}"),
-            valid: Validity::Valid,
-            recoveries: Vec::from_iter((scenario != Scenario::Control).then(|| recovery.clone())),
-            acknowledged: 100,
-            ..Repeat::default()
-        }));
     }
     sweep
 }
@@ -72,7 +70,7 @@ fn damaged_records_never_pass_and_never_hide_a_violation() {
         let rto_s = (random.unit() < 0.7).then(|| 1.0 + 4.0 * random.unit());
         let mut experiment = match seed % 3 {
             0 => checked_tuning(rto_s),
-            1 => Experiment::from_sweep(&sweep()),
+            1 => sweep(),
             _ => comparison(&["a", "b"]),
         };
         if !experiment.is_comparison() {
@@ -114,7 +112,7 @@ fn damaged_records_never_pass_and_never_hide_a_violation() {
 #[test]
 fn an_optional_cell_needs_one_sample_and_no_unknown_verdict() {
     let mut experiment = checked_tuning(Some(0.9));
-    let lag = experiment.plant(2, Scenario::Lag, &[(Metric::CatchUp, 0.1)]);
+    let lag = experiment.plant(2, Fault::Lag, &[(Metric::CatchUp, 0.1)]);
     experiment.cells.last_mut().unwrap().priority = 5;
     let mut with_rounds = |rounds: u32, verdict| {
         experiment
@@ -190,9 +188,13 @@ fn a_missing_part_neither_passes_nor_rules_out_every_setting() {
 fn a_loss_is_tolerated_only_within_what_the_settings_permit() {
     for (span_s, expected) in [(0.5, Status::Valid), (5.0, Status::Invalid)] {
         let mut sweep = sweep();
-        let repeat = sweep.repeats.last_mut().unwrap();
-        (repeat.valid, repeat.lost, repeat.lost_span_seconds) = (Validity::Invalid, 7, span_s);
-        let conclusion = conclusion(&Experiment::from_sweep(&sweep));
+        let mut run = valid_run(Some(Measurement::Measured(0.1)));
+        (run.check.verdict, run.lost, run.lost_span_seconds) = (Validity::Invalid, 7, span_s);
+        sweep.trials.pop();
+        sweep
+            .trials
+            .push(Trial::from_run(&sweep.setup(&sweep.cells[5]), 3, &run));
+        let conclusion = conclusion(&sweep);
         assert_eq!(conclusion.status(), expected);
         let mut tolerated = conclusion.with_outcome(Outcome::Tolerated);
         assert_eq!(

@@ -12,7 +12,7 @@ use super::{first_line, method, violation};
 use crate::amounts::{listed, or_else};
 use crate::analysis::experiment::{Standing, Standings};
 use crate::records::conclusion::{Conclusion, Status};
-use crate::records::experiment::{ComparedFault, Experiment, LoadStep, Metric, Side};
+use crate::records::experiment::{Experiment, Fault, LoadStep, Metric, Side};
 use crate::report::document::{
     Block, Card, Document, Facts, Rows, Section, Text, Tone, cited, footer, report_of, texts,
 };
@@ -161,7 +161,7 @@ impl<'a> ComparisonReport<'a> {
                     deviations.join(", ")
                 ));
             }
-            for fault in ComparedFault::ALL {
+            for fault in Fault::all_with_control() {
                 let trials = self.experiment.trials_with(side, fault);
                 for (error, trials) in trials
                     .filter_map(|trial| Some((trial.error.as_ref()?, trial.round.to_string())))
@@ -180,7 +180,7 @@ impl<'a> ComparisonReport<'a> {
         }
         let speeds = self
             .standings
-            .row(ComparedFault::None, Metric::Throughput)
+            .row(Fault::Control, Metric::Throughput)
             .into_iter()
             .flat_map(|row| row.sides.iter().enumerate());
         let limited = speeds
@@ -199,7 +199,7 @@ impl<'a> ComparisonReport<'a> {
             let share = Standing::new(
                 self.experiment,
                 side,
-                ComparedFault::None,
+                Fault::Control,
                 Metric::HarnessCpuShare,
             );
             share
@@ -244,7 +244,7 @@ impl<'a> ComparisonReport<'a> {
     fn loads(&self) -> Section {
         let trials = self.sides().flat_map(|side| {
             self.experiment
-                .trials_with(side, ComparedFault::None)
+                .trials_with(side, Fault::Control)
                 .map(move |trial| (side, trial))
         });
         let steps = Vec::from_iter(trials.flat_map(|(side, trial)| {

@@ -6,7 +6,7 @@ use super::super::figure::{COLORS, abbreviate, render};
 use super::ComparisonReport;
 use crate::analysis::experiment::StandingsRow;
 use crate::analysis::statistics::median;
-use crate::records::experiment::{ComparedFault, LoadStep, Metric, Timeline, Trial, Unit};
+use crate::records::experiment::{Fault, LoadStep, Metric, Timeline, Trial, Unit};
 use crate::records::measurement::Measurement;
 use itertools::Itertools;
 use plotters::element::DashedPathElement;
@@ -150,10 +150,11 @@ impl ComparisonReport<'_> {
     }
 
     fn recovery_rows(&self) -> Vec<&StandingsRow> {
-        let rows =
-            self.standings.rows.iter().filter(|row| {
-                row.fault != ComparedFault::None && row.metric.unit() == Unit::Seconds
-            });
+        let rows = self
+            .standings
+            .rows
+            .iter()
+            .filter(|row| row.fault != Fault::Control && row.metric.unit() == Unit::Seconds);
         rows.filter(|row| row.sides.iter().any(|side| side.range().is_some()))
             .collect()
     }
@@ -215,7 +216,7 @@ impl ComparisonReport<'_> {
     }
 
     /// Returns the timeline of the round with the median recovery, and the time of that recovery.
-    fn timeline(&self, side: usize, fault: ComparedFault) -> Option<(&Timeline, f64)> {
+    fn timeline(&self, side: usize, fault: Fault) -> Option<(&Timeline, f64)> {
         let trials = self.experiment.trials_with(side, fault);
         let rounds = Vec::from_iter(
             trials
@@ -229,7 +230,7 @@ impl ComparisonReport<'_> {
     fn lanes(&self) -> Vec<usize> {
         self.sides()
             .filter(|side| {
-                ComparedFault::FAILOVERS
+                Fault::FAILOVERS
                     .iter()
                     .any(|fault| self.timeline(*side, *fault).is_some())
             })
@@ -238,7 +239,7 @@ impl ComparisonReport<'_> {
 
     fn draw_timelines(&self, area: &Area<'_>) -> Drawn {
         let lanes = self.lanes();
-        let faults = ComparedFault::FAILOVERS.into_iter().filter(|fault| {
+        let faults = Fault::FAILOVERS.into_iter().filter(|fault| {
             lanes
                 .iter()
                 .any(|side| self.timeline(*side, *fault).is_some())
@@ -315,7 +316,7 @@ impl ComparisonReport<'_> {
     fn median_steps(&self, side: usize) -> Vec<[f64; 3]> {
         let steps = self
             .experiment
-            .trials_with(side, ComparedFault::None)
+            .trials_with(side, Fault::Control)
             .flat_map(|trial| trial.steps.iter().enumerate());
         let medians = steps
             .filter(|(_, step)| !step.is_saturated)
@@ -338,7 +339,7 @@ impl ComparisonReport<'_> {
         let steps = Vec::from_iter(self.sides().map(|side| self.median_steps(side)));
         let sustained = |side: usize| {
             self.standings
-                .row(ComparedFault::None, Metric::Throughput)?
+                .row(Fault::Control, Metric::Throughput)?
                 .sides[side]
                 .median
                 .value()

@@ -2,7 +2,7 @@
 
 use super::ComparisonReport;
 use crate::amounts::{listed, pluralize};
-use crate::records::experiment::{ComparedFault, Metric};
+use crate::records::experiment::{Fault, Metric};
 use crate::records::measurement::Measurement;
 use itertools::Itertools;
 
@@ -60,7 +60,7 @@ impl ComparisonReport<'_> {
             .iter()
             .filter(|(_, sample)| sample.value() > Some(0.0));
         let causes = losses.map(|(fault, _)| {
-            if *fault == ComparedFault::PowerLoss {
+            if *fault == Fault::PowerLoss {
                 "power losses"
             } else {
                 "failovers"
@@ -77,7 +77,7 @@ impl ComparisonReport<'_> {
 
     /// Gives the range of the medians of the kinds of failover.
     fn failovers(&self, side: usize) -> Option<String> {
-        let rows = ComparedFault::FAILOVERS
+        let rows = Fault::FAILOVERS
             .into_iter()
             .filter_map(|fault| self.standings.row(fault, Metric::Rto));
         let medians = rows
@@ -97,7 +97,7 @@ impl ComparisonReport<'_> {
     fn speed(&self, side: usize) -> Option<String> {
         let rate = self
             .standings
-            .row(ComparedFault::None, Metric::Throughput)?
+            .row(Fault::Control, Metric::Throughput)?
             .sides[side]
             .median;
         rate.value()?;

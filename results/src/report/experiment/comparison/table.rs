@@ -3,7 +3,7 @@
 use super::ComparisonReport;
 use crate::amounts::pluralize;
 use crate::analysis::experiment::{CheckCounts, StandingsRow};
-use crate::records::experiment::{ComparedFault, Metric};
+use crate::records::experiment::{Fault, Metric};
 use crate::report::document::{Block, Facts, Rows, Section, Text, bad, below, good, link, strong};
 
 const LEGEND: &str = "Each cell has the median, or the maximum of the lost writes, then the range, and a link to each sample. ★ marks a side that was shown to be better than all others, and ≥ a lower bound.";
@@ -18,7 +18,7 @@ enum Line<'a> {
 
 impl StandingsRow {
     pub(super) fn title(&self) -> &'static str {
-        use ComparedFault::*;
+        use Fault::*;
         match (self.metric, self.fault) {
             (Metric::LostWrites, KillLeader) => "writes lost with a killed leader",
             (Metric::LostWrites, PauseLeader) => "writes lost with a frozen leader",
@@ -28,6 +28,7 @@ impl StandingsRow {
             (_, PauseLeader) => "recovery from a frozen leader",
             (_, Partition) => "recovery from an isolated leader",
             (_, KillAll) => "cold restart of all servers",
+            (_, KillFollower) => "catch-up of a killed follower",
             (_, Lag) => "catch-up past compaction",
             (Metric::Throughput, _) => "sustained write rate",
             (Metric::P50, _) => "p50 at the common rate",

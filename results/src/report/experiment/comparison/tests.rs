@@ -109,7 +109,7 @@ fn a_rate_that_the_harness_limits_is_a_bound_and_is_not_ranked() {
     assert_eq!(
         report
             .standings
-            .row(ComparedFault::None, Metric::Throughput)
+            .row(Fault::Control, Metric::Throughput)
             .unwrap()
             .best,
         None
@@ -156,9 +156,7 @@ fn a_loss_in_one_round_of_three_shows_in_its_row_and_in_the_first_line() {
         .reading = Measured(12.0);
     trial.check.as_mut().unwrap().permitted_losses = 12;
     let report = ComparisonReport::new(&experiment);
-    let row = report
-        .standings
-        .row(ComparedFault::PauseLeader, Metric::LostWrites);
+    let row = report.standings.row(Fault::PauseLeader, Metric::LostWrites);
     assert_eq!(row.unwrap().sides[1].median, Measured(12.0));
     let text = report.document().terminal(false);
     assert!(

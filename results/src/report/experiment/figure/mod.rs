@@ -8,9 +8,8 @@ pub(super) mod scale;
 use super::{Report, counted};
 use crate::amounts::count;
 use crate::analysis::experiment::Row;
-use crate::records::experiment::{Check, Metric};
+use crate::records::experiment::{Check, Fault, Metric};
 use crate::records::measurement::Measurement;
-use crate::records::sweep::Scenario;
 use checker::Validity;
 use itertools::Itertools;
 use panel::{Area, Columns, Drawn, INK, Panel, Series, font};
@@ -123,7 +122,7 @@ impl Report<'_> {
             &name,
         )?;
         let faults = if faults.is_empty() {
-            vec![Scenario::Control]
+            vec![Fault::Control]
         } else {
             faults.clone()
         };

@@ -1,2 +1,0 @@
-#[cfg(test)]
-pub(crate) mod queue;
