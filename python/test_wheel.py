@@ -1,4 +1,4 @@
-"""Run by scripts/try-wheel, with the wheel installed."""
+"""Run by the tests of the program, and by scripts/try-wheel with the wheel installed."""
 
 import pathlib
 import re

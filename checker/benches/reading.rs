@@ -66,8 +66,8 @@ fn benchmark_parsing(name: &str, file: &[u8]) {
     for _ in 0..ROUNDS {
         let started = Instant::now();
         let cpu_before = cpu_seconds();
-        let reading =
-            formats::read(file, name, Options::default()).expect("the file is well-formed");
+        let reading = formats::read_for_model(file, name, Options::default(), None)
+            .expect("the file is well-formed");
         min_time = min_time.min(started.elapsed().as_secs_f64());
         if let (Some(before), Some(after)) = (cpu_before, cpu_seconds()) {
             min_cpu = min_cpu.min(after - before);

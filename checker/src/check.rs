@@ -1,10 +1,9 @@
 //! Runs several checkers on one history and isolates them from each other's panics.
 
-use crate::UnknownReason;
 use crate::coverage::Unchecked;
 use crate::history::elements;
 use crate::verdict::{Budget, Checker, Validity, Verdict};
-use crate::{Event, History, Mop, Op, Phase};
+use crate::{Event, History, Mop, Op, Phase, UnknownReason};
 use std::any::Any;
 use std::collections::{BTreeMap, HashSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -53,7 +52,7 @@ fn check_each(
                 verdict = if unaffected_verdict.valid == Validity::Invalid {
                     unaffected_verdict
                 } else {
-                    Verdict::unknown(unchecked.reason())
+                    Verdict::unknown(UnknownReason::Other, unchecked.reason())
                 };
             } else if verdict.valid == Validity::Valid {
                 verdict.make_unknown(UnknownReason::Other, unchecked.reason());
@@ -69,11 +68,11 @@ fn check_each(
         }
         let needs_real_time = history.sessions_only && checker.compares_processes_in_time();
         if verdict.valid == Validity::Invalid && needs_real_time {
-            verdict.valid = Validity::Unknown;
-            verdict.reason = format!(
+            let reason = format!(
                 "the history has no real-time order between processes, and this violation may depend on one: {}",
                 verdict.reason
             );
+            verdict.make_unknown(UnknownReason::Other, reason);
         }
         if verdict.valid == Validity::Valid && needs_real_time && checker.name() != "stats" {
             let reason =
@@ -92,9 +91,9 @@ fn unobserved(checker: &dyn Checker, history: &History) -> Option<String> {
         return Some("no transaction with a read succeeded, so nothing was checked".into());
     }
     let succeeded = || {
-        let events = history.events.iter().filter(|event| {
-            matches!(&event.phase, Phase::Ok(ret) if checker.looks_at(&event.op, Some(ret)))
-        });
+        let events = history.events.iter().filter(
+            |event| matches!(&event.phase, Phase::Ok(ret) if checker.covers(&event.op, Some(ret))),
+        );
         events.map(|event| &event.op)
     };
     // Registers are exempt: a history with independent keys usually ends with one that was only written.
@@ -123,7 +122,7 @@ fn has_only_blind_transactions(checker: &dyn Checker, history: &History) -> bool
     };
     let mut reading = (history.events.iter()).filter(|event| reads(event) == Some(true));
     let mut succeeded = history.events.iter().filter(
-        |event| matches!(&event.phase, Phase::Ok(ret) if checker.looks_at(&event.op, Some(ret))),
+        |event| matches!(&event.phase, Phase::Ok(ret) if checker.covers(&event.op, Some(ret))),
     );
     reading.clone().next().is_some()
         && !reading.any(|event| matches!(event.phase, Phase::Ok(_)))
@@ -132,8 +131,10 @@ fn has_only_blind_transactions(checker: &dyn Checker, history: &History) -> bool
 
 fn check(checker: &dyn Checker, history: &History, budget: Budget) -> Verdict {
     catch_unwind(AssertUnwindSafe(|| checker.check(history, budget))).unwrap_or_else(|panic| {
-        UnknownReason::CheckerFailed
-            .verdict(format!("the checker itself failed: {}", message(&*panic)))
+        Verdict::unknown(
+            UnknownReason::CheckerFailed,
+            format!("the checker itself failed: {}", message(&*panic)),
+        )
     })
 }
 

@@ -1,6 +1,6 @@
 //! Finds the operations that no checker uses, and what they may have changed.
 //!
-//! Every successful operation must be used by some checker ([`Checker::looks_at`]) or be reported. An unused operation
+//! Every successful operation must be used by some checker ([`Checker::covers`]) or be reported. An unused operation
 //! also casts doubt on violations: a register model that skips a `delete` would consider the next read wrong.
 
 use crate::history::Operation;
@@ -23,7 +23,7 @@ impl<'h> Unchecked<'h> {
     pub fn find(history: &'h History, checkers: &[Box<dyn Checker>]) -> Option<Self> {
         let ignored_keys: Vec<_> = checkers
             .iter()
-            .map(|checker| checker.passes_over(history))
+            .map(|checker| checker.ignored_keys(history))
             .collect();
         let is_covered_op = |op: &Op, ret| {
             checkers
@@ -31,7 +31,7 @@ impl<'h> Unchecked<'h> {
                 .zip(&ignored_keys)
                 .rev()
                 .any(|(checker, keys)| {
-                    checker.looks_at(op, ret)
+                    checker.covers(op, ret)
                         && (keys.is_empty() || op.key().is_none_or(|key| !keys.contains(key)))
                 })
         };
@@ -76,7 +76,7 @@ impl<'h> Unchecked<'h> {
             .iter()
             .zip(&self.is_affected)
             .filter(|(_, is_affected)| **is_affected);
-        affected.any(|(operation, _)| checker.looks_at(operation.op(), operation.ret()))
+        affected.any(|(operation, _)| checker.covers(operation.op(), operation.ret()))
     }
 
     /// Returns the part of the history that cannot depend on the unchecked operations.

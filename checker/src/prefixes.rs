@@ -4,7 +4,7 @@
 //! It must be one for which a violation in a prefix is a violation of the whole history.
 
 use crate::verdict::{Budget, Checker, OnlineChecker, Validity, Verdict};
-use crate::{Event, History};
+use crate::{Event, History, UnknownReason};
 
 /// The next check is due when the history has grown by one part in this many.
 const GROWTH_PARTS: usize = 8;
@@ -53,7 +53,7 @@ impl<C: Checker + Send> OnlineChecker for PrefixChecker<C> {
         }
         if self.verdict.is_none() && count >= MAX_EVENTS {
             let why = format!("only the first {MAX_EVENTS} events are checked during the run");
-            self.verdict = Some(crate::UnknownReason::MemoryLimit.verdict(why));
+            self.verdict = Some(crate::Verdict::unknown(UnknownReason::MemoryLimit, why));
             self.history = History::default();
         }
     }

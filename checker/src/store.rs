@@ -31,9 +31,9 @@ pub const STREAMS: Range<i64> = 79 * BLOCK..80 * BLOCK;
 /// The type of the objects in a block of keys.
 ///
 /// Stored histories are interpreted by these types, so the type of a block that is in use must never change. Each
-/// workload declares its blocks with their type, and does not compile unless [`BlockType::of_block`] agrees.
+/// workload declares its blocks with their type, and does not compile unless [`BlockType::from_block`] agrees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
+
 pub enum BlockType {
     /// Registers, and objects whose operations imply their type, such as queues and mutexes.
     Registers,
@@ -50,7 +50,7 @@ pub enum BlockType {
 
 impl BlockType {
     /// Returns the type of the block with this number.
-    pub const fn of_block(block: i64) -> Self {
+    pub const fn from_block(block: i64) -> Self {
         const fn is_in(block: i64, keys: Range<i64>) -> bool {
             keys.start / BLOCK <= block && block < keys.end / BLOCK
         }
@@ -79,7 +79,7 @@ fn block_of(key: &Key) -> i64 {
 /// Returns whether this key is used in multi-key operations. A sharded store may have to keep such keys in one shard.
 pub fn is_multi_key(key: &Key) -> bool {
     matches!(
-        BlockType::of_block(block_of(key)),
+        BlockType::from_block(block_of(key)),
         BlockType::MultiKeyRegisters | BlockType::MultiKeyLists
     )
 }
@@ -100,7 +100,7 @@ pub enum ObjectType {
 /// Returns the type of a key's object. Non-numeric keys are registers.
 pub fn object_type(key: &Key) -> ObjectType {
     let block = block_of(key);
-    match BlockType::of_block(block) {
+    match BlockType::from_block(block) {
         BlockType::Lists | BlockType::MultiKeyLists => ObjectType::List,
         BlockType::Sets => ObjectType::Set,
         BlockType::Semaphores => ObjectType::Semaphore(block - SEMAPHORES.start / BLOCK + 2),
@@ -118,7 +118,7 @@ pub const PROGRESS: &str = "progress";
 
 /// Returns whether a key is in [`STREAMS`].
 pub fn is_stream(key: &Key) -> bool {
-    BlockType::of_block(block_of(key)) == BlockType::Streams
+    BlockType::from_block(block_of(key)) == BlockType::Streams
 }
 
 /// Returns the initial value of a register.

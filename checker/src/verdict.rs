@@ -1,10 +1,24 @@
 //! The [`Checker`] trait, its [`Verdict`], and the [`Budget`] that limits a check.
+//!
+//! Everything in a verdict that code acts on has a type: the [`Violation`], the [`Witness`], the [`UnknownReason`] and the
+//! [`Counts`]. `json` maps them to the keys of `results.json`.
 
+mod json;
+mod unknown;
+mod witness;
+
+pub use unknown::UnknownReason;
+pub use witness::{Counts, Crash, Culprit, FailedRecovery, LogMatch, LostAppend, Outage, Witness};
+
+use crate::explain::Explanation;
 use crate::explain::sequential::Sequential;
+use crate::violation::Violation;
 use crate::{Event, History, Key, Op, Ret};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use std::borrow::Cow;
-use std::collections::HashSet;
+use serde_json::{Map, Value as Json};
+
+use std::collections::{BTreeMap, HashSet};
 use std::fmt;
 use std::time::{Duration, Instant};
 
@@ -20,16 +34,38 @@ pub enum Validity {
     Invalid,
 }
 
-/// The result of a check, with its reason and supporting details.
+/// The result of a check.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(from = "json::StoredVerdict", into = "json::StoredVerdict")]
 pub struct Verdict {
     pub valid: Validity,
-    /// One sentence that describes the violation and its operations, or why the verdict is unknown. Empty if valid.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
+    /// One sentence for people that describes the violation and its operations, or why the verdict is unknown.
     pub reason: String,
-    /// The checker's metrics and evidence, flattened into its entry in `results.json`.
-    #[serde(flatten)]
-    pub details: serde_json::Map<String, serde_json::Value>,
+    /// It is private, so that only [`Verdict::unknown`] can create an unknown verdict.
+    unknown_reason: Option<UnknownReason>,
+    /// The anomaly, if the checker has recognized one.
+    pub violation: Option<Violation>,
+    pub witness: Witness,
+    pub counts: Counts,
+    /// The line that names the anomaly, the node and the fault in force. [`headline`](crate::explain::headline) adds it.
+    pub headline: Option<String>,
+    pub(crate) explanation: Option<Explanation>,
+    /// Why an invalid verdict has no explanation, if one was attempted.
+    pub(crate) unexplained: Option<String>,
+    /// The node that each process of the explanation contacted, as far as it is known.
+    pub process_nodes: BTreeMap<u64, String>,
+    /// The statistics that are only shown to people, and the [attachments](Attachment), by their keys.
+    statistics: Map<String, Json>,
+}
+
+/// A record of another crate that is stored with a verdict, such as the metrics of a run's backups.
+pub trait Attachment: Serialize + DeserializeOwned {
+    /// Its key in the check's entry in `results.json`.
+    const KEY: &'static str;
+}
+
+impl<T: Attachment> Attachment for Vec<T> {
+    const KEY: &'static str = T::KEY;
 }
 
 /// The resource limits of one check. If either is exceeded, the verdict is unknown.
@@ -48,13 +84,13 @@ pub trait Checker: Send + Sync {
 
     /// Returns whether the checker covers this operation. A history is not reported as valid if it has operations that
     /// no checker covers; see [`check_all`](crate::check_all).
-    fn looks_at(&self, _op: &Op, _ret: Option<&Ret>) -> bool {
+    fn covers(&self, _op: &Op, _ret: Option<&Ret>) -> bool {
         true
     }
 
     /// Returns the keys that the checker ignores because their objects have another type. It covers none of their
     /// operations.
-    fn passes_over<'h>(&self, _history: &'h History) -> HashSet<&'h Key> {
+    fn ignored_keys<'h>(&self, _history: &'h History) -> HashSet<&'h Key> {
         HashSet::new()
     }
 
@@ -77,7 +113,7 @@ pub trait Checker: Send + Sync {
     }
 
     /// Returns an online checker with the given budget, if this checker can check a history while it is being recorded.
-    fn watch(&self, _budget: Budget) -> Option<Box<dyn OnlineChecker>> {
+    fn online_checker(&self, _budget: Budget) -> Option<Box<dyn OnlineChecker>> {
         None
     }
 }
@@ -131,7 +167,15 @@ impl Verdict {
         Self {
             valid,
             reason,
-            details: Default::default(),
+            unknown_reason: None,
+            violation: None,
+            witness: Witness::default(),
+            counts: Counts::default(),
+            headline: None,
+            explanation: None,
+            unexplained: None,
+            process_nodes: BTreeMap::new(),
+            statistics: Map::new(),
         }
     }
 
@@ -139,84 +183,45 @@ impl Verdict {
         Self::new(Validity::Valid, String::new())
     }
 
-    pub fn unknown(reason: impl Into<String>) -> Self {
-        Self::new(Validity::Unknown, reason.into())
-    }
-
     pub fn invalid(reason: impl Into<String>) -> Self {
         Self::new(Validity::Invalid, reason.into())
     }
 
-    /// Truncates long strings in the reason and details, since a value may be megabytes long. The history keeps the
-    /// full values.
-    pub fn shorten(&mut self) {
-        shorten(&mut self.reason, MAX_SENTENCE_CHARS);
-        for (name, detail) in &mut self.details {
-            shorten_all(name, detail);
-        }
-    }
-
-    /// Adds a metric or a piece of evidence to the details.
-    pub fn with(mut self, name: &str, value: impl Into<serde_json::Value>) -> Self {
-        self.details.insert(name.to_owned(), value.into());
+    /// Names the operations that show the violation, by the indices of their events.
+    pub fn with_operations(mut self, indices: impl IntoIterator<Item = u64>) -> Self {
+        self.witness.operations = indices.into_iter().collect();
         self
     }
-}
 
-/// Maximum number of characters in a sentence.
-const MAX_SENTENCE_CHARS: usize = 1_000;
-/// Maximum number of characters in an operation's label in a diagram.
-const MAX_LABEL_CHARS: usize = 80;
-
-fn shorten(text: &mut String, max_chars: usize) {
-    if let Cow::Owned(short) = shakedown_text::shown::abbreviate(text, max_chars) {
-        *text = short;
+    /// Names the object that the verdict is about.
+    pub(crate) fn with_key(mut self, key: Option<Key>) -> Self {
+        self.witness.key = key;
+        self
     }
-}
 
-fn shorten_all(name: &str, detail: &mut serde_json::Value) {
-    match (name, detail) {
-        // An embedded history file is useless if truncated.
-        ("history", _) => {}
-        ("label", serde_json::Value::String(text)) => shorten(text, MAX_LABEL_CHARS),
-        (_, serde_json::Value::String(text)) => shorten(text, MAX_SENTENCE_CHARS),
-        (_, serde_json::Value::Array(items)) => {
-            items.iter_mut().for_each(|item| shorten_all(name, item));
-        }
-        (_, serde_json::Value::Object(fields)) => {
-            fields
-                .iter_mut()
-                .for_each(|(name, field)| shorten_all(name, field));
-        }
-        _ => {}
+    pub(crate) fn with_acknowledged(mut self, writes: u64) -> Self {
+        self.counts.acknowledged = Some(writes);
+        self
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::json;
+    /// Adds a statistic for people to read. Whatever code reads belongs in the [`Witness`], the [`Counts`] or an
+    /// [`Attachment`].
+    pub fn with(mut self, name: &str, value: impl Into<Json>) -> Self {
+        self.insert(name.to_owned(), value.into());
+        self
+    }
 
-    #[test]
-    fn long_strings_are_shortened_except_for_the_history() {
-        let long = "x".repeat(10_000);
-        let mut verdict = Verdict::invalid(format!("process 1 read {long}"))
-            .with("possible", json!([long]))
-            .with(
-                "explanation",
-                json!({"operations": [{"label": long}], "history": long}),
-            );
-        verdict.shorten();
-        assert!(verdict.reason.starts_with("process 1 read x") && verdict.reason.len() < 1_100);
-        assert!(verdict.details["possible"][0].as_str().unwrap().len() < 1_100);
-        let explanation = &verdict.details["explanation"];
-        assert!(
-            explanation["operations"][0]["label"]
-                .as_str()
-                .unwrap()
-                .len()
-                < 150
-        );
-        assert_eq!(explanation["history"], json!(long));
+    /// Stores a record with the verdict, in place of any other of its type.
+    pub fn attach<T: Attachment>(&mut self, record: &T) {
+        self.insert(T::KEY.to_owned(), serde_json::json!(record));
+    }
+
+    pub fn attachment<T: Attachment>(&self) -> Option<T> {
+        T::deserialize(self.statistics.get(T::KEY)?).ok()
+    }
+
+    /// Removes a record, and returns whether the verdict had one.
+    pub fn detach<T: Attachment>(&mut self) -> bool {
+        self.statistics.remove(T::KEY).is_some()
     }
 }

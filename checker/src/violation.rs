@@ -9,9 +9,10 @@ use std::fmt;
 /// Declares [`Anomaly`], with the phrase by which messages name each.
 macro_rules! anomalies {
     ($($variant:ident $phrase:literal,)+) => {
+        /// A kind of violation.
         #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
         #[serde(rename_all = "kebab-case")]
-        pub(crate) enum Anomaly {
+        pub enum Anomaly {
             $($variant,)+
             /// An anomaly of transactions, under its name in the literature.
             #[serde(untagged)]
@@ -19,7 +20,8 @@ macro_rules! anomalies {
         }
 
         impl Anomaly {
-            const NAMED: &[Self] = &[$(Self::$variant,)+];
+            /// All anomalies except those of transactions.
+            pub const NAMED: &[Self] = &[$(Self::$variant,)+];
         }
 
         impl fmt::Display for Anomaly {
@@ -97,16 +99,9 @@ anomalies! {
     EarlyProgress "early progress notification",
 }
 
-/// Returns the stable name and the phrase of each anomaly, except those of transactions.
-pub fn anomalies() -> impl Iterator<Item = (String, String)> {
-    Anomaly::NAMED
-        .iter()
-        .map(|anomaly| (anomaly.name(), anomaly.to_string()))
-}
-
 /// One instance of an anomaly.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Violation {
+pub struct Violation {
     pub anomaly: Anomaly,
     /// The words that follow the anomaly's phrase, such as `in log 3`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -115,11 +110,9 @@ pub(crate) struct Violation {
     pub description: String,
 }
 
-/// The key of the violation in a verdict's details.
-pub const DETAIL: &str = "violation";
-
 impl Anomaly {
-    fn name(self) -> String {
+    /// Returns its stable name, such as `lost-write`.
+    pub fn name(self) -> String {
         serde_json::json!(self)
             .as_str()
             .unwrap_or_default()
@@ -156,8 +149,10 @@ impl Violation {
     }
 
     /// Returns the verdict of a checker whose reason says more than the violation.
-    pub fn verdict_with_reason(&self, reason: String) -> Verdict {
-        Verdict::invalid(reason).with(DETAIL, serde_json::json!(self))
+    pub(crate) fn verdict_with_reason(&self, reason: String) -> Verdict {
+        let mut verdict = Verdict::invalid(reason);
+        verdict.violation = Some(self.clone());
+        verdict
     }
 }
 
@@ -168,23 +163,16 @@ impl fmt::Display for Violation {
 }
 
 impl Verdict {
-    /// Returns the violation, if the checker has recognized its anomaly.
-    pub(crate) fn violation(&self) -> Option<Violation> {
-        Violation::deserialize(self.details.get(DETAIL)?).ok()
-    }
-
-    /// Returns the stable name of the anomaly, such as `lost-write`, if it has been recognized.
-    pub fn anomaly(&self) -> Option<String> {
-        Some(self.violation()?.anomaly.name())
+    /// Returns the anomaly, if the checker has recognized it.
+    pub fn anomaly(&self) -> Option<Anomaly> {
+        self.violation.as_ref().map(|violation| violation.anomaly)
     }
 
     /// Appends text to the reason, and to the description of the violation.
     pub(crate) fn append(&mut self, text: &str) {
         self.reason += text;
-        if let Some(mut violation) = self.violation() {
+        if let Some(violation) = &mut self.violation {
             violation.description += text;
-            self.details
-                .insert(DETAIL.into(), serde_json::json!(violation));
         }
     }
 }
@@ -205,10 +193,10 @@ mod tests {
                 .about("in log a: b".into());
             let mut verdict = violation.verdict();
             assert_eq!(verdict.reason, format!("{phrase} in log a: b: it is gone"));
-            assert_eq!(verdict.details[DETAIL]["anomaly"], name);
-            assert_eq!(verdict.violation(), Some(violation));
+            assert_eq!(serde_json::json!(verdict)["violation"]["anomaly"], name);
+            assert_eq!(verdict.violation, Some(violation));
             verdict.append(" (twice)");
-            assert_eq!(verdict.violation().unwrap().to_string(), verdict.reason);
+            assert_eq!(verdict.violation.unwrap().to_string(), verdict.reason);
         }
     }
 }

@@ -55,7 +55,7 @@ fn read(format: Format, bytes: &[u8]) -> Result<History, formats::ReadError> {
         format: Some(format),
         ..Options::default()
     };
-    formats::read(bytes, "bytes", options).map(|reading| reading.history)
+    formats::read_for_model(bytes, "bytes", options, None).map(|reading| reading.history)
 }
 
 fn serialize(history: &History) -> Vec<u8> {

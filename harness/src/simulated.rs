@@ -95,7 +95,7 @@ impl Simulated {
             if !self.all_clients_idle() {
                 return;
             }
-            self.generator = self.workload.finale(self.seed);
+            self.generator = self.workload.final_reads(self.seed);
             self.stage = Stage::FinalReads;
         }
         let process = self.clients[client].process;

@@ -22,13 +22,15 @@ pub use analysis::measure::{Results, measure, overall};
 pub use analysis::{measure, metrics, statistics, trials};
 pub use checker::history::observed as observe;
 pub use records::bucket::BucketUsage;
-pub use records::losses::PermittedLosses;
+pub use records::losses::{CrashLoss, PermittedLosses};
 pub use records::machine_failure::{MachineFailure, MachineFailureKind};
 pub use records::measurement::{Measurement, MissingReason, TargetStatus};
-pub use records::recorded::{LedgerMetrics, Marks, Method, Program, Recorded, Run};
+pub use records::recorded::{
+    CatchUpProbe, Deviation, LedgerMetrics, Marks, Method, Program, Recorded, Run,
+};
 pub use records::run_dir::{Error, RunDir};
 pub use records::run_interval::RunInterval;
-pub use records::supplement::{CatchUpProbe, Supplement};
+
 pub use records::{backups, conclusion, diagnosis, dir_lock, lines, run_dir};
 pub use report::{explanation, junit, plots, table, web};
 

@@ -6,7 +6,9 @@ use checker::explain::sequential::Sequential;
 use checker::explain::verify::{Limits, Refutation};
 use checker::history::Operation;
 use checker::store::BLOCK;
-use checker::{Budget, Checker, Event, History, Key, Mop, OnlineChecker, Op, Verdict};
+use checker::{
+    Budget, Checker, Event, History, Key, Mop, OnlineChecker, Op, UnknownReason, Verdict,
+};
 use std::collections::BTreeMap;
 
 /// Returns the checkers of a model from [`checker::checkers_for`].
@@ -34,7 +36,10 @@ impl Checker for UnknownModel {
     }
 
     fn check(&self, _: &History, _: Budget) -> Verdict {
-        Verdict::unknown(format!("no checker knows the model {}", self.model))
+        Verdict::unknown(
+            UnknownReason::Other,
+            format!("no checker knows the model {}", self.model),
+        )
     }
 }
 
@@ -61,10 +66,10 @@ impl Checker for Scoped {
         self.checker.object().map(|_| self as &dyn Sequential)
     }
 
-    fn watch(&self, budget: Budget) -> Option<Box<dyn OnlineChecker>> {
-        Some(Box::new(ScopedWatch {
+    fn online_checker(&self, budget: Budget) -> Option<Box<dyn OnlineChecker>> {
+        Some(Box::new(ScopedOnline {
             blocks: self.blocks.clone(),
-            watch: self.checker.watch(budget)?,
+            checker: self.checker.online_checker(budget)?,
         }))
     }
 }
@@ -105,24 +110,24 @@ impl Sequential for Scoped {
 }
 
 /// The online counterpart of [`Scoped`], which runs while the history is recorded.
-struct ScopedWatch {
+struct ScopedOnline {
     blocks: Vec<i64>,
-    watch: Box<dyn OnlineChecker>,
+    checker: Box<dyn OnlineChecker>,
 }
 
-impl OnlineChecker for ScopedWatch {
+impl OnlineChecker for ScopedOnline {
     fn observe(&mut self, event: &Event) {
         if concerns(&event.op, &self.blocks) {
-            self.watch.observe(event);
+            self.checker.observe(event);
         }
     }
 
     fn early(&self) -> Option<&Verdict> {
-        self.watch.early()
+        self.checker.early()
     }
 
     fn finish(self: Box<Self>) -> Verdict {
-        self.watch.finish()
+        self.checker.finish()
     }
 }
 
@@ -252,7 +257,7 @@ mod tests {
         // Each object has three keys.
         let verdict = check(&[0, 3, 2, 7, 5]);
         assert_eq!(verdict.valid, Validity::Valid);
-        assert_eq!(verdict.details["objects"], 3);
+        assert_eq!(verdict.details()["objects"], 3);
         let verdict = check(&[0, 3, 4, 5]);
         assert_eq!(verdict.valid, Validity::Invalid);
         assert_eq!(verdict.reason, "[Some(1), Some(1), Some(1)]");

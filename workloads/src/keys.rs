@@ -33,7 +33,7 @@ impl Blocks {
         let mut block = first;
         while block <= last {
             assert!(
-                BlockType::of_block(block) as u8 == holds as u8,
+                BlockType::from_block(block) as u8 == holds as u8,
                 "this block of keys has another type: see checker::store::BlockType"
             );
             assert!(

@@ -1,6 +1,6 @@
 //! Workloads: the operations that clients perform, and the checkers that verify the results.
 //!
-//! A [`Workload`] tests one data type. Its generator produces the operations, [`Workload::finale`] produces the final
+//! A [`Workload`] tests one data type. Its generator produces the operations, [`Workload::final_reads`] produces the final
 //! reads after recovery, and its checkers verify the history. Generators are pure and seeded. They see only the
 //! [`Context`] that the interpreter passes them, so they run in virtual time in tests and in real time in a run.
 //!
@@ -8,10 +8,10 @@
 //! |---|---|
 //! | [`generator`] | combinators: rates, limits, phases, keys, retries |
 //! | [`ALL`], [`by_name`] | the table of workloads, which is in the directory `catalog/` with their generators |
-//! | [`Register`], [`Ledger`] | the default workloads |
-//! | [`objects`] | most other workloads: independent objects that are used for a while and then replaced |
-//! | [`transactions`], [`Bank`], [`Transfers`] | workloads whose keys are shared by all threads |
-//! | [`Union`] | several workloads in one run |
+//! | [`register`], [`ledger`] | the default workloads |
+//! | `objects` | most other workloads: independent objects that are used for a while and then replaced |
+//! | `transactions`, `bank`, `transfers` | workloads whose keys are shared by all threads |
+//! | `union` | several workloads in one run |
 //! | [`keys`] | the key range of each workload |
 //! | [`seed`] | one random stream per component |
 //! | [`simulate`] | runs generators in virtual time, for tests |
@@ -21,19 +21,15 @@ mod checkers;
 mod final_reads;
 pub mod generator;
 pub mod keys;
-pub mod objects;
+mod objects;
 mod registry;
 pub mod seed;
 pub mod simulate;
 mod union;
 
-pub use bank::Bank;
-pub use catalog::{ALL, bank, ledger, register, transactions, transfers};
-pub use ledger::Ledger;
+pub use catalog::{ALL, ledger, register};
 pub use register::Register;
 pub use registry::{Description, UnknownWorkload, WorkloadOption, by_name};
-pub use transfers::Transfers;
-pub use union::Union;
 
 use checker::{Checker, Event, Op, ProcessId};
 
@@ -94,7 +90,7 @@ pub trait Workload: Send + Sync {
     fn generator(&self, seed: u64) -> Box<dyn Generator>;
     /// Returns the generator for the final reads, which run after all faults are healed. It is done once each has
     /// succeeded.
-    fn finale(&self, seed: u64) -> Box<dyn Generator>;
+    fn final_reads(&self, seed: u64) -> Box<dyn Generator>;
     fn checkers(&self) -> Vec<Box<dyn Checker>>;
     /// Returns the first keys of the blocks ([`checker::store::BLOCK`]) that this workload owns. They separate
     /// workloads that share a history.

@@ -63,7 +63,7 @@ pub struct ObjectKind {
     pub width: i64,
     pub make: fn(ObjectContext) -> Box<dyn Object>,
     /// The final reads of each object.
-    pub finale: FinalReads,
+    pub final_reads: FinalReads,
     /// Whether the model treats all keys as one object, so that the objects must be checked separately.
     pub one_by_one: bool,
 }
@@ -116,7 +116,7 @@ impl ObjectKind {
             first_key,
             width: 1,
             make,
-            finale: final_reads,
+            final_reads,
             one_by_one: false,
         }
     }
@@ -175,10 +175,10 @@ impl Workload for Objects {
         })
     }
 
-    fn finale(&self, _seed: u64) -> Boxed {
+    fn final_reads(&self, _seed: u64) -> Boxed {
         let used = self.used.lock();
         let keys = used.iter().map(|number| self.kind.keys(*number));
-        match self.kind.finale {
+        match self.kind.final_reads {
             FinalReads::None => Box::new(Any::new([])),
             FinalReads::Read(reads) => until_ok(keys.flat_map(|keys| reads(&keys))),
             FinalReads::Drain(take) => Box::new(Drain::new(keys.map(|keys| take(&keys[0])))),

@@ -1,9 +1,10 @@
 //! Creates workloads by name from the table in `catalog/mod.rs`, and verifies that table at compile time.
 
+use crate::Workload;
 use crate::catalog::{ALL, DEFINITIONS};
 use crate::keys::Blocks;
 use crate::objects::{ObjectKind, Objects};
-use crate::{Union, Workload};
+use crate::union::Union;
 use std::collections::BTreeMap;
 
 /// A workload's entry in `shakedown list`.
@@ -123,7 +124,11 @@ impl Settings {
     }
 
     /// Creates a workload of independent objects whose model takes an argument.
-    pub fn objects_with_argument(&self, kind: ObjectKind, argument: u64) -> Box<dyn Workload> {
+    pub(crate) fn objects_with_argument(
+        &self,
+        kind: ObjectKind,
+        argument: u64,
+    ) -> Box<dyn Workload> {
         self.objects_of_model(kind, format!("{}={argument}", self.description.model))
     }
 
@@ -279,7 +284,7 @@ mod tests {
                 .into_iter()
                 .map(|key| key / BLOCK)
             {
-                let used = Blocks::new(BlockType::of_block(block), &[block]);
+                let used = Blocks::new(BlockType::from_block(block), &[block]);
                 assert!(declared.overlaps(used), "{name}: block {block}");
             }
         }

@@ -205,7 +205,7 @@ pub fn operations(workload: &dyn Workload) -> Vec<Op> {
     let (mut store, mut history) = (Store::default(), History::default());
     let seed = simulation.seed;
     simulation.resume(&mut store, &mut history, &mut workload.generator(seed));
-    simulation.resume(&mut store, &mut history, &mut workload.finale(seed));
+    simulation.resume(&mut store, &mut history, &mut workload.final_reads(seed));
     let mut seen = BTreeSet::new();
     let ops = history.events.into_iter().map(|event| event.op);
     ops.filter(|op| seen.insert(op.name())).collect()

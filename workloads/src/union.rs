@@ -42,8 +42,8 @@ impl Workload for Union {
         Box::new(Mix::new(parts, seed::stream(seed, "union")))
     }
 
-    fn finale(&self, seed: u64) -> Boxed {
-        let parts = self.parts.iter().map(|(_, part)| part.finale(seed));
+    fn final_reads(&self, seed: u64) -> Boxed {
+        let parts = self.parts.iter().map(|(_, part)| part.final_reads(seed));
         Box::new(Any::new(parts))
     }
 

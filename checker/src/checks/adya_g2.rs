@@ -28,7 +28,7 @@ impl Checker for AdyaG2 {
         DEFINITION.name
     }
 
-    fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {
+    fn covers(&self, op: &Op, _ret: Option<&Ret>) -> bool {
         matches!(op, Op::Cas { from: Value::Nil, to, .. } if *to != Value::Nil)
     }
 
@@ -42,7 +42,7 @@ impl Checker for AdyaG2 {
             let mut inserted = FxHashMap::default();
             for insert in operations
                 .iter()
-                .filter(|operation| operation.is_ok() && self.looks_at(operation.op(), None))
+                .filter(|operation| operation.is_ok() && self.covers(operation.op(), None))
             {
                 meter.work(1)?;
                 if let Some(key) = insert.op().key()

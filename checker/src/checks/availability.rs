@@ -11,7 +11,7 @@ use crate::fault_windows::FaultWindow;
 use crate::findings::ms;
 use crate::verdict::Verdict;
 use crate::violation::{Anomaly, Violation};
-use serde_json::json;
+
 use std::time::Duration;
 
 /// A request from a client or a probe. Times are in nanoseconds since the start of the run.
@@ -60,23 +60,21 @@ impl Availability {
             .filter(|outage| outage.length() >= nanos(self.outage))
             .collect();
         let longest = outages.iter().max_by_key(|outage| outage.length());
-        let verdict = match long.iter().max_by_key(|outage| outage.length()) {
-            Some(outage) => self.describe(outage, faults, long.len()).verdict().with(
-                "outages",
-                long.iter()
-                    .map(|outage| {
-                        json!({"from_ms": ms(outage.from), "to_ms": ms(outage.to), "attempts": outage.attempts})
-                    })
-                    .collect::<Vec<_>>(),
-            ),
+        let mut verdict = match long.iter().max_by_key(|outage| outage.length()) {
+            Some(outage) => self.describe(outage, faults, long.len()).verdict(),
             None if attempts.is_empty() => Verdict::too_little_data("no request was attempted"),
             None => match never_recovered(attempts, faults) {
                 Some(reason) => Verdict::too_little_data(reason),
                 None => Verdict::valid(),
             },
         };
+        verdict.witness.outages = Vec::from_iter(long.iter().map(|outage| crate::Outage {
+            from_ms: ms(outage.from),
+            to_ms: ms(outage.to),
+            attempts: outage.attempts,
+        }));
+        verdict.counts.attempts = Some(attempts.len() as u64);
         verdict
-            .with("attempts", attempts.len())
             .with("served", served.count())
             .with(
                 "longest_outage_ms",
@@ -238,7 +236,7 @@ mod tests {
     fn an_outage_without_a_fault_is_a_violation_above_the_threshold() {
         let short = check(&attempts(60, between(10, 14)), &[]);
         assert_eq!(short.valid, Validity::Valid, "{}", short.reason);
-        assert_eq!(short.details["longest_outage_ms"], json!(4_000.0));
+        assert_eq!(short.details()["longest_outage_ms"], 4_000.0);
         let long = check(&attempts(60, between(10, 20)), &[]);
         assert_eq!(
             long.reason,

@@ -20,7 +20,7 @@ use crate::model::{Model, MultiRegister};
 use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::verdict::{Budget, Checker, Validity, Verdict};
 use crate::violation::Anomaly;
-use crate::{History, Key, Op, Ret, Value};
+use crate::{History, Key, Op, Ret, UnknownReason, Value};
 use rustc_hash::FxHashSet;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -250,9 +250,11 @@ impl Bank {
             }
         }
         let no_complete_read = stats.checked == stats.partial;
-        let unknown_reason = fraction.or_else(|| no_complete_read.then(|| NEVER_READ.to_owned()));
-        let verdict =
-            findings.verdict(|| unknown_reason.map_or_else(Verdict::valid, Verdict::unknown));
+        let verdict = findings.verdict(|| match fraction {
+            Some(why) => Verdict::unknown(UnknownReason::Other, why),
+            None if no_complete_read => Verdict::too_little_data(NEVER_READ),
+            None => Verdict::valid(),
+        });
         Ok(stats
             .add_details(verdict)
             .with("accounts", accounts.len())
@@ -265,7 +267,7 @@ impl Checker for Bank {
         DEFINITION.name
     }
 
-    fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {
+    fn covers(&self, op: &Op, ret: Option<&Ret>) -> bool {
         match op {
             Op::Transfer { .. } | Op::ReadAll { .. } => true,
             Op::Txn { .. } => is_fully_observed(op, ret),

@@ -26,7 +26,7 @@ impl Checker for Batches {
         DEFINITION.name
     }
 
-    fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {
+    fn covers(&self, op: &Op, _ret: Option<&Ret>) -> bool {
         matches!(op, Op::List { .. } | Op::Append { .. }) || !appends(op).is_empty()
     }
 
@@ -39,12 +39,7 @@ impl Checker for Batches {
                 .into_values()
                 .map(|list| Ledger::new().check(&list, budget)),
         );
-        let acknowledged = |verdict: &Verdict| {
-            verdict
-                .details
-                .get("acknowledged")
-                .and_then(|count| count.as_u64())
-        };
+        let acknowledged = |verdict: &Verdict| verdict.counts.acknowledged;
         let total: u64 = verdicts.iter().filter_map(acknowledged).sum();
         // A list without an acknowledged append is unknown by itself.
         let decisive = verdicts.into_iter().filter(|verdict| {
@@ -52,8 +47,8 @@ impl Checker for Batches {
         });
         match decisive.rev().max_by_key(|verdict| verdict.valid) {
             Some(worst) if worst.valid != Validity::Valid => worst,
-            Some(_) => Verdict::valid().with("acknowledged", total),
-            None => Verdict::too_little_data("no batch was acknowledged").with("acknowledged", 0),
+            Some(_) => Verdict::valid().with_acknowledged(total),
+            None => Verdict::too_little_data("no batch was acknowledged").with_acknowledged(0),
         }
     }
 }
@@ -100,7 +95,7 @@ fn half_batch(history: &History) -> Option<Verdict> {
         let (other, other_value) = *missing.iter().find(|(other, _)| last_reads.get(other).is_some_and(|(invoked, _)| *invoked > seen))?;
         let violation = Anomaly::PartialBatch.seen(format!("the transaction at {:.3} s left {value} in list {key}, but not {other_value} in list {other}",
             operation.invocation.time as f64 / 1e9));
-        Some(violation.verdict().with("operations", [operation.invocation.index, seen, last_reads[other].0]))
+        Some(violation.verdict().with_operations([operation.invocation.index, seen, last_reads[other].0]))
     })
 }
 

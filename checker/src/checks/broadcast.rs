@@ -41,7 +41,7 @@ impl Checker for Broadcast {
         DEFINITION.name
     }
 
-    fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {
+    fn covers(&self, op: &Op, _ret: Option<&Ret>) -> bool {
         matches!(op, Op::Add { .. } | Op::List { .. })
     }
 
@@ -91,7 +91,7 @@ impl Checker for Broadcast {
                         });
                     }
                 }
-                acknowledged += topic.acknowledged.len();
+                acknowledged += topic.acknowledged.len() as u64;
                 if end.is_some() && final_reads == before {
                     unread = Some(key);
                 }
@@ -104,7 +104,7 @@ impl Checker for Broadcast {
                 _ => Verdict::valid(),
             });
             Ok(verdict
-                .with("acknowledged", acknowledged)
+                .with_acknowledged(acknowledged)
                 .with("final_reads", final_reads))
         })
     }

@@ -15,7 +15,7 @@ use crate::meter::{Exhausted, Meter};
 use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::verdict::{Budget, Checker, Verdict};
 use crate::violation::Anomaly;
-use crate::{History, Key, Op, Ret, Value};
+use crate::{History, Key, Op, Ret, UnknownReason, Value};
 use std::collections::{HashMap, HashSet};
 
 pub(super) static DEFINITION: Definition = Definition {
@@ -62,7 +62,7 @@ impl Checker for CausalReverse {
         DEFINITION.name
     }
 
-    fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {
+    fn covers(&self, op: &Op, ret: Option<&Ret>) -> bool {
         is_fully_observed(op, ret)
             || matches!(op, Op::Add { .. } | Op::Remove { .. } | Op::List { .. })
     }
@@ -75,10 +75,13 @@ impl Checker for CausalReverse {
 fn check_reads(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exhausted> {
     let writes = Writes::new(operations);
     if let Some((key, operation)) = writes.first_rewrite {
-        return Ok(Verdict::unknown(format!(
-            "key {key} is written more than once, the second time by {}; this model requires each key to be written only once",
-            who(operation)
-        )));
+        return Ok(Verdict::unknown(
+            UnknownReason::Other,
+            format!(
+                "key {key} is written more than once, the second time by {}; this model requires each key to be written only once",
+                who(operation)
+            ),
+        ));
     }
     let mut findings = Findings::new(&[
         ("reversed", "such reads"),

@@ -81,12 +81,12 @@ impl Checker for ConvergentCounter {
         self.name
     }
 
-    fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {
+    fn covers(&self, op: &Op, _ret: Option<&Ret>) -> bool {
         crate::model::is_counter_op(op)
     }
 
-    fn passes_over<'h>(&self, history: &'h History) -> HashSet<&'h Key> {
-        crate::counter_bounds::CounterBounds.passes_over(history)
+    fn ignored_keys<'h>(&self, history: &'h History) -> HashSet<&'h Key> {
+        crate::checks::counter_bounds::CounterBounds.ignored_keys(history)
     }
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
@@ -141,7 +141,7 @@ fn check(
 }
 
 fn counters<'a>(operations: &'a [Operation<'a>]) -> BTreeMap<&'a Key, Counter<'a>> {
-    let others = crate::counter_bounds::others(operations);
+    let others = crate::checks::counter_bounds::others(operations);
     let mut counters: BTreeMap<&Key, Counter<'_>> = BTreeMap::new();
     for operation in operations {
         let (Op::Add { key, .. } | Op::Read { key }) = operation.op() else {

@@ -63,11 +63,11 @@ impl Checker for CounterBounds {
         DEFINITION.name
     }
 
-    fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {
+    fn covers(&self, op: &Op, _ret: Option<&Ret>) -> bool {
         crate::model::is_counter_op(op)
     }
 
-    fn passes_over<'h>(&self, history: &'h History) -> HashSet<&'h Key> {
+    fn ignored_keys<'h>(&self, history: &'h History) -> HashSet<&'h Key> {
         others(&history.operations().unwrap_or_default())
     }
 
@@ -172,7 +172,7 @@ fn check_bounds(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdi
 fn counters<'a>(operations: &[Operation<'a>]) -> HashSet<&'a Key> {
     let ops = operations.iter().map(Operation::op);
     let counters: HashSet<&Key> = ops
-        .filter(|op| CounterBounds.looks_at(op, None))
+        .filter(|op| CounterBounds.covers(op, None))
         .filter_map(Op::key)
         .collect();
     &counters - &others(operations)

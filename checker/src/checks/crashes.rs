@@ -3,11 +3,11 @@
 //! An exit is expected if a fault that terminates processes targets that node, from the moment the fault is journaled
 //! until it is healed. Servers must survive all other faults, such as partitions, pauses and disk faults.
 
+use crate::UnknownReason;
 use crate::fault_windows::FaultWindow;
 use crate::findings::ms;
-use crate::verdict::Verdict;
+use crate::verdict::{Crash, Verdict};
 use crate::violation::{Anomaly, Violation};
-use serde_json::json;
 
 /// The exit of a server process.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,26 +33,28 @@ pub fn check(exits: &[Exit], faults: &[FaultWindow], servers: usize) -> Verdict 
         .filter(|exit| !excused(exit))
         .partition(|exit| exit.with_host);
     crashes.sort_by_key(|exit| exit.time);
-    let verdict = match crashes.first() {
-        Some(first) => describe(first, faults, crashes.len()).verdict().with(
-            "crashes",
-            crashes
-                .iter()
-                .map(|exit| json!({"node": exit.node, "time_ms": ms(exit.time), "cause": exit.cause}))
-                .collect::<Vec<_>>(),
+    let mut verdict = match crashes.first() {
+        Some(first) => describe(first, faults, crashes.len()).verdict(),
+        None if !lost.is_empty() => Verdict::unknown(
+            UnknownReason::Other,
+            format!(
+                "the server on {} went down with its machine by {:.1} s: {}",
+                lost[0].node,
+                ms(lost[0].time) / 1e3,
+                lost[0].cause
+            ),
         ),
-        None if !lost.is_empty() => Verdict::unknown(format!(
-            "the server on {} went down with its machine by {:.1} s: {}",
-            lost[0].node,
-            ms(lost[0].time) / 1e3,
-            lost[0].cause
-        )),
         None if servers == 0 => Verdict::too_little_data("no server process was monitored"),
         None => Verdict::valid(),
     };
-    verdict
-        .with("servers", servers)
-        .with("unexpected_exits", crashes.len())
+    verdict.witness.crashes = Vec::from_iter(crashes.iter().map(|exit| Crash {
+        node: exit.node.clone(),
+        time_ms: ms(exit.time),
+        cause: exit.cause.clone(),
+        error: None,
+    }));
+    verdict.counts.servers = Some(servers as u64);
+    verdict.with("unexpected_exits", crashes.len())
 }
 
 fn describe(first: &Exit, faults: &[FaultWindow], count: usize) -> Violation {
@@ -111,7 +113,7 @@ mod tests {
             "server crash: n2 exited unexpectedly (detected at 0.0 s): signal 6 (during pause of n1) (2 unexpected \
              exits in total)"
         );
-        assert_eq!(verdict.details["unexpected_exits"], json!(2));
+        assert_eq!(verdict.details()["unexpected_exits"], 2);
     }
 
     #[test]

@@ -2,11 +2,10 @@
 //!
 //! A server may crash and restart before any client notices, or lose a thread and keep running, so its log is the only
 //! evidence. Patterns are plain substrings. [`LogPatterns::except`] declares lines that are always harmless, and
-//! [`LogSearch::read_except`] lets the caller excuse individual lines, such as a deliberate stop after an injected disk
+//! [`LogSearch::read`] lets the caller excuse individual lines, such as a deliberate stop after an injected disk
 //! error.
 
-use crate::verdict::Verdict;
-use serde_json::json;
+use crate::verdict::{LogMatch, Verdict};
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, Read};
 
@@ -52,23 +51,11 @@ pub struct LogPatterns {
 #[derive(Debug)]
 pub struct LogSearch<'p> {
     patterns: &'p LogPatterns,
-    found: BTreeMap<String, Vec<Match>>,
-    counts: BTreeMap<String, u64>,
-    first: Option<Match>,
+    found: BTreeMap<String, Vec<LogMatch>>,
+    matches: u64,
     files: u64,
     lines: u64,
     excused: u64,
-}
-
-/// A line that matched.
-#[derive(Clone, Debug)]
-struct Match {
-    /// The category of the pattern.
-    category: String,
-    node: String,
-    file: String,
-    line: u64,
-    text: String,
 }
 
 impl LogPatterns {
@@ -98,8 +85,7 @@ impl LogPatterns {
         LogSearch {
             patterns: self,
             found: BTreeMap::new(),
-            counts: BTreeMap::new(),
-            first: None,
+            matches: 0,
             files: 0,
             lines: 0,
             excused: 0,
@@ -121,13 +107,10 @@ impl LogPatterns {
 
 impl LogSearch<'_> {
     /// Searches a log to its end. Lines may be arbitrarily long and need not be valid UTF-8.
-    pub fn read(&mut self, node: &str, file: &str, log: impl BufRead) -> io::Result<()> {
-        self.read_except(node, file, log, |_, _, _| false)
-    }
-
-    /// Like [`read`](Self::read), but a matching line is only counted as `excused` if `is_excused` returns true for its
+    ///
+    /// A matching line is only counted as `excused` if `is_excused` returns true for its
     /// number (from 1), the category of the pattern and its text.
-    pub fn read_except(
+    pub fn read(
         &mut self,
         node: &str,
         file: &str,
@@ -153,22 +136,24 @@ impl LogSearch<'_> {
                     continue;
                 }
                 let text = text.trim_end().chars().take(MAX_SHOWN_CHARS).collect();
-                self.record_match(Match {
-                    category: category.to_owned(),
-                    node: node.to_owned(),
-                    file: file.to_owned(),
-                    line: number,
-                    text,
-                });
+                self.record_match(
+                    category,
+                    LogMatch {
+                        node: node.to_owned(),
+                        file: file.to_owned(),
+                        line: number,
+                        text,
+                        is_quoted: self.matches == 0,
+                    },
+                );
             }
         }
         Ok(())
     }
 
-    fn record_match(&mut self, found: Match) {
-        *self.counts.entry(found.category.clone()).or_default() += 1;
-        self.first.get_or_insert_with(|| found.clone());
-        let matches_in_category = self.found.entry(found.category.clone()).or_default();
+    fn record_match(&mut self, category: &str, found: LogMatch) {
+        self.matches += 1;
+        let matches_in_category = self.found.entry(category.to_owned()).or_default();
         if matches_in_category.len() < MAX_SHOWN_LINES {
             matches_in_category.push(found);
         }
@@ -176,45 +161,35 @@ impl LogSearch<'_> {
 
     /// Returns the verdict, which is unknown if no log was searched.
     pub fn verdict(self) -> Verdict {
-        let count: u64 = self.counts.values().sum();
-        let verdict = match &self.first {
-            Some(found) => Verdict::invalid(found.describe(count)),
+        let quoted = self.found.iter().find(|(_, lines)| lines[0].is_quoted);
+        let mut verdict = match quoted {
+            Some((category, lines)) => Verdict::invalid(lines[0].describe(category, self.matches)),
             None if self.files == 0 => Verdict::too_little_data("no server log is available"),
             None => Verdict::valid(),
         };
-        let shown = |found: &Match| json!({"node": found.node, "file": found.file, "line": found.line, "text": found.text});
-        let lines: BTreeMap<&str, Vec<_>> = self
-            .found
-            .iter()
-            .map(|(category, found)| (category.as_str(), found.iter().map(shown).collect()))
-            .collect();
-        let verdict = verdict
+        verdict.witness.log_matches = self.found;
+        verdict
             .with("files", self.files)
             .with("lines", self.lines)
-            .with("matches", count)
-            .with("excused", self.excused);
-        if lines.is_empty() {
-            verdict
-        } else {
-            verdict.with("found", json!(lines))
-        }
+            .with("matches", self.matches)
+            .with("excused", self.excused)
     }
 }
 
-impl Match {
-    fn describe(&self, count: u64) -> String {
+impl LogMatch {
+    fn describe(&self, category: &str, count: u64) -> String {
         let Self {
-            category,
             node,
             file,
             line,
             text,
+            ..
         } = self;
         let more = match count {
             1 => String::new(),
             n => format!(" ({n} such lines)"),
         };
-        let category = match category.as_str() {
+        let category = match category {
             "assertion" => "failed assertion",
             "memory" => "memory error",
             "race" => "data race",
@@ -250,7 +225,9 @@ mod tests {
 
     fn search(patterns: &LogPatterns, log: &[u8]) -> Verdict {
         let mut search = patterns.search();
-        search.read("n1", "server.log", log).unwrap();
+        search
+            .read("n1", "server.log", log, |_, _, _| false)
+            .unwrap();
         search.verdict()
     }
 
@@ -262,7 +239,7 @@ mod tests {
             verdict.reason,
             "n1 logged a panic (server.log:2): thread 'main' panicked at src/log.rs:7:5:"
         );
-        assert_eq!(verdict.details["found"]["panic"][0]["line"], json!(2));
+        assert_eq!(verdict.witness.log_matches["panic"][0].line, 2);
     }
 
     #[test]
@@ -311,7 +288,7 @@ mod tests {
         log.extend(b"\n\xff\xfe\x00\npanicked at the end");
         let verdict = search(&LogPatterns::standard(), &log);
         assert!(verdict.reason.contains("log:3)"), "{}", verdict.reason);
-        assert_eq!(verdict.details["lines"], json!(3));
+        assert_eq!(verdict.details()["lines"], 3);
     }
 
     #[test]

@@ -16,7 +16,7 @@ use crate::meter::{Exhausted, Meter};
 use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::verdict::{Budget, Checker, Verdict};
 use crate::violation::Anomaly;
-use crate::{History, Key, Op, Ret, Value};
+use crate::{History, Key, Op, Ret, UnknownReason, Value};
 use std::collections::HashMap;
 
 pub(super) static DEFINITION: Definition = Definition {
@@ -47,7 +47,7 @@ impl Checker for LongFork {
         DEFINITION.name
     }
 
-    fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {
+    fn covers(&self, op: &Op, ret: Option<&Ret>) -> bool {
         is_fully_observed(op, ret)
     }
 
@@ -66,11 +66,14 @@ fn check_reads(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdic
         for (key, _) in written(operation.op()) {
             let first = *writers.entry(key).or_insert(operation);
             if !std::ptr::eq(first, operation) {
-                return Ok(Verdict::unknown(format!(
-                    "key {key} is written more than once, by {} and by {}; this model requires each key to be written only once",
-                    who(first),
-                    who(operation)
-                )));
+                return Ok(Verdict::unknown(
+                    UnknownReason::Other,
+                    format!(
+                        "key {key} is written more than once, by {} and by {}; this model requires each key to be written only once",
+                        who(first),
+                        who(operation)
+                    ),
+                ));
             }
         }
     }

@@ -4,30 +4,30 @@
 //! example, and `docs/extending.md` shows how to add one. [`stats`] is part of every selection. [`availability`],
 //! [`crashes`] and [`log_patterns`] check other records of a run, so they are not listed.
 
-pub mod adya_g2;
+mod adya_g2;
 pub mod availability;
-pub mod bank;
+mod bank;
 mod batches;
-pub mod broadcast;
-pub mod causal;
-pub mod causal_reverse;
+mod broadcast;
+mod causal;
+mod causal_reverse;
 pub(crate) mod convergent_counter;
-pub mod counter_bounds;
+pub(crate) mod counter_bounds;
 pub mod crashes;
-pub mod kafka;
+pub(crate) mod kafka;
 pub mod ledger;
 pub mod linearizability;
 pub mod log_patterns;
-pub mod long_fork;
-pub mod monotonic;
-pub mod set_full;
+mod long_fork;
+pub(crate) mod monotonic;
+mod set_full;
 pub mod stats;
-pub mod subscriptions;
-pub mod timestamped;
-pub mod total_queue;
+mod subscriptions;
+mod timestamped;
+mod total_queue;
 pub mod transactions;
-pub mod transfers;
-pub mod unique_ids;
+mod transfers;
+mod unique_ids;
 pub mod weak;
 
 use crate::model::catalogue;

@@ -220,11 +220,11 @@ impl Checker for SetFull {
         DEFINITION.name
     }
 
-    fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {
+    fn covers(&self, op: &Op, _ret: Option<&Ret>) -> bool {
         matches!(op, Op::Add { .. } | Op::Remove { .. } | Op::List { .. })
     }
 
-    fn passes_over<'h>(&self, history: &'h History) -> HashSet<&'h Key> {
+    fn ignored_keys<'h>(&self, history: &'h History) -> HashSet<&'h Key> {
         let operations = history.operations().unwrap_or_default().into_iter();
         operations
             .filter(proves_other_type)
@@ -270,7 +270,7 @@ impl Outcomes {
         };
         let mut verdict = verdict
             .with("attempted", self.attempted)
-            .with("acknowledged", self.acknowledged)
+            .with_acknowledged(self.acknowledged)
             .with("stable", self.stable)
             .with("recovered", self.recovered)
             .with("never_read", self.never_read.len())

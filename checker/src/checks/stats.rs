@@ -1,9 +1,9 @@
-//! Counts operation outcomes. The verdict is unknown if some kind of operation never succeeded.
+//! Outcomes operation outcomes. The verdict is unknown if some kind of operation never succeeded.
 
 use crate::history::Operation;
 use crate::verdict::{Budget, Checker, Verdict};
 use crate::{History, Op, Phase, Ret};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
@@ -28,8 +28,8 @@ pub(crate) fn nothing_succeeded(has_ignored_nil_reads: bool) -> Verdict {
 }
 
 /// The outcome counts for one kind of operation.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Counts {
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Outcomes {
     pub ok: u64,
     pub fail: u64,
     /// Operations with an unknown outcome, including those still pending at the end of the history.
@@ -41,15 +41,15 @@ pub struct Counts {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Stats;
 
-/// Counts the outcomes of each kind of operation.
-pub fn counts<'a>(operations: &[Operation<'a>]) -> BTreeMap<&'static str, Counts> {
+/// Outcomes the outcomes of each kind of operation.
+pub fn counts<'a>(operations: &[Operation<'a>]) -> BTreeMap<&'static str, Outcomes> {
     // There are few kinds, so a linear search is faster than a map.
-    let mut kinds: Vec<(&'static str, Counts)> = Vec::new();
+    let mut kinds: Vec<(&'static str, Outcomes)> = Vec::new();
     for operation in operations {
         let name = operation.op().name();
         let at = kinds.iter().position(|(kind, _)| *kind == name);
         let at = at.unwrap_or_else(|| {
-            kinds.push((name, Counts::default()));
+            kinds.push((name, Outcomes::default()));
             kinds.len() - 1
         });
         let counts = &mut kinds[at].1;
@@ -62,9 +62,9 @@ pub fn counts<'a>(operations: &[Operation<'a>]) -> BTreeMap<&'static str, Counts
     kinds.into_iter().collect()
 }
 
-/// Counts unsuccessful operations by the reason that their client reported. Rare reasons are grouped under `others`.
-pub fn errors(operations: &[Operation<'_>]) -> BTreeMap<String, Counts> {
-    let mut reasons: HashMap<&str, Counts> = HashMap::new();
+/// Outcomes unsuccessful operations by the reason that their client reported. Rare reasons are grouped under `others`.
+pub fn errors(operations: &[Operation<'_>]) -> BTreeMap<String, Outcomes> {
+    let mut reasons: HashMap<&str, Outcomes> = HashMap::new();
     for operation in operations {
         match operation.completion.map(|event| &event.phase) {
             Some(Phase::Ok(_)) => {}
@@ -73,9 +73,9 @@ pub fn errors(operations: &[Operation<'_>]) -> BTreeMap<String, Counts> {
             _ => reasons.entry(OPEN).or_default().info += 1,
         }
     }
-    let mut reasons: Vec<(&str, Counts)> = reasons.into_iter().collect();
+    let mut reasons: Vec<(&str, Outcomes)> = reasons.into_iter().collect();
     reasons.sort_by_key(|(reason, counts)| (Reverse(counts.fail + counts.info), *reason));
-    let mut errors: BTreeMap<String, Counts> = BTreeMap::new();
+    let mut errors: BTreeMap<String, Outcomes> = BTreeMap::new();
     for (position, (reason, counts)) in reasons.into_iter().enumerate() {
         let reason = if position < MAX_REASONS {
             shakedown_text::shown::abbreviate(reason, MAX_REASON_CHARS)
@@ -94,14 +94,14 @@ impl Checker for Stats {
         "stats"
     }
 
-    fn looks_at(&self, _op: &Op, _ret: Option<&Ret>) -> bool {
+    fn covers(&self, _op: &Op, _ret: Option<&Ret>) -> bool {
         false
     }
 
     fn check(&self, history: &History, _budget: Budget) -> Verdict {
         let operations = match history.operations() {
             Ok(operations) => operations,
-            Err(error) => return Verdict::unknown(format!("not a history: {error}")),
+            Err(error) => return Verdict::malformed(error),
         };
         let errors = errors(&operations);
         let counts = counts(&operations);
@@ -115,8 +115,8 @@ impl Checker for Stats {
 }
 
 pub(crate) fn verdict(
-    counts: &BTreeMap<&'static str, Counts>,
-    errors: BTreeMap<String, Counts>,
+    counts: &BTreeMap<&'static str, Outcomes>,
+    errors: BTreeMap<String, Outcomes>,
     has_ignored_nil_reads: bool,
 ) -> Verdict {
     let operations: u64 = counts
@@ -144,9 +144,11 @@ pub(crate) fn verdict(
             never_succeeded.join(", no ")
         ))
     };
-    let verdict = verdict
-        .with("operations", operations)
-        .with("by_f", serde_json::to_value(counts).unwrap_or_default());
+    let mut verdict = verdict.with("operations", operations);
+    let outcomes = counts
+        .iter()
+        .map(|(name, outcomes)| ((*name).to_owned(), *outcomes));
+    verdict.counts.outcomes = Some(outcomes.collect());
     if errors.is_empty() {
         return verdict;
     }
@@ -186,16 +188,16 @@ mod tests {
         let info = |reason: &str| Some(Phase::Info(Reason::new(reason)));
         let ended = "client: the program ended before it answered";
         let mut ends = vec![info(ended), info(ended), fail("refused"), fail(ended), None];
-        let errors = verdict(ends.clone()).details["errors"].clone();
+        let errors = verdict(ends.clone()).details()["errors"].clone();
         assert_eq!(errors[ended], json!({"fail": 1, "info": 2}));
         assert_eq!(errors["refused"], json!({"fail": 1, "info": 0}));
         assert_eq!(errors[OPEN], json!({"fail": 0, "info": 1}));
         // Rare reasons are grouped when there are too many.
         ends.extend((0..MAX_REASONS).map(|number| fail(&format!("status {number}"))));
-        let errors = verdict(ends).details["errors"].clone();
+        let errors = verdict(ends).details()["errors"].clone();
         assert_eq!(errors.as_object().unwrap().len(), MAX_REASONS + 1);
         assert_eq!(errors["others"], json!({"fail": 3, "info": 0}));
         let all_succeeded = verdict(vec![Some(Phase::Ok(Ret::Done))]);
-        assert!(!all_succeeded.details.contains_key("errors"));
+        assert!(!all_succeeded.details().contains_key("errors"));
     }
 }

@@ -12,7 +12,7 @@ use crate::registry::{Create, Definition, Reads};
 use crate::store::PROGRESS;
 use crate::verdict::{Budget, Checker, OnlineChecker, Validity, Verdict};
 use crate::violation::Anomaly;
-use crate::{History, Key, Op, Ret, Value};
+use crate::{History, Key, Op, Ret, UnknownReason, Value};
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included};
 
@@ -65,7 +65,7 @@ impl Checker for Subscriptions {
         DEFINITION.name
     }
 
-    fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {
+    fn covers(&self, op: &Op, _ret: Option<&Ret>) -> bool {
         match op {
             Op::Remove { value, .. } => !elements::is_interned(*value),
             _ => matches!(op, Op::Publish { .. } | Op::Watch { .. }),
@@ -81,7 +81,7 @@ impl Checker for Subscriptions {
         check_streams(history, budget, false).valid
     }
 
-    fn watch(&self, budget: Budget) -> Option<Box<dyn OnlineChecker>> {
+    fn online_checker(&self, budget: Budget) -> Option<Box<dyn OnlineChecker>> {
         Some(Box::new(PrefixChecker::new(*self, budget)))
     }
 }
@@ -117,7 +117,7 @@ fn check_streams(history: &History, budget: Budget, is_whole: bool) -> Verdict {
         let (mut events, mut compactions, mut pending) = (0, 0, 0);
         for stream in streams.values() {
             if let Some(why) = &stream.uncheckable {
-                return Ok(Verdict::unknown(why));
+                return Ok(Verdict::unknown(UnknownReason::Other, why));
             }
             stream.skipped(&mut findings);
             stream.early_progress(&mut findings);

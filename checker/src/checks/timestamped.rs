@@ -17,7 +17,7 @@ use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::violation::{Anomaly, Violation};
 use crate::{
     Budget, Checker, Event, History, Key, Mop, MopResult, OnlineChecker, Op, Phase, ProcessId, Ret,
-    Value, Verdict,
+    UnknownReason, Value, Verdict,
 };
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::{BTreeSet, VecDeque};
@@ -86,7 +86,7 @@ struct Replay {
     unknown_reason: Option<String>,
     /// The read that ended the replay, if no write so far explains it.
     unexplained: Option<Read>,
-    end: Option<Verdict>,
+    end: Option<Box<Verdict>>,
 }
 
 impl Checker for Timestamped {
@@ -94,7 +94,7 @@ impl Checker for Timestamped {
         DEFINITION.name
     }
 
-    fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {
+    fn covers(&self, op: &Op, ret: Option<&Ret>) -> bool {
         matches!(op, Op::Txn { ops } if !ops.iter().any(|step| matches!(step, Mop::Append { .. })))
             && !matches!(ret, Some(Ret::Txn(seen)) if seen.iter().any(|seen| matches!(seen, MopResult::List(_))))
     }
@@ -118,7 +118,7 @@ impl Checker for Timestamped {
         verdict
     }
 
-    fn watch(&self, budget: Budget) -> Option<Box<dyn OnlineChecker>> {
+    fn online_checker(&self, budget: Budget) -> Option<Box<dyn OnlineChecker>> {
         // No time limit: there is no search, and a stream spends most of its time waiting for input.
         let budget = Budget {
             memory: budget.memory,
@@ -136,7 +136,7 @@ impl OnlineChecker for Replay {
     }
 
     fn early(&self) -> Option<&Verdict> {
-        self.end.as_ref()
+        self.end.as_deref()
     }
 
     fn finish(mut self: Box<Self>) -> Verdict {
@@ -146,8 +146,8 @@ impl OnlineChecker for Replay {
         self.open_writers.clear();
         let end = self.end.take().or_else(|| self.check_reads().err());
         let verdict = match (end, self.unknown_reason) {
-            (Some(verdict), _) => verdict,
-            (_, Some(unknown_reason)) => Verdict::unknown(unknown_reason),
+            (Some(verdict), _) => *verdict,
+            (_, Some(unknown_reason)) => Verdict::unknown(UnknownReason::Other, unknown_reason),
             _ if self.committed == 0 => Verdict::too_little_data("no transaction was committed"),
             _ => Verdict::valid(),
         };
@@ -174,8 +174,13 @@ fn later_writer(history: &History, read: &Read) -> Option<u64> {
         .map(|event| event.index)
 }
 
-fn violation(why: Violation, named: impl IntoIterator<Item = u64>) -> Verdict {
-    why.verdict().with("operations", Vec::from_iter(named))
+fn violation(why: Violation, named: impl IntoIterator<Item = u64>) -> Box<Verdict> {
+    Box::new(why.verdict().with_operations(named))
+}
+
+/// Returns the verdict on timestamps that cannot be checked.
+fn unusable(why: String) -> Box<Verdict> {
+    Box::new(Verdict::unknown(UnknownReason::Other, why))
 }
 
 impl Replay {
@@ -196,13 +201,13 @@ impl Replay {
             committed: 0,
             unknown_reason: None,
             unexplained: None,
-            end: exhausted_at_start.map(|exhausted| exhausted.verdict()),
+            end: exhausted_at_start.map(|exhausted| Box::new(exhausted.verdict())),
         })
     }
 
-    fn take(&mut self, event: &Event) -> Result<(), Verdict> {
+    fn take(&mut self, event: &Event) -> Result<(), Box<Verdict>> {
         let paired = self.structure.accept(0, event);
-        paired.map_err(|error| Verdict::unknown(format!("not a history: {error}")))?;
+        paired.map_err(Verdict::malformed)?;
         let buffered =
             self.waiting.len() + self.written.len() + 4 * self.versions.len() + self.unknown.len();
         let allowed = self
@@ -233,7 +238,7 @@ impl Replay {
         seen: &[MopResult],
         invoked: u64,
         completed: u64,
-    ) -> Result<(), Verdict> {
+    ) -> Result<(), Box<Verdict>> {
         let is_pseudo_register = |key: &Key, name: &str| matches!(key, Key::Text(text) if text.strip_suffix(name).is_some_and(|scope| scope.is_empty() || scope.ends_with(SCOPE_SEPARATOR)));
         let timestamp = |name: &str| match ops
             .iter()
@@ -241,7 +246,7 @@ impl Replay {
             .find(|(step, _)| is_pseudo_register(step.key(), name))
         {
             Some((_, MopResult::Value(Value::Int(at)))) => Ok(*at),
-            _ => Err(Verdict::unknown(format!(
+            _ => Err(unusable(format!(
                 "T{invoked} has no step [\"r\", \"{name}\", NUMBER]"
             ))),
         };
@@ -283,7 +288,7 @@ impl Replay {
         }
         let commit = timestamp(COMMIT)?;
         if commit <= snapshot {
-            return Err(Verdict::unknown(format!(
+            return Err(unusable(format!(
                 "T{invoked} wrote, so its {COMMIT} must be greater than its {START}"
             )));
         }
@@ -298,7 +303,7 @@ impl Replay {
         &mut self,
         key: &Key,
         time: i64,
-    ) -> Result<(usize, &mut VecDeque<Version>), Verdict> {
+    ) -> Result<(usize, &mut VecDeque<Version>), Box<Verdict>> {
         let first = || {
             [Version {
                 commit: i64::MIN,
@@ -312,7 +317,7 @@ impl Replay {
         let at = versions
             .partition_point(|version| version.commit <= time)
             .checked_sub(1);
-        at.map(|at| (at, versions)).ok_or_else(|| Verdict::unknown(format!(
+        at.map(|at| (at, versions)).ok_or_else(|| unusable(format!(
 "timestamp {time} in {key} is older than the {MAX_STREAM_VERSIONS} versions that are kept when checking a stream")))
     }
 
@@ -323,7 +328,7 @@ impl Replay {
         writer: u64,
         snapshot: i64,
         commit: i64,
-    ) -> Result<(), Verdict> {
+    ) -> Result<(), Box<Verdict>> {
         let (at, versions) = self.version_at(key, commit)?;
         for other in versions.range(at..).take(2) {
             if let Some((name, other_snapshot)) = other.writer
@@ -372,7 +377,7 @@ impl Replay {
         }
     }
 
-    fn check_reads(&mut self) -> Result<(), Verdict> {
+    fn check_reads(&mut self) -> Result<(), Box<Verdict>> {
         let known = self.open_writers.first().copied().unwrap_or(u64::MAX);
         while let Some(read) = self.waiting.pop_front_if(|read| read.completed < known) {
             let (at, versions) = self.version_at(&read.key, read.snapshot)?;
@@ -413,7 +418,7 @@ impl Replay {
         time: i64,
         contradiction: &str,
         writer: Option<u64>,
-    ) -> Result<(), Verdict> {
+    ) -> Result<(), Box<Verdict>> {
         let description = format!(
             "T{reader} read {} in {} at timestamp {time}",
             read.1, read.0

@@ -77,7 +77,7 @@ impl Checker for TotalQueue {
         DEFINITION.name
     }
 
-    fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {
+    fn covers(&self, op: &Op, _ret: Option<&Ret>) -> bool {
         matches!(op, Op::Enqueue { .. } | Op::Dequeue { .. })
     }
 
@@ -93,8 +93,8 @@ impl Checker for AtLeastOnce {
         TotalQueue.name()
     }
 
-    fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {
-        TotalQueue.looks_at(op, ret)
+    fn covers(&self, op: &Op, ret: Option<&Ret>) -> bool {
+        TotalQueue.covers(op, ret)
     }
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
@@ -157,7 +157,7 @@ fn check_queues<'a>(
     });
     Ok(verdict
         .with("queues", queues.len())
-        .with("acknowledged", acknowledged)
+        .with_acknowledged(acknowledged)
         .with("dequeued", dequeued)
         .with("recovered", recovered)
         .with("remaining", remaining)

@@ -14,7 +14,7 @@ use crate::meter::{Exhausted, Meter};
 use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::verdict::{Budget, Checker, Verdict};
 use crate::violation::Anomaly;
-use crate::{History, Key, Op, Phase, Ret, Value};
+use crate::{History, Key, Op, Phase, Ret, UnknownReason, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) static DEFINITION: Definition = Definition {
@@ -289,8 +289,10 @@ impl Transfers {
                 findings.add("wrong_balance", || Case::new(violation, [*read]));
             }
         }
-        let verdict =
-            findings.verdict(|| unknown_reason.map_or_else(Verdict::valid, Verdict::unknown));
+        let verdict = findings.verdict(|| match unknown_reason {
+            Some(why) => Verdict::unknown(UnknownReason::Other, why),
+            None => Verdict::valid(),
+        });
         Ok(verdict
             .with("accounts", accounts.len())
             .with("transfers", transfers)
@@ -303,7 +305,7 @@ impl Checker for Transfers {
         DEFINITION.name
     }
 
-    fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {
+    fn covers(&self, op: &Op, ret: Option<&Ret>) -> bool {
         match op {
             Op::Transfer { from, .. } => from.scope().is_none(),
             // Fractions are not summed.

@@ -1,7 +1,7 @@
 //! Checks that [`generate`](Op::Generate) never returns the same id twice for a key.
 //!
 //! Operations with an unknown outcome returned no id, so they are irrelevant. The order of ids is not checked; see
-//! [`Monotonic`](crate::monotonic::Monotonic) for values that must increase.
+//! [`Monotonic`](crate::checks::monotonic::Monotonic) for values that must increase.
 
 use crate::explain::claims;
 use crate::findings::{Case, Findings, examine, who};
@@ -32,7 +32,7 @@ impl Checker for UniqueIds {
         DEFINITION.name
     }
 
-    fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {
+    fn covers(&self, op: &Op, ret: Option<&Ret>) -> bool {
         // Nil is not an id.
         matches!(op, Op::Generate { .. }) && ret != Some(&Ret::Value(Value::Nil))
     }

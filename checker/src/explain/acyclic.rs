@@ -1,7 +1,7 @@
 //! Verifies transactional anomalies that involve no cycle, using the reads and writes of the reported transactions.
 
 use super::cycles::Flaw;
-use super::explanation::Anomaly;
+use super::explanation::DrawnAnomaly;
 use crate::history::Operation;
 use crate::{Key, Mop, MopResult, Op, Ret, Value};
 
@@ -11,7 +11,7 @@ struct Operations<'o, 'a> {
 }
 
 /// Verifies that the transactions listed in `anomaly` exhibit it.
-pub(super) fn verify(operations: &[Operation<'_>], anomaly: &Anomaly) -> Result<String, Flaw> {
+pub(super) fn verify(operations: &[Operation<'_>], anomaly: &DrawnAnomaly) -> Result<String, Flaw> {
     let (name, context) = (anomaly.name.as_str(), &Operations { all: operations });
     let steps = anomaly.steps.iter().map(|step| {
         let mut all = operations.iter();

@@ -1,16 +1,16 @@
 //! Builds an [`Explanation`]: shrinks the history, confirms the counterexample, and selects what to draw.
 
-use super::drawing::{OPERATIONS_MAX, StuckPoint, choose, draw};
-use super::explanation::{Anomaly, Counterexample, Explanation, Verification};
-use super::shrink::{Hints, shrink_under};
+use super::drawing::{MAX_DRAWN_OPERATIONS, StuckPoint, choose, draw};
+use super::explanation::{Counterexample, DrawnAnomaly, Explanation, Verification};
+use super::shrink::{Hints, shrink};
 use super::verify::{Limits, ORDERS_MAX, Refutation};
 use super::{claims, cycles, faults};
+use crate::checks::kafka::request::is_request;
 use crate::findings::completions;
 use crate::history::{Operation, jsonl};
-use crate::kafka::request::is_request;
 use crate::verdict::{Budget, Checker, Verdict};
 use crate::{History, Key, Validity};
-use serde_json::Value as Json;
+
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::{Duration, Instant};
 
@@ -30,21 +30,10 @@ const MAX_FILE_BYTES: usize = 64 << 10;
 /// Lower bound on the size in bytes of a serialized event.
 const MIN_EVENT_BYTES: usize = 32;
 
-/// Explains the invalid `verdict` that `checker` returned for `history`, taking at most about `time`.
+/// Explains the invalid `verdict` that `checker` returned for `history`, within about the time and the memory of `budget`.
 ///
 /// Returns `None` if the verdict is not invalid or the history is malformed.
 pub fn explain(
-    history: &History,
-    checker: &dyn Checker,
-    verdict: &Verdict,
-    time: Duration,
-) -> Option<Explanation> {
-    let memory = Budget::default().memory;
-    explain_within(history, checker, verdict, Budget { time, memory })
-}
-
-/// Like [`explain`], but also limits memory.
-pub fn explain_within(
     history: &History,
     checker: &dyn Checker,
     verdict: &Verdict,
@@ -69,7 +58,7 @@ pub fn explain_within(
     let (core, part, drawn_history) =
         find_counterexample(checker, history, &hints, &decide, time, &mut remarks)?;
     let core = Counterexample {
-        of: operations.len(),
+        total: operations.len(),
         ..core
     };
     let core_operations = part.operations().ok()?;
@@ -79,7 +68,7 @@ pub fn explain_within(
         all: &operations,
         deadline,
     };
-    let witness = verifier.witness(&core_operations, &part, &decide);
+    let verification = verifier.verify(&core_operations, &part, &decide);
     let drawn_operations = drawn_history.operations().ok()?;
     let stuck = stuck(&drawn_history, &drawn_operations, &decide);
     let located = stuck
@@ -94,7 +83,7 @@ pub fn explain_within(
     );
     let (mut drawn, moments) = draw(&drawn_operations, &window, stuck);
     for shown in &mut drawn {
-        shown.beside = !core_operations
+        shown.is_context = !core_operations
             .iter()
             .any(|core| core.invocation.index == shown.index);
     }
@@ -118,9 +107,9 @@ pub fn explain_within(
             shown.label = format!("T{}: {}", shown.index, shown.label);
         }
     }
-    let witness = match anomalies.first() {
-        Some(anomaly) => anomaly.witness.clone(),
-        None => witness,
+    let verification = match anomalies.first() {
+        Some(anomaly) => anomaly.verification.clone(),
+        None => verification,
     };
     Some(Explanation {
         sentence: verdict.reason.clone(),
@@ -131,10 +120,10 @@ pub fn explain_within(
             .unwrap_or_default(),
         core: Counterexample { remarks, ..core },
         operations: drawn,
-        place: placement,
+        longest_order: placement,
         anomalies,
         faults,
-        witness,
+        verification,
         history: to_history_file(&part).unwrap_or_default(),
     })
 }
@@ -157,7 +146,7 @@ fn find_counterexample(
         remarks.push("only the operations mentioned in the verdict are shown".to_owned());
         return Some((Counterexample::default(), named.clone(), named));
     }
-    let Some(shrunk) = shrink_under(
+    let Some(shrunk) = shrink(
         checker.object(),
         history,
         hints,
@@ -186,23 +175,17 @@ fn find_counterexample(
     Some((core, shrunk.core, drawn))
 }
 
-/// Extracts the key and the operations that the verdict's details point to.
+/// Returns the key and the operations of the verdict's witness.
 pub(super) fn hints(verdict: &Verdict, operations: &[Operation<'_>]) -> Hints {
-    let mut named: BTreeSet<u64> = numbers(verdict.details.get("operations")).collect();
-    if named.is_empty() {
-        let steps = verdict.details.get("anomalies").and_then(|all| all.get(0));
-        let steps = steps.and_then(|anomaly| anomaly.get("steps"));
-        for step in steps.and_then(Json::as_array).into_iter().flatten() {
-            named.extend(step.get("index").and_then(Json::as_u64));
-        }
+    let witness = &verdict.witness;
+    let mut named = BTreeSet::from_iter(witness.operations.iter().copied());
+    if named.is_empty()
+        && let Some(anomaly) = witness.anomalies.first()
+    {
+        named.extend(anomaly.steps.iter().map(|step| step.index));
     }
-    let key = verdict.details.get("key").and_then(|key| match key {
-        Json::Number(number) => number.as_i64().map(Key::Int),
-        Json::String(text) => Some(Key::from(text.as_str())),
-        _ => None,
-    });
     // Ignore a key that no operation uses.
-    let key = key.filter(|key| {
+    let key = witness.key.clone().filter(|key| {
         operations
             .iter()
             .any(|operation| operation.op().key() == Some(key))
@@ -218,11 +201,6 @@ pub(super) fn hints(verdict: &Verdict, operations: &[Operation<'_>]) -> Hints {
         key,
         operations: named.map(|operation| operation.invocation.index).collect(),
     }
-}
-
-fn numbers(list: Option<&Json>) -> impl Iterator<Item = u64> {
-    let list = list.and_then(Json::as_array).into_iter().flatten();
-    list.filter_map(Json::as_u64)
 }
 
 /// Returns the position in `operations` of the operation whose completion ends the shortest invalid prefix of `part`.
@@ -242,7 +220,11 @@ fn stuck(
     };
     // Search backwards: in a minimal counterexample it is one of the last completions.
     let mut found = None;
-    for completion in completions(operations).iter().rev().take(OPERATIONS_MAX) {
+    for completion in completions(operations)
+        .iter()
+        .rev()
+        .take(MAX_DRAWN_OPERATIONS)
+    {
         if !refuted(completion) {
             break;
         }
@@ -260,7 +242,7 @@ struct Verifier<'l, 'h> {
 }
 
 impl Verifier<'_, '_> {
-    fn witness(
+    fn verify(
         &self,
         operations: &[Operation<'_>],
         part: &History,
@@ -367,23 +349,18 @@ fn anomalies(
     operations: &[Operation<'_>],
     deadline: Instant,
     remarks: &mut Vec<String>,
-) -> Vec<Anomaly> {
-    let Some(listed) = verdict.details.get("anomalies").and_then(Json::as_array) else {
-        return Vec::new();
-    };
-    let mut anomalies: Vec<Anomaly> = Vec::new();
+) -> Vec<DrawnAnomaly> {
+    let mut anomalies: Vec<DrawnAnomaly> = Vec::new();
     let mut omitted = 0;
-    for json in listed {
-        let Ok(mut anomaly) = serde_json::from_value::<Anomaly>(json.clone()) else {
-            continue;
-        };
+    for found in &verdict.witness.anomalies {
+        let mut anomaly = DrawnAnomaly::from(found);
         let known = anomalies.iter().any(|other| other.name == anomaly.name);
         if known || anomalies.len() == MAX_ANOMALIES || anomaly.steps.len() > MAX_CYCLE_STEPS {
             omitted += 1;
             continue;
         }
         let in_time = Instant::now() < deadline;
-        anomaly.witness = match in_time.then(|| cycles::verify_among(operations, &anomaly)) {
+        anomaly.verification = match in_time.then(|| cycles::verify(operations, &anomaly)) {
             None => Verification::independent(false, "the verification timed out".to_owned()),
             Some(Ok(text)) => Verification::independent(true, text),
             Some(Err(flaw)) => Verification::independent(false, flaw.to_string()),

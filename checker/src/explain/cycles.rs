@@ -5,18 +5,16 @@
 //! Anomalies without a cycle are verified in `acyclic`.
 
 use super::acyclic;
-use super::explanation::{Anomaly, CycleStep};
+use super::explanation::{CycleStep, DrawnAnomaly};
 use crate::history::Operation;
 use crate::transactions::verify::{Edges, is_a, look_up, name};
 use crate::transactions::{self, AnomalyKind, Datatype, EdgeKind, Scope, VerifyError};
-use crate::{History, Key, Mop, Op};
+use crate::{Key, Mop, Op};
 use std::collections::HashSet;
 
 /// The reason why an anomaly could not be confirmed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Flaw {
-    #[error("malformed history: {0}")]
-    NoHistory(String),
     #[error("the history has no transaction at index {0}")]
     Unknown(u64),
     #[error("the transaction at index {0} appears twice")]
@@ -54,19 +52,8 @@ impl From<VerifyError> for Flaw {
     }
 }
 
-/// Verifies an anomaly against the history and returns a description of the evidence.
-pub fn verify(history: &History, anomaly: &Anomaly) -> Result<String, Flaw> {
-    match history.operations() {
-        Ok(operations) => verify_among(&operations, anomaly),
-        Err(error) => Err(Flaw::NoHistory(error.to_string())),
-    }
-}
-
-/// Like [`verify`], for a history that has already been paired into operations.
-pub(super) fn verify_among(
-    operations: &[Operation<'_>],
-    anomaly: &Anomaly,
-) -> Result<String, Flaw> {
+/// Verifies an anomaly against the operations of a history, and returns a description of the evidence.
+pub fn verify(operations: &[Operation<'_>], anomaly: &DrawnAnomaly) -> Result<String, Flaw> {
     let mut seen_indices = HashSet::new();
     if let Some(duplicate) = anomaly
         .steps

@@ -10,7 +10,7 @@ use crate::{Event, Key, Op, Phase, Ret};
 use std::collections::BTreeSet;
 
 /// Maximum number of operations to draw.
-pub const OPERATIONS_MAX: usize = 40;
+pub const MAX_DRAWN_OPERATIONS: usize = 40;
 /// With more operations than this, a prefix of the legal order is replaced by the state that it produces.
 const MAX_UNABRIDGED_OPERATIONS: usize = 16;
 /// Number of operations before the offending one that are always drawn.
@@ -32,7 +32,7 @@ pub(super) fn choose(
         return without_dependencies(operations, stuck, hints, remarks);
     };
     let hidden = located.hidden(operations, hints);
-    if hidden == 0 || operations.len() - hidden > OPERATIONS_MAX {
+    if hidden == 0 || operations.len() - hidden > MAX_DRAWN_OPERATIONS {
         return window(operations, stuck, hints, remarks);
     }
     remarks.push(format!(
@@ -59,7 +59,7 @@ fn without_dependencies(
     let mut named: BTreeSet<usize> = (0..operations.len()).filter(is_named).collect();
     if operations.len() <= MAX_OPERATIONS_WITH_DEPENDENCIES
         || named.is_empty()
-        || named.len() >= OPERATIONS_MAX
+        || named.len() >= MAX_DRAWN_OPERATIONS
     {
         return window(operations, stuck, hints, remarks);
     }
@@ -80,7 +80,7 @@ fn window(
     hints: &Hints,
     remarks: &mut Vec<String>,
 ) -> Vec<usize> {
-    if operations.len() <= OPERATIONS_MAX {
+    if operations.len() <= MAX_DRAWN_OPERATIONS {
         return (0..operations.len()).collect();
     }
     let end = stuck.map_or(usize::MAX, |stuck| {
@@ -88,10 +88,14 @@ fn window(
     });
     let mut chosen: BTreeSet<usize> = stuck.into_iter().collect();
     let named = |at: &usize| hints.operations.contains(&operations[*at].invocation.index);
-    chosen.extend((0..operations.len()).filter(named).take(OPERATIONS_MAX / 2));
+    chosen.extend(
+        (0..operations.len())
+            .filter(named)
+            .take(MAX_DRAWN_OPERATIONS / 2),
+    );
     // Fill up with the operations that were invoked last before the offending one completed.
     for at in (0..operations.len()).rev() {
-        if chosen.len() >= OPERATIONS_MAX {
+        if chosen.len() >= MAX_DRAWN_OPERATIONS {
             break;
         }
         if operations[at].invoked_at < end {
@@ -148,18 +152,18 @@ pub(super) fn draw(
                     Some(key) if keys.len() > 1 => format!("{key}: {label}"),
                     _ => label,
                 },
-                told: wording::describe(operation),
+                description: wording::describe(operation),
                 from: operation.invocation.time,
                 to: known_end(operation).map(|event| event.time),
                 invoked_at: position(Some(operation.invoked_at)),
                 completed_at: known_end(operation).map(|_| position(operation.completed_at)),
-                fate: match operation.failure() {
+                outcome: match operation.failure() {
                     Some(_) => DrawnOutcome::Failed,
                     None if operation.is_ok() => DrawnOutcome::Happened,
                     None => DrawnOutcome::Unknown,
                 },
                 stuck: Some(*at) == stuck,
-                beside: false,
+                is_context: false,
             }
         })
         .collect();

@@ -1,6 +1,7 @@
 //! The data model of an explanation. It is serialized into `results.json` and rendered by the HTML pages.
 
 use crate::history::faults::FaultColor;
+use crate::transactions;
 use serde::{Deserialize, Serialize};
 
 /// The explanation of an invalid verdict.
@@ -15,15 +16,16 @@ pub struct Explanation {
     /// The operations to be drawn, in the order of their invocations.
     pub operations: Vec<DrawnOperation>,
     /// The longest legal order, for checkers that search for a linearization.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub place: Option<LongestOrder>,
+    #[serde(rename = "place", default, skip_serializing_if = "Option::is_none")]
+    pub longest_order: Option<LongestOrder>,
     /// Transactional anomalies, most severe first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub anomalies: Vec<Anomaly>,
+    pub anomalies: Vec<DrawnAnomaly>,
     /// The faults that were active while the operations ran.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<FaultSpan>,
-    pub witness: Verification,
+    #[serde(rename = "witness")]
+    pub verification: Verification,
     /// The counterexample as a history file, so that it can be checked again.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub history: String,
@@ -35,7 +37,8 @@ pub struct Counterexample {
     /// Number of operations in the counterexample.
     pub operations: usize,
     /// Number of operations in the whole history.
-    pub of: usize,
+    #[serde(rename = "of")]
+    pub total: usize,
     /// Whether removing any one operation, together with its dependents, makes the rest legal.
     pub minimal: bool,
     /// Notes on why the counterexample may not be minimal, or why some operations are not shown.
@@ -52,7 +55,8 @@ pub struct DrawnOperation {
     /// A short label, such as `read 1`.
     pub label: String,
     /// A full description for use in a sentence.
-    pub told: String,
+    #[serde(rename = "told")]
+    pub description: String,
     /// Invocation time in nanoseconds since the start of the history.
     pub from: u64,
     /// Completion time, or `None` if the operation never completed or its outcome is unknown.
@@ -62,13 +66,14 @@ pub struct DrawnOperation {
     pub invoked_at: usize,
     pub completed_at: Option<usize>,
     /// The operation's outcome.
-    pub fate: DrawnOutcome,
+    #[serde(rename = "fate")]
+    pub outcome: DrawnOutcome,
     /// Whether this is the offending operation, whose completion made the history invalid.
     #[serde(default)]
     pub stuck: bool,
     /// Whether the operation is shown only because the verdict mentions it, and is not part of the counterexample.
-    #[serde(default)]
-    pub beside: bool,
+    #[serde(rename = "beside", default)]
+    pub is_context: bool,
 }
 
 /// The outcome of an operation.
@@ -114,15 +119,15 @@ pub struct OrderStep {
 
 /// A transactional anomaly: a dependency cycle, or a few transactions that contradict each other.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Anomaly {
+pub struct DrawnAnomaly {
     pub name: String,
     #[serde(default)]
     pub why: String,
     /// The transactions involved. In a cycle, each has an edge to the next, and the last to the first.
     pub steps: Vec<CycleStep>,
     /// The result of independent verification, filled in when the explanation is built.
-    #[serde(default)]
-    pub witness: Verification,
+    #[serde(rename = "witness", default)]
+    pub verification: Verification,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -140,6 +145,29 @@ pub struct CycleStep {
     /// The dependencies that imply this one, if it has no direct evidence.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub because: Vec<CycleStep>,
+}
+
+impl From<&transactions::AnomalyWitness> for DrawnAnomaly {
+    fn from(anomaly: &transactions::AnomalyWitness) -> Self {
+        Self {
+            name: anomaly.name.to_string(),
+            why: anomaly.why.clone(),
+            steps: anomaly.steps.iter().map(CycleStep::from).collect(),
+            verification: Verification::default(),
+        }
+    }
+}
+
+impl From<&transactions::AnomalyStep> for CycleStep {
+    fn from(step: &transactions::AnomalyStep) -> Self {
+        Self {
+            index: step.index,
+            text: step.text.clone(),
+            edge: step.edge.map(|edge| edge.to_string()),
+            why: step.why.clone(),
+            because: step.because.iter().map(Self::from).collect(),
+        }
+    }
 }
 
 /// The result of verifying a violation a second time.

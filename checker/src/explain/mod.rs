@@ -3,7 +3,7 @@
 //! [`explain`] works in three steps. [`shrink`] reduces the history to a minimal counterexample, called the *core*.
 //! [`verify`], [`cycles`] and [`claims`] confirm the violation independently of the checker. [`frontier`] finds where
 //! linearization gets stuck and which states were possible there. The result is an [`Explanation`]: plain data that is
-//! stored in the verdict's details under [`DETAIL`] and rendered elsewhere. [`headline`] then summarizes the violation in
+//! stored in the verdict and rendered elsewhere. [`headline`] then summarizes the violation in
 //! one line.
 //!
 //! Every step is bounded in time, in search space, and in the number of operations shown. The explanation reports what
@@ -31,41 +31,27 @@ pub(crate) mod traces;
 pub mod verify;
 pub mod wording;
 
-pub use compose::{explain, explain_within};
-pub use drawing::OPERATIONS_MAX;
+pub use compose::explain;
+pub use drawing::MAX_DRAWN_OPERATIONS;
 pub use explanation::{
-    Anomaly, Counterexample, CycleStep, DrawnOperation, DrawnOutcome, Explanation, FaultSpan,
+    Counterexample, CycleStep, DrawnAnomaly, DrawnOperation, DrawnOutcome, Explanation, FaultSpan,
     LongestOrder, OrderStep, Verification,
 };
 
 use crate::history::elements;
 use crate::verdict::{Budget, Checker, Verdict};
 use crate::{History, Validity};
-use serde_json::{Value as Json, json};
+
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-/// The key of the explanation in a verdict's details.
-pub const DETAIL: &str = "explanation";
-
 /// A time limit for one explanation that suits interactive use.
 pub const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(10);
 
-/// Adds an explanation to the details of every invalid verdict from [`check_all`](crate::check_all). If explaining
-/// fails, the verdict is kept and records the failure.
+/// Adds an explanation to every invalid verdict from [`check_all`](crate::check_all). If explaining
+/// fails, the verdict is kept and records the failure. Each explanation gets the whole budget.
 pub fn explain_all(
-    history: &History,
-    checkers: &[Box<dyn Checker>],
-    verdicts: &mut BTreeMap<String, Verdict>,
-    time: Duration,
-) {
-    let memory = Budget::default().memory;
-    explain_all_within(history, checkers, verdicts, Budget { time, memory });
-}
-
-/// Like [`explain_all`], with a time and memory budget for each explanation.
-pub fn explain_all_within(
     history: &History,
     checkers: &[Box<dyn Checker>],
     verdicts: &mut BTreeMap<String, Verdict>,
@@ -79,32 +65,26 @@ pub fn explain_all_within(
             continue;
         }
         let explained = catch_unwind(AssertUnwindSafe(|| {
-            explain_within(history, checker, verdict, budget)
+            explain(history, checker, verdict, budget)
         }));
-        let serialized: Json = match explained {
-            Ok(explanation) => json!(explanation),
-            Err(_) => Json::Null,
-        };
-        match serialized {
-            Json::Null => verdict.details.insert(
-                "unexplained".to_owned(),
-                json!("generating the explanation failed, which does not affect the verdict"),
-            ),
-            serialized => verdict.details.insert(DETAIL.to_owned(), serialized),
-        };
+        verdict.explanation = explained.ok().flatten();
+        if verdict.explanation.is_none() {
+            let why = "generating the explanation failed, which does not affect the verdict";
+            verdict.unexplained = Some(why.to_owned());
+        }
         elements::restore(verdict);
     }
 }
 
-impl Explanation {
-    /// Returns the explanation stored in a verdict. It may have been read from a file, so one with inconsistent indices
-    /// is rejected.
-    pub fn from_verdict(verdict: &Verdict) -> Option<Self> {
-        let explanation: Self =
-            serde_json::from_value(verdict.details.get(DETAIL)?.clone()).ok()?;
+impl Verdict {
+    /// Returns the explanation of the violation. It may have been read from a file, so one with inconsistent indices is rejected.
+    pub fn explanation(&self) -> Option<&Explanation> {
+        let explanation = self.explanation.as_ref()?;
         explanation.is_consistent().then_some(explanation)
     }
+}
 
+impl Explanation {
     fn is_consistent(&self) -> bool {
         let operations = self.operations.len();
         let is_in_range = |drawn: &DrawnOperation| {
@@ -113,9 +93,9 @@ impl Explanation {
                     drawn.invoked_at < at && at < 2 * operations && drawn.to.is_some()
                 })
         };
-        operations <= OPERATIONS_MAX
+        operations <= MAX_DRAWN_OPERATIONS
             && self.operations.iter().all(is_in_range)
-            && self.place.iter().all(|placement| {
+            && self.longest_order.iter().all(|placement| {
                 placement.stuck < operations
                     && placement
                         .order

@@ -46,21 +46,13 @@ pub struct Shrunk {
     /// The reason why shrinking stopped before it proved minimality.
     pub stopped: Option<String>,
     /// Number of candidate histories that were checked.
-    pub judged: u64,
+    pub checked: u64,
 }
 
 /// Shrinks an invalid history. Returns `None` if `check` does not find it invalid within `time`.
+///
+/// `object` is the checker's sequential model, if it has one.
 pub fn shrink(
-    history: &History,
-    hints: &Hints,
-    check: &dyn Fn(&History) -> Validity,
-    time: Duration,
-) -> Result<Option<Shrunk>, StructureError> {
-    shrink_under(None, history, hints, check, time)
-}
-
-/// Like [`shrink`], for a checker whose model is `object`.
-pub(super) fn shrink_under(
     object: Option<&dyn Sequential>,
     history: &History,
     hints: &Hints,
@@ -184,7 +176,7 @@ impl<'h> CoreSearch<'_, 'h> {
             core,
             minimal: stopped.is_none(),
             stopped,
-            judged: check.checked,
+            checked: check.checked,
         })
     }
 

@@ -14,7 +14,7 @@ use crate::model::Model;
 use std::time::Instant;
 
 /// Maximum number of operations for which every order is tried. Nine have fewer than a million orders.
-pub const ORDERS_MAX: usize = 9;
+pub(crate) const ORDERS_MAX: usize = 9;
 /// Number of steps between deadline checks.
 const DEADLINE_CHECK_INTERVAL: u64 = 256;
 
@@ -70,7 +70,7 @@ pub fn linearization<M: Model>(
 }
 
 /// Like [`linearization`], but calls `should_continue` periodically and returns `Ok(None)` once it returns false.
-pub fn linearization_while<M: Model>(
+pub(crate) fn linearization_while<M: Model>(
     initial: &M,
     operations: &[Operation<'_>],
     order: impl Iterator<Item = usize>,

@@ -1,7 +1,7 @@
 //! Formats operations as text: in full for sentences, and abbreviated for diagram labels.
 
+use crate::checks::kafka::request::{Request, is_request};
 use crate::history::Operation;
-use crate::kafka::request::{Request, is_request};
 use crate::{Event, Mop, MopResult, Op, Ret, Value};
 
 /// Maximum number of list elements to print. A longer list is abbreviated to its last elements.

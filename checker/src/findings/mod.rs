@@ -93,7 +93,7 @@ impl Findings {
         let mut verdict = match (violations.first(), worst) {
             (Some(violation), Some((_, case))) => violation
                 .verdict()
-                .with("operations", sorted(&case.operations))
+                .with_operations(sorted(&case.operations))
                 .with(
                     "violations",
                     Vec::from_iter(violations.iter().map(Violation::to_string)),
@@ -146,7 +146,7 @@ pub(crate) fn examine(
             .and_then(|()| meter.reserve::<[u8; BYTES_PER_OPERATION]>(operations.len()))
             .and_then(|()| check(&operations, &mut meter))
             .unwrap_or_else(|exhausted| exhausted.verdict()),
-        Err(error) => Verdict::unknown(format!("not a history: {error}")),
+        Err(error) => Verdict::malformed(error),
     };
     verdict.with("check_ms", meter.elapsed().as_millis() as u64)
 }
@@ -211,16 +211,16 @@ mod tests {
         let verdict = findings.verdict(Verdict::valid);
         assert_eq!(verdict.valid, Validity::Invalid);
         assert_eq!(verdict.reason, "lost write: 2 is lost (2 are lost)");
-        assert_eq!(verdict.details["operations"], json!([3, 5]));
+        assert_eq!(verdict.witness.operations, [3, 5]);
         assert_eq!(
-            verdict.details["violations"],
+            verdict.details()["violations"],
             json!([
                 "lost write: 2 is lost (2 are lost)",
                 "lost write: 1 is late"
             ])
         );
-        assert_eq!(verdict.details["lost"], json!(2));
-        assert_eq!(verdict.details["late"], json!(1));
+        assert_eq!(verdict.details()["lost"], json!(2));
+        assert_eq!(verdict.details()["late"], json!(1));
     }
 
     #[test]

@@ -392,7 +392,7 @@ impl Assembler {
             let key = key.map_or(Ok(SINGLE_KEY), operations::key)?;
             return Ok((self.operation(f, key, value, None)?, None));
         };
-        if let Some(family) = Family::of_observer(f) {
+        if let Some(family) = Family::from_observer(f) {
             self.pairs.saw_keyed_observer(family);
         }
         let keyed = operations::key(key).and_then(|key| {
@@ -401,7 +401,7 @@ impl Assembler {
         });
         let is_ambiguous =
             |family: &Family| self.pairs.is_ambiguous(*family) && !is_steps(argument);
-        if let Some(family) = Family::of_writer(f).filter(is_ambiguous)
+        if let Some(family) = Family::from_writer(f).filter(is_ambiguous)
             && let Ok(whole) = self.operation(f, SINGLE_KEY, value, None)
         {
             if keyed.is_err() {
@@ -535,7 +535,7 @@ impl Assembler {
             self.shapes.expected,
             Shape::Registers | Shape::Accounts | Shape::Bank
         );
-        let family = Family::of_observer(f)
+        let family = Family::from_observer(f)
             .filter(|family| has_one_object || matches!(family, Family::Queues));
         if family.is_some_and(|family| self.pairs.saw_keyless_observer(family)) {
             self.shapes.hold_collections.insert(SINGLE_KEY);
@@ -545,7 +545,7 @@ impl Assembler {
     /// Records the alternative interpretation of the next event, a completion, if the `[a b]` of its invocation may be
     /// a single value rather than `[key value]`.
     fn complete_pair(&mut self, open: PendingInvocation, phase: &Phase, value: Datum<'_>) {
-        let Some(family) = Family::of_writer(open.f) else {
+        let Some(family) = Family::from_writer(open.f) else {
             return;
         };
         let completed = match phase {

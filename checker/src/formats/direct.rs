@@ -3,10 +3,11 @@
 use super::{Format, Options, ReadError, read_in_parts, sessions, sessions_note};
 use crate::history::elements;
 use crate::nil_reads::{self, LateNilReads};
-use crate::stats::{self, Counts};
+use crate::stats::{self, Outcomes};
 use crate::transactions::CommitOrder;
 use crate::{
-    Budget, Checker, Event, History, OnlineChecker, Phase, UnknownModel, Verdict, checkers_for,
+    Budget, Checker, Event, History, OnlineChecker, Phase, UnknownModel, UnknownReason, Verdict,
+    checkers_for,
 };
 use shakedown_text::input::{self, Text};
 use std::collections::BTreeMap;
@@ -74,14 +75,14 @@ pub fn check_sessions(
     let errors = (fail > 0).then(|| {
         (
             "aborted".to_owned(),
-            Counts {
+            Outcomes {
                 fail,
-                ..Counts::default()
+                ..Outcomes::default()
             },
         )
     });
     let stats = stats::verdict(
-        &[("txn", Counts { ok, fail, info: 0 })].into(),
+        &[("txn", Outcomes { ok, fail, info: 0 })].into(),
         errors.into_iter().collect(),
         false,
     );
@@ -190,7 +191,7 @@ struct Stream {
     model: String,
     checkers: Vec<Box<dyn Checker>>,
     online_checkers: Vec<(String, Box<dyn OnlineChecker>)>,
-    counts: Vec<(&'static str, Counts)>,
+    counts: Vec<(&'static str, Outcomes)>,
     has_ignored_nil_reads: bool,
     late_nil_reads: LateNilReads,
     /// The index of the first of these. A stream cannot be checked again with it.
@@ -203,11 +204,12 @@ impl Stream {
     fn new(model: &str, budget: Budget) -> Result<Self, StreamError> {
         // Skip the `stats` checker, which comes first.
         let checkers = checkers_for(model)?.split_off(1);
-        let online_checkers =
-            crate::check::named(&checkers).map(|(name, checker)| match checker.watch(budget) {
+        let online_checkers = crate::check::named(&checkers).map(|(name, checker)| {
+            match checker.online_checker(budget) {
                 Some(watch) => Ok((name, watch)),
                 None => Err(StreamError::NeedsAll(name)),
-            });
+            }
+        });
         Ok(Self {
             model: model.to_owned(),
             online_checkers: online_checkers.collect::<Result<_, _>>()?,
@@ -227,14 +229,14 @@ impl Stream {
             .iter()
             .position(|(known, _)| *known == name)
             .unwrap_or_else(|| {
-                self.counts.push((name, Counts::default()));
+                self.counts.push((name, Outcomes::default()));
                 self.counts.len() - 1
             });
-        let Counts { ok, fail, info } = &mut self.counts[at].1;
+        let Outcomes { ok, fail, info } = &mut self.counts[at].1;
         let is_covered = |ret| {
             self.checkers
                 .iter()
-                .any(|checker| checker.looks_at(&event.op, ret))
+                .any(|checker| checker.covers(&event.op, ret))
         };
         let is_unchecked = match &event.phase {
             Phase::Invoke => {
@@ -288,17 +290,17 @@ impl Stream {
             .into_iter()
             .map(|(name, watch)| match watch.finish() {
                 verdict if stopped_early && verdict.valid == crate::Validity::Valid => {
-                    (name, Verdict::unknown(stop_reason))
+                    (name, Verdict::unknown(UnknownReason::Other, stop_reason))
                 }
                 verdict
                     if self.first_unchecked.is_some()
                         && verdict.valid == crate::Validity::Unknown =>
                 {
-                    (name, Verdict::unknown(stop_reason))
+                    (name, Verdict::unknown(UnknownReason::Other, stop_reason))
                 }
                 verdict
                     if self.has_ignored_nil_reads
-                        && verdict.reason == stats::nothing_succeeded(false).reason =>
+                        && verdict.unknown_reason() == Some(UnknownReason::TooLittleData) =>
                 {
                     (name, stats::nothing_succeeded(true))
                 }
@@ -308,7 +310,7 @@ impl Stream {
                             "the read at index {index} returned nil after its register had a value; {}",
                             nil_reads::ADVICE
                         );
-                        (name, Verdict::unknown(reason))
+                        (name, Verdict::unknown(UnknownReason::Other, reason))
                     }
                     _ => (name, verdict),
                 },

@@ -6,7 +6,9 @@
 use super::datum::Datum;
 use super::line::{FieldError, Line};
 use super::operations;
-use crate::kafka::request::{Batch, REBALANCE_FIELD, REWIND_FIELD, Request, Step, Txn, is_request};
+use crate::checks::kafka::request::{
+    Batch, REBALANCE_FIELD, REWIND_FIELD, Request, Step, Txn, is_request,
+};
 use crate::{Key, Op, Value};
 
 const STEPS: &str = "steps as [\"send\", key, value] or [\"poll\"]";
@@ -153,7 +155,7 @@ fn record(pair: Datum<'_>) -> Option<(Option<i64>, Value)> {
     let [offset, value] = pair.exactly()?;
     let offset = match offset {
         Datum::Nil => None,
-        Datum::Int(offset) => crate::kafka::known_offset(offset),
+        Datum::Int(offset) => crate::checks::kafka::known_offset(offset),
         _ => return None,
     };
     Some((offset, value.to_value()))

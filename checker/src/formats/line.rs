@@ -1,10 +1,10 @@
 //! The fields of a raw event, independent of its notation.
 
 use super::datum::Datum;
+use crate::checks::kafka::request::{REBALANCE_FIELD, REWIND_FIELD};
 use crate::history::Header;
 use crate::history::jsonl::VERSION;
 use crate::history::unknown_fields;
-use crate::kafka::request::{REBALANCE_FIELD, REWIND_FIELD};
 
 /// The fields of an event, in their usual order.
 pub const FIELDS: [&str; 8] = [

@@ -1,6 +1,6 @@
 //! Parsers for history files, in the native format and in those of other tools.
 //!
-//! [`read`] accepts any of them and returns a [`History`]. Each submodule handles one step:
+//! [`read_for_model`] accepts any of them and returns a [`History`]. Each submodule handles one step:
 //!
 //! | module | purpose |
 //! |---|---|
@@ -119,7 +119,7 @@ impl History {
 
     /// Reads a history in the native format, which may be compressed. `file` is its name in error messages.
     pub fn from_reader(input: impl BufRead, file: impl Into<String>) -> Result<Self, ReadError> {
-        read(input, &file.into(), NATIVE_OPTIONS).map(|reading| reading.history)
+        read_for_model(input, &file.into(), NATIVE_OPTIONS, None).map(|reading| reading.history)
     }
 }
 
@@ -132,7 +132,7 @@ const NATIVE_OPTIONS: Options = Options {
 impl Header {
     /// Returns whether the history was converted from a format that records only the order within each session. The
     /// name of that format is then stored as the workload.
-    pub fn has_only_session_order(&self) -> bool {
+    pub(crate) fn has_only_session_order(&self) -> bool {
         let mut formats = Format::ALL.into_iter();
         formats.any(|format| format.has_only_session_order() && format.name() == self.workload)
     }
@@ -145,20 +145,16 @@ pub fn read_path(path: impl AsRef<Path>, options: Options) -> Result<ParsedHisto
         file: file.clone(),
         source,
     })?;
-    read(input, &file, options)
+    read_for_model(input, &file, options, None)
 }
 
 /// Reads a history in any supported format, encoding and compression. `file` is its name in error messages, and its
 /// extension helps to detect the format.
-pub fn read(input: impl BufRead, file: &str, options: Options) -> Result<ParsedHistory, ReadError> {
-    read_into(input, file, options, None, None)
-}
-
-/// Like [`read`], for a history that will be checked against `model`; the default is the model in the file's header.
+///
+/// The history will be checked against `model`; the default is the model in the file's header.
 ///
 /// The model resolves ambiguities in the file: whether reads that all returned nil are of a register or of a set, and
-/// whether a result of an unexpected shape is a wrong response from the server. Prefer this function whenever the model
-/// is known.
+/// whether a result of an unexpected shape is a wrong response from the server.
 pub fn read_for_model(
     input: impl BufRead,
     file: &str,
@@ -281,7 +277,7 @@ fn sessions_note(origin: &str) -> String {
 
 impl Format {
     /// Returns whether the format records only the order within each session.
-    pub fn has_only_session_order(self) -> bool {
+    pub(crate) fn has_only_session_order(self) -> bool {
         matches!(self, Format::Plume | Format::Awdit)
     }
 

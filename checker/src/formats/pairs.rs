@@ -27,7 +27,7 @@ struct Evidence {
 
 impl Family {
     /// Returns the family of an operation whose argument is a value or an element.
-    pub fn of_writer(f: &str) -> Option<Self> {
+    pub fn from_writer(f: &str) -> Option<Self> {
         match f {
             "enqueue" | "push" => Some(Family::Queues),
             "write" | "cas" | "add" | "remove" | "append" => Some(Family::Objects),
@@ -36,7 +36,7 @@ impl Family {
     }
 
     #[inline]
-    pub fn of_observer(f: &str) -> Option<Self> {
+    pub fn from_observer(f: &str) -> Option<Self> {
         match f {
             "dequeue" | "drain" | "pop" => Some(Family::Queues),
             "read" | "list" => Some(Family::Objects),

@@ -6,7 +6,7 @@ fn read_as(format: Format, text: &str) -> Result<History, String> {
         format: Some(format),
         ..Options::default()
     };
-    match read(text.as_bytes(), "h", options) {
+    match read_for_model(text.as_bytes(), "h", options, None) {
         Ok(reading) => {
             // Every accepted input must be a well-formed history.
             reading
@@ -109,7 +109,7 @@ fn a_nil_read_in_edn_is_ignored_by_default() {
         nil_reads: Some(NilReads::Seen),
         ..Options::default()
     };
-    let reading = read(text.as_bytes(), "h", options).unwrap();
+    let reading = read_for_model(text.as_bytes(), "h", options, None).unwrap();
     assert_eq!(
         reading.history.events[1].phase,
         Phase::Ok(Ret::Value(Value::Nil))
@@ -452,7 +452,7 @@ fn input_beyond_the_limit_is_truncated_and_flagged() {
             text_max: Some(text_max),
             ..Options::default()
         };
-        read(text.as_bytes(), "h.edn", options).unwrap()
+        read_for_model(text.as_bytes(), "h.edn", options, None).unwrap()
     };
     let whole = read_with_limit(text.len() as u64);
     assert!(!whole.cut && !whole.history.truncated);
@@ -521,7 +521,7 @@ fn misspelled_fields_and_out_of_order_events_in_edn_are_rejected() {
         assert!(error.starts_with(expected), "{error}");
     }
     let text = "{:process 0 :type :invoke :f :read :node \"n1\"}";
-    let warnings = read(text.as_bytes(), "h", Options::default())
+    let warnings = read_for_model(text.as_bytes(), "h", Options::default(), None)
         .unwrap()
         .notes;
     assert!(
@@ -542,7 +542,7 @@ fn the_current_jepsen_log_format_is_parsed() {
         line("08:10,900", "util: :nemesis\t:info\t:start\tnil"),
     ]
     .concat();
-    let read = |text: &str| read(text.as_bytes(), "jepsen.log", Options::default());
+    let read = |text: &str| read_for_model(text.as_bytes(), "jepsen.log", Options::default(), None);
     let reading = read(&text).unwrap();
     assert_eq!(reading.format, Format::PorcupineLog);
     let shown = describe(&reading.history.events);
@@ -587,7 +587,7 @@ fn json_is_recognized_in_an_array_and_under_any_name() {
 
 #[test]
 fn an_empty_file_causes_a_warning() {
-    let reading = read(&b""[..], "h.edn", Options::default()).unwrap();
+    let reading = read_for_model(&b""[..], "h.edn", Options::default(), None).unwrap();
     assert_eq!(reading.notes, ["the file is empty"]);
 }
 
@@ -631,7 +631,7 @@ fn conversion_preserves_sessions_only() {
                 writer.append(event).unwrap();
             }
             let file = writer.into_inner().unwrap();
-            let converted = read(&file[..], "h", Options::default()).unwrap();
+            let converted = read_for_model(&file[..], "h", Options::default(), None).unwrap();
             assert!(converted.notes[0].starts_with(&format!("{format} records only the order")));
             let mut expected = history.clone();
             expected.header = Some(header);
@@ -704,7 +704,9 @@ fn a_nil_read_can_be_ignored_in_json_too() {
             nil_reads,
             ..Options::default()
         };
-        let history = read(text.as_bytes(), "h", options).unwrap().history;
+        let history = read_for_model(text.as_bytes(), "h", options, None)
+            .unwrap()
+            .history;
         assert_eq!(
             matches!(history.events[1].phase, Phase::Fail(_)),
             is_ignored

@@ -63,16 +63,14 @@ pub(crate) fn value(element: i64) -> Value {
 /// Replaces ids by their values throughout a verdict.
 pub(crate) fn restore(verdict: &mut Verdict) {
     if !table().values.is_empty() {
-        restore_text(&mut verdict.reason);
-        verdict.details.values_mut().for_each(restore_json);
+        verdict.edit_values(|_, value| restore_json(value));
     }
 }
 
 fn restore_json(json: &mut Json) {
     match json {
         Json::String(text) => restore_text(text),
-        Json::Array(items) => items.iter_mut().for_each(restore_json),
-        Json::Object(fields) => fields.values_mut().for_each(restore_json),
+
         _ => {
             if let Some(id) = json.as_i64().filter(|id| is_interned(*id)) {
                 *json = serde_json::json!(value(id));
@@ -107,6 +105,6 @@ mod tests {
         let mut verdict = Verdict::invalid(format!("read [{a} 7 {b}]")).with("lost", json!([b, 7]));
         restore(&mut verdict);
         assert_eq!(verdict.reason, r#"read ["a" 7 "b"]"#);
-        assert_eq!(verdict.details["lost"], json!(["b", 7]));
+        assert_eq!(verdict.details()["lost"], json!(["b", 7]));
     }
 }

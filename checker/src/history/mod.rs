@@ -255,7 +255,7 @@ impl Op {
             Op::Txn { .. } => "txn",
             Op::Send { .. } => "send",
             Op::Poll { .. } => "poll",
-            Op::Call { id, .. } => crate::kafka::request::name(*id).unwrap_or("call"),
+            Op::Call { id, .. } => crate::checks::kafka::request::name(*id).unwrap_or("call"),
             Op::Publish { .. } => "publish",
             Op::Watch { .. } => "watch",
         }

@@ -247,7 +247,7 @@ impl<'a> Operation<'a> {
     }
 
     /// Returns the position of the completion if the operation succeeded.
-    pub fn succeeded_at(&self) -> Option<usize> {
+    pub(crate) fn succeeded_at(&self) -> Option<usize> {
         self.completed_at.filter(|_| self.is_ok())
     }
 

@@ -12,15 +12,6 @@ pub struct KeyValue {
     register: Register,
 }
 
-impl KeyValue {
-    /// Creates a key with the initial value `value`.
-    pub fn with_initial(value: Value) -> Self {
-        Self {
-            register: Register::with_initial(value),
-        }
-    }
-}
-
 impl Model for KeyValue {
     const TRACEABLE: bool = true;
     const CONCATENATES: bool = true;

@@ -54,24 +54,24 @@ mod semaphore;
 mod set;
 mod stack;
 
-pub use accounts::Accounts;
+pub(crate) use accounts::Accounts;
 pub use catalogue::{Visitor, visit_by_name};
 pub(crate) use catalogue::{is_counter_op, is_register_op};
-pub use counter::Counter;
-pub use fenced_lock::FencedLock;
-pub use fifo_queue::FifoQueue;
-pub use key_value::KeyValue;
-pub use log::Log;
-pub use multi_register::MultiRegister;
-pub use mutex::Mutex;
+pub(crate) use counter::Counter;
+pub(crate) use fenced_lock::FencedLock;
+pub(crate) use fifo_queue::FifoQueue;
+pub(crate) use key_value::KeyValue;
+pub(crate) use log::Log;
+pub(crate) use multi_register::MultiRegister;
+pub(crate) use mutex::Mutex;
 pub use register::Register;
-pub use semaphore::Semaphore;
-pub use set::Set;
-pub use stack::Stack;
+pub(crate) use semaphore::Semaphore;
+pub(crate) use set::Set;
+pub(crate) use stack::Stack;
 
 use crate::guided::Effort;
 use crate::history::Operation;
-use crate::special::Decision;
+pub use crate::special::Decision;
 pub use crate::special::texts::OperationClass;
 use crate::{Key, Op, Ret, Value};
 use std::fmt::Debug;
@@ -138,7 +138,7 @@ pub trait Model: Clone + Eq + Hash + Debug + Send + Sync {
     }
 
     /// Decides linearizability of one object with initial state `self` without a search, if that is possible (see
-    /// [`special`](crate::special)). Only events before position `end` of the history count. `None` falls back to the
+    /// the module `special`). Only events before position `end` of the history count. `None` falls back to the
     /// search.
     fn decide(&self, _operations: &[Operation<'_>], _end: u32) -> Option<Decision> {
         None

@@ -1,7 +1,7 @@
 //! The text around the diagrams: titles, the table of the legal order, the evidence and the legend.
 
 use crate::explain::wording::timestamp;
-use crate::explain::{Anomaly, Explanation, LongestOrder, Verification};
+use crate::explain::{DrawnAnomaly, Explanation, LongestOrder, Verification};
 use maud::{Markup, html};
 use shakedown_text::shown::capitalize;
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ const MAX_STEPS: usize = 14;
 
 pub(super) fn lanes_title(explanation: &Explanation) -> String {
     let drawn = explanation.operations.iter();
-    let mentioned_only = drawn.filter(|drawn_op| drawn_op.beside).count();
+    let mentioned_only = drawn.filter(|drawn_op| drawn_op.is_context).count();
     let core = explanation.operations.len() - mentioned_only;
     let mut title = match (core, explanation.core.operations) {
         (1, 0) => "The operation mentioned in the verdict".to_owned(),
@@ -34,7 +34,7 @@ pub(super) fn lanes_title(explanation: &Explanation) -> String {
     title
 }
 
-pub(super) fn anomaly_title(anomaly: &Anomaly) -> String {
+pub(super) fn anomaly_title(anomaly: &DrawnAnomaly) -> String {
     let meaning = meaning(&anomaly.name);
     let colon = if meaning.is_empty() { "" } else { ": " };
     format!("{}{colon}{meaning}", anomaly.name)
@@ -172,8 +172,8 @@ pub fn evidence(explanation: &Explanation) -> Vec<String> {
         let summary = format!(
             "The violation can be reproduced with {} of the history's {} {}",
             shakedown_text::shown::count(core.operations as u64),
-            shakedown_text::shown::count(core.of as u64),
-            if core.of == 1 {
+            shakedown_text::shown::count(core.total as u64),
+            if core.total == 1 {
                 "operation"
             } else {
                 "operations"
@@ -190,7 +190,7 @@ pub fn evidence(explanation: &Explanation) -> Vec<String> {
             .map(|remark| capitalize(&format!("{remark}."))),
     );
     if explanation.anomalies.is_empty() {
-        lines.push(witness(&explanation.witness));
+        lines.push(verification(&explanation.verification));
     }
     for fault in &explanation.faults {
         let until = match fault.to {
@@ -206,13 +206,13 @@ pub fn evidence(explanation: &Explanation) -> Vec<String> {
     lines
 }
 
-pub(super) fn witness(witness: &Verification) -> String {
-    if !witness.confirmed {
-        format!("Not confirmed: {}.", witness.text)
-    } else if witness.independent {
-        format!("Verified independently: {}.", witness.text)
+pub(super) fn verification(verification: &Verification) -> String {
+    if !verification.confirmed {
+        format!("Not confirmed: {}.", verification.text)
+    } else if verification.independent {
+        format!("Verified independently: {}.", verification.text)
     } else {
-        format!("Rechecked: {}.", witness.text)
+        format!("Rechecked: {}.", verification.text)
     }
 }
 
@@ -257,7 +257,7 @@ pub(super) fn how_to_read(explanation: &Explanation) -> Markup {
                 dt { "Bars" }
                 dd { "Solid: succeeded. Dashed and open to the right: the outcome is unknown, so it may have taken effect at any time after its request, or never. Dotted: failed, so it had no effect. Red: this response made the history invalid." }
             }
-            @if explanation.place.is_some() {
+            @if explanation.longest_order.is_some() {
                 dt { "Numbers" }
                 dd { "A longest legal order of the other operations. The strip below shows the state after each one." }
                 dt { "✗" }

@@ -2,7 +2,7 @@
 //! the first box. Anomalies without a cycle are drawn as boxes without arrows.
 
 use super::text;
-use crate::explain::{Anomaly, CycleStep};
+use crate::explain::{CycleStep, DrawnAnomaly};
 use crate::page::draw::{Canvas, Color, Font, Frame, Line, Plot, Side};
 
 /// The x coordinate of the return arrow, to the left of the boxes.
@@ -30,7 +30,7 @@ struct Row<'a> {
     end: i32,
 }
 
-pub(super) fn draw(anomaly: &Anomaly, title: &str, width: i32) -> Plot {
+pub(super) fn draw(anomaly: &DrawnAnomaly, title: &str, width: i32) -> Plot {
     let names = anomaly.steps.iter().map(|step| text::width(&name(step)));
     let text_left = BOX_X + PADDING + names.fold(0, i32::max) + PADDING;
     let longest = anomaly.steps.iter().map(|step| {

@@ -49,7 +49,7 @@ pub(super) fn draw(
     let lanes_end = top + processes.len() as i32 * LANE_HEIGHT + 4;
     let states_top = lanes_end + 22;
     let room = layout.width() - 8;
-    let placement = explanation.place.as_ref();
+    let placement = explanation.longest_order.as_ref();
     let finding = placement.map(|placement| {
         let stuck = &operations[placement.stuck];
         // Wrap earlier, because this font is larger and bold.
@@ -65,7 +65,7 @@ pub(super) fn draw(
     let finding = finding.unwrap_or_default();
     let finding_top = states_top + if placement.is_some() { 30 } else { 0 };
     let details_top = finding_top + finding.len() as i32 * LINE_HEIGHT + 8;
-    let details = |drawn_op: &DrawnOperation| text::wrap(&drawn_op.told, room);
+    let details = |drawn_op: &DrawnOperation| text::wrap(&drawn_op.description, room);
     let max_detail_lines = operations
         .iter()
         .map(|drawn_op| details(drawn_op).len())
@@ -105,7 +105,7 @@ pub(super) fn draw(
             states(canvas, placement, &layout, states_top);
         }
         for (at, drawn_op) in operations.iter().enumerate() {
-            canvas.group("op", &drawn_op.told, |canvas| {
+            canvas.group("op", &drawn_op.description, |canvas| {
                 operation(canvas, operations, at, &layout, lane_top(drawn_op.process));
                 canvas.group("detail", "", |canvas| {
                     lines(canvas, &details(drawn_op), details_top, Font::NAME)
@@ -156,7 +156,7 @@ fn operation(
         layout.x[drawn_op.invoked_at],
         layout.end_of(drawn_op.completed_at),
     );
-    let ending = match drawn_op.fate {
+    let ending = match drawn_op.outcome {
         DrawnOutcome::Happened => "",
         DrawnOutcome::Failed => " (failed)",
         DrawnOutcome::Unknown => " (unknown)",
@@ -168,9 +168,9 @@ fn operation(
     // A nearly transparent rectangle extends the hover area to the full height of the lane.
     let hover_range = (from, to.max(from + text::width(&label)));
     canvas.bar(hover_range, (top, top + LANE_HEIGHT - 4), Color::Page, 0.01);
-    let (fill, outline, line) = match drawn_op.fate {
+    let (fill, outline, line) = match drawn_op.outcome {
         _ if drawn_op.stuck => (Some((Color::Red, 0.16)), Color::Red, Line::Solid(2)),
-        _ if drawn_op.beside => (None, Color::Muted, Line::Solid(1)),
+        _ if drawn_op.is_context => (None, Color::Muted, Line::Solid(1)),
         DrawnOutcome::Happened => (Some((Color::Quiet, 1.0)), Color::Blue, Line::Solid(2)),
         DrawnOutcome::Failed => (None, Color::Muted, Line::Dotted(2)),
         DrawnOutcome::Unknown => (Some((Color::Quiet, 0.5)), Color::Amber, Line::Dashed(2)),

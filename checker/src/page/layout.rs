@@ -53,7 +53,7 @@ impl Layout {
         }
         let label = (width / 3).max(MIN_LABEL_WIDTH);
         let order = explanation
-            .place
+            .longest_order
             .as_ref()
             .map(order_with_offender)
             .unwrap_or_default();

@@ -17,7 +17,7 @@ mod text;
 
 pub use captions::evidence;
 
-use crate::explain::{Explanation, headline};
+use crate::explain::Explanation;
 use crate::page::draw::Plot;
 use crate::{Validity, Verdict};
 use frame::{badge, document};
@@ -69,8 +69,8 @@ pub fn page(source: &Source<'_>, verdicts: &BTreeMap<String, Verdict>) -> String
                     @if invalid.len() > 1 { h2 { (name) } }
                     p.reason { (verdict.first_line()) }
                     @if let Some(details) = verdict.second_line() { p { (details) } }
-                    @match Explanation::from_verdict(verdict) {
-                        Some(explanation) => (section_with_nodes(&explanation, &headline::process_nodes(verdict))),
+                    @match verdict.explanation() {
+                        Some(explanation) => (section(explanation, &verdict.process_nodes)),
                         None => p.note { "No diagram is available: " (unexplained(verdict)) },
                     }
                 }
@@ -90,30 +90,26 @@ pub fn page(source: &Source<'_>, verdicts: &BTreeMap<String, Verdict>) -> String
 }
 
 fn unexplained(verdict: &Verdict) -> &str {
-    let detail = verdict.details.get("unexplained");
-    detail
-        .and_then(|text| text.as_str())
+    verdict
+        .unexplained
+        .as_deref()
         .unwrap_or("no explanation was generated")
 }
 
 /// Renders an explanation without its summary sentence, which the caller prints above it.
-pub fn section(explanation: &Explanation) -> Markup {
-    section_with_nodes(explanation, &BTreeMap::new())
-}
-
-/// Like [`section`], and labels the operations of each process in `nodes` with the node that it contacted.
-pub fn section_with_nodes(explanation: &Explanation, nodes: &BTreeMap<u64, String>) -> Markup {
+/// It labels the operations of each process in `nodes` with the node that it contacted.
+pub fn section(explanation: &Explanation, nodes: &BTreeMap<u64, String>) -> Markup {
     html! {
         div.explanation {
             @for anomaly in &explanation.anomalies {
                 (figure(&captions::anomaly_title(anomaly), |title, width| cycle::draw(anomaly, title, width)))
-                p.note.unconfirmed[!anomaly.witness.confirmed] { (captions::witness(&anomaly.witness)) }
+                p.note.unconfirmed[!anomaly.verification.confirmed] { (captions::verification(&anomaly.verification)) }
             }
             @if !explanation.anomalies.is_empty() { (captions::dependencies(explanation)) }
             @if !explanation.operations.is_empty() {
                 (figure(&captions::lanes_title(explanation), |title, width| lanes::draw(explanation, nodes, title, width)))
             }
-            @if let Some(placement) = &explanation.place { (captions::order(explanation, nodes, placement)) }
+            @if let Some(placement) = &explanation.longest_order { (captions::order(explanation, nodes, placement)) }
             ul.evidence {
                 @for line in captions::evidence(explanation) { li { (line) } }
             }

@@ -24,7 +24,7 @@ impl CheckResult {
     ) -> Self {
         let mut verdicts = check_all(history, checkers, budget);
         let time = budget.time.min(explain::DEFAULT_TIME_LIMIT);
-        explain::explain_all_within(history, checkers, &mut verdicts, Budget { time, ..budget });
+        explain::explain_all(history, checkers, &mut verdicts, Budget { time, ..budget });
         verdicts.values_mut().for_each(Verdict::shorten);
         Self {
             model: model.to_owned(),
@@ -43,11 +43,8 @@ impl CheckResult {
 
     pub(super) fn amend(&mut self, amend: impl Fn(&mut Explanation)) {
         for verdict in self.verdicts.values_mut() {
-            if let Some(mut explanation) = Explanation::from_verdict(verdict) {
-                amend(&mut explanation);
-                verdict
-                    .details
-                    .insert(explain::DETAIL.to_owned(), serde_json::json!(explanation));
+            if let Some(explanation) = &mut verdict.explanation {
+                amend(explanation);
             }
         }
     }
@@ -61,7 +58,7 @@ impl CheckResult {
             .unwrap_or_default()
     }
 
-    /// Returns the verdict of each checker. [`Explanation::from_verdict`] extracts the counterexample from one.
+    /// Returns the verdict of each checker. An invalid one has its counterexample in [`Verdict::explanation`].
     pub fn verdicts(&self) -> &BTreeMap<String, Verdict> {
         &self.verdicts
     }
@@ -126,8 +123,8 @@ impl fmt::Display for CheckResult {
             .filter(|verdict| verdict.valid != Validity::Valid)
         {
             writeln!(f, "{}: {}", verdict.valid, shown::inline(&verdict.reason))?;
-            if let Some(explanation) = Explanation::from_verdict(verdict) {
-                timeline(&explanation, f)?;
+            if let Some(explanation) = verdict.explanation() {
+                timeline(explanation, f)?;
             }
         }
         Ok(())
@@ -151,7 +148,7 @@ fn timeline(explanation: &Explanation, f: &mut fmt::Formatter<'_>) -> fmt::Resul
             "  ".repeat(operation.invoked_at),
             "-".repeat(2 * (end - operation.invoked_at) - 1)
         );
-        let remark = match operation.fate {
+        let remark = match operation.outcome {
             _ if operation.stuck => "  <- impossible",
             DrawnOutcome::Happened => "",
             DrawnOutcome::Failed => "  (failed)",
@@ -168,7 +165,7 @@ fn timeline(explanation: &Explanation, f: &mut fmt::Formatter<'_>) -> fmt::Resul
         f,
         "\n{} of {} operations are shown",
         operations.len(),
-        core.of
+        core.total
     )?;
     core.remarks
         .iter()

@@ -143,10 +143,7 @@ impl<I: Debug + Send + Sync + 'static, O: PartialEq + Debug + Send + Sync + 'sta
             |id, input| op(id, input, format!("{input:?}").into()),
             |output| Ret::Value(Value::Text(format!("{output:?}").into())),
         );
-        let key = verdict
-            .details
-            .get("key")
-            .and_then(|key| serde_json::from_value::<Key>(key.clone()).ok());
+        let key = &verdict.witness.key;
         labeled
             .events
             .retain(|event| key.is_none() || event.op.key() == key.as_ref());
@@ -162,7 +159,7 @@ impl<I: Debug + Send + Sync + 'static, O: PartialEq + Debug + Send + Sync + 'sta
             return CheckResult::unexplained(NAME, events, verdict);
         }
         result.amend(|explanation| {
-            explanation.core.of = calls;
+            explanation.core.total = calls;
             // The command line cannot load this model, so a history file would be useless.
             explanation.history.clear();
             if settled > 0 {

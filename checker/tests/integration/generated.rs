@@ -53,7 +53,7 @@ fn check(parameters: &generate::History, time: Duration) -> Vec<Verdict> {
     // The first checker only counts.
     for checker in &checkers_for(&parameters.model.to_string()).unwrap()[1..] {
         offline.push(checker.check(&history, budget));
-        if let Some(mut watching) = checker.watch(budget) {
+        if let Some(mut watching) = checker.online_checker(budget) {
             history
                 .events
                 .iter()

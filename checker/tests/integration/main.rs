@@ -1,6 +1,7 @@
 //! Tests of the checks, the formats and the recorder, through the public API.
 
 mod checkers;
+mod documented_api;
 mod explain;
 mod formats_fuzz;
 mod generated;

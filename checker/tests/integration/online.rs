@@ -107,10 +107,7 @@ fn a_violation_is_detected_before_the_history_ends() {
         "{}",
         verdict.reason
     );
-    assert_eq!(
-        verdict.details["operations"].as_array().map(Vec::len),
-        Some(1)
-    );
+    assert_eq!(verdict.witness.operations.len(), 1);
 }
 
 fn event(index: u64, process: u64, phase: Phase, value: i64) -> Event {

@@ -1,6 +1,5 @@
 //! Tests the recorder and its assertions the way that another project would use them.
 
-use shakedown_judge::explain::Explanation;
 use shakedown_judge::{Op, Recorder, Ret, Specification, Validity};
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
@@ -52,7 +51,7 @@ fn a_lost_update_among_thousands_of_calls_is_explained_by_three() {
         call.ok(count);
     }
     let result = recorder.check_linearizable(Sum(0));
-    let explanation = Explanation::from_verdict(&result.verdicts()["linearizable"]).unwrap();
+    let explanation = result.verdicts()["linearizable"].explanation().unwrap();
     let labels = Vec::from_iter(
         explanation
             .operations
@@ -60,7 +59,7 @@ fn a_lost_update_among_thousands_of_calls_is_explained_by_three() {
             .map(|operation| &operation.label),
     );
     assert_eq!(labels, ["1 → 1999", "1 → 2000", "5 → 2000"], "{result}");
-    assert!(explanation.witness.confirmed && explanation.witness.independent);
+    assert!(explanation.verification.confirmed && explanation.verification.independent);
     let panic = std::panic::catch_unwind(|| result.assert()).unwrap_err();
     let message = panic.downcast_ref::<String>().unwrap();
     assert!(

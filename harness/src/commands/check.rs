@@ -5,10 +5,9 @@ use crate::exit::{At as _, Failure, Result};
 use crate::flags::{CheckLimits, Input, Output, heading};
 use crate::run::{evaluation, watchdog};
 use crate::spec::Size;
-use checker::UnknownReason;
 use checker::explain::headline;
 use checker::formats::{self, FileVerdicts, ParsedHistory};
-use checker::{Budget, Checker, History, Validity, Verdict};
+use checker::{Budget, Checker, History, UnknownReason, Validity, Verdict};
 use clap::Args;
 use nix::sys::prctl::set_thp_disable;
 use results::conclusion::{Conclusion, Status, Subject};
@@ -113,7 +112,12 @@ pub fn run(args: &Check) -> Result<u8> {
         ),
         () => None,
     };
-    verdicts.extend(incomplete.map(|why| ("history".to_owned(), Verdict::unknown(why))));
+    verdicts.extend(incomplete.map(|why| {
+        (
+            "history".to_owned(),
+            Verdict::unknown(UnknownReason::Other, why),
+        )
+    }));
     if let Some(path) = &args.explain {
         explain(path, args, &model, events, &verdicts)?;
     }
@@ -269,12 +273,16 @@ impl CheckJob {
         let (verdicts, end) = checked.map_err(Failure::harness)?;
         let verdict = match end {
             watchdog::WatchdogStop::ByItself => {
-                UnknownReason::CheckerFailed.verdict("the checker itself failed")
+                Verdict::unknown(UnknownReason::CheckerFailed, "the checker itself failed")
             }
-            watchdog::WatchdogStop::OutOfTime => UnknownReason::TimeLimit
-                .verdict(format!("time ran out after {:.1} s", time.as_secs_f64())),
-            watchdog::WatchdogStop::OutOfMemory => UnknownReason::MemoryLimit
-                .verdict(format!("memory ran out: the limit is {}", Size(limit))),
+            watchdog::WatchdogStop::OutOfTime => Verdict::unknown(
+                UnknownReason::TimeLimit,
+                format!("time ran out after {:.1} s", time.as_secs_f64()),
+            ),
+            watchdog::WatchdogStop::OutOfMemory => Verdict::unknown(
+                UnknownReason::MemoryLimit,
+                format!("memory ran out: the limit is {}", Size(limit)),
+            ),
         };
         let unknown = |name: &&str| ((*name).to_owned(), verdict.clone());
         Ok(verdicts.unwrap_or_else(|| names.iter().map(unknown).collect()))

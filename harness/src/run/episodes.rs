@@ -4,7 +4,7 @@ use super::faults::adopt_schedule;
 use crate::exit::{At as _, Result};
 use crate::spec::scenario::STORED;
 use crate::spec::stored::SavedSpec;
-use checker::Verdict;
+use checker::{UnknownReason, Verdict};
 use itertools::Itertools;
 use nemesis::explore::{Episode, Explorer};
 use nemesis::scenario::Scenario;
@@ -58,10 +58,7 @@ pub(super) fn adopt_scenario(
     let path = directory.path().join(STORED);
     stored.spec.nemesis = vec![STORED.to_owned()];
     stored.run.nemesis = scenario.kinds().iter().map(ToString::to_string).collect();
-    stored
-        .run
-        .not_exercised
-        .retain(|line| !line.starts_with(results::report::NONE_PLANNED));
+    stored.run.unplanned_faults.clear();
     std::fs::write(&path, scenario.to_yaml()).harness_at(&path)
 }
 
@@ -101,7 +98,10 @@ pub(super) fn store(
 pub(super) fn check(directory: &RunDir) -> Verdict {
     match read(directory) {
         Ok(episodes) => verdict(&episodes),
-        Err(error) => Verdict::unknown(format!("{FILE} cannot be read: {error}")),
+        Err(error) => Verdict::unknown(
+            UnknownReason::Other,
+            format!("{FILE} cannot be read: {error}"),
+        ),
     }
 }
 
@@ -133,7 +133,7 @@ fn verdict(file: &Episodes) -> Verdict {
             .find_map(|episode| episode.abandoned.as_ref());
         let why = file.unavailable.as_ref().or(abandoned);
         let why = why.map(|why| format!(": {why}")).unwrap_or_default();
-        return Verdict::unknown(format!("it never ran to its end{why}"));
+        return Verdict::too_little_data(format!("it never ran to its end{why}"));
     }
     let reached = || episodes.iter().flat_map(|episode| &episode.situations);
     let ran = format!(
@@ -146,7 +146,7 @@ fn verdict(file: &Episodes) -> Verdict {
             .iter()
             .map(|name| format!("`{name}`"))
             .join(" or ");
-        return Verdict::unknown(format!("{ran}, but none was proved to reach {names}"));
+        return Verdict::too_little_data(format!("{ran}, but none was proved to reach {names}"));
     }
     let situations = reached()
         .unique_by(|situation| &situation.name)

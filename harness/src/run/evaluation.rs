@@ -11,10 +11,10 @@ use crate::spec::TestSpec;
 use crate::spec::stored::SavedSpec;
 use checker::formats::{self, Format};
 use checker::history::rollback;
-use checker::{Budget, Checker, History, Validity, Verdict, explain};
+use checker::{Budget, Checker, History, UnknownReason, Validity, Verdict, explain};
 use results::amounts::size;
 use results::report::Document;
-use results::{LedgerMetrics, Recorded, Results, RunDir, RunInterval, Supplement};
+use results::{LedgerMetrics, Recorded, Results, RunDir, RunInterval};
 use results::{MachineFailure, MachineFailureKind};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -100,8 +100,10 @@ fn check_and_measure(
     });
     verdicts.values_mut().for_each(Verdict::shorten);
     if history.truncated {
-        let cut =
-            Verdict::unknown("the history ends in the middle of a line: the run was cut short");
+        let cut = Verdict::unknown(
+            UnknownReason::Other,
+            "the history ends in the middle of a line: the run was cut short",
+        );
         verdicts.insert("history".into(), cut);
     }
     let probes = directory.read_probes()?.items;
@@ -131,6 +133,9 @@ fn check_and_measure(
         history,
         faults,
         probes,
+        write_probes: directory.read_write_probes()?.items,
+        catch_ups: directory.read_catch_ups()?.items,
+        rate: fixed_rate(&directory, &stored.spec),
         samples,
         marks: stored.marks,
         verdicts,
@@ -138,10 +143,10 @@ fn check_and_measure(
         method: stored.method,
     };
     recorded.run.deadline_s = stored.spec.deadline.0.as_secs_f64();
-    let mut supplement = supplement(&directory)?;
+
     if recorded.marks.end == 0 {
         // The last requests never reached the history, so it would seem to fall short of its rate.
-        supplement.rate = None;
+        recorded.rate = None;
         recorded.complete_marks();
         recorded.run.is_cut_short = true;
         recorded.run.remarks.push(format!(
@@ -169,7 +174,7 @@ fn check_and_measure(
         super::faults::repeat_with_replay(&mut recorded.run, &directory);
     }
     progress.phase("measure", "outages, recovery times, latency");
-    let mut results = results::measure::measure_with(&recorded, &supplement);
+    let mut results = results::measure(&recorded);
     machine_failure::name_in(&mut results);
     Ok((recorded, results))
 }
@@ -185,13 +190,11 @@ fn publish(directory: RunDir, recorded: Recorded, results: Results) -> Result<Ch
     })
 }
 
-/// Reads the records of a run that only serve its measurements.
-pub(crate) fn supplement(directory: &RunDir) -> Result<Supplement> {
-    let spec = SavedSpec::read(directory)?.spec;
+/// Returns the requests per second that the clients of a run were to send, if they had one fixed rate.
+pub(crate) fn fixed_rate(directory: &RunDir, spec: &TestSpec) -> Option<f64> {
     // Load rules and scenarios hold requests back on purpose.
     let is_paced = spec.load.is_empty() && super::episodes::completed(directory).is_none();
-    let rate = (is_paced && (1..UNLIMITED_RATE).contains(&spec.rate)).then_some(spec.rate as f64);
-    Ok(directory.read_supplement(rate)?)
+    (is_paced && (1..UNLIMITED_RATE).contains(&spec.rate)).then_some(spec.rate as f64)
 }
 
 /// Returns the records and results of one interval of a run, as if it were a run of its own.
@@ -200,19 +203,9 @@ pub fn measure_interval(
     whole: &Recorded,
     results: &Results,
 ) -> (Recorded, Results) {
-    measure_interval_with(interval, whole, &Supplement::default(), results)
-}
-
-/// Like [`measure_interval`], with all records of the run.
-pub(crate) fn measure_interval_with(
-    interval: &RunInterval,
-    whole: &Recorded,
-    supplement: &Supplement,
-    results: &Results,
-) -> (Recorded, Results) {
     let mut part = interval.extract(whole);
     part.ledgers = ledgers(&part);
-    let measured = interval.measure_with(&part, supplement, results);
+    let measured = interval.measure(&part, results);
     (part, measured)
 }
 
@@ -267,7 +260,7 @@ pub fn explain(
         time: left.time.min(explain::DEFAULT_TIME_LIMIT),
         ..left
     };
-    explain::explain_all_within(history, checkers, verdicts, budget);
+    explain::explain_all(history, checkers, verdicts, budget);
 }
 
 /// Reads the history of a run. If it is malformed, that is a usage error that names the file, line and column.

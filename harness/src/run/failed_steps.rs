@@ -2,7 +2,7 @@
 //! operated as its manual prescribes.
 
 use crate::exit::Result;
-use checker::Verdict;
+use checker::{UnknownReason, Verdict};
 use itertools::Itertools;
 use results::RunDir;
 use results::lines::{Lines, read_lines};
@@ -28,7 +28,10 @@ pub fn check(directory: &RunDir) -> Option<Verdict> {
     let path = directory.path().join(FILE);
     path.exists()
         .then(|| match read_lines::<FailedStep>(&path) {
-            Ok(steps) => Verdict::unknown(steps.items.iter().map(|step| &step.error).join("; ")),
-            Err(error) => Verdict::unknown(error.to_string()),
+            Ok(steps) => Verdict::unknown(
+                UnknownReason::Other,
+                steps.items.iter().map(|step| &step.error).join("; "),
+            ),
+            Err(error) => Verdict::unknown(UnknownReason::Other, error.to_string()),
         })
 }

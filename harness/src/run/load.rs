@@ -519,7 +519,7 @@ impl<'a> RunState<'a> {
         }
         let threads = spec.clients.max(nodes.len()) as u64;
         let mut final_reads = EveryServer::new(
-            prepared.workload.finale(prepared.seed),
+            prepared.workload.final_reads(prepared.seed),
             nodes.len(),
             threads,
         );

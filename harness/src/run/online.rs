@@ -4,7 +4,7 @@
 //! the verdict of the run comes from the recorded file, which all checkers read afterwards.
 
 use crate::progress::Progress;
-use checker::{Budget, Checker, Event, OnlineChecker, Validity, Verdict};
+use checker::{Budget, Checker, Event, OnlineChecker, UnknownReason, Validity, Verdict};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -74,7 +74,9 @@ impl OnlineCheckers {
                 violated.send_replace(true);
             }
         };
-        let watches = checkers.iter().filter_map(|checker| checker.watch(budget));
+        let watches = checkers
+            .iter()
+            .filter_map(|checker| checker.online_checker(budget));
         let watches: Vec<Box<dyn OnlineChecker>> = watches.collect();
         if watches.is_empty() {
             return Ok(None);
@@ -98,9 +100,12 @@ impl OnlineCheckers {
     /// Waits until all submitted events are checked, and returns each checker's verdict.
     pub fn finish(self) -> Vec<Verdict> {
         drop(self.events);
-        self.thread
-            .join()
-            .unwrap_or_else(|_| vec![Verdict::unknown("the online checker panicked")])
+        self.thread.join().unwrap_or_else(|_| {
+            vec![Verdict::unknown(
+                UnknownReason::CheckerFailed,
+                "the online checker panicked",
+            )]
+        })
     }
 }
 
@@ -190,7 +195,7 @@ mod tests {
         let checkers = checker::checkers_for("cas-register").unwrap();
         let mut watches = checkers
             .iter()
-            .flat_map(|each| each.watch(Budget::default()));
+            .flat_map(|each| each.online_checker(Budget::default()));
         let mut watch = watches.next().unwrap();
         events(2).iter().for_each(|event| watch.observe(event));
         for mut later in events(1).split_off(2) {
@@ -232,7 +237,7 @@ mod tests {
         let budget = budget_in_exploration(Budget::default());
         let (checker, mut online) = checkers
             .iter()
-            .find_map(|each| Some((each, each.watch(budget)?)))
+            .find_map(|each| Some((each, each.online_checker(budget)?)))
             .unwrap();
         history
             .events

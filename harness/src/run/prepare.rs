@@ -41,6 +41,8 @@ pub(crate) struct PreparedRun {
     pub binary: Binary,
     /// For each default fault that is unavailable, the reason.
     pub missing: Vec<String>,
+    /// The names of those faults.
+    pub unavailable_faults: Vec<String>,
     /// The faults that were asked for, and that the plan lacks.
     pub skipped_faults: SkippedFaults,
     /// Present if the run is a round of an exploration, or repeats a scenario. `plan` then has only the faults that are
@@ -76,6 +78,11 @@ impl ValidatedTest {
         progress: &Progress,
     ) -> Result<PreparedRun> {
         let (mut kinds, missing) = self.faults_in(&choice.name)?;
+        let mut unavailable_faults = Vec::new();
+        if self.skips_unavailable_faults {
+            unavailable_faults.clone_from(&self.spec.nemesis);
+            unavailable_faults.retain(|name| kinds.iter().all(|kind| kind.name() != name));
+        }
         let scenario = self.scenario();
         if let Some(scenario) = &scenario {
             // Alternatives that are impossible here are never drawn.
@@ -177,6 +184,7 @@ impl ValidatedTest {
             choice,
             binary,
             missing,
+            unavailable_faults,
             skipped_faults,
             explorer,
         })

@@ -8,11 +8,10 @@ use crate::exit::Result;
 use crate::secrets::Redaction;
 use crate::spec::TestSpec;
 use crate::spec::stored::{BOOTS, SOURCES, SavedSpec};
-use itertools::Itertools;
+
 use nemesis::{FaultPlan, Kind};
-use results::compare::DEFAULTS_REPLACED;
-use results::report::NONE_PLANNED;
-use results::{Marks, Method, Run, RunDir};
+
+use results::{Deviation, Marks, Method, Run, RunDir};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use testbed::NodeId;
@@ -68,10 +67,10 @@ impl PreparedRun {
                 .chain(self.system.versions())
                 .chain(upgrade::described(self.system.as_ref()))
                 .collect(),
-            not_exercised: left_out(&self.plan, &self.missing)
-                .into_iter()
-                .chain(stock_settings(self.system.as_ref()))
-                .collect(),
+            deviations: deviations(self.system.as_ref()),
+            unplanned_faults: unplanned_faults(&self.plan),
+            unavailable_faults: self.unavailable_faults.clone(),
+            not_exercised: Vec::from_iter(self.missing.iter().map(|why| format!("Fault {why}."))),
             expected_checks,
             answers_within_s: self
                 .system
@@ -111,23 +110,21 @@ impl PreparedRun {
     }
 }
 
-/// Returns sentences that list the kinds of fault missing from a plan, and why some are unavailable.
-pub(super) fn left_out(plan: &FaultPlan, missing: &[String]) -> Vec<String> {
+/// Returns the kinds of fault that a plan does not contain.
+pub(super) fn unplanned_faults(plan: &FaultPlan) -> Vec<String> {
     let planned = plan.kinds();
     let kinds = nemesis::random_kinds().filter(|kind| !planned.contains(kind));
-    let names = kinds.map(|kind| kind.name()).join(", ");
-    let mut sentences = Vec::new();
-    if !names.is_empty() {
-        sentences.push(format!("{NONE_PLANNED}: {names}."));
-    }
-    sentences.extend(missing.iter().map(|fault| format!("Fault {fault}.")));
-    sentences
+    kinds.map(|kind| kind.to_string()).collect()
 }
 
-/// Returns a sentence that names the settings which differ from the store's own defaults, if there are any.
-pub(crate) fn stock_settings(system: &dyn systems::System) -> Option<String> {
-    let deviations = systems::internal::deviations(system).iter().join(", ");
-    (!deviations.is_empty()).then(|| format!("{DEFAULTS_REPLACED}{deviations}."))
+/// Returns the settings that differ from the store's own defaults.
+pub(crate) fn deviations(system: &dyn systems::System) -> Vec<Deviation> {
+    let deviations = systems::internal::deviations(system).into_iter();
+    Vec::from_iter(deviations.map(|deviation| Deviation {
+        key: deviation.key.to_owned(),
+        value: deviation.value,
+        stock: deviation.stock,
+    }))
 }
 
 /// Returns a path as an absolute, shell-quoted argument.

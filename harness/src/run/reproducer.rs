@@ -21,7 +21,7 @@ pub(crate) fn repetitions(rate: FailureRate) -> u32 {
 /// Returns the verdict of a run in which no check has failed.
 pub(super) fn verdict(rate: FailureRate, passes: u32) -> Verdict {
     let Some(chance) = rate.chance_of_passing(passes) else {
-        return Verdict::unknown(
+        return Verdict::too_little_data(
             "these steps have never reproduced their finding, so their pass does not show that it is fixed. Explore the build again",
         );
     };
@@ -34,7 +34,7 @@ pub(super) fn verdict(rate: FailureRate, passes: u32) -> Verdict {
     );
     if chance > MAX_CHANCE {
         let needed = repetitions(rate);
-        return Verdict::unknown(format!(
+        return Verdict::too_little_data(format!(
             "only {reason}. Raise --time to allow {needed} repetitions"
         ));
     }

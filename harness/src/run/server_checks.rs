@@ -18,8 +18,8 @@ use checker::crashes::{self, Exit};
 use checker::fault_windows::FaultWindow;
 use checker::history::faults::{FaultRecord, Step};
 use checker::log_patterns::LogPatterns;
-use checker::{History, Validity, Verdict};
-use results::diagnosis::ClientError;
+use checker::{History, UnknownReason, Validity, Verdict};
+
 use results::observe::Probe;
 use results::{Run, RunDir};
 use std::cell::LazyCell;
@@ -106,7 +106,10 @@ pub fn check(
     let stops = disk_stops(run, faults, &logs);
     let (mut events, unreadable) = match events::read(directory) {
         Ok(events) => (events, None),
-        Err(error) => (Vec::new(), Some(Verdict::unknown(error.to_string()))),
+        Err(error) => (
+            Vec::new(),
+            Some(Verdict::unknown(UnknownReason::Other, error.to_string())),
+        ),
     };
     events.extend(recovery::repairs::events(directory, faults));
     let quotations = Quotations::new(&logs);
@@ -114,7 +117,8 @@ pub fn check(
     let expected = |name: &str| run.expected_checks.iter().any(|check| check == name);
     let helpers = Vec::from_iter(run.failed_helpers.values().cloned());
     let uncertainty = |uncertainties: &[String]| {
-        (!uncertainties.is_empty()).then(|| Verdict::unknown(uncertainties.join("; ")))
+        (!uncertainties.is_empty())
+            .then(|| Verdict::unknown(UnknownReason::Other, uncertainties.join("; ")))
     };
     let recovery = || {
         unreadable.unwrap_or_else(|| recovery::verdict::recovery(&events, &injected, &quotations))
@@ -173,8 +177,7 @@ pub fn check(
         add_errors(crashes, faults, &quotations);
     }
     if let Some(stats) = verdicts.get_mut("stats") {
-        let errors = serde_json::json!(client_errors::count(run, history, probes));
-        stats.details.insert(ClientError::DETAIL.into(), errors);
+        stats.attach(&client_errors::count(run, history, probes));
     }
     let evidence = Evidence {
         directory,
@@ -280,9 +283,10 @@ fn check_availability(run: &Run, attempts: &[Attempt], windows: &[FaultWindow]) 
     let verdict = checker.check(attempts, windows);
     match run.failed_helpers.values().next() {
         // The store is not to blame for an outage if one of its helper processes never ran.
-        Some(helper) if verdict.valid == Validity::Invalid => {
-            Verdict::unknown(format!("{}; but {helper}", verdict.reason))
-        }
+        Some(helper) if verdict.valid == Validity::Invalid => Verdict::unknown(
+            UnknownReason::Other,
+            format!("{}; but {helper}", verdict.reason),
+        ),
         _ => verdict,
     }
 }
@@ -318,15 +322,11 @@ fn begins_crash_loop(exit: &Exit, events: &[Event]) -> bool {
 
 /// Adds to each crash of a verdict the server's own error, without our words around it.
 fn add_errors(verdict: &mut Verdict, faults: &[FaultRecord], quotations: &Quotations) {
-    let crashes = verdict
-        .details
-        .get_mut("crashes")
-        .and_then(|all| all.as_array_mut());
-    for crash in crashes.into_iter().flatten() {
+    for crash in &mut verdict.witness.crashes {
         let exits = faults.iter().filter(|record| record.is_exit());
         let mut reports = exits.filter_map(|record| record.error.as_deref());
-        if let Some(report) = reports.find(|report| crash["cause"] == quotations.for_exit(report)) {
-            crash["error"] = quotations.cause_of_exit(report).into();
+        if let Some(report) = reports.find(|report| crash.cause == quotations.for_exit(report)) {
+            crash.error = Some(quotations.cause_of_exit(report));
         }
     }
 }
@@ -412,7 +412,7 @@ fn search_logs(
     };
     let rules = match log_rules(directory) {
         Ok(rules) => rules,
-        Err(error) => return Verdict::unknown(error.to_string()),
+        Err(error) => return Verdict::unknown(UnknownReason::Other, error.to_string()),
     };
     let spec = SavedSpec::read(directory)
         .map(|saved| saved.spec)
@@ -437,17 +437,23 @@ fn search_logs(
                         || ignored.excuses(number, line)
                 };
                 let log = BufReader::new(File::open(path)?);
-                search.read_except(node, &logs.name(path), log, is_excused)
+                search.read(node, &logs.name(path), log, is_excused)
             })
         });
         if let Err(error) = read {
-            return Verdict::unknown(format!("the log of {node} could not be read: {error}"));
+            return Verdict::unknown(
+                UnknownReason::Other,
+                format!("the log of {node} could not be read: {error}"),
+            );
         }
     }
     let verdict = search.verdict();
     if verdict.valid == Validity::Valid && !run.missing_logs.is_empty() {
         let missing = run.missing_logs.join("; ");
-        return Verdict::unknown(format!("some logs could not be downloaded: {missing}"));
+        return Verdict::unknown(
+            UnknownReason::Other,
+            format!("some logs could not be downloaded: {missing}"),
+        );
     }
     verdict
 }

@@ -8,9 +8,9 @@ use super::recovery::{self, SECOND, seconds};
 use super::server_checks::{CRASHES, LOG_PATTERNS};
 use super::server_logs::{LogLine, ServerLogs, mask_numbers};
 use super::{backups, replicas};
-use checker::explain::{Explanation, headline};
+use checker::explain::headline;
 use checker::history::faults::{FaultRecord, Step};
-use checker::{History, Validity, Verdict};
+use checker::{History, LogMatch, Validity, Verdict};
 use itertools::Itertools;
 use results::diagnosis::{EntryKind, Suspect, TimelineEntry};
 use results::{Run, RunDir};
@@ -133,7 +133,7 @@ impl Evidence<'_> {
         if let Some((finding, _, verdict)) =
             findings.min_by_key(|(finding, check, _)| rank(finding, check))
         {
-            self.suspect(finding).attach_to(verdict);
+            verdict.attach(&self.suspect(finding));
         }
     }
 
@@ -154,7 +154,7 @@ impl Evidence<'_> {
             CRASHES => {
                 let finding = self.finding(check, verdict)?;
                 let (node, time) = (finding.node, finding.first_bad);
-                let cause = verdict.details["crashes"][0]["cause"].as_str()?;
+                let cause = &verdict.witness.crashes.first()?.cause;
                 let at = seconds(time);
                 Some((
                     format!("Server crash on {node}, detected at {at}: {cause}"),
@@ -171,19 +171,13 @@ impl Evidence<'_> {
                 ))
             }
             LOG_PATTERNS => {
-                let found = verdict.details.get("found")?.as_object()?.values();
-                let quoted = found.filter_map(|lines| lines.get(0)).find(|line| {
-                    let file = line["file"].as_str().unwrap_or_default();
-                    verdict
-                        .reason
-                        .contains(&format!("({file}:{})", line["line"]))
-                });
-                let time = self.time_of(quoted?)?;
+                let mut lines = verdict.witness.log_matches.values().flatten();
+                let time = self.time_of(lines.find(|line| line.is_quoted)?)?;
                 Some((verdict.reason.clone(), time..=time))
             }
             backups::CHECK => {
-                let time = |name: &str| verdict.details.get(name)?.as_u64();
-                let backup_period = time("began_at")?..=time("finished_at")?;
+                let witness = &verdict.witness;
+                let backup_period = witness.backup_began_at?..=witness.backup_finished_at?;
                 Some((capitalize(&verdict.reason), backup_period))
             }
             _ => None,
@@ -211,35 +205,29 @@ impl Evidence<'_> {
         let (node, first_bad, description) = match check {
             replicas::CHECK => return replicas::final_finding(self.directory),
             CRASHES => {
-                let first = verdict.details.get("crashes")?.get(0)?;
-                let time = (first["time_ms"].as_f64()? * 1e6) as u64;
+                let first = verdict.witness.crashes.first()?;
                 (
-                    first["node"].as_str()?.to_owned(),
-                    time,
+                    first.node.clone(),
+                    first.time(),
                     "exited unexpectedly".to_owned(),
                 )
             }
             LOG_PATTERNS => {
                 let found = verdict
-                    .details
-                    .get("found")?
-                    .as_object()?
+                    .witness
+                    .log_matches
                     .values()
-                    .filter_map(|lines| lines.get(0));
+                    .filter_map(|lines| lines.first());
                 let timed = found.filter_map(|line| Some((self.time_of(line)?, line)));
                 let (time, line) = timed.min_by_key(|(time, _)| *time)?;
-                (
-                    line["node"].as_str()?.to_owned(),
-                    time,
-                    format!("logged: {}", line["text"].as_str()?),
-                )
+                (line.node.clone(), time, format!("logged: {}", line.text))
             }
             _ => {
-                let operations = Explanation::from_verdict(verdict)?.operations;
+                let operations = &verdict.explanation()?.operations;
                 let operation = operations
                     .iter()
                     .max_by_key(|operation| (operation.stuck, operation.to))?;
-                let recorded = headline::process_nodes(verdict).remove(&operation.process);
+                let recorded = verdict.process_nodes.get(&operation.process).cloned();
                 let node = recorded
                     .or_else(|| Some(self.run.node_of_process(operation.process)?.to_owned()))?;
                 (
@@ -275,11 +263,12 @@ impl Evidence<'_> {
     }
 
     /// Returns when a line that `log-patterns` has found was logged.
-    pub fn time_of(&self, found: &serde_json::Value) -> Option<u64> {
-        let (file, mut time) = (self.directory.path().join(found["file"].as_str()?), None);
-        let number = found["line"].as_u64()?;
-        let visit = |line: &LogLine| time = time.or(line.time.filter(|_| line.number == number));
-        self.logs.read(found["node"].as_str()?, &file, visit).ok()?;
+    pub fn time_of(&self, found: &LogMatch) -> Option<u64> {
+        let (file, mut time) = (self.directory.path().join(&found.file), None);
+
+        let visit =
+            |line: &LogLine| time = time.or(line.time.filter(|_| line.number == found.line));
+        self.logs.read(&found.node, &file, visit).ok()?;
         time
     }
 

@@ -6,7 +6,7 @@
 use super::server_checks::AVAILABILITY;
 use crate::exit::Result;
 use crate::progress::Progress;
-use checker::{Validity, Verdict};
+use checker::{UnknownReason, Validity, Verdict};
 use itertools::Itertools;
 use results::lines::{Lines, read_lines};
 use results::{MachineFailure, MachineFailureKind, Results, RunDir};
@@ -81,9 +81,10 @@ pub(super) fn apply(verdicts: &mut BTreeMap<String, Verdict>, directory: &RunDir
 }
 
 fn excuse(verdicts: &mut BTreeMap<String, Verdict>, breaks: &str) {
-    let unknown = Verdict::unknown(format!(
-        "{breaks}, so the outages and times of this run may not be those of the store"
-    ));
+    let unknown = Verdict::unknown(
+        UnknownReason::Other,
+        format!("{breaks}, so the outages and times of this run may not be those of the store"),
+    );
     if let Some(availability) = verdicts.get_mut(AVAILABILITY)
         && availability.valid == Validity::Invalid
     {

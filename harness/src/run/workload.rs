@@ -78,7 +78,7 @@ pub fn ledgers(names: &[String], history: &History) -> Vec<results::LedgerMetric
     let ledger = checker::ledger::Ledger::new().grouped(workloads::ledger::ledger_of);
     // Other workloads also append to lists, but their own checkers cover those.
     let is_ledger_key = |key: &Key| matches!(key, Key::Int(key) if key / BLOCK == LEDGER / BLOCK);
-    let metrics = ledger.only(is_ledger_key).analyze(history).figures;
+    let metrics = ledger.only(is_ledger_key).analyze(history).stats;
     vec![results::LedgerMetrics {
         name: "ledger".into(),
         acknowledged: metrics.acknowledged,

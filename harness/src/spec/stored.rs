@@ -39,7 +39,9 @@ pub(crate) struct SavedSpec {
 
 impl SavedSpec {
     pub fn parse(text: &str, origin: &str) -> Result<Self> {
-        text::yaml::parse(text, origin).map_err(Failure::usage)
+        let mut stored: Self = text::yaml::parse(text, origin).map_err(Failure::usage)?;
+        results::migrate::run(&mut stored.run);
+        Ok(stored)
     }
 
     pub fn read(directory: &RunDir) -> Result<Self> {

@@ -155,9 +155,11 @@ impl CatchUpProber {
                 _ = stop.wait_for(|stop| *stop) => None,
             };
             // The receiver is dropped only when the run is over.
-            let _ = prober
-                .probes
-                .send(CatchUpProbe::new(heal.fault, node.to_string(), caught_up));
+            let _ = prober.probes.send(CatchUpProbe {
+                fault: heal.fault,
+                node: node.to_string(),
+                caught_up,
+            });
         });
         join_all(Vec::from_iter(waits)).await;
     }

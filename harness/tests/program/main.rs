@@ -37,6 +37,7 @@ mod output;
 mod parts;
 mod paths;
 mod plans;
+mod python_package;
 mod recovery;
 mod replays;
 mod replicas;

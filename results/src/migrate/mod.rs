@@ -9,14 +9,17 @@
 //!
 //! The tunings and sweeps of 0.2.0 and earlier keep their verdicts, targets, restart times and bounds. They are closed, because
 //! several of their figures had definitions that were wrong. [`Definitions`] keeps such figures of runs and suites apart.
+//! [`run()`] recovers the facts that runs up to 0.3.0 stored as sentences.
 
 mod definitions;
 mod repeat;
+mod run;
 mod sweep;
 mod tuning;
 mod unnumbered;
 
 pub use definitions::Definitions;
+pub use run::run;
 pub use sweep::without_calibration;
 
 use crate::records::campaign::Header;

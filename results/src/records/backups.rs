@@ -1,6 +1,6 @@
 //! The metrics that the `backups` check reports in addition to its verdict.
 
-use checker::Verdict;
+use checker::{Attachment, Verdict};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -34,13 +34,13 @@ pub struct LossMetrics {
     pub lost_seconds: Option<f64>,
 }
 
-impl BackupMetrics {
-    /// The name of the check, which is also the key of these metrics in its details.
-    pub const DETAIL: &str = "backups";
+impl Attachment for BackupMetrics {
+    const KEY: &'static str = "backups";
+}
 
+impl BackupMetrics {
     /// Returns the metrics of a run that has taken backups.
     pub fn from_checks(checks: &BTreeMap<String, Verdict>) -> Option<Self> {
-        let metrics = checks.get(Self::DETAIL)?.details.get(Self::DETAIL)?;
-        Self::deserialize(metrics).ok()
+        checks.values().find_map(Verdict::attachment)
     }
 }

@@ -1,10 +1,9 @@
 //! Evidence for finding the cause of a violation: the first node that was observed in a bad state, and the errors that
 //! clients saw.
 //!
-//! Both are stored in `results.json` as details of a check.
+//! Both are stored in `results.json` with the verdict of a check.
 
-use checker::Verdict;
-use serde::de::DeserializeOwned;
+use checker::{Attachment, Verdict};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -59,10 +58,12 @@ pub struct ClientError {
     pub last_ms: f64,
 }
 
-impl Suspect {
-    /// The key of the suspect in the details of the check that observed the node.
-    pub const DETAIL: &str = "first_wrong_node";
+/// It is attached to the verdict of the check that observed the node.
+impl Attachment for Suspect {
+    const KEY: &'static str = "first_wrong_node";
+}
 
+impl Suspect {
     /// Creates a suspect from times in nanoseconds.
     pub fn new(node: &str, description: &str, last_good: u64, first_bad: u64) -> Self {
         Self {
@@ -75,15 +76,10 @@ impl Suspect {
         }
     }
 
-    pub fn attach_to(&self, verdict: &mut Verdict) {
-        verdict
-            .details
-            .insert(Self::DETAIL.into(), serde_json::json!(self));
-    }
-
     /// Returns the suspect of a run, with the name of the check that observed it.
     pub fn find(checks: &BTreeMap<String, Verdict>) -> Option<(&str, Self)> {
-        find_detail(checks, Self::DETAIL)
+        let mut checks = checks.iter();
+        checks.find_map(|(name, verdict)| Some((name.as_str(), verdict.attachment()?)))
     }
 }
 
@@ -104,10 +100,12 @@ impl TimelineEntry {
     }
 }
 
-impl ClientError {
-    /// The key of the list among the details of the check `stats`.
-    pub const DETAIL: &str = "client_errors";
+/// The list is attached to the verdict of the check `stats`.
+impl Attachment for ClientError {
+    const KEY: &'static str = "client_errors";
+}
 
+impl ClientError {
     /// Creates an error that first occurred at `time`, in nanoseconds. Call [`note`](Self::note) to count that
     /// occurrence.
     pub fn new(error: String, time: u64) -> Self {
@@ -131,21 +129,8 @@ impl ClientError {
 
     /// Returns the errors of a run, the most frequent first, or `None` if they were not counted.
     pub fn find(checks: &BTreeMap<String, Verdict>) -> Option<Vec<Self>> {
-        Some(find_detail(checks, Self::DETAIL)?.1)
+        checks.values().find_map(Verdict::attachment)
     }
-}
-
-fn find_detail<'a, T: DeserializeOwned>(
-    checks: &'a BTreeMap<String, Verdict>,
-    key: &str,
-) -> Option<(&'a str, T)> {
-    let mut checks = checks.iter();
-    checks.find_map(|(name, verdict)| {
-        Some((
-            name.as_str(),
-            T::deserialize(verdict.details.get(key)?).ok()?,
-        ))
-    })
 }
 
 fn milliseconds(nanoseconds: u64) -> f64 {

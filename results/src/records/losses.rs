@@ -2,7 +2,7 @@
 
 use super::conclusion::{Conclusion, Outcome, Subject};
 use crate::amounts::{count, duration, percent, pluralize};
-use checker::{Validity, Verdict};
+use checker::{Attachment, Validity, Verdict};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -65,22 +65,36 @@ pub(crate) fn describe_permitted(lost: u64) -> String {
     format!("{writes} lost, as the store permits")
 }
 
+/// What one crash has taken.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct CrashLoss {
+    /// The name of the crash.
+    pub at: String,
+    pub writes: usize,
+    /// The time from the first lost acknowledgement to the last.
+    pub seconds: f64,
+}
+
+impl Attachment for CrashLoss {
+    const KEY: &'static str = "losses";
+}
+
+impl Attachment for PermittedLosses {
+    const KEY: &'static str = "rpo";
+}
+
 impl PermittedLosses {
-    /// The check, and the detail of its verdict that holds this record.
+    /// The check whose verdict holds this record.
     pub const CHECK: &str = "durability";
-    pub const DETAIL: &str = "rpo";
 
     /// Returns the record of a run that has lost nothing else.
     pub fn from_checks(checks: &BTreeMap<String, Verdict>) -> Option<Self> {
         let verdict = checks
             .get(Self::CHECK)
             .filter(|verdict| verdict.valid == Validity::Valid)?;
-        let mut losses = Self::deserialize(verdict.details.get(Self::DETAIL)?).ok()?;
-        let at_each_fault = verdict.details.get("losses").and_then(|all| all.as_array());
-        let at_each_fault = at_each_fault.into_iter().flatten();
-        losses.appends = at_each_fault
-            .filter_map(|loss| loss["writes"].as_u64())
-            .sum();
+        let mut losses: Self = verdict.attachment()?;
+        let at_each_crash: Vec<CrashLoss> = verdict.attachment().unwrap_or_default();
+        losses.appends = at_each_crash.iter().map(|loss| loss.writes as u64).sum();
         Some(losses)
     }
 

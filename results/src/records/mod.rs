@@ -20,6 +20,5 @@ pub mod run_dir;
 pub mod run_interval;
 pub mod story;
 pub mod suite;
-pub(crate) mod supplement;
 
 pub(crate) mod traffic;

@@ -4,6 +4,7 @@ use super::machine_failure::MachineFailure;
 use checker::history::faults::FaultRecord;
 use checker::history::observed::{Probe, Sample};
 use checker::{History, Verdict};
+use itertools::Itertools;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,6 +16,12 @@ pub struct Recorded {
     pub history: History,
     pub faults: Vec<FaultRecord>,
     pub probes: Vec<Probe>,
+    /// The writes that were sent because no server had acknowledged one for a probe interval. They have no fixed schedule, so
+    /// among `probes` they would bias the share of served probes, and their latency.
+    pub write_probes: Vec<Probe>,
+    pub catch_ups: Vec<CatchUpProbe>,
+    /// Requests per second that the clients were to send, if they had one fixed rate. Without it, latency counts from sending.
+    pub rate: Option<f64>,
     /// Status samples, in chronological order.
     pub samples: Vec<Sample>,
     pub marks: Marks,
@@ -22,6 +29,39 @@ pub struct Recorded {
     pub verdicts: BTreeMap<String, Verdict>,
     pub ledgers: Vec<LedgerMetrics>,
     pub method: Method,
+}
+
+/// The wait for a marker write in the copy of a server that reports no log index.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct CatchUpProbe {
+    pub fault: u32,
+    pub node: String,
+    /// When the marker was first read, in nanoseconds since the start of the run. `None` if it never was.
+    pub caught_up: Option<u64>,
+}
+
+/// A setting whose value is not the store's own default.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Deviation {
+    pub key: String,
+    pub value: String,
+    /// The store's own default.
+    pub stock: String,
+}
+
+impl Deviation {
+    /// Returns a sentence that names these settings, if there are any.
+    pub fn describe_all(deviations: &[Self]) -> Option<String> {
+        let list = deviations.iter().join(", ");
+        (!list.is_empty()).then(|| format!("The store's own defaults were replaced by {list}."))
+    }
+}
+
+impl fmt::Display for Deviation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [value, stock] = [&self.value, &self.stock].map(|text| text::shell::quoted(text));
+        write!(f, "{}={value} (stock: {stock})", self.key)
+    }
 }
 
 /// The server program of a run.
@@ -87,7 +127,16 @@ pub struct Run {
     /// What went wrong with the machines during the run, whether or not that decided its verdict.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub machine_problems: Vec<MachineFailure>,
-    /// What the run could have exercised but did not, one sentence each.
+    /// The settings that differ from the store's own defaults.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub deviations: Vec<Deviation>,
+    /// The kinds of fault that the plan does not contain.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unplanned_faults: Vec<String>,
+    /// The default kinds of fault that the store or the environment does not support.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unavailable_faults: Vec<String>,
+    /// What else the run could have exercised but did not, one sentence each.
     pub not_exercised: Vec<String>,
     /// The prefill, background writes and traffic that the spec asked for and the store did not get, one sentence each.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -245,12 +294,13 @@ impl Recorded {
     /// Returns the number of lists in a ledger and how many of them the final reads missed, as its checker counted
     /// them. Losses in unread lists are unknown.
     pub(crate) fn lists(&self, ledger: &LedgerMetrics) -> (u64, u64) {
-        let verdict = self.verdicts.get(&ledger.name);
-        let count = |name: &str| verdict?.details.get(name)?.as_u64();
-        (
-            count("lists").unwrap_or_default(),
-            count("unread_lists").unwrap_or_default(),
-        )
+        let counts = self
+            .verdicts
+            .get(&ledger.name)
+            .map(|verdict| &verdict.counts);
+        counts
+            .and_then(|counts| counts.lists.zip(counts.unread_lists))
+            .unwrap_or_default()
     }
 
     /// Sets the marks that an interrupted run did not reach to the end of its records, so that it can be measured up to

@@ -4,6 +4,7 @@
 //! recorded. Documents (results, report, plots) are written to a temporary file and renamed, so a reader never sees a
 //! partial one. A directory without `results.json` belongs to a run that did not finish.
 
+use super::recorded::CatchUpProbe;
 use crate::records::lines;
 use crate::records::suite::SuiteRunDir;
 use checker::history::faults::FaultRecord;
@@ -14,6 +15,9 @@ use std::fs::{self, File};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+
+const WRITE_PROBES: &str = "write-probes.jsonl";
+const CATCH_UPS: &str = "catch-ups.jsonl";
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -158,6 +162,14 @@ impl RunDir {
         lines::Lines::open(self.probes())
     }
 
+    pub fn append_write_probes(&self) -> Result<lines::Lines<Probe>> {
+        lines::Lines::open(self.path().join(WRITE_PROBES))
+    }
+
+    pub fn append_catch_ups(&self) -> Result<lines::Lines<CatchUpProbe>> {
+        lines::Lines::open(self.path().join(CATCH_UPS))
+    }
+
     pub fn append_status(&self) -> Result<lines::Lines<Sample>> {
         lines::Lines::open(self.status())
     }
@@ -168,6 +180,14 @@ impl RunDir {
 
     pub fn read_probes(&self) -> Result<lines::Read<Probe>> {
         lines::read_lines(&self.probes())
+    }
+
+    pub fn read_write_probes(&self) -> Result<lines::Read<Probe>> {
+        lines::read_lines(&self.path().join(WRITE_PROBES))
+    }
+
+    pub fn read_catch_ups(&self) -> Result<lines::Read<CatchUpProbe>> {
+        lines::read_lines(&self.path().join(CATCH_UPS))
     }
 
     pub fn read_status(&self) -> Result<lines::Read<Sample>> {

@@ -6,6 +6,7 @@
 //! survived.
 
 use crate::records::recorded::{Marks, Recorded};
+use checker::history::observed::Probe;
 use checker::{History, Phase};
 use serde::{Deserialize, Serialize};
 use std::collections::HashSet;
@@ -33,8 +34,12 @@ impl RunInterval {
             .faults
             .iter()
             .filter(|record| self.contains_fault(record.fault));
-        let probes = whole.probes.iter();
-        let probes = probes.filter(|probe| (from..to).contains(&probe.intended));
+        let within = |probes: &[Probe]| {
+            let probes = probes
+                .iter()
+                .filter(|probe| (from..to).contains(&probe.intended));
+            probes.cloned().collect()
+        };
         let samples = whole.samples.iter().filter(|sample| sample.time < to);
         let mut run = whole.run.clone();
         run.faults_asked = self.faults.map_or(0, |(first, last)| last + 1 - first);
@@ -42,7 +47,10 @@ impl RunInterval {
             run,
             history: self.history(whole),
             faults: records.cloned().collect(),
-            probes: probes.cloned().collect(),
+            probes: within(&whole.probes),
+            write_probes: within(&whole.write_probes),
+            catch_ups: whole.catch_ups.clone(),
+            rate: whole.rate,
             samples: samples.cloned().collect(),
             marks: Marks {
                 load_start: from,

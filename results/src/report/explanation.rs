@@ -2,14 +2,11 @@
 
 use super::document::Block;
 use checker::explain::Explanation;
+use checker::page::evidence;
 pub use checker::page::{Source, page, section};
-use checker::page::{evidence, section_with_nodes};
 use std::collections::BTreeMap;
 
 /// Returns the block for an explanation. The surrounding document must state the reason for the verdict.
 pub(crate) fn block(explanation: &Explanation, nodes: &BTreeMap<u64, String>) -> Block {
-    Block::Drawn(
-        section_with_nodes(explanation, nodes),
-        evidence(explanation),
-    )
+    Block::Drawn(section(explanation, nodes), evidence(explanation))
 }

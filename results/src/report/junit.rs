@@ -9,6 +9,7 @@
 //! is an error.
 
 use crate::analysis::measure::Results;
+
 use itertools::Itertools;
 use std::fmt::Write;
 use text::shown::xml as escape;
@@ -246,7 +247,10 @@ pub(crate) mod tests {
         results.run.name = "a<b".into();
         let verdict = Verdict::invalid("read \"x\" & \u{1b}[31m");
         results.checks.insert("linearizable".into(), verdict);
-        results.checks.insert("stats".into(), Verdict::unknown("?"));
+        results.checks.insert(
+            "stats".into(),
+            Verdict::unknown(checker::UnknownReason::Other, "?"),
+        );
         results.conclude();
         let xml = render(&results);
         assert_matches_schema(&xml);

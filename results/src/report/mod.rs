@@ -25,6 +25,3 @@ pub mod web;
 pub(crate) use checker::page::draw;
 pub use document::Document;
 pub use run::render;
-
-/// The beginning of the sentence in which a run lists the kinds of fault that its plan lacks.
-pub const NONE_PLANNED: &str = "Faults: none of these was planned";

@@ -4,7 +4,7 @@
 use crate::violations;
 use crate::violations::Case;
 use checker::Verdict;
-use checker::explain::{DETAIL, Explanation};
+use checker::explain::Explanation;
 use results::explanation::{Source, page, section};
 use std::collections::BTreeMap;
 use std::fs;
@@ -20,13 +20,16 @@ fn render_page(case: &Case) -> String {
 }
 
 fn explanation(case: &Case) -> Explanation {
-    let explained = case.verdicts.values().find_map(Explanation::from_verdict);
+    let explained = case
+        .verdicts
+        .values()
+        .find_map(|verdict| verdict.explanation().cloned());
     explained.unwrap_or_else(|| panic!("{} is not explained", case.name))
 }
 
 /// Returns the SVG diagrams of the page, with one tag per line.
 fn plots(case: &Case) -> String {
-    let html = section(&explanation(case)).into_string();
+    let html = section(&explanation(case), &BTreeMap::new()).into_string();
     let mut plots = String::new();
     for part in html.split("<svg ").skip(1) {
         let svg = part.split("</svg>").next().unwrap_or_default();
@@ -58,9 +61,9 @@ fn every_violation_has_a_minimal_confirmed_explanation() {
     for case in violations::all() {
         let explanation = explanation(&case);
         assert!(
-            explanation.witness.confirmed,
+            explanation.verification.confirmed,
             "{}: {}",
-            case.name, explanation.witness.text
+            case.name, explanation.verification.text
         );
         assert!(explanation.core.minimal, "{}", case.name);
         let shown = explanation.operations.len();
@@ -159,11 +162,9 @@ fn pages_load_nothing_run_nothing_and_stay_small() {
 fn texts_of_a_history_are_shown_and_not_interpreted() {
     let mut case = violations::stale_read();
     let verdict = case.verdicts.get_mut("linearizable").unwrap();
-    let text = serde_json::to_string(&verdict.details[DETAIL]).unwrap();
+    let text = serde_json::to_string(verdict).unwrap();
     let evil = text.replace("write 42", "<img onerror=alert(1)>");
-    verdict
-        .details
-        .insert(DETAIL.into(), serde_json::from_str(&evil).unwrap());
+    *verdict = serde_json::from_str(&evil).unwrap();
     verdict.reason = "</style><script>".to_owned();
     let page = render_page(&case);
     assert!(!page.contains("<img") && !page.contains("<script"));
@@ -185,8 +186,9 @@ fn a_malformed_stored_explanation_does_not_panic() {
             serde_json::json!([{"name": "kill", "kind": "kill", "from": 1, "to": null, "from_at": 900, "to_at": 2}]),
         ),
     ] {
-        let mut broken = verdict.clone();
-        broken.details[DETAIL][name] = value;
+        let mut broken = serde_json::json!(verdict);
+        broken["explanation"][name] = value;
+        let broken = serde_json::from_value(broken).unwrap();
         let verdicts = BTreeMap::from([("linearizable".to_owned(), broken)]);
         let source = Source {
             file: "f",

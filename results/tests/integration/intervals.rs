@@ -91,7 +91,7 @@ fn a_write_that_was_read_just_before_the_fault_that_destroyed_it_is_lost() {
         faults: None,
     };
     let part = before_fault.extract(&recorded);
-    let counts = Ledger::new().analyze(&part.history).figures;
+    let counts = Ledger::new().analyze(&part.history).stats;
     assert_eq!((counts.acknowledged, counts.lost), (1, 1));
 }
 

@@ -1,7 +1,7 @@
 //! Tests the outputs of a run: `results.json`, the terminal summary, the HTML report and `junit.xml`.
 
 use crate::specimen;
-use checker::Verdict;
+use checker::{UnknownReason, Verdict};
 use results::{Recorded, Results, RunDir, junit, measure, plots, report, table};
 use serde_json::Value;
 
@@ -175,7 +175,7 @@ fn only_a_valid_check_shows_the_property_that_it_verifies() {
     for (verdict, is_shown) in [
         (Verdict::valid(), true),
         (Verdict::invalid("stale read"), false),
-        (Verdict::unknown("out of time"), false),
+        (Verdict::unknown(UnknownReason::Other, "out of time"), false),
     ] {
         let mut recorded = Recorded::default();
         recorded.verdicts.insert("linearizable".into(), verdict);
@@ -195,7 +195,7 @@ fn the_count_of_faults_with_an_rto_has_a_descriptive_column_title() {
 #[test]
 fn recorded_texts_are_shown_and_not_interpreted() {
     let mut recorded = specimen::recorded();
-    let verdict = Verdict::unknown("<img onerror=alert(1)>");
+    let verdict = Verdict::unknown(UnknownReason::Other, "<img onerror=alert(1)>");
     recorded.verdicts.insert("linearizable".into(), verdict);
     let page = page(&recorded);
     assert!(!page.contains("<img"));

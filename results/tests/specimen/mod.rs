@@ -141,6 +141,9 @@ pub fn recorded() -> Recorded {
             finale_start: 62_200 * MS,
             end: 63_000 * MS,
         },
+        write_probes: Vec::new(),
+        catch_ups: Vec::new(),
+        rate: None,
         verdicts: BTreeMap::from([
             (
                 "linearizable".to_owned(),
@@ -202,6 +205,7 @@ fn run() -> Run {
         missing_logs: Vec::new(),
         misunderstood: Vec::new(),
         remarks: Vec::new(),
+
         not_exercised: vec![
             "Clocks: no fault moved a node's clock.".into(),
             "Disks: no write was torn, delayed or refused.".into(),

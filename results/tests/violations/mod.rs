@@ -1,6 +1,6 @@
 //! Synthetic violations of every kind that reports can explain, for examples and snapshot tests.
 
-use checker::explain::{Anomaly, cycles, explain_all};
+use checker::explain::{DrawnAnomaly, cycles, explain_all};
 use checker::history::NemesisEvent;
 use checker::{
     Budget, Checker, Event, History, Key, Mop, MopResult, Op, Phase, ProcessId, Reason, Ret, Value,
@@ -8,7 +8,6 @@ use checker::{
 };
 use serde_json::{Value as Json, json};
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 const MS: u64 = 1_000_000;
 
@@ -279,7 +278,7 @@ impl Script {
         let mut history = self.0;
         history.events.sort_by_key(|event| event.index);
         let mut verdicts = check_all(&history, &checkers, Budget::default());
-        explain_all(&history, &checkers, &mut verdicts, Duration::from_secs(20));
+        explain_all(&history, &checkers, &mut verdicts, Budget::default());
         Case {
             name,
             model,
@@ -314,7 +313,7 @@ impl Checker for LostElementChecker {
                      then process {} (index {}) read the set without it and no later read contained it",
                     added.process, added.index, read.process, read.index
                 ))
-                .with("operations", json!([added.index, read.index]));
+                .with_operations([added.index, read.index]);
             }
         }
         Verdict::valid()
@@ -347,7 +346,7 @@ impl Checker for BankTotalChecker {
                     "process {} (index {}) read accounts that total {total} instead of 100",
                     event.process, event.index
                 ))
-                .with("operations", json!([event.index]));
+                .with_operations([event.index]);
             }
         }
         Verdict::valid()
@@ -363,8 +362,8 @@ impl Checker for FixedAnomalyChecker {
     }
 
     fn check(&self, history: &History, _: Budget) -> Verdict {
-        let anomaly: Anomaly = serde_json::from_value(self.0.clone()).expect("an anomaly");
-        match cycles::verify(history, &anomaly) {
+        let anomaly: DrawnAnomaly = serde_json::from_value(self.0.clone()).expect("an anomaly");
+        match cycles::verify(&history.operations().expect("a history"), &anomaly) {
             Ok(_) => {
                 let reasons: Vec<&str> =
                     anomaly.steps.iter().map(|step| step.why.as_str()).collect();

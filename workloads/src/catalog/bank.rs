@@ -108,7 +108,7 @@ impl Workload for Bank {
         })
     }
 
-    fn finale(&self, _seed: u64) -> Boxed {
+    fn final_reads(&self, _seed: u64) -> Boxed {
         until_ok([Op::ReadAll {
             keys: Arc::clone(&self.0.keys),
         }])

@@ -56,7 +56,7 @@ impl Workload for Batches {
     }
 
     /// Reads every list twice, so that each is read after the other one of its pair.
-    fn finale(&self, _seed: u64) -> Boxed {
+    fn final_reads(&self, _seed: u64) -> Boxed {
         let [_, last] = pair_of(self.last.load(Ordering::Relaxed));
         let pass = || until_ok((BATCHES..=last).map(|key| Op::List { key: Key::Int(key) }));
         Box::new(Phases::new([pass(), pass()]))

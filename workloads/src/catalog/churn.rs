@@ -109,7 +109,7 @@ impl Workload for Churn {
         )
     }
 
-    fn finale(&self, _seed: u64) -> Boxed {
+    fn final_reads(&self, _seed: u64) -> Boxed {
         let used = self.used.lock();
         let keys = used.iter().flat_map(|group| keys_of(*group));
         until_ok(keys.map(|key| Op::Read { key: Key::Int(key) }))

@@ -16,7 +16,7 @@ pub(crate) const KAFKA: ObjectKind = ObjectKind {
             next: BTreeMap::new(),
         })
     },
-    finale: FinalReads::Drain(|key| Op::Poll {
+    final_reads: FinalReads::Drain(|key| Op::Poll {
         key: key.clone(),
         from: 0,
     }),

@@ -23,25 +23,17 @@ use std::sync::Arc;
 /// Keys of this workload start here; no other workload uses them.
 pub const FIRST_KEY: i64 = keys::LEDGER;
 /// Number of lists reserved for each thread, which is more than any run can fill.
-pub const LISTS_PER_THREAD: i64 = 1 << 20;
+pub(crate) const LISTS_PER_THREAD: i64 = 1 << 20;
 /// Number of appends after which a thread moves on to its next list.
-pub const APPENDS_PER_LIST: i64 = 256;
+pub(crate) const APPENDS_PER_LIST: i64 = 256;
+/// One in this many operations reads the thread's current list.
+const OPS_PER_READ: u32 = 20;
 
 /// The `ledger` workload. Use one instance per run, because the final reads cover the lists that its generator has
 /// written.
-#[derive(Debug)]
-pub struct Ledger {
-    ops_per_read: u32,
+#[derive(Debug, Default)]
+pub(crate) struct Ledger {
     written: Arc<Mutex<BTreeSet<i64>>>,
-}
-
-impl Default for Ledger {
-    fn default() -> Self {
-        Self {
-            ops_per_read: 20,
-            written: Arc::default(),
-        }
-    }
 }
 
 /// Returns the key of the list that holds a thread's `number`.
@@ -59,16 +51,6 @@ pub fn ledger_of(list: &Key) -> Key {
     }
 }
 
-impl Ledger {
-    /// Makes one in `count` operations read the thread's current list. 0 disables reads. The default is 20.
-    pub fn ops_per_read(self, count: u32) -> Self {
-        Self {
-            ops_per_read: count,
-            ..self
-        }
-    }
-}
-
 impl Workload for Ledger {
     fn name(&self) -> &str {
         "ledger"
@@ -80,12 +62,12 @@ impl Workload for Ledger {
 
     fn generator(&self, seed: u64) -> Boxed {
         let mut rng = seed::stream(seed, "ledger");
-        let (ops_per_read, written) = (self.ops_per_read, Arc::clone(&self.written));
+        let written = Arc::clone(&self.written);
         // The last number that each thread has used.
         let mut numbers = BTreeMap::new();
         endless(Box::new(move |thread| {
             let last = numbers.entry(thread).or_insert(0);
-            if ops_per_read > 0 && rng.random_ratio(1, ops_per_read) && *last > 0 {
+            if rng.random_ratio(1, OPS_PER_READ) && *last > 0 {
                 let key = Key::Int(list_of(thread, *last));
                 return Op::List { key };
             }
@@ -101,7 +83,7 @@ impl Workload for Ledger {
         }))
     }
 
-    fn finale(&self, _seed: u64) -> Boxed {
+    fn final_reads(&self, _seed: u64) -> Boxed {
         let written = self.written.lock();
         until_ok(written.iter().map(|key| Op::List {
             key: Key::Int(*key),

@@ -3,7 +3,7 @@
 //! The compiler verifies the table: every model exists, every block of keys has the declared type, and no block is used
 //! twice. `docs/extending.md` shows how to add a workload.
 
-pub mod bank;
+mod bank;
 mod batches;
 mod churn;
 pub(crate) mod kafka;
@@ -12,16 +12,19 @@ mod locks;
 mod queues;
 pub mod register;
 pub(crate) mod registers;
-pub mod transactions;
-pub mod transfers;
+mod transactions;
+mod transfers;
 mod values;
 mod watch;
 
 use crate::keys::Blocks;
 use crate::registry::{Definition, Description, Settings, WorkloadOption, verify};
-use crate::transactions::{TransactionLimits, Transactions, Write};
-use crate::{Bank, Ledger, Register, Transfers, Workload};
+use crate::{Register, Workload};
+use bank::Bank;
 use checker::store::{BLOCK, BlockType};
+use ledger::Ledger;
+use transactions::{TransactionLimits, Transactions, Write};
+use transfers::Transfers;
 
 /// Expands the table into [`ALL`], [`DEFINITIONS`], and a constant in [`crate::keys`] for each workload.
 macro_rules! workloads {

@@ -23,7 +23,7 @@ pub const FIRST_KEY: i64 = keys::REGISTER;
 pub const END_KEY: i64 = FIRST_KEY + BLOCK;
 
 /// Size of the range from which one key's values are numbered, so that values are unique across keys.
-pub const VALUES_PER_KEY: i64 = 1_000_000;
+pub(crate) const VALUES_PER_KEY: i64 = 1_000_000;
 
 /// The `register` workload. Use one instance per run, because the final reads cover the keys that its generator has
 /// used.
@@ -63,7 +63,7 @@ impl Default for Register {
 
 impl Register {
     /// Returns the workload `cas-register`, which has its own keys and the weights 2 : 2 : 6.
-    pub fn mostly_cas() -> Self {
+    pub(crate) fn mostly_cas() -> Self {
         Self {
             name: "cas-register",
             first_key: keys::CAS_REGISTER,
@@ -80,7 +80,7 @@ impl Register {
     }
 
     /// Sets the number of threads that work on one key at a time. The default is 5.
-    pub fn threads_per_key(self, count: u64) -> Self {
+    pub(crate) fn threads_per_key(self, count: u64) -> Self {
         Self {
             threads_per_key: count.max(1),
             ..self
@@ -121,7 +121,7 @@ impl Workload for Register {
         })
     }
 
-    fn finale(&self, _seed: u64) -> Boxed {
+    fn final_reads(&self, _seed: u64) -> Boxed {
         let used = self.used.lock();
         until_ok(used.iter().map(|key| Op::Read {
             key: Key::Int(*key),

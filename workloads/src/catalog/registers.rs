@@ -9,7 +9,7 @@ pub(crate) const MULTI_REGISTER: ObjectKind = ObjectKind {
     first_key: keys::MULTI_REGISTER,
     width: 3,
     make: transactions,
-    finale: FinalReads::Read(|keys| vec![transaction(keys)]),
+    final_reads: FinalReads::Read(|keys| vec![transaction(keys)]),
     one_by_one: true,
 };
 
@@ -22,7 +22,7 @@ pub(crate) const LONG_FORK: ObjectKind = ObjectKind {
         };
         write_each_once(context, write, transaction)
     },
-    finale: FinalReads::Read(|keys| vec![transaction(keys)]),
+    final_reads: FinalReads::Read(|keys| vec![transaction(keys)]),
     one_by_one: false,
 };
 
@@ -30,7 +30,7 @@ pub(crate) const CAUSAL: ObjectKind = ObjectKind {
     first_key: keys::CAUSAL,
     width: 3,
     make: single_register_ops,
-    finale: super::values::READ,
+    final_reads: super::values::READ,
     one_by_one: false,
 };
 
@@ -38,7 +38,7 @@ pub(crate) const CAUSAL_REVERSE: ObjectKind = ObjectKind {
     first_key: keys::CAUSAL_REVERSE,
     width: 10,
     make: |context| write_each_once(context, |key, value| Op::Write { key, value }, read_all),
-    finale: FinalReads::Read(|keys| vec![read_all(keys)]),
+    final_reads: FinalReads::Read(|keys| vec![read_all(keys)]),
     one_by_one: false,
 };
 

@@ -109,7 +109,7 @@ impl Workload for Transactions {
         }))
     }
 
-    fn finale(&self, _seed: u64) -> Boxed {
+    fn final_reads(&self, _seed: u64) -> Boxed {
         let first = self.write.first_key();
         let used: Vec<i64> = (first..first + self.used.load(Ordering::Relaxed)).collect();
         until_ok(used.chunks(KEYS_PER_FINAL_READ).map(|keys| {

@@ -1,7 +1,7 @@
 //! The `transfers` workload: transfers between accounts that may be in different shards, so they cannot all be read
 //! atomically. Accounts are read one at a time, and the final reads repeat until all transfers in flight have arrived.
 
-use crate::bank::{Accounts, transfer};
+use super::bank::{Accounts, transfer};
 use crate::final_reads::{PAUSE, TIME, TRIES};
 use crate::generator::{Boxed, Retries, TimeLimit};
 use crate::keys;
@@ -45,7 +45,7 @@ impl Workload for Transfers {
         })
     }
 
-    fn finale(&self, _seed: u64) -> Boxed {
+    fn final_reads(&self, _seed: u64) -> Boxed {
         let reads = FinalReads {
             total: self.0.total(),
             accounts: Retries::new(self.0.keys.iter().cloned()),

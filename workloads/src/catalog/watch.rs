@@ -95,7 +95,7 @@ impl Workload for WatchWorkload {
         })
     }
 
-    fn finale(&self, _seed: u64) -> Boxed {
+    fn final_reads(&self, _seed: u64) -> Boxed {
         let final_reads = FinalWatch {
             stream: self.stream(),
             due: Retries::new([Op::Publish {

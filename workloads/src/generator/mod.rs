@@ -2,22 +2,21 @@
 //!
 //! | purpose | generator |
 //! |---|---|
-//! | a fixed list of operations | [`Sequence`] |
-//! | an endless stream from a function | [`Endless`] |
-//! | one of several, by weight | [`Mix`] |
-//! | whichever is ready | [`Any`] |
-//! | restrict to some threads; give each generator its own threads | [`OnThreads`], [`reserve`] |
-//! | limit the total rate; leave a gap between operations | [`Stagger`], [`Delay`] |
+//! | an endless stream from a function | `Endless` |
+//! | one of several, by weight | `Mix` |
+//! | whichever is ready | `Any` |
+//! | limit the total rate | [`Stagger`] |
 //! | limit the number of operations; limit the duration | [`Limit`], [`TimeLimit`] |
-//! | run in sequence, with a barrier; wait | [`Phases`], [`Sleep`] |
-//! | many keys, a group of threads on each | [`PerKey`] |
-//! | retry each operation until it succeeds | [`UntilOk`] |
+//! | run in sequence, with a barrier | `Phases` |
+//! | many keys, a group of threads on each | `PerKey` |
+//! | retry each operation until it succeeds | `UntilOk` |
 //! | repeat reads on all other servers | [`EveryServer`] |
 //!
 //! A combinator passes an event only to the generator that produced its operation, so a generator never sees the
 //! operations of others.
 
 mod any;
+mod endless;
 mod every_server;
 mod limit;
 mod mix;
@@ -25,21 +24,21 @@ mod per_key;
 mod phases;
 mod rate;
 mod retries;
-mod sequence;
-mod threads;
+
 mod until_ok;
 
-pub use any::Any;
+pub(crate) use any::Any;
 pub use every_server::EveryServer;
 pub use limit::{Limit, TimeLimit};
-pub use mix::Mix;
-pub use per_key::PerKey;
-pub use phases::{Phases, Sleep};
-pub use rate::{Delay, Stagger};
+pub(crate) use mix::Mix;
+pub(crate) use per_key::PerKey;
+pub(crate) use phases::Phases;
+
+pub(crate) use endless::Endless;
+pub use rate::Stagger;
 pub(crate) use retries::Retries;
-pub use sequence::{Endless, Sequence};
-pub use threads::{OnThreads, reserve};
-pub use until_ok::UntilOk;
+
+pub(crate) use until_ok::UntilOk;
 
 use crate::{Context, Generator, Next};
 use checker::{Event, Phase, ProcessId};

@@ -1,23 +1,15 @@
 //! Runs generators in sequence.
 
-use super::{Boxed, Owners, nanos};
+use super::{Boxed, Owners};
 use crate::{Context, Generator, Next};
 use checker::Event;
 use std::collections::VecDeque;
-use std::time::Duration;
 
 /// Runs generators in sequence, with a barrier between them: each starts only when all operations of the previous one
 /// have completed.
 pub struct Phases {
     generators: VecDeque<Boxed>,
     in_flight: Owners<()>,
-}
-
-/// Produces no operations for a while, and then is done.
-#[derive(Debug)]
-pub struct Sleep {
-    length: u64,
-    end: Option<u64>,
 }
 
 impl Phases {
@@ -53,24 +45,5 @@ impl Generator for Phases {
         {
             inner.observe(event);
         }
-    }
-}
-
-impl Sleep {
-    pub fn new(length: Duration) -> Self {
-        Self {
-            length: nanos(length),
-            end: None,
-        }
-    }
-}
-
-impl Generator for Sleep {
-    fn next(&mut self, ctx: &Context<'_>) -> Next {
-        let end = *self.end.get_or_insert(ctx.time.saturating_add(self.length));
-        if ctx.time >= end {
-            return Next::Done;
-        }
-        Next::Pending { until: Some(end) }
     }
 }

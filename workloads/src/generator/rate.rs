@@ -1,11 +1,10 @@
 //! Controls the rate of operations.
 
-use super::{Boxed, nanos};
+use super::Boxed;
 use crate::{Context, Generator, Next};
 use checker::Event;
 use rand::RngExt;
 use rand_pcg::Pcg64;
-use std::time::Duration;
 
 /// Maximum backlog of the schedule, in nanoseconds, that is made up in one burst after a stall.
 const MAX_BACKLOG_NS: u64 = 100_000_000;
@@ -17,13 +16,6 @@ pub struct Stagger {
     gap_max: u64,
     due: u64,
     rng: Pcg64,
-}
-
-/// Leaves a minimum gap between the starts of two operations.
-pub struct Delay {
-    inner: Boxed,
-    gap: u64,
-    due: u64,
 }
 
 impl Stagger {
@@ -55,35 +47,6 @@ impl Generator for Stagger {
             let gap = self.rng.random_range(0..=self.gap_max);
             // Count from the scheduled time rather than from now, or every late poll would lower the rate.
             self.due = self.due.max(ctx.time.saturating_sub(MAX_BACKLOG_NS)) + gap;
-        }
-        next
-    }
-
-    fn observe(&mut self, event: &Event) {
-        self.inner.observe(event);
-    }
-}
-
-impl Delay {
-    pub fn new(gap: Duration, inner: Boxed) -> Self {
-        Self {
-            inner,
-            gap: nanos(gap),
-            due: 0,
-        }
-    }
-}
-
-impl Generator for Delay {
-    fn next(&mut self, ctx: &Context<'_>) -> Next {
-        if ctx.time < self.due {
-            return Next::Pending {
-                until: Some(self.due),
-            };
-        }
-        let next = self.inner.next(ctx);
-        if matches!(next, Next::Op(..)) {
-            self.due = ctx.time.saturating_add(self.gap);
         }
         next
     }

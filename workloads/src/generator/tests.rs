@@ -57,28 +57,14 @@ fn keys(history: &History) -> Vec<i64> {
 }
 
 #[test]
-fn a_sequence_emits_each_operation_once_to_a_free_process() {
-    let history = simulation(2).run(&mut Sequence::new((1..=5).map(read)));
-    assert_eq!(
-        script(&history),
-        "0 0 read 1\n0 1 read 2\n10 0 read 3\n10 1 read 4\n20 0 read 5"
-    );
-    assert_eq!(
-        script(&simulation(2).run(&mut Sequence::once(read(9)))),
-        "0 0 read 9"
-    );
-}
-
-#[test]
-fn phases_are_separated_by_a_barrier_and_a_sleep_waits() {
+fn phases_are_separated_by_a_barrier() {
     let mut phases = Phases::new([
-        Box::new(Sequence::new((1..=3).map(read))) as Boxed,
-        Box::new(Sleep::new(Duration::from_millis(50))),
-        Box::new(Sequence::new([read(7), read(8)])),
+        Box::new(Limit::new(3, reads(1))) as Boxed,
+        Box::new(Limit::new(2, reads(7))),
     ]);
     assert_eq!(
         script(&simulation(2).run(&mut phases)),
-        "0 0 read 1\n0 1 read 2\n10 0 read 3\n70 1 read 7\n70 0 read 8"
+        "0 0 read 1\n0 1 read 1\n10 0 read 1\n20 1 read 7\n20 0 read 7"
     );
 }
 
@@ -89,15 +75,6 @@ fn limits_stop_a_generator_by_count_and_by_time() {
     let history = simulation(2).run(&mut TimeLimit::new(Duration::from_millis(35), reads(1)));
     // Two threads, 10 ms each: starts at 0, 10, 20 and 30 ms.
     assert_eq!(keys(&history).len(), 8);
-}
-
-#[test]
-fn a_delay_separates_the_starts_of_operations() {
-    let mut delayed = Limit::new(3, Box::new(Delay::new(Duration::from_millis(25), reads(1))));
-    assert_eq!(
-        script(&simulation(2).run(&mut delayed)),
-        "0 0 read 1\n25 1 read 1\n50 0 read 1"
-    );
 }
 
 #[test]
@@ -145,23 +122,6 @@ fn any_alternates_and_is_done_when_all_generators_are() {
 }
 
 #[test]
-fn reserved_threads_do_only_their_part() {
-    let mut reserved = Limit::new(
-        60,
-        Box::new(reserve([(1, reads(1)), (2, reads(2))], reads(3))),
-    );
-    let history = simulation(6).run(&mut reserved);
-    for event in &history.events {
-        let expected = match event.process.0 % 6 {
-            0 => 1,
-            1 | 2 => 2,
-            _ => 3,
-        };
-        assert_eq!(event.op.key(), Some(&Key::Int(expected)));
-    }
-}
-
-#[test]
 fn keys_are_used_by_their_group_and_replaced() {
     let make = |key: &Key| -> Boxed {
         let key = key.clone();
@@ -179,11 +139,12 @@ fn keys_are_used_by_their_group_and_replaced() {
 fn a_crashed_process_is_replaced_and_keeps_its_thread() {
     let mut simulation = simulation(3);
     simulation.mood = FailureModel::Imperfect { fail: 10, info: 30 };
-    let history = simulation.run(&mut OnThreads::new(1..2, reads(1)));
+    let history = simulation.run(&mut reads(1));
     let processes: std::collections::BTreeSet<u64> =
         history.events.iter().map(|event| event.process.0).collect();
     assert!(processes.len() > 5, "{processes:?}");
-    assert!(processes.iter().all(|process| process % 3 == 1));
+    let is_successor = |process: &u64| *process < 3 || processes.contains(&(process - 3));
+    assert!(processes.iter().all(is_successor), "{processes:?}");
     history
         .operations()
         .expect("no process is used after a crash");

@@ -29,7 +29,7 @@ fn run(workload: &dyn Workload, failures: FailureModel, ops: u64) -> (History, u
     simulation.resume(
         &mut store,
         &mut history,
-        &mut workload.finale(simulation.seed),
+        &mut workload.final_reads(simulation.seed),
     );
     (history, final_reads)
 }

@@ -1,9 +1,12 @@
 //! Tests the `watch` workload and its checker on valid and invalid streams.
 
-use checker::subscriptions::Subscriptions;
 use checker::{Budget, Checker, History, Phase, Ret, Validity, Verdict};
 use workloads::generator::Limit;
 use workloads::simulate::{FailureModel, Simulation, Store};
+
+fn subscriptions() -> Box<dyn Checker> {
+    checker::checkers_for("watch").unwrap().pop().unwrap()
+}
 
 /// Checks a sequential history. Each operation is written as `f argument [type [result]]`.
 fn check_history(operations: &str) -> Verdict {
@@ -23,7 +26,7 @@ fn check_history(operations: &str) -> Verdict {
         }
     }
     let history = History::from_reader(text.as_bytes(), "h").unwrap();
-    Subscriptions.check(&history, Budget::default())
+    subscriptions().check(&history, Budget::default())
 }
 
 #[test]
@@ -53,7 +56,7 @@ fn each_kind_of_violation_is_named() {
     ] {
         let verdict = check_history(&format!("publish 1; publish 2; {rest}"));
         assert_eq!(verdict.valid, Validity::Invalid, "{rest}");
-        assert_eq!(verdict.details[kind], 1, "{rest}: {verdict:?}");
+        assert_eq!(verdict.details()[kind], 1, "{rest}: {verdict:?}");
     }
 }
 
@@ -113,8 +116,8 @@ fn a_correct_store_is_valid_until_a_response_drops_an_event() {
             &mut history,
             &mut Limit::new(300, workload.generator(seed)),
         );
-        simulation.resume(&mut store, &mut history, &mut workload.finale(seed));
-        let verdict = Subscriptions.check(&history, Budget::default());
+        simulation.resume(&mut store, &mut history, &mut workload.final_reads(seed));
+        let verdict = subscriptions().check(&history, Budget::default());
         assert_eq!(verdict.valid, Validity::Valid, "seed {seed}: {verdict:?}");
         let multi_event_response =
             history
@@ -126,14 +129,14 @@ fn a_correct_store_is_valid_until_a_response_drops_an_event() {
                 });
         let events = multi_event_response.unwrap();
         *events = events[1..].into();
-        let verdict = Subscriptions.check(&history, Budget::default());
-        assert_eq!(verdict.details["skipped"], 1, "seed {seed}");
+        let verdict = subscriptions().check(&history, Budget::default());
+        assert_eq!(verdict.details()["skipped"], 1, "seed {seed}");
     }
 }
 
 #[test]
 fn a_violation_is_reported_while_the_history_is_recorded() {
-    let mut online = Subscriptions.watch(Budget::default()).unwrap();
+    let mut online = subscriptions().online_checker(Budget::default()).unwrap();
     let (key, second) = (checker::Key::Int(1), 1_000_000_000);
     let publish = checker::Op::Publish {
         key: key.clone(),

@@ -4,9 +4,9 @@ use checker::{Budget, History, Key, Op, Phase, Validity, Value, check_all};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::time::Duration;
-use workloads::generator::{Limit, Phases, TimeLimit};
+use workloads::generator::{Limit, TimeLimit};
 use workloads::simulate::{FailureModel, Simulation, Store};
-use workloads::{Generator, Workload, by_name};
+use workloads::{Workload, by_name};
 
 fn imperfect(seed: u64) -> Simulation {
     Simulation {
@@ -26,7 +26,7 @@ fn run(workload: &dyn Workload, simulation: Simulation, ops: u64) -> History {
     simulation.resume(
         &mut store,
         &mut history,
-        &mut workload.finale(simulation.seed),
+        &mut workload.final_reads(simulation.seed),
     );
     history
 }
@@ -74,9 +74,9 @@ fn a_store_that_loses_its_last_second_is_detected() {
         second.resume(&mut store, &mut history, &mut main);
         let lost_from = synced_at..history.events.last().unwrap().time;
         store = synced;
-        simulation.resume(&mut store, &mut history, &mut workload.finale(seed));
+        simulation.resume(&mut store, &mut history, &mut workload.final_reads(seed));
         let ledger = checker::ledger::Ledger::new().grouped(workloads::ledger::ledger_of);
-        let metrics = ledger.analyze(&history).figures;
+        let metrics = ledger.analyze(&history).stats;
         assert!(metrics.lost > 10, "{metrics:?}");
         let window = (lost_from.end - lost_from.start) as f64 / 1e9;
         assert!(
@@ -188,7 +188,7 @@ fn the_final_reads_retry_every_key_until_they_succeed() {
     let mut main = Limit::new(6_000, workload.generator(3));
     simulation.resume(&mut store, &mut history, &mut main);
     let main_events = history.events.len();
-    simulation.resume(&mut store, &mut history, &mut workload.finale(3));
+    simulation.resume(&mut store, &mut history, &mut workload.final_reads(3));
     let used: BTreeSet<&Key> = history.events[..main_events]
         .iter()
         .filter_map(|event| event.op.key())
@@ -217,13 +217,8 @@ fn the_keys_of_two_workloads_are_disjoint() {
 #[test]
 fn generators_compose_into_a_whole_run() {
     let workload = by_name("register+ledger").unwrap();
-    let main = TimeLimit::new(Duration::from_secs(2), workload.generator(9));
-    let quiet = workloads::generator::Sleep::new(Duration::from_secs(1));
-    let mut phases: Box<dyn Generator> = Box::new(Phases::new([
-        Box::new(main) as Box<dyn Generator>,
-        Box::new(quiet),
-    ]));
-    let history = imperfect(9).run(&mut phases);
+    let mut main = TimeLimit::new(Duration::from_secs(2), workload.generator(9));
+    let history = imperfect(9).run(&mut main);
     let last = history
         .events
         .iter()

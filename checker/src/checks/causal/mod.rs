@@ -26,7 +26,7 @@ use crate::meter::{Exhausted, Meter};
 use crate::registry::{Create, Definition, ReadShape, Reads};
 use crate::verdict::{Budget, Checker, Verdict};
 use crate::violation::{Anomaly, Violation};
-use crate::{History, Op, Ret, Value};
+use crate::{History, Op, Ret, UnknownReason, Value};
 use clocks::{Clocks, Order};
 use links::{Effects, Links, Source};
 
@@ -60,7 +60,7 @@ impl Checker for Causal {
         DEFINITION.name
     }
 
-    fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {
+    fn covers(&self, op: &Op, ret: Option<&Ret>) -> bool {
         is_fully_observed(op, ret)
     }
 
@@ -76,7 +76,7 @@ impl Checker for Causal {
 fn check_operations(operations: &[Operation<'_>], meter: &mut Meter) -> Result<Verdict, Exhausted> {
     let links = match Links::find(operations, meter)? {
         Ok(links) => links,
-        Err(ambiguous) => return Ok(Verdict::unknown(ambiguous)),
+        Err(ambiguous) => return Ok(Verdict::unknown(UnknownReason::Other, ambiguous)),
     };
     let mut findings = Findings::new(KINDS);
     for read in &links.reads {

@@ -23,7 +23,7 @@ use crate::findings::{Findings, examine};
 use crate::history::Operation;
 use crate::meter::{Exhausted, Meter};
 use crate::registry::{Create, Definition, Reads};
-use crate::{Budget, Checker, History, Op, Ret, Verdict};
+use crate::{Budget, Checker, History, Op, Ret, UnknownReason, Verdict};
 
 pub(super) static DEFINITION: Definition = Definition {
     name: "kafka",
@@ -51,7 +51,7 @@ impl Checker for Kafka {
         DEFINITION.name
     }
 
-    fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {
+    fn covers(&self, op: &Op, _ret: Option<&Ret>) -> bool {
         matches!(op, Op::Send { .. } | Op::Poll { .. }) || request::is_request(op)
     }
 
@@ -68,8 +68,8 @@ impl Checker for AllowUnseen {
         Kafka.name()
     }
 
-    fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {
-        Kafka.looks_at(op, ret)
+    fn covers(&self, op: &Op, ret: Option<&Ret>) -> bool {
+        Kafka.covers(op, ret)
     }
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
@@ -91,7 +91,7 @@ fn check(
 ) -> Result<Verdict, Exhausted> {
     let mut collected = collect::collect(operations, meter)?;
     if let Some(reason) = collected.repeated_send {
-        return Ok(Verdict::unknown(reason));
+        return Ok(Verdict::unknown(UnknownReason::Other, reason));
     }
     let mut findings = Findings::new(&[
         ("lost", "lost records"),
@@ -119,7 +119,7 @@ fn check(
         unknown_reason = unknown_reason.or(summary.unknown_reason);
     }
     let verdict = findings.verdict(|| match (unknown_reason, acknowledged, unseen) {
-        (Some(reason), ..) => Verdict::unknown(reason),
+        (Some(reason), ..) => Verdict::unknown(UnknownReason::Other, reason),
         (_, 0, _) => Verdict::too_little_data("no send was acknowledged"),
         (_, _, 0) => Verdict::valid(),
         _ if polled == 0 && allows_unseen => Verdict::too_little_data("no poll returned a record"),
@@ -130,7 +130,7 @@ fn check(
     });
     Ok(verdict
         .with("logs", collected.logs.len())
-        .with("acknowledged", acknowledged)
+        .with_acknowledged(acknowledged)
         .with("polled", polled)
         .with("unseen", unseen))
 }

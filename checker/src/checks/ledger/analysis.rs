@@ -1,11 +1,11 @@
 //! Compares the outcomes that clients observed with the final contents of the lists.
 
 use super::lists::{Append, AppendOutcome, List, Read};
-use super::{LedgerReport, LedgerStats, LostAppend, MAX_LISTED};
-use crate::Key;
+use super::{LedgerReport, LedgerStats, MAX_LISTED};
 use crate::explain::wording::ms;
 use crate::history::Event;
 use crate::violation::{Anomaly, Violation};
+use crate::{Key, LostAppend};
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 /// An acknowledged append, and whether it was lost.
@@ -92,7 +92,7 @@ pub fn analyze(
         None => None,
     };
     let report = LedgerReport {
-        figures: stats,
+        stats,
         violations: violations.iter().map(Violation::to_string).collect(),
         operations,
         lost,
@@ -224,7 +224,7 @@ fn measure_losses(
                 let append = LostAppend {
                     process: ack.by.process.0,
                     key: ack.key.clone(),
-                    value: ack.value,
+                    value: ack.value.into(),
                     acknowledged_ms: ms(ack.by),
                     index: ack.by.index,
                 };

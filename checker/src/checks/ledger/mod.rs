@@ -19,12 +19,11 @@
 mod analysis;
 mod lists;
 
-use crate::UnknownReason;
 use crate::explain::claims;
 use crate::registry::{Create, Definition, ReadShape, Reads};
-use crate::verdict::{Budget, Checker, Verdict};
+use crate::verdict::{Budget, Checker, LostAppend, Verdict};
 use crate::violation::Violation;
-use crate::{History, Key, Op, Ret};
+use crate::{History, Key, Op, Ret, UnknownReason};
 use serde::Serialize;
 
 pub(super) static DEFINITION: Definition = Definition {
@@ -84,7 +83,7 @@ pub struct LedgerStats {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct LedgerReport {
     /// Statistics about the acknowledged and lost writes.
-    pub figures: LedgerStats,
+    pub stats: LedgerStats,
     /// One sentence for each kind of violation with its first cases, most severe first.
     pub violations: Vec<String>,
     /// Event indices of the operations involved in the first violation.
@@ -93,17 +92,6 @@ pub struct LedgerReport {
     pub lost: Vec<LostAppend>,
     /// The reason why some or all of the history could not be checked.
     pub unknown: Option<String>,
-}
-
-/// An acknowledged append that was lost.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct LostAppend {
-    pub process: u64,
-    pub key: Key,
-    pub value: i64,
-    pub acknowledged_ms: f64,
-    /// Index of the acknowledging event.
-    pub index: u64,
 }
 
 impl Default for Ledger {
@@ -156,7 +144,7 @@ impl Checker for Ledger {
         DEFINITION.name
     }
 
-    fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {
+    fn covers(&self, op: &Op, _ret: Option<&Ret>) -> bool {
         matches!(op, Op::Append { .. } | Op::List { .. })
     }
 
@@ -164,20 +152,24 @@ impl Checker for Ledger {
     fn check(&self, history: &History, _budget: Budget) -> Verdict {
         let (result, worst) = self.examine(history);
         let mut verdict = match (worst, result.unknown) {
-            (Some(worst), _) => worst.verdict().with("operations", result.operations),
+            (Some(worst), _) => worst.verdict().with_operations(result.operations),
             // The history is no ledger, so it was not analyzed.
             (None, Some(reason)) if lists::collect(history, self.wanted).is_err() => {
-                UnknownReason::Other.verdict(reason)
+                Verdict::unknown(UnknownReason::Other, reason)
             }
             (None, Some(reason)) => Verdict::too_little_data(reason),
             (None, None) => Verdict::valid(),
         };
-        if let Ok(serde_json::Value::Object(metrics)) = serde_json::to_value(&result.figures) {
-            verdict.details.extend(metrics);
-        }
-        if !result.lost.is_empty() {
-            let lost = serde_json::to_value(&result.lost).unwrap_or_default();
-            verdict = verdict.with("first_lost", lost);
+        let stats = result.stats;
+        verdict.witness.lost_appends = result.lost;
+        verdict.counts.lists = Some(stats.lists);
+        verdict.counts.unread_lists = Some(stats.unread_lists);
+        verdict.counts.acknowledged = Some(stats.acknowledged);
+        verdict.counts.lost = Some(stats.lost);
+        if let Ok(serde_json::Value::Object(stats)) = serde_json::to_value(stats) {
+            for (name, value) in stats {
+                verdict = verdict.with(&name, value);
+            }
         }
         if !result.violations.is_empty() {
             verdict = verdict.with("violations", result.violations);

@@ -37,10 +37,13 @@ impl<M: Model> Linearizable<M> {
                 Ok(Some(_)) => confirmed += 1,
                 Ok(None) => break,
                 Err(flaw) => {
-                    return UnknownReason::CheckerFailed.verdict(format!(
-                        "{}: the linearization that was found failed verification, which is a bug in the checker: {flaw}",
-                        object.name()
-                    ));
+                    return Verdict::unknown(
+                        UnknownReason::CheckerFailed,
+                        format!(
+                            "{}: the linearization that was found failed verification, which is a bug in the checker: {flaw}",
+                            object.name()
+                        ),
+                    );
                 }
             }
         }

@@ -46,14 +46,13 @@ mod tests;
 
 pub use online::OnlineLinearizable;
 
-use crate::UnknownReason;
 use crate::explain::sequential::Sequential;
 use crate::explain::traces::Traces;
 use crate::history::Operation;
 use crate::model::{Model, Register, is_register_op};
 use crate::special::Decision;
 use crate::verdict::{Budget, Checker, OnlineChecker, Validity, Verdict};
-use crate::{History, Key, Op, Ret, stats};
+use crate::{History, Key, Op, Ret, UnknownReason, stats};
 use entries::{Entries, NO_DEADLINE, position};
 use rustc_hash::FxHashMap;
 use search::{GROWTH_FACTOR, Limit, Limits, SearchOutcome, SearchResult, first_try, search};
@@ -298,7 +297,7 @@ impl<M: Model + 'static> Checker for Linearizable<M> {
         NAME
     }
 
-    fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {
+    fn covers(&self, op: &Op, ret: Option<&Ret>) -> bool {
         (self.owns)(op) && ret.is_none_or(|ret| M::understands(op, ret))
     }
 
@@ -310,14 +309,14 @@ impl<M: Model + 'static> Checker for Linearizable<M> {
         Some(self)
     }
 
-    fn watch(&self, budget: Budget) -> Option<Box<dyn OnlineChecker>> {
+    fn online_checker(&self, budget: Budget) -> Option<Box<dyn OnlineChecker>> {
         Some(Box::new(self.online(budget)))
     }
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
         match history.operations() {
             Ok(operations) => self.check_operations(&operations, budget),
-            Err(error) => Verdict::unknown(format!("not a history: {error}")),
+            Err(error) => Verdict::malformed(error),
         }
     }
 }
@@ -483,7 +482,7 @@ fn undecided(
         .filter(|operation| operation.is_ok())
         .count();
     Some(
-        reason.verdict(format!(
+        Verdict::unknown(reason, format!(
             "{what} with {} of {} objects undecided; for the hardest, {}, the search linearized {} of {completed} completed operations and visited {} configurations",
             open.len(),
             objects.len(),

@@ -19,8 +19,8 @@ use crate::model::Model;
 use crate::verdict::Verdict;
 use std::time::{Duration, Instant};
 
-/// The key in a verdict's details that says whether its violation was confirmed.
-const DETAIL: &str = "violation_confirmed";
+/// The statistic that says whether its violation was confirmed.
+const CONFIRMED: &str = "violation_confirmed";
 /// A confirmation may take as long as the check itself did, within these bounds.
 const MIN_TIME: Duration = Duration::from_secs(1);
 const MAX_TIME: Duration = Duration::from_secs(5);
@@ -68,28 +68,21 @@ struct Window<'a> {
 impl<'a, M: Model> Evidence<'_, 'a, M> {
     /// Returns the verdict to report in place of an invalid one on the object `name`, which took `search_time` to find.
     pub fn review(&self, name: &str, mut verdict: Verdict, search_time: Duration) -> Verdict {
-        let named = verdict
-            .details
-            .get("operations")
-            .and_then(|named| named.as_array());
-        let named = Vec::from_iter(
-            named
-                .into_iter()
-                .flatten()
-                .filter_map(|index| index.as_u64()),
-        );
         match self.opinion(
-            &named,
+            &verdict.witness.operations,
             Instant::now() + search_time.clamp(MIN_TIME, MAX_TIME),
         ) {
-            Opinion::Confirmed => verdict.with(DETAIL, true),
-            Opinion::Overturned => UnknownReason::CheckerFailed.verdict(format!(
-                "{name}: shakedown has a bug, which you should report with this history. Its search found a violation, but an \
+            Opinion::Confirmed => verdict.with(CONFIRMED, true),
+            Opinion::Overturned => Verdict::unknown(
+                UnknownReason::CheckerFailed,
+                format!(
+                    "{name}: shakedown has a bug, which you should report with this history. Its search found a violation, but an \
                  independent search found a legal order"
-            )),
+                ),
+            ),
             Opinion::Undecided => {
                 verdict.reason += "; unconfirmed: an independent search reached its limits";
-                verdict.with(DETAIL, false)
+                verdict.with(CONFIRMED, false)
             }
         }
     }

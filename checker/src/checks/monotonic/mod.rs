@@ -56,7 +56,7 @@ impl Checker for Monotonic {
     }
 
     /// Only reads are examined. Operations that update the values are accepted and ignored.
-    fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {
+    fn covers(&self, op: &Op, ret: Option<&Ret>) -> bool {
         is_fully_observed(op, ret) || matches!(op, Op::Add { .. })
     }
 

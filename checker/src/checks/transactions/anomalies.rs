@@ -125,7 +125,7 @@ impl AnomalyKind {
     }
 
     /// Returns whether a history with this anomaly also counts as having the anomaly `other`.
-    pub fn implies(self, other: AnomalyKind) -> bool {
+    pub(crate) fn implies(self, other: AnomalyKind) -> bool {
         if self == other {
             return true;
         }

@@ -5,10 +5,9 @@ use super::graph::{Builder, Kinds, RW, WR, WW};
 use super::infer::{Ambiguities, Detected, Evidence, time};
 use super::intern::{CheckError, TransactionStatus, Transactions};
 use super::search::{self, Cycle, Cycles};
-use super::{Anomaly, AnomalyStep, Isolation, TransactionChecker};
-use crate::UnknownReason;
+use super::{AnomalyStep, AnomalyWitness, Isolation, TransactionChecker};
 use crate::meter::{Exhausted, Meter};
-use crate::{Validity, Verdict};
+use crate::{UnknownReason, Validity, Verdict};
 use serde_json::{Map, Value as Json, json};
 
 /// The results of an analysis, which may have stopped early.
@@ -17,7 +16,7 @@ pub(super) struct Findings {
     pub detected: Detected,
     pub ambiguities: Ambiguities,
     pub found: Cycles,
-    pub cycles: Vec<Anomaly>,
+    pub cycles: Vec<AnomalyWitness>,
     pub order: Order,
     metrics: Map<String, Json>,
     committed: usize,
@@ -79,7 +78,7 @@ impl Findings {
     }
 
     /// Returns the most severe anomaly that the model forbids.
-    pub fn culprit(&self, model: Isolation) -> Option<&Anomaly> {
+    pub fn culprit(&self, model: Isolation) -> Option<&AnomalyWitness> {
         let all = self.detected.shown.iter().chain(&self.cycles);
         all.filter(|anomaly| model.forbids(anomaly.name))
             .min_by_key(|anomaly| (anomaly.name, anomaly.steps.len()))
@@ -100,19 +99,22 @@ impl Findings {
                 crate::violation::Anomaly::Transactional(culprit.name).seen(culprit.why.clone());
             violation
                 .verdict_with_reason(format!("not {model}: {violation}"))
-                .with("operations", operations)
+                .with_operations(operations)
         } else if let Some(cause) = &stopped {
             cause.verdict()
         } else if self.committed == 0 {
             Verdict::too_little_data(format!("no {} transaction was committed", by.kind.name()))
         } else if self.ambiguities.count > 0 {
-            Verdict::unknown(self.ambiguities.why.clone())
+            Verdict::unknown(UnknownReason::Other, self.ambiguities.why.clone())
         } else {
             match (&self.order, incomplete) {
-                (Order::Open(why), _) => UnknownReason::WorkLimit.verdict(why.clone()),
-                (Order::NotSearched, Some(name)) => UnknownReason::WorkLimit.verdict(format!(
-                    "the history has dependency cycles, but the search for {name} among them reached its work limit"
-                )),
+                (Order::Open(why), _) => Verdict::unknown(UnknownReason::WorkLimit, why.clone()),
+                (Order::NotSearched, Some(name)) => Verdict::unknown(
+                    UnknownReason::WorkLimit,
+                    format!(
+                        "the history has dependency cycles, but the search for {name} among them reached its work limit"
+                    ),
+                ),
                 _ => Verdict::valid(),
             }
         };
@@ -121,7 +123,9 @@ impl Findings {
     }
 
     fn details(mut self, mut verdict: Verdict, stopped: Option<CheckError>) -> Verdict {
-        verdict.details.append(&mut self.metrics);
+        for (name, metric) in std::mem::take(&mut self.metrics) {
+            verdict = verdict.with(&name, metric);
+        }
         let names = self.names();
         let mut anomalies = self.detected.shown;
         anomalies.append(&mut self.cycles);
@@ -131,9 +135,8 @@ impl Findings {
             let counts: Map<String, Json> = counts
                 .map(|(name, count)| (name.to_string(), json!(count)))
                 .collect();
-            verdict = verdict
-                .with("anomalies", json!(anomalies))
-                .with("anomaly_counts", counts);
+            verdict.witness.anomalies = anomalies;
+            verdict = verdict.with("anomaly_counts", counts);
         }
         if self.found.components > 0 {
             verdict = verdict

@@ -5,7 +5,7 @@
 use super::Datatype;
 use crate::history::{Operation, StructureError};
 use crate::meter::{Exhausted, Meter};
-use crate::{History, Key, Mop, MopResult, Op, Ret, Value};
+use crate::{History, Key, Mop, MopResult, Op, Ret, UnknownReason, Value};
 use rustc_hash::FxHashMap;
 
 /// A transaction's index in invocation order.
@@ -82,7 +82,7 @@ impl CheckError {
     pub fn verdict(&self) -> crate::Verdict {
         match self {
             Self::Exhausted(exhausted) => exhausted.verdict(),
-            other => crate::Verdict::unknown(other.to_string()),
+            other => crate::Verdict::unknown(UnknownReason::Other, other.to_string()),
         }
     }
 }

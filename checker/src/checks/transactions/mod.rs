@@ -14,7 +14,7 @@
 //! | [`anomalies`](AnomalyKind), [`models`](Isolation) | the names of anomalies, and the models that forbid them |
 //! | `order` | searches for an allowed version order when the dependencies do not decide the result |
 //! | `commit_order` | checks the weak levels with sessions, which need no search |
-//! | [`witness`](Anomaly) | describes an anomaly |
+//! | [`witness`](AnomalyWitness) | describes an anomaly |
 //! | `findings` | collects the results and builds the verdict |
 //! | [`verify`] | checks a witness against the history, independently of the inference |
 //!
@@ -38,7 +38,7 @@ pub(crate) use commit_order::CommitOrder;
 pub use graph::EdgeKind;
 pub use models::{Isolation, UnknownIsolation};
 pub use verify::{VerifyError, verify};
-pub use witness::{Anomaly, AnomalyStep};
+pub use witness::{AnomalyStep, AnomalyWitness};
 
 use crate::meter::{Exhausted, Meter};
 use crate::registry::{Create, Definition, ReadShape, Reads};
@@ -223,7 +223,7 @@ impl Checker for TransactionChecker {
         self.kind.name()
     }
 
-    fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {
+    fn covers(&self, op: &Op, ret: Option<&Ret>) -> bool {
         intern::is_of(self.kind, op, ret)
     }
 

@@ -228,7 +228,7 @@ impl Isolation {
     }
 
     /// Returns whether every history that satisfies this model also satisfies `weaker`.
-    pub fn implies(self, weaker: Isolation) -> bool {
+    pub(crate) fn implies(self, weaker: Isolation) -> bool {
         self == weaker || self.row().2.iter().any(|below| below.implies(weaker))
     }
 
@@ -240,14 +240,14 @@ impl Isolation {
     }
 
     /// Returns all models that a history with these anomalies violates.
-    pub fn excluded_by(anomalies: &[AnomalyKind]) -> Vec<Isolation> {
+    pub(crate) fn excluded_by(anomalies: &[AnomalyKind]) -> Vec<Isolation> {
         Self::all()
             .filter(|model| anomalies.iter().any(|anomaly| model.forbids(*anomaly)))
             .collect()
     }
 
     /// Returns the elements of `models` that imply no other element.
-    pub fn weakest(models: &[Isolation]) -> Vec<Isolation> {
+    pub(crate) fn weakest(models: &[Isolation]) -> Vec<Isolation> {
         let is_weakest = |model: &Isolation| {
             !models
                 .iter()

@@ -6,7 +6,7 @@
 use super::anomalies::{AnomalyKind, CycleClass, Scope};
 use super::findings::special_cases;
 use super::graph::{Kinds, PROCESS, REALTIME, RW, WR, WW};
-use super::{Anomaly, AnomalyStep, Datatype, EdgeKind};
+use super::{AnomalyStep, AnomalyWitness, Datatype, EdgeKind};
 use crate::history::{Operation, StructureError};
 use crate::{History, Key, Mop, MopResult, Op, Ret, Value};
 use std::collections::HashMap;
@@ -55,7 +55,11 @@ struct Verifier<'o, 'a> {
 ///
 /// A dependency without direct evidence comes with its derivation ([`AnomalyStep::because`]), which is verified in the
 /// same way. Every version order then contains at least one of these cycles.
-pub fn verify(history: &History, kind: Datatype, anomaly: &Anomaly) -> Result<(), VerifyError> {
+pub fn verify(
+    history: &History,
+    kind: Datatype,
+    anomaly: &AnomalyWitness,
+) -> Result<(), VerifyError> {
     let is_cycle = anomaly.steps.iter().any(|step| step.edge.is_some());
     if !is_cycle && !matches!(anomaly.name, AnomalyKind::Cycle(..)) {
         return Err(VerifyError::NotACycle(anomaly.name));

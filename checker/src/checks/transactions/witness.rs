@@ -9,7 +9,7 @@ use std::fmt::{self, Display};
 
 /// An anomaly with its evidence.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Anomaly {
+pub struct AnomalyWitness {
     pub name: AnomalyKind,
     /// A one-sentence explanation.
     pub why: String,
@@ -96,7 +96,7 @@ impl Transactions<'_> {
     }
 
     /// Describes an anomaly that is not a cycle.
-    pub fn anomaly(&self, name: AnomalyKind, involved: &[TxnId], why: String) -> Anomaly {
+    pub fn anomaly(&self, name: AnomalyKind, involved: &[TxnId], why: String) -> AnomalyWitness {
         let steps = involved
             .iter()
             .map(|id| AnomalyStep {
@@ -107,7 +107,7 @@ impl Transactions<'_> {
                 because: Vec::new(),
             })
             .collect();
-        Anomaly {
+        AnomalyWitness {
             name,
             why,
             steps,
@@ -121,7 +121,7 @@ impl Transactions<'_> {
         name: AnomalyKind,
         cycle: &[(TxnId, Kinds)],
         data: &impl Evidence,
-    ) -> Anomaly {
+    ) -> AnomalyWitness {
         let shown = |at: &usize| *at < MAX_STEPS || *at + 1 == cycle.len();
         let mut steps = Vec::new();
         for at in (0..cycle.len()).filter(shown) {
@@ -137,7 +137,7 @@ impl Transactions<'_> {
             });
         }
         let reasons: Vec<&str> = steps.iter().map(|step| step.why.as_str()).collect();
-        Anomaly {
+        AnomalyWitness {
             name,
             why: sentence(&reasons, cycle.len()),
             left_out: cycle.len() - steps.len(),

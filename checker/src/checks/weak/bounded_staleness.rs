@@ -36,14 +36,14 @@ impl<M: Model + 'static> Checker for BoundedStaleness<M> {
         super::BOUNDED_STALENESS.name
     }
 
-    fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {
-        self.inner.looks_at(op, ret)
+    fn covers(&self, op: &Op, ret: Option<&Ret>) -> bool {
+        self.inner.covers(op, ret)
     }
 
     fn check(&self, history: &History, budget: Budget) -> Verdict {
         let operations = match history.operations() {
             Ok(operations) => operations,
-            Err(error) => return Verdict::unknown(format!("not a history: {error}")),
+            Err(error) => return Verdict::malformed(error),
         };
         let widened = widen(self.bound, history, operations);
         let mut verdict = self.inner.check_operations(&widened, budget);

@@ -13,13 +13,12 @@
 //! may drift arbitrarily far apart. Only the budget bounds the search.
 
 use super::session::Session;
-use crate::UnknownReason;
 use crate::history::Operation;
 use crate::linearizability::{Linearizable, objects};
 use crate::model::Model;
 use crate::verdict::{Budget, Checker, Validity, Verdict};
-use crate::{History, Op, Ret};
-use serde_json::json;
+use crate::{History, Op, Ret, UnknownReason};
+
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::Instant;
@@ -65,7 +64,7 @@ impl<M: Model + 'static> Sequential<M> {
         if let Some(initial) = self.initial.value()
             && let Some(found) = Session::default().contradiction::<M>(&initial, operations)
         {
-            return Verdict::invalid(found.reason).with("operations", found.operations);
+            return Verdict::invalid(found.reason).with_operations(found.operations);
         }
         OrderSearch::new(operations).run(&self.initial, deadline, memory)
     }
@@ -76,7 +75,7 @@ impl<M: Model + 'static> Checker for Sequential<M> {
         super::SEQUENTIAL.name
     }
 
-    fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {
+    fn covers(&self, op: &Op, ret: Option<&Ret>) -> bool {
         (self.owns)(op) && ret.is_none_or(|ret| M::understands(op, ret))
     }
 
@@ -88,7 +87,7 @@ impl<M: Model + 'static> Checker for Sequential<M> {
         let deadline = budget.deadline(Instant::now());
         let operations = match history.operations() {
             Ok(operations) => operations,
-            Err(error) => return Verdict::unknown(format!("not a history: {error}")),
+            Err(error) => return Verdict::malformed(error),
         };
         let objects = objects::<M>(&operations, |op| (self.owns)(op));
         let mut any_succeeded = false;
@@ -108,7 +107,7 @@ impl<M: Model + 'static> Checker for Sequential<M> {
                     }
                     _ => format!("{name} is undecided: {}", verdict.reason),
                 };
-                worst = verdict.with("key", json!(object.key));
+                worst = verdict.with_key(object.key.clone());
             }
             if worst.valid == Validity::Invalid {
                 break;
@@ -199,10 +198,13 @@ impl<'a> OrderSearch<'a> {
             };
             steps += 1;
             if steps.is_multiple_of(CLOCK_INTERVAL) && Instant::now() > deadline {
-                return UnknownReason::TimeLimit.verdict(format!(
-                    "time ran out after {steps} steps, with at most {} of {total} operations ordered",
-                    best.0
-                ));
+                return Verdict::unknown(
+                    UnknownReason::TimeLimit,
+                    format!(
+                        "time ran out after {steps} steps, with at most {} of {total} operations ordered",
+                        best.0
+                    ),
+                );
             }
             let (mut cursors, state) = self.take(frame, step);
             self.settle(&mut cursors, &state);
@@ -214,10 +216,13 @@ impl<'a> OrderSearch<'a> {
             bytes += size;
             // The path uses at most as much memory again.
             if bytes > memory / 2 {
-                return UnknownReason::MemoryLimit.verdict(format!(
-                    "memory ran out after {steps} steps, with at most {} of {total} operations ordered",
-                    best.0
-                ));
+                return Verdict::unknown(
+                    UnknownReason::MemoryLimit,
+                    format!(
+                        "memory ran out after {steps} steps, with at most {} of {total} operations ordered",
+                        best.0
+                    ),
+                );
             }
             path.push(Frame {
                 cursors,
@@ -329,6 +334,6 @@ impl<'a> OrderSearch<'a> {
             "no order that respects process order explains all results; the longest valid prefix has length {ordered} and ends in state {state}, after which none of these can follow: {}",
             named.join(", ")
         ))
-        .with("operations", indexes)
+        .with_operations(indexes)
     }
 }

@@ -14,21 +14,14 @@ mod reads;
 mod tests;
 
 use super::compose::hints;
-use super::{Explanation, faults, wording};
+use super::{faults, wording};
 use crate::history::{Operation, elements};
 use crate::violation::{Anomaly, Violation};
 use crate::{Checker, History, Validity, Verdict};
-use serde_json::{Value as Json, json};
+
 use shakedown_text::shown::capitalize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
-
-/// The key of the headline in a verdict's details.
-pub const DETAIL: &str = "headline";
-pub use crate::violation::DETAIL as VIOLATION_DETAIL;
-pub use crate::violation::anomalies;
-/// The key of the node that each process of the explanation contacted, in a verdict's details.
-pub const NODES_DETAIL: &str = "process_nodes";
 
 /// A longer description is cut at the end of its first clause.
 const MAX_DESCRIPTION_BYTES: usize = 240;
@@ -54,17 +47,14 @@ pub fn add_all<'n>(
         };
         let operations = operations.get_or_insert_with(|| history.operations().unwrap_or_default());
         let headline = compose(history, operations, checker, verdict, node_of);
-        let drawn = Explanation::from_verdict(verdict).map_or(Vec::new(), |found| found.operations);
-        let nodes: BTreeMap<String, &str> = drawn
-            .iter()
-            .filter_map(|operation| {
-                Some((operation.process.to_string(), node_of(operation.index)?))
-            })
+        let drawn = verdict
+            .explanation()
+            .into_iter()
+            .flat_map(|explanation| &explanation.operations);
+        verdict.process_nodes = drawn
+            .filter_map(|operation| Some((operation.process, node_of(operation.index)?.to_owned())))
             .collect();
-        if !nodes.is_empty() {
-            verdict.details.insert(NODES_DETAIL.into(), json!(nodes));
-        }
-        verdict.details.insert(DETAIL.into(), headline.into());
+        verdict.headline = Some(headline);
         elements::restore(verdict);
     }
 }
@@ -73,36 +63,30 @@ pub fn add_all<'n>(
 /// anomaly and the node, and `during` is in nanoseconds since the start of the history.
 pub fn add(verdict: &mut Verdict, statement: &str, history: &History, during: RangeInclusive<u64>) {
     let context = fault_context(history, *during.start(), during);
-    let headline = sentences(statement, context);
-    verdict.details.insert(DETAIL.into(), headline.into());
-}
-
-/// Returns the node that each process of a verdict's explanation contacted, as far as it is known.
-pub fn process_nodes(verdict: &Verdict) -> BTreeMap<u64, String> {
-    let stored = verdict.details.get(NODES_DETAIL).and_then(Json::as_object);
-    let entries = stored.into_iter().flatten();
-    entries
-        .filter_map(|(process, node)| Some((process.parse().ok()?, node.as_str()?.to_owned())))
-        .collect()
+    verdict.headline = Some(sentences(statement, context));
 }
 
 impl Verdict {
-    /// Returns the line that names the anomaly, the node and the fault in force, if one has been [added](add_all).
-    pub fn headline(&self) -> Option<&str> {
-        self.details.get(DETAIL)?.as_str()
-    }
-
     /// Returns the text to quote where there is room for one line: the headline, or else the reason.
     pub fn first_line(&self) -> &str {
-        self.headline().unwrap_or(&self.reason)
+        self.headline.as_deref().unwrap_or(&self.reason)
     }
 
     /// Returns the reason if it adds anything to the [first line](Self::first_line).
     pub fn second_line(&self) -> Option<&str> {
-        let reason = self.reason.as_str();
-        // A headline puts the node between the anomaly and the rest of the reason.
-        let rest = reason.split_once(": ").map_or(reason, |(_, rest)| rest);
-        (!self.first_line().contains(rest)).then_some(reason)
+        let (reason, first_line) = (self.reason.as_str(), self.first_line());
+        let repeats_violation = self.violation.as_ref().is_some_and(|violation| {
+            let message = violation.to_string();
+            if reason == message {
+                // A headline puts the node between the anomaly and its description.
+                first_line.contains(&violation.description)
+            } else {
+                reason.ends_with(&message) && first_line.contains(&message)
+            }
+        });
+        let repeats_reason =
+            first_line.contains(reason) || first_line.starts_with(&capitalize(reason));
+        (!repeats_violation && !repeats_reason).then_some(reason)
     }
 }
 
@@ -122,19 +106,18 @@ fn compose<'n>(
         (Some(object), Some(culprit)) => {
             let recognized = reads::recognize(object, operations, culprit);
             let violation = recognized.unwrap_or_else(|| not_linearizable(culprit));
-            verdict
-                .details
-                .insert(VIOLATION_DETAIL.into(), json!(violation));
+            verdict.violation = Some(violation.clone());
             (Some(violation), vec![culprit])
         }
-        _ => (verdict.violation(), witnesses(verdict, &named)),
+        _ => (verdict.violation.clone(), witnesses(verdict, &named)),
     };
 
     // Any server would show the loss of a write. The one that has acknowledged it broke its word.
     let lost = verdict
-        .details
-        .get("first_lost")
-        .and_then(|lost| lost[0]["index"].as_u64());
+        .witness
+        .lost_appends
+        .first()
+        .map(|append| append.index);
     let nodes = witnesses.iter();
     let nodes =
         BTreeSet::from_iter(nodes.filter_map(|operation| node_of(operation.invocation.index)));
@@ -168,7 +151,7 @@ fn culprit<'o, 'h>(
     verdict: &Verdict,
     operations: &'o [Operation<'h>],
 ) -> Option<&'o Operation<'h>> {
-    let index = verdict.details.get("operation")?.get("index")?.as_u64()?;
+    let index = verdict.witness.culprit.as_ref()?.index?;
     let mut operations = operations.iter();
     operations.find(|operation| {
         operation
@@ -186,7 +169,7 @@ fn witnesses<'o, 'h>(verdict: &Verdict, named: &[&'o Operation<'h>]) -> Vec<&'o 
             .copied()
             .filter(|operation| operation.op().is_read_only()),
     );
-    if reads.is_empty() || verdict.details.contains_key("anomalies") {
+    if reads.is_empty() || !verdict.witness.anomalies.is_empty() {
         named.to_vec()
     } else {
         reads

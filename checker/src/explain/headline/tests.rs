@@ -3,6 +3,7 @@
 use super::*;
 use crate::history::NemesisEvent;
 use crate::{Budget, Event, Key, Op, Phase, ProcessId, Reason, Ret, Value};
+use serde_json::json;
 
 const MS: u64 = 1_000_000;
 
@@ -59,12 +60,7 @@ fn history(steps: &[Step], partitions: &[(u64, u64)]) -> History {
 fn violation(model: &str, history: &History) -> Verdict {
     let checkers = crate::checkers_for(model).unwrap();
     let mut verdicts = crate::check_all(history, &checkers, Budget::default());
-    crate::explain::explain_all(
-        history,
-        &checkers,
-        &mut verdicts,
-        crate::explain::DEFAULT_TIME_LIMIT,
-    );
+    crate::explain::explain_all(history, &checkers, &mut verdicts, Budget::default());
     let node_of = |index: u64| {
         let is_read = history.events[index as usize].op.is_read_only();
         Some(if is_read { "n2" } else { "n1" })
@@ -108,7 +104,7 @@ fn a_stale_read_is_named_with_its_node_and_the_fault_in_force() {
     );
     assert_eq!(verdict.second_line(), Some(verdict.reason.as_str()));
     assert_eq!(
-        Vec::from_iter(process_nodes(&verdict)),
+        Vec::from_iter(verdict.process_nodes.clone()),
         [(0, "n1".into()), (1, "n1".into()), (2, "n2".into())]
     );
 }

@@ -56,7 +56,7 @@ use super::Key;
 pub const VERSION: u32 = 1;
 
 /// The key of events that do not specify one.
-pub const SINGLE_KEY: Key = Key::Int(0);
+pub(crate) const SINGLE_KEY: Key = Key::Int(0);
 
 #[cfg(test)]
 mod tests;

@@ -539,7 +539,12 @@ fn a_misspelled_field_is_an_error() {
 }
 
 fn notes(text: &str) -> Vec<String> {
-    let reading = crate::formats::read(text.as_bytes(), "h", crate::formats::Options::default());
+    let reading = crate::formats::read_for_model(
+        text.as_bytes(),
+        "h",
+        crate::formats::Options::default(),
+        None,
+    );
     reading.unwrap().notes
 }
 

@@ -1,7 +1,7 @@
 //! Writes history files one event at a time. It is on the hot path of every operation.
 
 use super::super::{Event, Header, Mop, MopResult, NemesisEvent, Op, Phase, Ret, elements};
-use crate::kafka::request::Request;
+use crate::checks::kafka::request::Request;
 use serde::Serialize;
 use std::io::{self, Write};
 
@@ -68,10 +68,6 @@ impl<W: Write> Writer<W> {
     pub fn into_inner(mut self) -> io::Result<W> {
         self.flush()?;
         Ok(self.out)
-    }
-
-    pub fn get_ref(&self) -> &W {
-        &self.out
     }
 
     fn write_if_full(&mut self) -> io::Result<()> {

@@ -1,7 +1,7 @@
 //! Compares a checker with a reference implementation (the oracle) on many random histories.
 
 use crate::checkers::simulation::{Object, simulate};
-use checker::{Budget, Checker, History, Phase, Validity, Verdict};
+use checker::{Budget, Checker, History, Phase, Validity, Verdict, checkers_for};
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
 use std::collections::BTreeSet;
@@ -17,6 +17,11 @@ pub enum Witness {
     InContext,
     /// The reason has a different format, which other tests cover.
     Unnamed,
+}
+
+/// Returns the checker of a model, without the `stats` that every model has.
+pub fn checker_for(model: &str) -> Box<dyn Checker> {
+    checkers_for(model).unwrap().pop().unwrap()
 }
 
 pub fn check(checker: &dyn Checker, history: &History) -> Verdict {
@@ -57,16 +62,12 @@ pub fn agree<O: Object>(
     );
 }
 
-/// Asserts that an invalid verdict mentions operations in its reason and lists them in its details. With
+/// Asserts that an invalid verdict mentions operations in its reason and lists them in its witness. With
 /// [`Witness::Alone`], also asserts that they reproduce the violation in isolation.
 pub fn evidence(checker: &dyn Checker, history: &History, verdict: &Verdict, witness: Witness) {
     let mentioned_indices = mentioned_indices(&verdict.reason);
-    let listed: BTreeSet<u64> = verdict.details["operations"]
-        .as_array()
-        .expect("a list of operations")
-        .iter()
-        .map(|index| index.as_u64().expect("an index"))
-        .collect();
+    let listed = BTreeSet::from_iter(verdict.witness.operations.iter().copied());
+    assert!(!listed.is_empty(), "no operation is listed");
     assert!(
         !mentioned_indices.is_empty(),
         "no operation is named: {}",

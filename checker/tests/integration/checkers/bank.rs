@@ -1,7 +1,8 @@
-use crate::checkers::agreement::{Witness, agree};
+use crate::checkers::agreement::{Witness, agree, checker_for};
 use crate::checkers::simulation::{Object, operations};
-use checker::bank::Bank;
-use checker::{History, Key, Op, Ret, Validity, Value};
+use checker::{
+    Budget, History, Key, Op, Ret, UnknownReason, Validity, Value, check_all, checkers_for,
+};
 use rand::RngExt;
 use rand_pcg::Pcg64;
 
@@ -30,6 +31,18 @@ fn transfer(from: i64, to: i64, amount: i64) -> Op {
         to: to.into(),
         amount,
     }
+}
+
+#[test]
+fn a_history_without_a_read_has_too_little_data() {
+    let history = crate::notation::history("0 0 transfer 0 1 5");
+    let verdicts = check_all(&history, &checkers_for("bank").unwrap(), Budget::default());
+    let verdict = &verdicts["bank"];
+    assert_eq!(verdict.unknown_reason(), Some(UnknownReason::TooLittleData));
+    assert_eq!(
+        serde_json::json!(verdict)["unknown_reason"],
+        "too-little-data"
+    );
 }
 
 /// A buggy bank that sometimes applies half of a transfer or allows an overdraft.
@@ -100,7 +113,7 @@ fn oracle(history: &History) -> Validity {
 #[test]
 fn random_banks_are_checked_by_the_definition() {
     agree(
-        &Bank::new(),
+        &*checker_for("bank"),
         |rng| BuggyBank {
             balances: vec![10; ACCOUNTS as usize],
             flaw_rate: [0.0, 0.1, 0.3][rng.random_range(0..3)],

@@ -1,6 +1,5 @@
-use crate::checkers::agreement::{Witness, agree};
+use crate::checkers::agreement::{Witness, agree, checker_for};
 use crate::checkers::simulation::{Object, operations};
-use checker::causal::Causal;
 use checker::history::Operation;
 use checker::{History, Key, Mop, MopResult, Op, Ret, Validity, Value};
 use rand::RngExt;
@@ -194,7 +193,7 @@ fn oracle(history: &History) -> Validity {
 #[test]
 fn random_replicas_are_checked_by_the_closure_of_their_causes() {
     agree(
-        &Causal,
+        &*checker_for("causal"),
         |rng| Replicas {
             next: 0,
             states: vec![vec![Value::Nil; KEYS as usize]; rng.random_range(1..3)],

@@ -1,6 +1,5 @@
-use crate::checkers::agreement::{Witness, agree};
+use crate::checkers::agreement::{Witness, agree, checker_for};
 use crate::checkers::simulation::{Object, before, operations};
-use checker::causal_reverse::CausalReverse;
 use checker::history::Operation;
 use checker::{History, Key, Op, Ret, Validity, Value};
 use rand::RngExt;
@@ -154,5 +153,10 @@ fn delayed_writes(rng: &mut Pcg64) -> DelayedWrites {
 
 #[test]
 fn random_delayed_writes_are_checked_by_comparing_all_writes() {
-    agree(&CausalReverse, delayed_writes, oracle, Witness::Alone);
+    agree(
+        &*checker_for("causal-reverse"),
+        delayed_writes,
+        oracle,
+        Witness::Alone,
+    );
 }

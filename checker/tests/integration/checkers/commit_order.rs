@@ -176,7 +176,7 @@ fn random_sessions_are_checked_by_trying_all_commit_orders() {
 #[test]
 fn two_sessions_that_each_end_with_the_other_s_write_have_no_commit_order() {
     let text = "w 7 1\n-----\nr 7 2\n=====\nw 7 2\n-----\nr 7 1\n";
-    let history = formats::read(text.as_bytes(), "h", Default::default())
+    let history = formats::read_for_model(text.as_bytes(), "h", Default::default(), None)
         .unwrap()
         .history;
     assert_eq!(checked("read-committed", &history).valid, Validity::Valid);
@@ -191,7 +191,7 @@ fn two_sessions_that_each_end_with_the_other_s_write_have_no_commit_order() {
 #[test]
 fn a_non_repeatable_read_is_explained_by_its_own_transaction() {
     let text = "w 7 1\n=====\nw 7 2\n=====\nr 7 1\nr 7 2\n";
-    let history = formats::read(text.as_bytes(), "h", Default::default())
+    let history = formats::read_for_model(text.as_bytes(), "h", Default::default(), None)
         .unwrap()
         .history;
     assert_eq!(checked("read-committed", &history).valid, Validity::Valid);

@@ -26,10 +26,11 @@ fn history(script: &str) -> History {
         };
         event("invoke", argument) + &event(outcome, value)
     });
-    let reading = formats::read(
+    let reading = formats::read_for_model(
         events.collect::<String>().as_bytes(),
         "h",
         Default::default(),
+        None,
     );
     reading.unwrap().history
 }

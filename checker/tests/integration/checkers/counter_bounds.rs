@@ -1,6 +1,5 @@
-use crate::checkers::agreement::{Witness, agree};
+use crate::checkers::agreement::{Witness, agree, checker_for};
 use crate::checkers::simulation::{Object, before, operations};
-use checker::counter_bounds::CounterBounds;
 use checker::{History, Op, Ret, Validity, Value};
 use rand::RngExt;
 use rand_pcg::Pcg64;
@@ -86,7 +85,7 @@ fn oracle(history: &History) -> Validity {
 #[test]
 fn random_counters_are_checked_by_the_definition() {
     agree(
-        &CounterBounds,
+        &*checker_for("counter-bounds"),
         |rng| LossyCounter {
             sum: 0,
             flaw_rate: [0.0, 0.1, 0.3][rng.random_range(0..3)],

@@ -47,9 +47,14 @@ fn a_session_table_gets_the_same_verdict_as_its_history() {
                 continue;
             };
             let check_loaded = |lines: &[String]| {
-                let history = formats::read(lines.concat().as_bytes(), "h", Options::default())
-                    .unwrap()
-                    .history;
+                let history = formats::read_for_model(
+                    lines.concat().as_bytes(),
+                    "h",
+                    Options::default(),
+                    None,
+                )
+                .unwrap()
+                .history;
                 check_all(&history, &checkers_for(&model).unwrap(), Budget::default())
             };
             let valid = direct.verdicts["rw-register"].valid;

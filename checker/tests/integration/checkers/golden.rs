@@ -47,7 +47,8 @@ fn check_script(model: &str, script: &str) -> String {
     let mut verdicts = String::new();
     for (name, verdict) in check_all(&history, &checkers, Budget::default()) {
         writeln!(verdicts, "{name}: {}", verdict.valid).unwrap();
-        let violations = verdict.details.get("violations").and_then(Json::as_array);
+        let details = verdict.details();
+        let violations = details.get("violations").and_then(Json::as_array);
         match violations {
             Some(violations) => {
                 assert_eq!(violations[0], json!(verdict.reason));
@@ -61,7 +62,7 @@ fn check_script(model: &str, script: &str) -> String {
             None => {}
         }
         for detail in SHOWN_DETAILS.iter().filter(|_| name != "stats") {
-            match verdict.details.get(*detail) {
+            match details.get(*detail) {
                 Some(value) if *value != json!(0) && *value != json!(0.0) => {
                     writeln!(verdicts, "  {detail}: {value}").unwrap();
                 }

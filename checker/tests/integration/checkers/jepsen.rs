@@ -5,7 +5,8 @@ use checker::formats::{self, ParsedHistory};
 use checker::{Budget, check_all, checkers_for};
 
 fn read(text: &str) -> Result<ParsedHistory, String> {
-    formats::read(text.as_bytes(), "h", Default::default()).map_err(|error| error.to_string())
+    formats::read_for_model(text.as_bytes(), "h", Default::default(), None)
+        .map_err(|error| error.to_string())
 }
 
 /// Renders events such as `0 invoke read null; 0 ok read [1,2]`, whose values are JSON, in every format.

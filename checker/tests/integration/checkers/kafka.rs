@@ -1,6 +1,5 @@
-use crate::checkers::agreement::{Witness, agree};
+use crate::checkers::agreement::{Witness, agree, checker_for};
 use crate::checkers::simulation::{Object, before, operations};
-use checker::kafka::Kafka;
 use checker::{History, Key, Op, Ret, Validity, Value};
 use rand::RngExt;
 use rand_pcg::Pcg64;
@@ -122,5 +121,5 @@ fn random_logs_are_checked_by_building_the_log() {
         sent: 0,
         flaw_rate: [0.0, 0.1, 0.3][rng.random_range(0..3)],
     };
-    agree(&Kafka, log, oracle, Witness::Alone);
+    agree(&*checker_for("kafka"), log, oracle, Witness::Alone);
 }

@@ -3,7 +3,6 @@
 use checker::Validity::{self, Invalid, Unknown, Valid};
 use checker::history::jsonl::Writer;
 use checker::{Budget, History, Verdict, check_all, checkers_for, explain, formats};
-use std::time::Duration;
 
 /// Turns events such as `0 send [[:send 1 7]] => ok [[:send 1 [0 7]]]`, separated by `;`, into EDN. Without `=>` the
 /// event is `PROCESS TYPE F VALUE` alone. Further fields may follow a value.
@@ -29,7 +28,7 @@ fn edn(script: &str) -> String {
 }
 
 fn read(text: &str) -> History {
-    let reading = formats::read(text.as_bytes(), "h", Default::default());
+    let reading = formats::read_for_model(text.as_bytes(), "h", Default::default(), None);
     let reading = reading.unwrap_or_else(|error| panic!("{error}\n{text}"));
     assert_eq!(reading.notes, [""; 0]);
     reading.history
@@ -96,7 +95,7 @@ fn control_operations_are_left_out_and_a_crash_starts_a_new_consumer() {
     let history = read(&edn(&format!("{crash}; {SENT}; {}", poll(2, ALL))));
     let verdicts = check_all(&history, &checkers_for("kafka").unwrap(), Budget::default());
     assert_eq!(verdicts["stats"].valid, Valid);
-    assert_eq!(verdicts["stats"].details["by_f"]["send"]["ok"], 3);
+    assert_eq!(verdicts["stats"].details()["by_f"]["send"]["ok"], 3);
 }
 
 #[test]
@@ -297,9 +296,9 @@ fn a_result_that_does_not_fit_its_steps_is_reported() {
 #[test]
 fn an_explanation_shows_the_operations_that_the_verdict_names() {
     let history = read(&edn(&format!("{SENT}; {}", poll(1, "[0 7] [4 9]"))));
-    let checker = checker::kafka::Kafka;
-    let verdict = checker::Checker::check(&checker, &history, Budget::default());
-    let explanation = explain::explain(&history, &checker, &verdict, Duration::from_secs(60));
+    let kafka = crate::checkers::agreement::checker_for("kafka");
+    let verdict = kafka.check(&history, Budget::default());
+    let explanation = explain::explain(&history, &*kafka, &verdict, Budget::default());
     let operations = explanation.unwrap().operations;
     let labels: Vec<&str> = operations
         .iter()

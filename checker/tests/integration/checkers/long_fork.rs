@@ -1,6 +1,5 @@
-use crate::checkers::agreement::{Witness, agree};
+use crate::checkers::agreement::{Witness, agree, checker_for};
 use crate::checkers::simulation::{Object, operations};
-use checker::long_fork::LongFork;
 use checker::{History, Key, Op, Ret, Validity, Value};
 use rand::RngExt;
 use rand_pcg::Pcg64;
@@ -122,7 +121,7 @@ fn oracle(history: &History) -> Validity {
 #[test]
 fn random_sites_are_checked_by_comparing_all_reads() {
     agree(
-        &LongFork,
+        &*checker_for("long-fork"),
         |rng| Sites {
             unwritten: (0..KEYS).collect(),
             written: [Vec::new(), Vec::new()],

@@ -1,6 +1,5 @@
-use crate::checkers::agreement::{Witness, agree};
+use crate::checkers::agreement::{Witness, agree, checker_for};
 use crate::checkers::simulation::{Object, before, operations};
-use checker::monotonic::Monotonic;
 use checker::{History, Op, Ret, Validity, Value};
 use rand::RngExt;
 use rand_pcg::Pcg64;
@@ -66,14 +65,14 @@ fn clock(rng: &mut Pcg64) -> Clock {
 #[test]
 fn random_clocks_are_checked_by_the_definition() {
     let oracle = |history: &History| oracle(history, false);
-    agree(&Monotonic::new(), clock, oracle, Witness::Alone);
+    agree(&*checker_for("monotonic"), clock, oracle, Witness::Alone);
 }
 
 #[test]
 fn random_clocks_are_checked_by_the_definition_for_each_process() {
     let oracle = |history: &History| oracle(history, true);
     agree(
-        &Monotonic::new().per_process(),
+        &*checker_for("monotonic=process"),
         clock,
         oracle,
         Witness::Alone,
@@ -160,5 +159,10 @@ fn reads_of_several_values_need_an_order_in_which_all_grow() {
         now: [5; 3],
         flaw_rate: [0.0, 0.1, 0.3][rng.random_range(0..3)],
     };
-    agree(&Monotonic::new(), dashboard, oracle, Witness::Alone);
+    agree(
+        &*checker_for("monotonic"),
+        dashboard,
+        oracle,
+        Witness::Alone,
+    );
 }

@@ -1,6 +1,5 @@
-use crate::checkers::agreement::{Witness, agree};
+use crate::checkers::agreement::{Witness, agree, checker_for};
 use crate::checkers::simulation::{Object, before, operations};
-use checker::set_full::SetFull;
 use checker::{History, Op, Ret, Validity};
 use rand::RngExt;
 use rand_pcg::Pcg64;
@@ -134,7 +133,7 @@ fn oracle(history: &History, linearizable: bool) -> Validity {
 #[test]
 fn random_sets_are_checked_by_the_definition() {
     agree(
-        &SetFull::new(),
+        &*checker_for("set-full"),
         flawed,
         |history| oracle(history, false),
         Witness::Alone,
@@ -144,7 +143,7 @@ fn random_sets_are_checked_by_the_definition() {
 #[test]
 fn random_sets_that_promise_linearizability_are_checked_by_the_definition() {
     agree(
-        &SetFull::new().linearizable(),
+        &*checker_for("set-full=linearizable"),
         flawed,
         |history| oracle(history, true),
         Witness::Alone,

@@ -1,11 +1,10 @@
 //! End-to-end tests with values and results of every type. `shapes.txt` documents its own notation.
 
-use checker::formats::{Format, Options, check_stream, read, read_for_model};
+use checker::formats::{Format, Options, check_stream, read_for_model};
 use checker::history::jsonl::Writer;
 use checker::{Budget, History, Validity, Verdict, check_all, checkers_for, explain};
 use std::collections::BTreeMap;
 use std::io::Cursor;
-use std::time::Duration;
 
 /// Turns `write 1; read => 1` into EDN. Each operation has a process of its own.
 fn edn(operations: &str) -> String {
@@ -141,11 +140,10 @@ fn an_explanation_shows_elements_as_they_were_written() {
     .unwrap();
     let checkers = checkers_for("set").unwrap();
     let mut verdicts = check_all(&history, &checkers, Budget::default());
-    explain::explain_all(&history, &checkers, &mut verdicts, Duration::from_secs(60));
+    explain::explain_all(&history, &checkers, &mut verdicts, Budget::default());
     let verdict = &verdicts["linearizable"];
     assert_eq!(verdict.valid, Validity::Invalid);
-    let explanation =
-        serde_json::to_string(&explain::Explanation::from_verdict(verdict).unwrap()).unwrap();
+    let explanation = serde_json::to_string(verdict.explanation().unwrap()).unwrap();
     assert!(
         explanation.contains("pear") && !explanation.contains("7391846"),
         "{explanation}"
@@ -184,7 +182,7 @@ fn messages_do_not_repeat_long_input() {
         format!("{{\"version\":\"{long}\"}}\n"),
         format!("[[\"{long}\"]]\n"),
     ] {
-        let message = match read(text.as_bytes(), "h", Options::default()) {
+        let message = match read_for_model(text.as_bytes(), "h", Options::default(), None) {
             Ok(reading) => reading.notes.concat(),
             Err(error) => error.to_string(),
         };

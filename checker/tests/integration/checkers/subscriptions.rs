@@ -1,7 +1,6 @@
-use crate::checkers::agreement::{check, format_history};
+use crate::checkers::agreement::{check, checker_for, format_history};
 use crate::checkers::simulation::{Object, before, operations, simulate};
 use checker::history::Operation;
-use checker::subscriptions::Subscriptions;
 use checker::{History, Key, Op, Ret, Validity, Value};
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
@@ -141,7 +140,7 @@ fn random_streams_are_checked_by_trying_all_orders() {
             10,
             &mut FlawedStream::default(),
         );
-        let verdict = check(&Subscriptions, &history);
+        let verdict = check(&*checker_for("watch"), &history);
         let wrong_verdict = if is_explained(&history) {
             Validity::Invalid
         } else {

@@ -1,9 +1,8 @@
-use crate::checkers::agreement::{check, format_history};
+use crate::checkers::agreement::{check, checker_for, format_history};
 use crate::checkers::commit_order::{left_in, steps};
 use crate::checkers::simulation::{Object, before, operations, simulate};
 use crate::checkers::variants::validity;
 use checker::history::Operation;
-use checker::timestamped::{COMMIT, START, Timestamped};
 use checker::{History, Key, Mop, MopResult, Op, Ret, Validity, Value};
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
@@ -24,7 +23,7 @@ impl Object for Store {
             }
         });
         Op::Txn {
-            ops: [START, COMMIT]
+            ops: ["start-ts", "commit-ts"]
                 .map(|key| Mop::Read { key: key.into() })
                 .into_iter()
                 .chain(steps)
@@ -56,7 +55,7 @@ impl Object for Store {
 }
 
 /// Reference implementation that compares each committed transaction with all others.
-fn holds(level: Timestamped, history: &History) -> bool {
+fn holds(level: &str, history: &History) -> bool {
     let mut history_ops = operations(history);
     history_ops.retain(Operation::is_ok);
     let seen = |txn: &Operation<'_>, at: usize| match txn.ret() {
@@ -68,7 +67,7 @@ fn holds(level: Timestamped, history: &History) -> bool {
         _ => unreachable!(),
     };
     let sees = |txn: &Operation<'_>, other: &Operation<'_>| match level {
-        Timestamped::SnapshotIsolation => time(other, 1) <= time(txn, 0),
+        "snapshot-isolation" => time(other, 1) <= time(txn, 0),
         _ if txn.op().is_read_only() => time(other, 1) <= time(txn, 1),
         _ => time(other, 1) < time(txn, 1),
     };
@@ -101,11 +100,12 @@ fn holds(level: Timestamped, history: &History) -> bool {
 
 #[test]
 fn random_transactions_are_checked_by_comparing_all_timestamps() {
-    for level in [Timestamped::Serializable, Timestamped::SnapshotIsolation] {
+    for level in ["serializable", "snapshot-isolation"] {
+        let checker = checker_for(&format!("timestamped={level}"));
         let mut counts = [0; 3];
         for seed in 0..crate::cases::cases(2_000) {
             let history = simulate(&mut Pcg64::seed_from_u64(seed), 8, &mut Store::default());
-            let verdict = check(&level, &history);
+            let verdict = check(&*checker, &history);
             let expected = validity(holds(level, &history), true);
             let may_be_unknown = expected == Validity::Invalid
                 && operations(&history).iter().any(Operation::is_unknown);

@@ -84,7 +84,8 @@ fn a_real_time_violation_is_unknown_in_a_sessions_only_history() {
 fn a_history_without_real_time_order_does_not_satisfy_a_model_that_needs_one() {
     use Validity::{Invalid, Unknown, Valid};
     let read = |text: &str| {
-        let reading = checker::formats::read(text.as_bytes(), "h", Default::default());
+        let reading =
+            checker::formats::read_for_model(text.as_bytes(), "h", Default::default(), None);
         reading.unwrap().history
     };
     let (fresh, stale) = (

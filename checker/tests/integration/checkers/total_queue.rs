@@ -1,7 +1,6 @@
-use crate::checkers::agreement::{Witness, agree};
+use crate::checkers::agreement::{Witness, agree, checker_for};
 use crate::checkers::simulation::{Object, operations};
 use checker::history::Operation;
-use checker::total_queue::TotalQueue;
 use checker::{History, Op, Ret, Validity, Value};
 use rand::RngExt;
 use rand_pcg::Pcg64;
@@ -138,7 +137,7 @@ pub fn oracle(history: &History) -> Validity {
 #[test]
 fn random_queues_are_checked_by_trying_all_pairings() {
     agree(
-        &TotalQueue,
+        &*checker_for("total-queue"),
         |rng| LossyQueue {
             held: Vec::new(),
             values: [3, 100][rng.random_range(0..2)],

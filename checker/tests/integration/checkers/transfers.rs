@@ -1,7 +1,6 @@
-use crate::checkers::agreement::check;
+use crate::checkers::agreement::{check, checker_for};
 use crate::checkers::simulation::{linearizable, operations};
 use crate::notation;
-use checker::transfers::Transfers;
 use checker::{Key, Op, Ret, Validity};
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
@@ -58,7 +57,7 @@ fn random_transfers_are_checked_by_trying_all_orders() {
         let rounds = 1 + seed as usize % 2;
         let text = random_script(&mut Pcg64::seed_from_u64(seed), rounds);
         let history = notation::history(&text);
-        let verdict = check(&Transfers::new(), &history);
+        let verdict = check(&*checker_for("transfers"), &history);
         let is_linearizable = linearizable(&operations(&history), &BTreeMap::new(), step);
         let agrees = match verdict.valid {
             Validity::Valid => is_linearizable,
@@ -78,15 +77,18 @@ fn random_transfers_are_checked_by_trying_all_orders() {
 #[test]
 fn unopened_accounts_are_checked_only_by_their_total() {
     let history = notation::history("0 0 transfer 0 1 5\n2 0 read 0 = 25\n4 0 read 1 = 35");
-    let valid = |checker: Transfers| check(&checker, &history).valid;
-    assert_eq!(valid(Transfers::new()), Validity::Unknown);
-    assert_eq!(valid(Transfers::new().with_total(60)), Validity::Valid);
-    assert_eq!(valid(Transfers::new().with_total(61)), Validity::Invalid);
+    let valid = |model: &str| check(&*checker_for(model), &history).valid;
+    assert_eq!(valid("transfers"), Validity::Unknown);
+    assert_eq!(valid("transfers=60"), Validity::Valid);
+    assert_eq!(valid("transfers=61"), Validity::Invalid);
 }
 
 #[test]
 fn an_account_that_disappears_is_a_violation() {
     let rest = "6 0 transfer 0 1 5\n8 0 read 0 = 195\n10 0 read 1 = 205\n12 0 read 2 = 200\n14 0 read 2 = -";
     let history = notation::history(&format!("{OPEN_ACCOUNTS}{rest}"));
-    assert_eq!(check(&Transfers::new(), &history).valid, Validity::Invalid);
+    assert_eq!(
+        check(&*checker_for("transfers"), &history).valid,
+        Validity::Invalid
+    );
 }

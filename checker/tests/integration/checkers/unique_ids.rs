@@ -1,6 +1,5 @@
-use crate::checkers::agreement::{Witness, agree};
+use crate::checkers::agreement::{Witness, agree, checker_for};
 use crate::checkers::simulation::{Object, operations};
-use checker::unique_ids::UniqueIds;
 use checker::{History, Op, Ret, Validity, Value};
 use rand::RngExt;
 use rand_pcg::Pcg64;
@@ -45,7 +44,7 @@ fn oracle(history: &History) -> Validity {
 #[test]
 fn random_ids_are_checked_by_the_definition() {
     agree(
-        &UniqueIds,
+        &*checker_for("unique-ids"),
         |rng| Ids {
             id_range: rng.random_range(5..200),
         },

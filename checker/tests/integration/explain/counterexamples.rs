@@ -4,13 +4,13 @@
 use crate::explain::script::Script;
 use checker::explain::shrink::{Hints, shrink};
 use checker::explain::verify::{Flaw, Limits, Refutation, linearization, refute};
-use checker::explain::{DETAIL, DrawnOutcome, Explanation, explain, explain_all};
+use checker::explain::{DrawnOutcome, explain, explain_all};
 use checker::history::NemesisEvent;
 use checker::linearizability::Linearizable;
 use checker::model::{Model, Register};
 use checker::{
-    Budget, Checker, History, Key, Op, Phase, Reason, Ret, Validity, Value, Verdict, check_all,
-    checkers_for,
+    Budget, Checker, History, Key, Op, Phase, Reason, Ret, UnknownReason, Validity, Value, Verdict,
+    check_all, checkers_for,
 };
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64;
@@ -18,6 +18,13 @@ use serde_json::json;
 use std::time::{Duration, Instant};
 
 const TIME: Duration = Duration::from_secs(20);
+
+fn within(time: Duration) -> Budget {
+    Budget {
+        time,
+        ..Budget::default()
+    }
+}
 
 fn key(n: i64) -> Key {
     Key::Int(n)
@@ -112,7 +119,7 @@ fn cores_of_random_histories_are_invalid_minimal_and_confirmed_by_all_orders() {
         }
         invalid += 1;
         let check = |history: &History| checker.decide(history, Budget::default());
-        let shrunk = shrink(&history, &Hints::default(), &check, TIME)
+        let shrunk = shrink(None, &history, &Hints::default(), &check, TIME)
             .unwrap()
             .unwrap_or_else(|| panic!("seed {seed}: not shrunk"));
         assert!(shrunk.minimal && shrunk.stopped.is_none(), "seed {seed}");
@@ -214,16 +221,19 @@ fn explanations_of_random_histories_are_consistent() {
         let history = random_history(seed);
         let checker = checker();
         let verdict = checker.check(&history, Budget::default());
-        let Some(explanation) = explain(&history, &checker, &verdict, TIME) else {
+        let Some(explanation) = explain(&history, &checker, &verdict, within(TIME)) else {
             assert_ne!(verdict.valid, Validity::Invalid, "{seed}");
             continue;
         };
-        assert!(explanation.witness.confirmed, "{seed}: {explanation:?}");
+        assert!(
+            explanation.verification.confirmed,
+            "{seed}: {explanation:?}"
+        );
         assert!(explanation.core.minimal && explanation.core.remarks.is_empty());
         let mentioned_only = explanation
             .operations
             .iter()
-            .filter(|entry| entry.beside)
+            .filter(|entry| entry.is_context)
             .count();
         assert_eq!(
             explanation.operations.len() - mentioned_only,
@@ -244,7 +254,7 @@ fn explanations_of_random_histories_are_consistent() {
         );
         // The order is legal without the offending operation.
         let placement = explanation
-            .place
+            .longest_order
             .as_ref()
             .unwrap_or_else(|| panic!("{seed}"));
         let culprit = &explanation.operations[placement.stuck];
@@ -276,8 +286,8 @@ fn explanations_of_random_histories_are_consistent() {
             latest = latest.max(drawn.invoked_at);
         }
         for drawn in &explanation.operations {
-            let required =
-                drawn.fate == DrawnOutcome::Happened && drawn.completed_at < culprit.completed_at;
+            let required = drawn.outcome == DrawnOutcome::Happened
+                && drawn.completed_at < culprit.completed_at;
             let position = explanation
                 .operations
                 .iter()
@@ -342,8 +352,8 @@ fn a_stale_read_among_thousands_is_explained_by_three_operations_and_its_fault()
     });
     let checkers = checkers_for("register").unwrap();
     let mut verdicts = check_all(history, &checkers, Budget::default());
-    explain_all(history, &checkers, &mut verdicts, TIME);
-    let explanation = Explanation::from_verdict(&verdicts["linearizable"]).unwrap();
+    explain_all(history, &checkers, &mut verdicts, within(TIME));
+    let explanation = verdicts["linearizable"].explanation().unwrap().clone();
     let labels: Vec<&str> = explanation
         .operations
         .iter()
@@ -352,16 +362,16 @@ fn a_stale_read_among_thousands_is_explained_by_three_operations_and_its_fault()
     assert_eq!(labels, ["write 3979", "write 3993", "read 3979"]);
     assert_eq!(explanation.object, "key 3");
     assert_eq!(
-        (explanation.core.operations, explanation.core.of),
+        (explanation.core.operations, explanation.core.total),
         (3, 8_001)
     );
-    let placement = explanation.place.unwrap();
+    let placement = explanation.longest_order.unwrap();
     assert_eq!(
         (placement.before, placement.states),
         (2, vec!["3993".to_owned()])
     );
     assert_eq!(explanation.faults[0].name, "partition n1");
-    assert!(!verdicts["stats"].details.contains_key(DETAIL));
+    assert!(verdicts["stats"].explanation().is_none());
 }
 
 #[test]
@@ -373,11 +383,11 @@ fn an_unknown_outcome_is_shown_as_unknown() {
     script.whole(2, read(1), Phase::Ok(Ret::Value(Value::Nil)));
     let checker = checker();
     let verdict = checker.check(&script.history, Budget::default());
-    let explanation = explain(&script.history, &checker, &verdict, TIME).unwrap();
+    let explanation = explain(&script.history, &checker, &verdict, within(TIME)).unwrap();
     let outcomes: Vec<DrawnOutcome> = explanation
         .operations
         .iter()
-        .map(|entry| entry.fate)
+        .map(|entry| entry.outcome)
         .collect();
     assert_eq!(
         outcomes,
@@ -400,8 +410,8 @@ impl Checker for RejectAll {
 
     fn check(&self, history: &History, _: Budget) -> Verdict {
         match history.events.len() {
-            0 => Verdict::unknown("nothing"),
-            n => Verdict::invalid(format!("{n} events")).with("operations", json!([0, 12_345])),
+            0 => Verdict::unknown(UnknownReason::Other, "nothing"),
+            n => Verdict::invalid(format!("{n} events")).with_operations([0, 12_345]),
         }
     }
 }
@@ -424,11 +434,11 @@ impl Checker for PanicsWhenShrunk {
 fn any_checker_is_explained_by_a_subhistory_that_it_rejects() {
     let history = random_history(1);
     let verdict = RejectAll.check(&history, Budget::default());
-    let explanation = explain(&history, &RejectAll, &verdict, TIME).unwrap();
+    let explanation = explain(&history, &RejectAll, &verdict, within(TIME)).unwrap();
     assert_eq!(explanation.core.operations, 1);
-    assert!(explanation.place.is_none());
+    assert!(explanation.longest_order.is_none());
     assert_eq!(
-        explanation.witness.text,
+        explanation.verification.text,
         "sullen also rejects these operations in isolation"
     );
 }
@@ -438,13 +448,13 @@ fn a_failed_explanation_keeps_the_verdict() {
     let history = random_history(1);
     let checkers: Vec<Box<dyn Checker>> = vec![Box::new(PanicsWhenShrunk(history.events.len()))];
     let mut verdicts = check_all(&history, &checkers, Budget::default());
-    explain_all(&history, &checkers, &mut verdicts, TIME);
+    explain_all(&history, &checkers, &mut verdicts, within(TIME));
     let verdict = &verdicts["brittle"];
     assert_eq!(
         (verdict.valid, verdict.reason.as_str()),
         (Validity::Invalid, "as ever")
     );
-    assert!(verdict.details.contains_key("unexplained"));
+    assert!(verdict.details().contains_key("unexplained"));
 }
 
 #[test]
@@ -467,11 +477,11 @@ fn a_large_counterexample_is_drawn_partially_with_a_remark() {
         script.whole(0, write(1, round), Phase::Ok(Ret::Done));
     }
     let verdict = Long.check(&script.history, Budget::default());
-    let explanation = explain(&script.history, &Long, &verdict, TIME).unwrap();
+    let explanation = explain(&script.history, &Long, &verdict, within(TIME)).unwrap();
     assert_eq!(explanation.core.operations, 100);
     assert_eq!(
         explanation.operations.len(),
-        checker::explain::OPERATIONS_MAX
+        checker::explain::MAX_DRAWN_OPERATIONS
     );
     assert_eq!(
         explanation.core.remarks,
@@ -489,7 +499,7 @@ fn an_explanation_ends_in_time_however_slow_the_checker_is() {
         fn check(&self, history: &History, budget: Budget) -> Verdict {
             std::thread::sleep(budget.time.min(Duration::from_millis(60)));
             match history.events.len() {
-                0..1_990 => Verdict::unknown("too slow"),
+                0..1_990 => Verdict::unknown(UnknownReason::Other, "too slow"),
                 _ => Verdict::invalid("too long"),
             }
         }
@@ -500,7 +510,13 @@ fn an_explanation_ends_in_time_however_slow_the_checker_is() {
     }
     let verdict = Slow.check(&script.history, Budget::default());
     let started = Instant::now();
-    let explanation = explain(&script.history, &Slow, &verdict, Duration::from_secs(1)).unwrap();
+    let explanation = explain(
+        &script.history,
+        &Slow,
+        &verdict,
+        within(Duration::from_secs(1)),
+    )
+    .unwrap();
     assert!(
         started.elapsed() < Duration::from_secs(8),
         "{:?}",
@@ -526,10 +542,13 @@ fn the_prefix_of_a_long_order_is_replaced_by_its_resulting_state() {
     script.whole(90, cas(29), Phase::Ok(Ret::Done));
     let checker = checker();
     let verdict = checker.check(&script.history, Budget::default());
-    let explanation = explain(&script.history, &checker, &verdict, TIME).unwrap();
-    assert_eq!((explanation.core.operations, explanation.core.of), (32, 32));
-    assert!(explanation.witness.confirmed);
-    let placement = explanation.place.unwrap();
+    let explanation = explain(&script.history, &checker, &verdict, within(TIME)).unwrap();
+    assert_eq!(
+        (explanation.core.operations, explanation.core.total),
+        (32, 32)
+    );
+    assert!(explanation.verification.confirmed);
+    let placement = explanation.longest_order.unwrap();
     assert_eq!(placement.hidden + placement.order.len(), 31);
     assert!(
         (1..10).contains(&placement.order.len()),

@@ -2,11 +2,15 @@
 
 use crate::explain::script::{Script, append, get, put, read};
 use checker::History;
-use checker::explain::cycles::{Flaw, verify};
-use checker::explain::{Anomaly, CycleStep, Verification};
+use checker::explain::cycles::{self, Flaw};
+use checker::explain::{CycleStep, DrawnAnomaly, Verification};
 
-fn cycle(name: &str, steps: &[(u64, &str)]) -> Anomaly {
-    Anomaly {
+fn verify(history: &History, anomaly: &DrawnAnomaly) -> Result<String, Flaw> {
+    cycles::verify(&history.operations().unwrap(), anomaly)
+}
+
+fn cycle(name: &str, steps: &[(u64, &str)]) -> DrawnAnomaly {
+    DrawnAnomaly {
         name: name.to_owned(),
         why: String::new(),
         steps: steps
@@ -19,11 +23,11 @@ fn cycle(name: &str, steps: &[(u64, &str)]) -> Anomaly {
                 because: Vec::new(),
             })
             .collect(),
-        witness: Verification::default(),
+        verification: Verification::default(),
     }
 }
 
-fn acyclic_anomaly(name: &str, steps: &[u64]) -> Anomaly {
+fn acyclic_anomaly(name: &str, steps: &[u64]) -> DrawnAnomaly {
     let steps: Vec<(u64, &str)> = steps.iter().map(|index| (*index, "")).collect();
     cycle(name, &steps)
 }

@@ -42,7 +42,7 @@ fn valid_histories_need_no_general_search() {
             "{kind} {shape:?}: {}",
             verdict.reason
         );
-        assert_eq!(verdict.details["configurations"], 0, "{kind} {shape:?}");
+        assert_eq!(verdict.details()["configurations"], 0, "{kind} {shape:?}");
     }
 }
 
@@ -91,5 +91,5 @@ fn many_short_lived_registers_need_no_general_search() {
     }
     let verdict = check(&history, Kind::MultiRegister);
     assert_eq!(verdict.valid, Validity::Valid, "{}", verdict.reason);
-    assert_eq!(verdict.details["configurations"], 0);
+    assert_eq!(verdict.details()["configurations"], 0);
 }

@@ -6,8 +6,8 @@ use checker::explain::verify;
 use checker::generate::{self, Kind};
 use checker::history::Operation;
 use checker::linearizability::Linearizable;
+use checker::model::Decision;
 use checker::model::{self, Footprint, Model, OperationClass};
-use checker::special::Decision;
 use checker::{Budget, Checker, History, Key, Op, Ret, Validity, Value, checkers_for};
 use rand::SeedableRng;
 use rand_pcg::Pcg64;
@@ -272,7 +272,8 @@ fn generated_histories_are_valid() {
             );
             // Every linearization must have been verified against the definition.
             if MODELS.iter().any(|(model, _)| *model == kind) {
-                let detail = |name: &str| verdict.details.get(name);
+                let details = verdict.details();
+                let detail = |name: &str| details.get(name);
                 assert_ne!(detail("confirmed"), None, "{parameters:?}");
                 assert_eq!(detail("objects"), detail("confirmed"), "{parameters:?}");
             }

@@ -270,7 +270,7 @@ fn a_session_violation_is_explained() {
         assert_eq!(verdict.valid, Validity::Invalid);
         (
             verdict.reason.clone(),
-            verdict.details["operations"].to_string(),
+            verdict.details()["operations"].to_string(),
         )
     };
     assert_eq!(

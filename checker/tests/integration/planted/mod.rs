@@ -65,7 +65,8 @@ fn check_history(kind: Kind, history: &History) -> BTreeMap<String, Verdict> {
 }
 
 fn configurations(verdict: &Verdict) -> u64 {
-    let known = verdict.details.get("configurations");
+    let details = verdict.details();
+    let known = details.get("configurations");
     known.and_then(Json::as_u64).unwrap_or_default()
 }
 

@@ -118,7 +118,7 @@ fn check_as(kind: Datatype, name: &str, history: &History) -> checker::Verdict {
     let verdict = checker.check(history, LARGE_BUDGET);
     println!(
         "{name}: {} transactions, {:?}, {} ms",
-        verdict.details["transactions"],
+        verdict.details()["transactions"],
         verdict.valid,
         started.elapsed().as_millis()
     );
@@ -186,7 +186,7 @@ fn a_ring_of_all_transactions_is_one_component_with_a_witness() {
     }
     let verdict = check("ring", &recorder.history);
     assert_eq!(verdict.valid, Validity::Invalid);
-    assert_eq!(verdict.details["greatest_component"], COUNT);
+    assert_eq!(verdict.details()["greatest_component"], COUNT);
     let anomaly = &anomalies(&verdict)[0];
     assert_eq!(anomaly.name.to_string(), "G1c");
     assert_eq!(anomaly.left_out + anomaly.steps.len(), COUNT);

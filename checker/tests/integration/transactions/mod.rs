@@ -13,7 +13,7 @@ mod refuted;
 mod scripts;
 
 use checker::transactions::{
-    Anomaly, AnomalyKind, Datatype, Isolation, TransactionChecker, verify,
+    AnomalyKind, AnomalyWitness, Datatype, Isolation, TransactionChecker, verify,
 };
 use checker::{Budget, Checker, History, Verdict};
 
@@ -37,7 +37,6 @@ fn check_history(history: &History, kind: Datatype, model: Isolation) -> Verdict
     verdict
 }
 
-fn anomalies(verdict: &Verdict) -> Vec<Anomaly> {
-    let anomalies = verdict.details.get("anomalies").cloned();
-    anomalies.map_or(Vec::new(), |found| serde_json::from_value(found).unwrap())
+fn anomalies(verdict: &Verdict) -> Vec<AnomalyWitness> {
+    verdict.witness.anomalies.clone()
 }

@@ -1,10 +1,10 @@
 //! The verifier must reject altered witnesses. The other tests show that it accepts the checker's own.
 
 use super::{anomalies, check_history, notation};
-use checker::transactions::{Anomaly, Datatype, EdgeKind, Isolation, VerifyError, verify};
+use checker::transactions::{AnomalyWitness, Datatype, EdgeKind, Isolation, VerifyError, verify};
 use checker::{History, Validity};
 
-fn write_skew() -> (History, Anomaly) {
+fn write_skew() -> (History, AnomalyWitness) {
     let script = "\
 0 0..9 ok r(x, []) r(y, []) append(x, 1)
 1 0..9 ok r(x, []) r(y, []) append(y, 1)
@@ -26,7 +26,7 @@ fn write_skew() -> (History, Anomaly) {
 #[test]
 fn an_altered_witness_is_refuted() {
     let (history, original) = write_skew();
-    let refuted = |alter: fn(&mut Anomaly)| {
+    let refuted = |alter: fn(&mut AnomalyWitness)| {
         let mut altered = original.clone();
         alter(&mut altered);
         verify(&history, Datatype::ListAppend, &altered).unwrap_err()

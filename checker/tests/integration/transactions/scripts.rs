@@ -37,7 +37,7 @@ fn output(script: &str) -> String {
     }
     for list in ["not", "may_be"] {
         let models: Vec<String> =
-            serde_json::from_value(verdict.details[list].clone()).expect("names of models");
+            serde_json::from_value(verdict.details()[list].clone()).expect("names of models");
         writeln!(output, "{list}: {}", models.join(", ")).unwrap();
     }
     output

@@ -6,7 +6,7 @@
 
 use super::origin::{CellInterval, Origin, Origins};
 use crate::exit::{At as _, Failure, Result};
-use crate::run::evaluation::{measure_interval_with, read_history, supplement};
+use crate::run::evaluation::{fixed_rate, measure_interval, read_history};
 use crate::run_store::{self, Contents};
 use crate::spec::stored::{self, SavedSpec};
 use itertools::Itertools;
@@ -117,10 +117,9 @@ fn entries(path: &Path, recoveries: bool, origin: &Origin) -> Result<Vec<Entry>>
     let whole = entry(path, false, &Origin::Own)?;
     let directory = RunDir::open(path).map_err(Failure::usage)?;
     let recorded = recorded(&directory, &whole.results)?;
-    let supplement = supplement(&directory)?;
+
     let cell_entry = |measured: &CellInterval| {
-        let (part, mut results) =
-            measure_interval_with(&measured.interval, &recorded, &supplement, &whole.results);
+        let (part, mut results) = measure_interval(&measured.interval, &recorded, &whole.results);
         results.run.name = measured.cell.fault.to_string();
         let mut circumstances = whole.circumstances.clone();
         // The duration is random, because it depends on the times of the faults.
@@ -161,10 +160,7 @@ fn entry(path: &Path, recoveries: bool, origin: &Origin) -> Result<Entry> {
     let mut results = directory.read_results().map_err(Failure::usage)?;
     if Definitions::from_results(&results) < Definitions::CURRENT && directory.history().exists() {
         // A baseline from an earlier release stays usable, with its verdict and the corrected metrics.
-        let measured = results::measure::measure_with(
-            &recorded(&directory, &results)?,
-            &supplement(&directory)?,
-        );
+        let measured = results::measure(&recorded(&directory, &results)?);
         results = results::Results {
             latency: measured.latency,
             availability: measured.availability,
@@ -197,7 +193,11 @@ fn entry(path: &Path, recoveries: bool, origin: &Origin) -> Result<Entry> {
 
 fn recorded(directory: &RunDir, results: &results::Results) -> Result<results::Recorded> {
     let history = read_history(&directory.history())?;
-    directory.recorded(results, history).map_err(Failure::usage)
+    let mut recorded = directory
+        .recorded(results, history)
+        .map_err(Failure::usage)?;
+    recorded.rate = fixed_rate(directory, &SavedSpec::read(directory)?.spec);
+    Ok(recorded)
 }
 
 fn circumstances(stored: &SavedSpec) -> Result<BTreeMap<String, String>> {
@@ -226,12 +226,7 @@ fn circumstances(stored: &SavedSpec) -> Result<BTreeMap<String, String>> {
         [] => stored.spec.nemesis.clone(),
         faults => faults.iter().map(|fault| fault.kind.to_string()).collect(),
     };
-    kinds.retain(|kind| {
-        let missing = format!("Fault {kind}: ");
-        !run.not_exercised
-            .iter()
-            .any(|sentence| sentence.starts_with(&missing))
-    });
+    kinds.retain(|kind| !run.unavailable_faults.contains(kind));
     let may_lose_power =
         |kind: &String| kind.starts_with("power-loss") || kind == crate::spec::scenario::STORED;
     if !kinds.iter().any(may_lose_power) {
@@ -334,7 +329,7 @@ mod tests {
 
     #[test]
     fn an_unsupported_fault_is_not_among_the_circumstances() {
-        let text = "{spec: {}, argv: [], host: {}, method: {}, run: {name: t, seed: 1, not_exercised: ['Fault lag: no log.']}}";
+        let text = "{spec: {}, argv: [], host: {}, method: {}, run: {name: t, seed: 1, unavailable_faults: [lag]}}";
         let stored = SavedSpec::parse(text, "spec.yaml").unwrap();
         assert_eq!(
             circumstances(&stored).unwrap()["faults"],

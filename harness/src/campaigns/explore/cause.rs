@@ -2,16 +2,16 @@
 
 use super::outcome;
 use crate::run::evaluation::CheckedRun;
-use crate::run::replicas::{self, DIGEST_CHECK, FIELDS_DETAIL};
+use crate::run::replicas::{self, DIGEST_CHECK};
 use crate::run::server_logs::complaints::ALARM;
 use checker::history::faults::Step;
-use checker::{Validity, Verdict};
+use checker::{Anomaly, Validity, Verdict};
 use itertools::Itertools;
 use nemesis::explore::Episode;
 use nemesis::scenario::Scenario;
 use results::Results;
 use results::explore::{Cause, Finding, NeededInjection, Observation, Responder, kinds};
-use serde_json::Value;
+
 use std::collections::BTreeMap;
 
 /// Most bugs show as one of these.
@@ -200,10 +200,15 @@ pub(crate) fn signs(results: &Results) -> Observation {
             .retain(|kind| !kinds::OF_WATCHES.contains(&kind.as_str()));
     }
     let about_replicas = [DIGEST_CHECK, replicas::CHECK].map(|check| results.checks.get(check));
-    let mut fields = about_replicas.into_iter().flatten();
-    let fields = fields.find_map(|verdict| detail(verdict, FIELDS_DETAIL).as_array());
-    let fields = fields.into_iter().flatten().filter_map(Value::as_str);
-    let fields = Vec::from_iter(fields.map(kinds::mask_word));
+    let mut fields = about_replicas
+        .into_iter()
+        .flatten()
+        .map(|verdict| &verdict.witness.differing_fields);
+    let fields = fields
+        .find(|fields| !fields.is_empty())
+        .into_iter()
+        .flatten();
+    let fields = Vec::from_iter(fields.map(|field| kinds::mask_word(field)));
     let is_of_divergence = |kind: &String| READS_OF_WRONG_REPLICA.contains(&kind.as_str());
     let is_explained =
         |kind: &String| kind == kinds::DIVERGED || kinds::is_crash(kind) || is_of_divergence(kind);
@@ -221,8 +226,7 @@ fn has_wrong_data(results: &Results) -> bool {
 
 /// Returns whether the logs have nothing but the store's own alarms, such as a digest mismatch.
 fn is_only_alarm(log_patterns: &Verdict) -> bool {
-    let found = detail(log_patterns, "found").as_object();
-    found.is_some_and(|found| found.keys().all(|category| category == ALARM))
+    log_patterns.witness.log_matches.keys().eq([ALARM])
 }
 
 /// Returns the violations of a run, each as a run with only its own verdicts. A crash with a distinctive error is one, and wrong data
@@ -261,26 +265,22 @@ fn keep_verdicts(verdicts: &mut BTreeMap<String, Verdict>, is_crash: bool) {
     });
 }
 
-fn detail<'v>(verdict: &'v Verdict, name: &str) -> &'v Value {
-    verdict.details.get(name).unwrap_or(&Value::Null)
-}
-
 fn kind(check: &str, verdict: &Verdict) -> String {
-    let on_server = detail(verdict, "symptom").as_str().map(String::from);
+    let on_server = verdict.witness.symptom.clone();
     on_server
-        .or(verdict.anomaly())
+        .or(verdict.anomaly().map(Anomaly::name))
         .unwrap_or_else(|| kinds::from_check(check))
 }
 
 /// The first failure is the worst, and the other servers may only be waiting for that one.
 fn add_failures(seen: &mut Observation, recovery: &Verdict) {
-    let failures = detail(recovery, "failures");
-    let first = failures[0]["symptom"].as_str();
+    let failures = &recovery.witness.failed_recoveries;
+    let first = failures.first().map(|failure| failure.symptom.clone());
     seen.kinds
-        .push(first.map_or_else(|| kinds::from_check("recovery"), String::from));
-    for failure in failures.as_array().into_iter().flatten() {
-        let error = failure["error"].as_str().map(mask_quotation);
-        if failure["symptom"] == kinds::CRASH_LOOP {
+        .push(first.unwrap_or_else(|| kinds::from_check("recovery")));
+    for failure in failures {
+        let error = failure.error.as_deref().map(mask_quotation);
+        if failure.symptom == kinds::CRASH_LOOP {
             seen.errors.extend(error);
         } else {
             seen.logged.extend(error);
@@ -290,31 +290,20 @@ fn add_failures(seen: &mut Observation, recovery: &Verdict) {
 
 /// The error of a crash is the first forbidden line of a log or, if that says too little, the cause of the first exit.
 fn add_crash(seen: &mut Observation, results: &Results) {
-    let of = |check: &str, name| {
-        results
-            .checks
-            .get(check)
-            .map_or(&Value::Null, |verdict| detail(verdict, name))
-    };
-    let categories = of("log-patterns", "found")
-        .as_object()
+    let witness = |check: &str| results.checks.get(check).map(|verdict| &verdict.witness);
+    let categories = witness("log-patterns")
         .into_iter()
-        .flatten();
-    let lines = Vec::from_iter(
-        categories
-            .map(|(_, lines)| &lines[0])
-            .sorted_by_key(|line| line["line"].as_u64()),
-    );
-    let mask = |error: &Value| {
-        Some(kinds::mask(&systems::log_excerpt::readable(
-            error.as_str()?,
-        )))
-    };
+        .flat_map(|witness| witness.log_matches.values());
+    let first_lines = categories.filter_map(|lines| lines.first());
+    let lines = Vec::from_iter(first_lines.sorted_by_key(|found| found.line));
+    let mask = |error: &str| kinds::mask(&systems::log_excerpt::readable(error));
+    let exit_error =
+        witness("crashes").and_then(|witness| witness.crashes.first()?.error.as_deref());
     let errors = lines
         .iter()
-        .map(|line| &line["text"])
-        .chain([&of("crashes", "crashes")[0]["error"]]);
-    let errors = errors.filter_map(mask).filter(|error| !error.is_empty());
+        .map(|found| found.text.as_str())
+        .chain(exit_error);
+    let errors = errors.map(mask).filter(|error| !error.is_empty());
     seen.kinds.push(kinds::CRASH.into());
     seen.has_survived_errors = results
         .checks
@@ -323,9 +312,9 @@ fn add_crash(seen: &mut Observation, results: &Results) {
     seen.errors
         .extend(errors.find_or_last(|error| kinds::is_distinctive(error)));
     if let [first, second, ..] = lines[..]
-        && first["line"].as_u64().map(|number| number + 1) == second["line"].as_u64()
+        && first.line + 1 == second.line
     {
-        seen.continuation = mask(&second["text"]);
+        seen.continuation = Some(mask(&second.text));
     }
 }
 
@@ -341,7 +330,7 @@ pub(super) fn mask_quotation(error: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     #[test]
     fn a_lost_write_of_a_single_node_is_located_by_that_unless_a_control_needs_its_point() {
@@ -406,7 +395,7 @@ mod tests {
             with(
                 "recovery",
                 "failures",
-                json!([{"symptom": symptom, "error": "bad record 17 (nodes/n2/server.log:31)"}]),
+                json!([{"node": "n2", "symptom": symptom, "error": "bad record 17 (nodes/n2/server.log:31)"}]),
             )
         };
         let lost = with(
@@ -417,9 +406,13 @@ mod tests {
         let traceback = with(
             "log-patterns",
             "found",
-            json!({"panic": [{"text": "Traceback (most recent call last):"}]}),
+            json!({"panic": [{"node": "n2", "file": "", "line": 1, "text": "Traceback (most recent call last):"}]}),
         );
-        let exit = with("crashes", "crashes", json!([{"error": "KeyError: 12"}]));
+        let exit = with(
+            "crashes",
+            "crashes",
+            json!([{"node": "n2", "time_ms": 1, "cause": "", "error": "KeyError: 12"}]),
+        );
         let outage = with("availability", "count", json!(1));
         for (verdicts, expected) in [
             (vec![outage.clone()], &["outage"][..]),
@@ -449,7 +442,7 @@ mod tests {
     #[test]
     fn a_panic_beside_a_divergence_is_a_second_violation_but_an_alarm_or_a_wrong_event_is_not() {
         let logged = |category: &str, text: &str| {
-            let found = json!({category: [{"text": text}]});
+            let found = json!({category: [{"node": "n2", "file": "", "line": 1, "text": text}]});
             (
                 "log-patterns",
                 Verdict::invalid("logged").with("found", found),
@@ -464,7 +457,7 @@ mod tests {
                 Verdict::invalid("wrong").with("violation", violation),
             )
         };
-        let digest = Verdict::invalid("differ").with(FIELDS_DETAIL, vec!["revision"]);
+        let digest = Verdict::invalid("differ").with("fields", vec!["revision"]);
         let verdicts = [(DIGEST_CHECK, digest), read("lost-write")];
         let lost = signs(&results::measure(&results::Recorded {
             verdicts: verdicts
@@ -488,7 +481,7 @@ mod tests {
             (event, &["replicas-diverged: keys[].lease"]),
             (read("stale-read"), &["replicas-diverged: keys[].lease"]),
         ] {
-            let digest = Verdict::invalid("differ").with(FIELDS_DETAIL, vec!["keys[].lease"]);
+            let digest = Verdict::invalid("differ").with("fields", vec!["keys[].lease"]);
             let verdicts = [(DIGEST_CHECK, digest), second];
             let recorded = results::Recorded {
                 verdicts: verdicts

@@ -103,9 +103,10 @@ pub(crate) fn header(spec: &TestSpec, system: &dyn System, seed: u64) -> Explora
     header.settings = spec.system_settings();
     header.why_no_large_values = crate::run::prefill::why_no_texts(spec, system);
     header.not_described = gaps::sentences(spec, system);
+    let deviations = crate::run::record::deviations(system);
     header
         .not_described
-        .extend(crate::run::record::stock_settings(system));
+        .extend(results::Deviation::describe_all(&deviations));
     header.workloads = variation::workloads::drawable(spec, system);
     header.version = text::RELEASE.to_owned();
     header.started = jiff::Timestamp::now().to_string();

@@ -192,19 +192,15 @@ fn undecided_checks(results: &Results) -> impl Iterator<Item = (&String, &Verdic
         verdict.valid == Validity::Unknown
             && *name != episodes::CHECK
             && !lacks_only_cas(verdict)
-            && !replicas::is_empty_digest(verdict)
+            && !replicas::is_empty_digest(name, verdict)
     })
 }
 
 /// Returns whether every kind of operation but `cas` has succeeded. A round of a few seconds may see only mismatches, and its
 /// reads and writes have been checked all the same.
 fn lacks_only_cas(stats: &Verdict) -> bool {
-    let kinds = stats
-        .details
-        .get("by_f")
-        .and_then(|kinds| kinds.as_object());
-    kinds.is_some_and(|kinds| {
-        let failing = kinds.iter().filter(|(_, counts)| counts["ok"] == 0);
+    stats.counts.outcomes.as_ref().is_some_and(|kinds| {
+        let failing = kinds.iter().filter(|(_, counts)| counts.ok == 0);
         kinds.len() > 1 && failing.map(|(kind, _)| kind).eq(["cas"])
     })
 }
@@ -285,6 +281,7 @@ fn episode_outcome(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use checker::UnknownReason;
 
     #[test]
     fn only_an_episode_whose_data_were_checked_has_survived() {
@@ -315,8 +312,8 @@ mod tests {
     #[test]
     fn a_round_without_a_successful_cas_is_decided_but_not_one_without_a_write() {
         for (failing, is_undecided) in [("cas", false), ("write", true)] {
-            let counts = serde_json::json!({"read": {"ok": 1}, failing: {"ok": 0}});
-            let stats = Verdict::unknown("").with("by_f", counts);
+            let counts = serde_json::json!({"read": {"ok": 1, "fail": 0, "info": 0}, failing: {"ok": 0, "fail": 1, "info": 0}});
+            let stats = Verdict::unknown(UnknownReason::Other, "").with("by_f", counts);
             let results = results::measure(&results::Recorded {
                 verdicts: [("stats".to_owned(), stats)].into(),
                 ..Default::default()
@@ -357,9 +354,12 @@ mod tests {
             (&["recovery", "ledger"], false),
             (&["digest"], false),
         ] {
-            let verdicts = unknown
-                .iter()
-                .map(|name| (name.to_string(), Verdict::unknown("why")));
+            let verdicts = unknown.iter().map(|name| {
+                (
+                    name.to_string(),
+                    Verdict::unknown(UnknownReason::Other, "why"),
+                )
+            });
             let results = results::measure(&results::Recorded {
                 verdicts: verdicts.collect(),
                 ..Default::default()

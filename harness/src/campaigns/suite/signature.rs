@@ -235,6 +235,7 @@ impl Expectation<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use checker::UnknownReason;
     use results::explore::{Injection, Site};
 
     /// Returns a round in which some kills were survived before an I/O error was not.
@@ -291,7 +292,11 @@ mod tests {
                 expected,
                 "{texts:?}"
             );
-            assert!(!bug.matches(&Verdict::unknown("n1 exits: bad epoch"), &round(1), &signs));
+            assert!(!bug.matches(
+                &Verdict::unknown(UnknownReason::Other, "n1 exits: bad epoch"),
+                &round(1),
+                &signs
+            ));
         }
     }
 

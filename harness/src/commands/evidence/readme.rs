@@ -3,7 +3,7 @@
 use super::{Case, paths, summary};
 use crate::campaigns::shrink::storage;
 use crate::exit::{At as _, Result};
-use checker::explain::{Explanation, wording};
+use checker::explain::wording;
 use checker::history::Operation;
 use checker::history::faults::Step;
 use checker::{Phase, Validity};
@@ -323,8 +323,9 @@ pub fn texts(case: &Case, no_replay: Option<&str>) -> Result<[(&'static str, Str
         .iter()
         .filter(|(_, verdict)| verdict.valid == Validity::Invalid)
     {
-        let shown = Explanation::from_verdict(verdict)
-            .map(|why| why.operations)
+        let shown = verdict
+            .explanation()
+            .map(|why| why.operations.as_slice())
             .unwrap_or_default();
         let core = operations.iter().filter(|entry| {
             shown

@@ -2,7 +2,7 @@
 
 use super::{Record, Taken, Verified};
 use checker::history::faults::{FaultRecord, Step};
-use checker::{Validity, Verdict};
+use checker::{UnknownReason, Validity, Verdict};
 use results::RunDir;
 use results::amounts::pluralize;
 use results::backups::{BackupMetrics, LossMetrics};
@@ -17,11 +17,12 @@ pub(super) fn losses(faults: &[FaultRecord]) -> impl Iterator<Item = (&FaultReco
 
 pub fn check(directory: &RunDir, faults: &[FaultRecord]) -> Verdict {
     match super::read(directory) {
-        Ok(records) => verdict(&records).with(
-            BackupMetrics::DETAIL,
-            serde_json::json!(metrics(&records, faults)),
-        ),
-        Err(error) => Verdict::unknown(error.to_string()),
+        Ok(records) => {
+            let mut verdict = verdict(&records);
+            verdict.attach(&metrics(&records, faults));
+            verdict
+        }
+        Err(error) => Verdict::unknown(UnknownReason::Other, error.to_string()),
     }
 }
 
@@ -64,15 +65,16 @@ fn verdict(records: &[Record]) -> Verdict {
         })
     };
     if let Some((reason, taken)) = with(Validity::Invalid) {
-        return Verdict::invalid(reason)
-            .with("began_at", taken.began)
-            .with("finished_at", taken.finished);
+        let mut verdict = Verdict::invalid(reason);
+        verdict.witness.backup_began_at = Some(taken.began);
+        verdict.witness.backup_finished_at = Some(taken.finished);
+        return verdict;
     }
     if let Some((reason, _)) = with(Validity::Unknown) {
-        return Verdict::unknown(reason);
+        return Verdict::unknown(UnknownReason::Other, reason);
     }
     if due.is_empty() {
-        return Verdict::unknown(format!(
+        return Verdict::too_little_data(format!(
             "no backup succeeded: {}",
             errors(records).next().unwrap_or("none has finished")
         ));

@@ -7,13 +7,13 @@ use crate::run::recovery::{self, events::EventKind};
 use crate::run::server_checks::{AVAILABILITY, CRASHES, LOG_PATTERNS};
 use crate::run::server_logs::mask_numbers;
 use crate::run::suspect::Evidence;
-use checker::explain::headline;
+
 use checker::fault_windows::FaultWindow;
 use checker::history::Phase;
-use checker::{History, Validity, Verdict};
+use checker::{History, UnknownReason, Validity, Verdict};
 use itertools::Itertools;
 use nemesis::Kind;
-use serde_json::Value as Json;
+
 use std::collections::{BTreeMap, HashSet};
 
 const MANUAL: &str = "docs/faults.md";
@@ -36,7 +36,10 @@ pub(in crate::run) fn apply(
 ) {
     let verdict = match Record::read(evidence.directory) {
         Ok(record) => record.and_then(|record| check(&record, verdicts, evidence, history)),
-        Err(error) => Some(Verdict::unknown(format!("{FILE} cannot be read: {error}"))),
+        Err(error) => Some(Verdict::unknown(
+            UnknownReason::Other,
+            format!("{FILE} cannot be read: {error}"),
+        )),
     };
     verdicts.extend(verdict.map(|verdict| (CHECK.to_owned(), verdict)));
 }
@@ -57,9 +60,10 @@ fn check(
         } else {
             refusals.join("; ")
         };
-        return Some(Verdict::unknown(format!(
-            "{cause} ({MANUAL}). That may be why the store did not start: {error}"
-        )));
+        return Some(Verdict::unknown(
+            UnknownReason::Other,
+            format!("{cause} ({MANUAL}). That may be why the store did not start: {error}"),
+        ));
     }
     let faults = FaultWindow::from_records(evidence.records);
     // Whatever is undecided is named after the refusal too, such as the operations of a server that is down.
@@ -71,7 +75,7 @@ fn check(
         if let Some(reason) = excuse(verdicts, &causes, |check, verdict| {
             symptoms(check, verdict, evidence)
         }) {
-            return Some(Verdict::unknown(reason));
+            return Some(Verdict::unknown(UnknownReason::Other, reason));
         }
     }
     let is_relied_on = |owner: &str| {
@@ -90,14 +94,17 @@ fn check(
         .iter()
         .find(|link| is_relied_on(&link.node))
     {
-        return Some(Verdict::unknown(format!(
-            "{}, so the faults of its disk prove nothing about that data. Keep the store's data in {{data}} or in a declared \
+        return Some(Verdict::unknown(
+            UnknownReason::Other,
+            format!(
+                "{}, so the faults of its disk prove nothing about that data. Keep the store's data in {{data}} or in a declared \
              volume ({MANUAL})",
-            link.describe()
-        )));
+                link.describe()
+            ),
+        ));
     }
     if let Some(file) = (record.external_files.iter()).find(|file| is_relied_on(&file.node)) {
-        return Some(Verdict::unknown(file.describe()));
+        return Some(Verdict::unknown(UnknownReason::Other, file.describe()));
     }
     let notes = record
         .external_links
@@ -151,9 +158,11 @@ fn excuse(
                 cause.description
             );
             reasons.push((check == AVAILABILITY, reason));
-            verdict.valid = Validity::Unknown;
-            verdict.reason += "; but the simulated disk had refused a call";
-            verdict.details.remove(headline::DETAIL);
+            let excused = format!(
+                "{}; but the simulated disk had refused a call",
+                verdict.reason
+            );
+            verdict.make_unknown(UnknownReason::Other, excused);
         }
     }
     // An outage says the least about what happened.
@@ -166,46 +175,34 @@ fn excuse(
         .or(undecided.map(|cause| format!("{} ({MANUAL})", cause.description)))
 }
 
-/// Returns the entries of a list in a verdict's details.
-fn listed<'v>(verdict: &'v Verdict, detail: &str) -> impl Iterator<Item = &'v Json> {
-    verdict
-        .details
-        .get(detail)
-        .and_then(Json::as_array)
-        .into_iter()
-        .flatten()
-}
-
-fn nanos(milliseconds: &Json) -> u64 {
-    (milliseconds.as_f64().unwrap_or(0.0) * 1e6) as u64
-}
-
 /// Returns the failures of an invalid verdict. One without a time may have been caused at any time.
 fn symptoms(check: &str, verdict: &Verdict, evidence: &Evidence) -> Vec<Symptom> {
-    let on_node = |entry: &Json, time| Symptom {
-        node: entry["node"].as_str().map(str::to_owned),
+    let witness = &verdict.witness;
+    let on_node = |node: &str, time| Symptom {
+        node: Some(node.to_owned()),
         time,
     };
     let anywhere = |time| Symptom { node: None, time };
     let symptoms: Vec<_> = match check {
-        CRASHES => (listed(verdict, "crashes")
-            .map(|crash| on_node(crash, nanos(&crash["time_ms"]))))
-        .collect(),
+        CRASHES => Vec::from_iter(
+            witness
+                .crashes
+                .iter()
+                .map(|crash| on_node(&crash.node, crash.time())),
+        ),
         LOG_PATTERNS => {
-            let categories = verdict.details.get("found").and_then(Json::as_object);
-            let lines = categories
-                .into_iter()
-                .flat_map(|found| found.values())
-                .filter_map(Json::as_array);
-            (lines
-                .flatten()
-                .map(|line| on_node(line, evidence.time_of(line).unwrap_or(u64::MAX))))
-            .collect()
+            let lines = witness.log_matches.values().flatten();
+            lines
+                .map(|line| on_node(&line.node, evidence.time_of(line).unwrap_or(u64::MAX)))
+                .collect()
         }
         // The request that met the refusal began before it.
-        AVAILABILITY => (listed(verdict, "outages")
-            .map(|outage| anywhere(nanos(&outage["from_ms"]) + TOLERANCE)))
-        .collect(),
+        AVAILABILITY => Vec::from_iter(
+            witness
+                .outages
+                .iter()
+                .map(|outage| anywhere(outage.began_at() + TOLERANCE)),
+        ),
         // A server may fail to recover because another one is down.
         recovery::CHECK => {
             let failures = evidence

@@ -27,15 +27,14 @@ pub(super) use fates::Read;
 pub(super) use live::LossWatch;
 
 use super::recovery::events;
-use checker::UnknownReason;
-use checker::{Budget, Checker, History, Phase, Validity, Verdict};
+use checker::{Budget, Checker, History, Phase, UnknownReason, Validity, Verdict};
 use crashes::Timeline;
 use fates::Observations;
 use hits::ServerRecords;
 use itertools::Itertools;
 use periods::Periods;
 use results::lines::read_lines;
-use results::{PermittedLosses, RunDir};
+use results::{CrashLoss, PermittedLosses, RunDir};
 use rules::{Analysis, Anomaly};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -179,11 +178,13 @@ impl Losses {
         if faults == 0 && (timeline.insufficient.is_empty() || analysis.violation.is_none()) {
             return None;
         }
-        let verdict = match &analysis.violation {
-            Some(violation) => Verdict::invalid(violation.to_string())
-                .with("anomaly", json!(violation.anomaly))
-                .with("noticed_at", violation.noticed_at),
-            None if !analysis.has_evidence => UnknownReason::TooLittleData.verdict(
+        let mut verdict = match &analysis.violation {
+            Some(violation) => {
+                let mut verdict = Verdict::invalid(violation.to_string());
+                verdict.attach(&violation.anomaly);
+                verdict.with("noticed_at", violation.noticed_at)
+            }
+            None if !analysis.has_evidence => Verdict::too_little_data(
                 "no acknowledged append was read back, so what remains after a loss is unknown; add the workload `ledger`, \
                  or pass --set durability.check=strict",
             ),
@@ -204,11 +205,11 @@ impl Losses {
             appends: losses.iter().map(|loss| loss.writes as u64).sum(),
             bounds: analysis.bounds.clone(),
         };
+        verdict.attach(&rpo);
+        verdict.attach(losses);
         Some(
             verdict
-                .with(PermittedLosses::DETAIL, json!(rpo))
                 .with("declared", json!(declared))
-                .with("losses", json!(losses))
                 .with("syncs", timeline.syncs.len()),
         )
     }
@@ -244,9 +245,7 @@ fn check_periods(
         excused = period.excused;
     }
     for verdict in worst.values_mut() {
-        if verdict.valid == Validity::Unknown
-            && verdict.details.get("acknowledged") == Some(&json!(0))
-        {
+        if verdict.valid == Validity::Unknown && verdict.counts.acknowledged == Some(0) {
             verdict.reason += ", apart from those that the store was permitted to lose";
         }
     }
@@ -291,12 +290,11 @@ fn read_server_records(
 
 /// Returns whether a verdict rests on a bound in seconds, which a server without CPU time cannot keep.
 pub(crate) fn rests_on_time(verdict: &Verdict) -> bool {
-    verdict.details.get("anomaly") == Some(&json!(Anomaly::BeyondTime))
+    verdict.attachment() == Some(Anomaly::BeyondTime)
 }
 
 pub(crate) fn has_permitted_losses(verdict: &Verdict) -> bool {
     verdict
-        .details
-        .get("losses")
-        .is_some_and(|losses| *losses != json!([]))
+        .attachment::<Vec<CrashLoss>>()
+        .is_some_and(|losses| !losses.is_empty())
 }

@@ -6,16 +6,17 @@
 use super::crashes::{Crash, Timeline};
 use super::fates::{Append, Fate, Observations};
 use crate::run::recovery::seconds;
-use checker::Key;
+use checker::{Attachment, Key};
 use itertools::Itertools;
-use serde::Serialize;
+use results::CrashLoss;
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::ops::Range;
 use systems::durability::Remainder;
 
 /// The ways to break a declaration, the most telling first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Anomaly {
     Returned,
@@ -35,18 +36,13 @@ pub(super) struct Violation {
     evidence: String,
 }
 
-/// What one crash has taken.
-#[derive(Serialize)]
-pub(super) struct Loss {
-    at: String,
-    pub writes: usize,
-    /// The time from the first lost acknowledgement to the last.
-    pub seconds: f64,
+impl Attachment for Anomaly {
+    const KEY: &'static str = "anomaly";
 }
 
 pub(super) struct Analysis {
     pub violation: Option<Violation>,
-    pub losses: Vec<Loss>,
+    pub losses: Vec<CrashLoss>,
     /// For each crash, the time from which it may have undone operations.
     pub undoes_from: Vec<u64>,
     /// Whether any append was seen or missed.
@@ -95,7 +91,7 @@ pub(super) fn analyze(observations: &Observations, timeline: &Timeline) -> Analy
         .zip(&taken)
         .filter(|(crash, _)| crash.restores.is_none())
         .filter_map(|(crash, times)| {
-            Some(Loss {
+            Some(CrashLoss {
                 at: crash.name.clone(),
                 writes: times.len(),
                 seconds: (times.last()? - times.first()?) as f64 / 1e9,
@@ -304,7 +300,7 @@ impl fmt::Display for Violation {
             Anomaly::Recovered => "Recovered write lost",
             Anomaly::Unpermitted => "Lost write",
             Anomaly::StaleRead => "Stale read",
-            Anomaly::BeyondCount | Anomaly::BeyondTime => "Loss beyond the declared bound",
+            Anomaly::BeyondCount | Anomaly::BeyondTime => "CrashLoss beyond the declared bound",
         };
         write!(f, "{name}: {}", self.evidence)
     }

@@ -293,13 +293,14 @@ fn only_a_lack_of_data_is_expected_before_the_last_period() {
     use checker::UnknownReason::*;
     for reason in [TimeLimit, MemoryLimit, WorkLimit, CheckerFailed, Other] {
         assert!(
-            super::counts_in_early_period(&reason.verdict("in any words")),
+            super::counts_in_early_period(&Verdict::unknown(reason, "in any words")),
             "{reason:?}"
         );
     }
-    assert!(!super::counts_in_early_period(
-        &TooLittleData.verdict("time ran out")
-    ));
+    assert!(!super::counts_in_early_period(&Verdict::unknown(
+        TooLittleData,
+        "time ran out"
+    )));
 }
 
 #[test]

@@ -7,12 +7,12 @@ use crate::run::disk_stops::can_be_deliberate;
 use crate::run::server_checks::{AVAILABILITY, CRASHES, LOG_PATTERNS};
 use crate::run::suspect::Evidence;
 use crate::run::{durability, recovery, tunnel};
-use checker::explain::headline;
-use checker::{History, Validity, Verdict};
+
+use checker::{History, LogMatch, UnknownReason, Validity, Verdict};
 use results::diagnosis::Suspect;
 use results::observe::Probe;
 use results::{MachineFailure, Results};
-use serde_json::Value as Json;
+
 use std::collections::BTreeMap;
 
 /// One failure within an invalid verdict.
@@ -50,7 +50,10 @@ pub(in crate::run) fn apply(
 ) -> Vec<MachineFailure> {
     let conditions = Conditions::read(evidence.directory).unwrap_or_else(|error| {
         let unreadable = format!("the state of the machine cannot be read: {error}");
-        verdicts.insert(CHECK.into(), Verdict::unknown(unreadable));
+        verdicts.insert(
+            CHECK.into(),
+            Verdict::unknown(UnknownReason::Other, unreadable),
+        );
         Conditions::default()
     });
     let mut incidents = Vec::from_iter(incidents::of_clients(history, probes));
@@ -70,7 +73,7 @@ pub(in crate::run) fn apply(
 fn excuse(
     verdicts: &mut BTreeMap<String, Verdict>,
     incidents: &[Incident],
-    time_of_line: &dyn Fn(&Json) -> Option<u64>,
+    time_of_line: &dyn Fn(&LogMatch) -> Option<u64>,
 ) -> Option<usize> {
     let mut excused = Vec::new();
     for (check, verdict) in verdicts.iter_mut() {
@@ -87,10 +90,11 @@ fn excuse(
         let violation = verdict.first_line().trim_end_matches('.');
         let reason = format!("{failure}. That may have caused this failure: {violation}");
         excused.push((check == AVAILABILITY, cause, reason));
-        verdict.valid = Validity::Unknown;
-        verdict.reason += &format!("; but {failure}");
-        verdict.details.remove(headline::DETAIL);
-        verdict.details.remove(Suspect::DETAIL);
+        verdict.make_unknown(
+            UnknownReason::Other,
+            format!("{}; but {failure}", verdict.reason),
+        );
+        verdict.detach::<Suspect>();
     }
     // An outage says the least about what happened.
     let excused = excused.into_iter().min_by_key(|(is_outage, ..)| *is_outage);
@@ -101,7 +105,7 @@ fn excuse(
             (position, incidents[position].failure.to_string())
         }
     };
-    verdicts.insert(CHECK.into(), Verdict::unknown(reason));
+    verdicts.insert(CHECK.into(), Verdict::unknown(UnknownReason::Other, reason));
     Some(position)
 }
 
@@ -120,42 +124,44 @@ pub(crate) fn is_only_late(results: &Results) -> bool {
 fn symptoms(
     check: &str,
     verdict: &Verdict,
-    time_of_line: &dyn Fn(&Json) -> Option<u64>,
+    time_of_line: &dyn Fn(&LogMatch) -> Option<u64>,
 ) -> Vec<Symptom> {
-    let detail = |name| verdict.details.get(name);
-    let listed = |name| detail(name).and_then(Json::as_array).into_iter().flatten();
-    let nanos = |ms: &Json| ms.as_f64().map(|ms| (ms * 1e6) as u64);
-    let stop = |entry: &Json, time| Symptom::Stop {
-        node: entry["node"].as_str().unwrap_or_default().to_owned(),
+    let witness = &verdict.witness;
+    let stop = |node: &str, time| Symptom::Stop {
+        node: node.to_owned(),
         time,
     };
     let mut symptoms = Vec::new();
     match check {
         CRASHES => {
-            symptoms.extend(listed("crashes").map(|crash| stop(crash, nanos(&crash["time_ms"]))));
+            symptoms.extend(
+                witness
+                    .crashes
+                    .iter()
+                    .map(|crash| stop(&crash.node, Some(crash.time()))),
+            );
         }
         LOG_PATTERNS => {
-            let found = detail("found").and_then(Json::as_object);
-            for (category, lines) in found.into_iter().flatten() {
-                for line in lines.as_array().into_iter().flatten() {
-                    let text = line["text"].as_str().unwrap_or_default();
+            for (category, lines) in &witness.log_matches {
+                for line in lines {
+                    let text = &line.text;
                     let is_stop = can_be_deliberate(category, text)
                         || incidents::quoted_shortage(text).is_some();
                     symptoms.push(if is_stop {
-                        stop(line, time_of_line(line))
+                        stop(&line.node, time_of_line(line))
                     } else {
                         Symptom::Mistake
                     });
                 }
             }
         }
-        AVAILABILITY => symptoms.extend(listed("outages").map(|outage| Symptom::Lateness {
-            from: nanos(&outage["from_ms"]),
+        AVAILABILITY => symptoms.extend(witness.outages.iter().map(|outage| Symptom::Lateness {
+            from: Some(outage.began_at()),
         })),
         // The check `crashes` has the time of each exit of a crash loop.
-        recovery::CHECK => symptoms.extend(listed("failures").map(|failure| {
-            if failure["symptom"] == "crash-loop" {
-                stop(failure, None)
+        recovery::CHECK => symptoms.extend(witness.failed_recoveries.iter().map(|failure| {
+            if failure.symptom == "crash-loop" {
+                stop(&failure.node, None)
             } else {
                 Symptom::Stall
             }
@@ -179,7 +185,7 @@ mod tests {
     use checker::history::faults::{FaultRecord, Step};
     use itertools::Itertools;
     use results::{MachineFailureKind, Recorded, Run, RunDir};
-    use serde_json::json;
+    use serde_json::{Value as Json, json};
 
     const NO_SPACE: &str = "panic: write wal: no space left on device";
     const NO_FILES: &str = "OSError: [Errno 24] Too many open files";
@@ -187,10 +193,15 @@ mod tests {
     /// Each violation happens on n1, 20 s into the run.
     fn violations() -> Vec<(&'static str, &'static str, Verdict)> {
         let with = |detail: &str, entry: Json| Verdict::invalid("wrong").with(detail, entry);
-        let logged = |category: &str| with("found", json!({category: [{"node": "n1"}]}));
+        let logged = |category: &str| {
+            with(
+                "found",
+                json!({category: [{"node": "n1", "file": "", "line": 1, "text": ""}]}),
+            )
+        };
         let failed = |how| with("failures", json!([{"node": "n1", "symptom": how}]));
-        let crash = json!([{"node": "n1", "time_ms": 20_000}]);
-        let outage = json!([{"from_ms": 20_000}]);
+        let crash = json!([{"node": "n1", "time_ms": 20_000, "cause": ""}]);
+        let outage = json!([{"from_ms": 20_000, "to_ms": 30_000, "attempts": 9}]);
         vec![
             ("outage", "availability", with("outages", outage)),
             ("bound", "durability", with("anomaly", json!("beyond-time"))),

@@ -2,7 +2,7 @@
 
 use super::events::{Event, EventKind, Finding};
 use crate::run::suspect::{self, Fault};
-use checker::Verdict;
+use checker::{UnknownReason, Verdict};
 use nemesis::Context;
 use std::collections::BTreeMap;
 use systems::System;
@@ -65,9 +65,12 @@ pub fn verdict(events: &[Event], faults: &[Fault]) -> Verdict {
         }
     }
     match unchecked.into_values().next() {
-        Some(error) => Verdict::unknown(format!("the check gave no result: {error}")),
+        Some(error) => Verdict::unknown(
+            UnknownReason::Other,
+            format!("the check gave no result: {error}"),
+        ),
         None if passed == 0 => {
-            Verdict::unknown("the check never ran, because the servers had not recovered")
+            Verdict::too_little_data("the check never ran, because the servers had not recovered")
         }
         None => Verdict::valid().with("passed", passed),
     }

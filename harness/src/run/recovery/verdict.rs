@@ -5,8 +5,8 @@ use super::seconds;
 use crate::run::server_logs::Quotations;
 use crate::run::suspect::{self, Fault};
 use checker::Verdict;
+use checker::{FailedRecovery, UnknownReason};
 use itertools::Itertools;
-use serde_json::json;
 
 /// Returns the verdict of `recovery`. Its reason names the server, its first error and the fault before it.
 pub fn recovery(events: &[Event], faults: &[Fault], quotations: &Quotations) -> Verdict {
@@ -38,25 +38,31 @@ pub fn recovery(events: &[Event], faults: &[Fault], quotations: &Quotations) -> 
                 .join(", ");
             reason += &format!(" ({others} did not recover either)");
         }
-        let failures = failed.iter().map(|(finding, until)| {
-            let error = quotations.for_finding(finding, *until);
-            json!({"node": finding.node, "symptom": finding.symptom, "error": error})
+        let failures = failed.iter().map(|(finding, until)| FailedRecovery {
+            node: finding.node.clone(),
+            symptom: finding.symptom.clone(),
+            error: quotations.for_finding(finding, *until),
         });
-        Verdict::invalid(reason).with("failures", Vec::from_iter(failures))
+        let mut verdict = Verdict::invalid(reason);
+        verdict.witness.failed_recoveries = failures.collect();
+        verdict
     } else if let Some((first, until)) = undecided.first() {
         let error = quotations
             .for_finding(first, *until)
             .map(|error| format!(". Its error: {error}"));
-        Verdict::unknown(format!(
-            "{} {}{}",
-            first.node,
-            first.description,
-            error.unwrap_or_default()
-        ))
+        Verdict::unknown(
+            UnknownReason::Other,
+            format!(
+                "{} {}{}",
+                first.node,
+                first.description,
+                error.unwrap_or_default()
+            ),
+        )
     } else if has_finished {
         Verdict::valid()
     } else {
-        Verdict::unknown("the run ended before the servers were seen to recover")
+        Verdict::too_little_data("the run ended before the servers were seen to recover")
     };
     if !exempt.is_empty() {
         verdict = verdict.with("exempt_after_corruption", exempt);
@@ -80,7 +86,9 @@ pub fn status(events: &[Event], faults: &[Fault]) -> Option<Verdict> {
             reason.extend(
                 suspect::fault_before(faults, finding).map(|fault| format!(", after {fault}")),
             );
-            Some(Verdict::invalid(reason).with("symptom", finding.symptom.as_str()))
+            let mut verdict = Verdict::invalid(reason);
+            verdict.witness.symptom = Some(finding.symptom.clone());
+            Some(verdict)
         }
         EventKind::Finished { invariants: true } => Some(Verdict::valid()),
         _ => None,

@@ -3,7 +3,7 @@
 use crate::run::recovery::events::{Event, EventKind, Finding};
 use crate::run::recovery::seconds;
 use crate::run::suspect::{self, Fault};
-use checker::Verdict;
+use checker::{UnknownReason, Verdict};
 use itertools::Itertools;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -11,10 +11,7 @@ use systems::internal::Digest;
 
 /// The name of the check.
 pub const DIGEST_CHECK: &str = "digest";
-/// The key in the details of a verdict whose digests were all null.
-const EMPTY_DETAIL: &str = "empty";
-/// The key in the details of an invalid verdict that lists the fields which differ.
-pub const FIELDS_DETAIL: &str = "fields";
+
 /// Maximum length of a value in a message.
 const MAX_SHOWN_CHARS: usize = 80;
 
@@ -184,16 +181,14 @@ pub fn add_differing_fields(verdicts: &mut BTreeMap<String, Verdict>, events: &[
         if let Some((verdict, fields)) = verdicts.get_mut(check).zip(fields)
             && verdict.valid == checker::Validity::Invalid
         {
-            verdict
-                .details
-                .insert(FIELDS_DETAIL.into(), fields.clone().into());
+            verdict.witness.differing_fields.clone_from(fields);
         }
     }
 }
 
 /// Returns whether a verdict is unknown only because all parts were null.
-pub fn is_empty_digest(verdict: &Verdict) -> bool {
-    verdict.details.contains_key(EMPTY_DETAIL)
+pub fn is_empty_digest(check: &str, verdict: &Verdict) -> bool {
+    check == DIGEST_CHECK && verdict.unknown_reason() == Some(UnknownReason::TooLittleData)
 }
 
 /// Returns the verdict of `digest`, or `None` if no digests were compared. It is unknown if the last comparison was, or if
@@ -205,7 +200,9 @@ pub fn check_digests(events: &[Event], faults: &[Fault]) -> Option<Verdict> {
         Verdict::valid()
     } else {
         let parts = parts.keys().map(|part| format!("`{part}`")).join(", ");
-        Verdict::unknown(format!("it compared nothing, since every server returned null for {parts}. Check the `value` of each part")).with(EMPTY_DETAIL, true)
+        Verdict::too_little_data(format!(
+            "it compared nothing, since every server returned null for {parts}. Check the `value` of each part"
+        ))
     };
     let (mut agreed, mut verdict) = (0, None);
     for event in events {
@@ -229,9 +226,10 @@ pub fn check_digests(events: &[Event], faults: &[Fault]) -> Option<Verdict> {
                 verdict = Some(at_agreement.clone());
             }
             EventKind::DigestsUnknown { error } => {
-                verdict = Some(Verdict::unknown(format!(
-                    "the digests could not be compared: {error}"
-                )))
+                verdict = Some(Verdict::unknown(
+                    UnknownReason::Other,
+                    format!("the digests could not be compared: {error}"),
+                ))
             }
             _ => {}
         }

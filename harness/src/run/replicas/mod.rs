@@ -11,8 +11,7 @@ mod verdict;
 mod written;
 
 pub use digests::{
-    DIGEST_CHECK, FIELDS_DETAIL, add_differing_fields, check_digests, compared_parts,
-    is_empty_digest,
+    DIGEST_CHECK, add_differing_fields, check_digests, compared_parts, is_empty_digest,
 };
 pub use idle::{IdleComparison, compare_finally, describe_divergence};
 pub use live::{Comparison, LiveComparison};

@@ -7,7 +7,7 @@ use super::{Copies, Difference, FILE, Held};
 use crate::run::recovery::events::{Event, EventKind, Finding};
 use crate::run::recovery::seconds;
 use checker::store::{self, ObjectType};
-use checker::{History, Key, Op, Phase, Value, Verdict};
+use checker::{History, Key, Op, Phase, UnknownReason, Value, Verdict};
 use itertools::Itertools;
 use results::amounts::count;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -20,7 +20,7 @@ const SHOWN_BYTES: usize = 24;
 pub fn check(directory: &results::RunDir, history: &History, events: &[Event]) -> Option<Verdict> {
     let at_end = read(directory).map(|copies| {
         copies.map_or_else(
-            |error| Verdict::unknown(format!("{FILE}: {error}")),
+            |error| Verdict::unknown(UnknownReason::Other, format!("{FILE}: {error}")),
             |copies| copies.verdict(history),
         )
     });
@@ -32,15 +32,13 @@ pub fn check(directory: &results::RunDir, history: &History, events: &[Event]) -
         None => at_end?,
         Some(finding) => {
             let (node, time) = (&finding.node, seconds(finding.first_bad));
-            let mut verdict = Verdict::invalid(format!(
-                "diverged: at {time}, {node} {}",
-                finding.description
-            ));
-            let Some(at_end) = at_end else {
-                return Some(verdict);
+            let reason = format!("diverged: at {time}, {node} {}", finding.description);
+            let Some(mut verdict) = at_end else {
+                return Some(Verdict::invalid(reason));
             };
-            verdict.details = at_end.details;
-            verdict.with("at_the_end", at_end.valid.to_string())
+            let validity_at_end = verdict.valid;
+            verdict.make_invalid(reason);
+            verdict.with("at_the_end", validity_at_end.to_string())
         }
     };
     let agreed = events
@@ -108,42 +106,42 @@ impl Copies {
                 "diverged: {}, and not because a server is behind. {first}",
                 extent(diverged.len())
             )),
-            (None, Some(first)) => Verdict::unknown(format!(
-                "stale: {}, which a server that is behind would explain. {first}",
-                extent(stale.len())
-            )),
+            (None, Some(first)) => Verdict::unknown(
+                UnknownReason::Other,
+                format!(
+                    "stale: {}, which a server that is behind would explain. {first}",
+                    extent(stale.len())
+                ),
+            ),
             (None, None) if self.unheard.is_empty() => Verdict::valid(),
-            (None, None) => Verdict::unknown(format!(
-                "not every server's copy could be read ({})",
-                self.read_errors()
-            )),
+            (None, None) => Verdict::unknown(
+                UnknownReason::Other,
+                format!(
+                    "not every server's copy could be read ({})",
+                    self.read_errors()
+                ),
+            ),
         };
-        let mut add =
-            |name: &str, value: serde_json::Value| verdict.details.insert(name.into(), value);
-        add("keys_compared", self.compared.into());
-        add(
+        verdict = verdict.with("keys_compared", self.compared).with(
             "servers_compared",
-            Vec::from_iter(self.servers.keys().cloned()).into(),
+            Vec::from_iter(self.servers.keys().cloned()),
         );
         if !self.unheard.is_empty() {
-            add("not_answered", self.read_errors().into());
+            verdict = verdict.with("not_answered", self.read_errors());
         }
         if !self.differences.is_empty() {
-            add("keys_diverged", diverged.len().into());
-            add("keys_stale", stale.len().into());
-            add(
-                "acknowledged_appends_missing_from_these_keys",
-                serde_json::json!(self.missing(history)),
-            );
-            add(
-                "examples",
-                diverged
-                    .iter()
-                    .chain(&stale)
-                    .take(MAX_SHOWN)
-                    .map(ToString::to_string)
-                    .collect(),
-            );
+            let examples = diverged.iter().chain(&stale).take(MAX_SHOWN);
+            verdict = verdict
+                .with("keys_diverged", diverged.len())
+                .with("keys_stale", stale.len())
+                .with(
+                    "acknowledged_appends_missing_from_these_keys",
+                    serde_json::json!(self.missing(history)),
+                )
+                .with(
+                    "examples",
+                    Vec::from_iter(examples.map(ToString::to_string)),
+                );
         }
         verdict
     }

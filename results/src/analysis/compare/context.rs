@@ -9,8 +9,6 @@ use serde::Serialize;
 
 /// A machine is busy above this load average for each CPU. The previous run accounts for about half of it.
 const BUSY_LOAD: f64 = 2.0;
-/// The beginning of the remark in which a run names the settings that differ from its store's own defaults.
-pub const DEFAULTS_REPLACED: &str = "The store's own defaults were replaced by ";
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Context {
@@ -57,14 +55,11 @@ impl Context {
                     crate::amounts::pluralize(saturated, "run")
                 ));
             }
-            let remarks = side
-                .runs
-                .iter()
-                .flat_map(|entry| &entry.results.run.not_exercised);
-            let deviations = remarks.filter_map(|remark| remark.strip_prefix(DEFAULTS_REPLACED));
-            for settings in deviations.unique() {
+            let deviations = side.runs.iter().map(|entry| &entry.results.run.deviations);
+            for settings in deviations.filter(|settings| !settings.is_empty()).unique() {
                 caveats.push(format!(
-                    "The {name} side does not have its store's own defaults: {settings}"
+                    "The {name} side does not have its store's own defaults: {}.",
+                    settings.iter().join(", ")
                 ));
             }
         }

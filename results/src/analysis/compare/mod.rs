@@ -15,7 +15,7 @@ mod row;
 
 pub use conclusion::Request;
 pub use context::Context;
-pub use context::DEFAULTS_REPLACED;
+
 pub use row::{Change, Row, Summary, Verdict};
 
 use crate::analysis::measure::Results;

@@ -1,6 +1,6 @@
 //! The stable names of the kinds of violation, and the form in which a store's error identifies a finding.
 
-use checker::explain::headline::anomalies;
+use checker::Anomaly;
 use checker::transactions::AnomalyKind;
 use itertools::Itertools;
 
@@ -90,10 +90,13 @@ const COMMON_WORDS: [&str; 15] = [
 const MIN_DISTINCTIVE_LETTERS: usize = 6;
 
 pub fn names() -> Vec<String> {
-    let anomalies = anomalies()
-        .map(|(name, _)| name)
-        .filter(|name| name != "server-crash");
-    anomalies.chain(OF_SERVERS.map(String::from)).collect()
+    let anomalies = Anomaly::NAMED
+        .iter()
+        .filter(|anomaly| **anomaly != Anomaly::ServerCrash);
+    anomalies
+        .map(|anomaly| anomaly.name())
+        .chain(OF_SERVERS.map(String::from))
+        .collect()
 }
 
 pub fn exists(kind: &str) -> bool {
@@ -131,7 +134,10 @@ pub fn from_message(message: &str) -> (String, Option<String>) {
         return (message.into(), None);
     }
     let lowercase = message.to_lowercase();
-    let named = anomalies().filter(|(_, phrase)| lowercase.starts_with(phrase));
+    let phrases = Anomaly::NAMED
+        .iter()
+        .map(|anomaly| (anomaly.name(), anomaly.to_string()));
+    let named = phrases.filter(|(_, phrase)| lowercase.starts_with(phrase));
     let kind = match (
         lowercase.as_str(),
         named.max_by_key(|(_, phrase)| phrase.len()),

@@ -69,7 +69,7 @@ pub fn overall_reason(
 ) -> String {
     for validity in [Validity::Invalid, Validity::Unknown] {
         if let Some((name, verdict)) = deciding_check(verdicts, validity) {
-            return match verdict.headline() {
+            return match verdict.headline.as_deref() {
                 Some(headline) => headline.to_owned(),
                 None => format!("{name}: {}", verdict.reason),
             };

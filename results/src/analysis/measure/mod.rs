@@ -50,7 +50,7 @@ use crate::records::conclusion::Conclusion;
 use crate::records::machine_failure::MachineFailure;
 use crate::records::recorded::{Marks, Method, Recorded, Run};
 use crate::records::run_interval::RunInterval;
-use crate::records::supplement::Supplement;
+
 use checker::{Phase, Validity, Verdict};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -104,29 +104,23 @@ pub struct Ops {
     pub info: u64,
 }
 
-/// Computes the metrics and the overall verdict of a run. Its latency counts from sending, because its rate is not known here.
+/// Computes the metrics and the overall verdict of a run.
 pub fn measure(recorded: &Recorded) -> Results {
-    measure_with(recorded, &Supplement::default())
-}
-
-/// Like [`measure`], with all records of the run.
-pub fn measure_with(recorded: &Recorded, supplement: &Supplement) -> Results {
     let fault_lifecycles = faults::lifecycles(recorded);
     let ops = Ops::from_events(&recorded.history.events);
-    let writes = writes::Writes::from_run(recorded, supplement);
+    let writes = writes::Writes::from_run(recorded);
     let outages = writes.outages(&fault_lifecycles);
     let rtos = rto::measure_each(&rto::Evidence {
         recorded,
         lifecycles: &fault_lifecycles,
         writes: &writes,
         outages: &outages,
-        catch_ups: &supplement.catch_ups,
     });
     let mut faults = faults::summaries(recorded, &fault_lifecycles, rtos);
     faults.iter_mut().for_each(restore::complete);
     let mut run = recorded.run.clone();
     run.not_exercised = exercise::not_exercised(recorded, &faults);
-    let (pacing, missed_rate) = pace::assess(recorded, supplement.rate);
+    let (pacing, missed_rate) = pace::assess(recorded, recorded.rate);
     // The records may come from earlier results.
     run.remarks
         .extend(missed_rate.filter(|remark| !recorded.run.remarks.contains(remark)));
@@ -143,7 +137,7 @@ pub fn measure_with(recorded: &Recorded, supplement: &Supplement) -> Results {
         nemesis: recorded.run.nemesis.clone(),
         ops,
         checks: recorded.verdicts.clone(),
-        latency: latency::latency(recorded, supplement.rate, pacing),
+        latency: latency::latency(recorded, recorded.rate, pacing),
         availability: availability::availability(recorded, &outages),
         rto: RtoReport::default(),
         rpo: rpo::rpo(recorded),
@@ -165,6 +159,7 @@ impl Results {
     /// definitions.
     pub fn parse(json: &str) -> serde_json::Result<Self> {
         let mut results: Self = serde_json::from_str(json)?;
+        crate::migrate::run(&mut results.run);
         results.sum_up_faults();
         results.conclude();
         Ok(results)
@@ -199,16 +194,7 @@ impl RunInterval {
     /// Computes the metrics of this interval. It has the verdict of the whole run, unless that is unknown only because a fault outside
     /// the interval has missed its purpose.
     pub fn measure(&self, part: &Recorded, whole: &Results) -> Results {
-        self.measure_with(part, &Supplement::default(), whole)
-    }
-
-    pub fn measure_with(
-        &self,
-        part: &Recorded,
-        supplement: &Supplement,
-        whole: &Results,
-    ) -> Results {
-        let own = measure_with(part, supplement);
+        let own = measure(part);
         let (mut valid, mut reason, mut gates) =
             (whole.valid, whole.reason.clone(), whole.gates.clone());
         for name in gates::OF_SINGLE_FAULTS {

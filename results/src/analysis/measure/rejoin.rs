@@ -34,7 +34,7 @@ pub(super) fn rejoin(evidence: &Evidence<'_>, fault: &FaultLifecycle) -> Result<
             let since = if fault.traits.rolls_back { heal } else { 0 };
             applied_at(recorded, node, since, heal..until)?
         } else {
-            let mut probes = evidence.catch_ups.iter();
+            let mut probes = evidence.recorded.catch_ups.iter();
             let probe = probes.find(|probe| probe.fault == fault.id && probe.node == *node);
             let caught_up = probe.ok_or(NO_PROGRESS_REPORTED)?.caught_up;
             caught_up.filter(|at| *at < until).ok_or_else(|| {

@@ -103,8 +103,9 @@ mod tests {
                 }],
                 ..Recorded::default()
             };
-            let verdict = Verdict::valid();
-            let verdict = verdict.with("lists", lists).with("unread_lists", unread);
+            let mut verdict = Verdict::valid();
+            verdict.counts.lists = Some(lists);
+            verdict.counts.unread_lists = Some(unread);
             recorded.verdicts.insert("ledger".into(), verdict);
             rpo(&recorded)
         };

@@ -10,7 +10,7 @@ use super::steady::{Load, Rate, Steady};
 use super::writes::{Downtime, Writes};
 use super::{ms, ms_between, rejoin};
 use crate::records::recorded::Recorded;
-use crate::records::supplement::CatchUpProbe;
+
 use checker::history::observed::Connection;
 use itertools::Itertools;
 use serde::{Deserialize, Serialize};
@@ -159,7 +159,6 @@ pub(super) struct Evidence<'a> {
     pub writes: &'a Writes<'a>,
     /// The outages of the service.
     pub outages: &'a [Downtime],
-    pub catch_ups: &'a [CatchUpProbe],
 }
 
 pub(super) fn measure_each(evidence: &Evidence<'_>) -> Vec<Option<Rto>> {

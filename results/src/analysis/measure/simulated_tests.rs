@@ -1,13 +1,13 @@
 //! Measures simulated runs, whose true downtime, failover and latency are known.
 
-use super::{Results, measure_with};
+use super::{Results, measure};
 use crate::analysis::experiment::Observation;
 use crate::analysis::metrics::Metric;
 use crate::records::experiment::Fault;
 use crate::records::measurement::Measurement;
 use crate::records::reading::Reading;
-use crate::records::recorded::Recorded;
-use crate::records::supplement::{CatchUpProbe, Supplement};
+use crate::records::recorded::{CatchUpProbe, Recorded};
+
 use checker::history::observed::{Connection, Probe};
 use checker::{Event, Key, Op, Phase, ProcessId, Ret};
 use serde_json::json;
@@ -63,8 +63,8 @@ impl Cluster {
         }
     }
 
-    fn records(&self) -> (Recorded, Supplement) {
-        let (mut recorded, mut supplement) = (quiet_run(), Supplement::default());
+    fn records(&self) -> Recorded {
+        let mut recorded = quiet_run();
         recorded.method.probe_interval = self.probe_ms * MS;
         for (count, ms) in (0..END_MS).step_by(self.probe_ms as usize).enumerate() {
             let (node, write) = (NODES[count % 3], count / 3 % 4 != 3);
@@ -75,7 +75,7 @@ impl Cluster {
                 .probes
                 .push(self.probe(node, ms + self.probe_ms / 2, write, Connection::New));
             let writes = NODES.map(|node| self.probe(node, ms + 1, true, Connection::New));
-            supplement.write_probes.extend(writes);
+            recorded.write_probes.extend(writes);
         }
         let heal_ms = FAULT_MS + self.down_ms;
         for (step, ms) in [
@@ -90,12 +90,11 @@ impl Cluster {
                 .faults
                 .push(serde_json::from_value(record).unwrap());
         }
-        (recorded, supplement)
+        recorded
     }
 
     fn results(&self) -> Results {
-        let (recorded, supplement) = self.records();
-        measure_with(&recorded, &supplement)
+        measure(&self.records())
     }
 
     /// Returns it with both kinds of follower and of client.
@@ -183,7 +182,7 @@ fn the_return_of_the_old_leader_is_no_failover() {
         failover_ms: 30_000,
         ..LEADER_KILL
     };
-    let (recorded, results) = (cluster.records().0, cluster.results());
+    let (recorded, results) = (cluster.records(), cluster.results());
     assert_eq!(
         reading(&results, "rto.leader_kill_p50"),
         Reading::AtLeast(2_000.0)
@@ -194,14 +193,9 @@ fn the_return_of_the_old_leader_is_no_failover() {
 
 #[test]
 fn an_outage_is_followed_beyond_the_load_and_is_a_lower_bound_if_it_never_ends() {
-    let (mut recorded, supplement) = LEADER_KILL.records();
+    let mut recorded = LEADER_KILL.records();
     recorded.marks.load_end = (FAULT_MS + 100) * MS;
-    assert_near(
-        &measure_with(&recorded, &supplement),
-        "outage.total",
-        1_450,
-        20,
-    );
+    assert_near(&measure(&recorded), "outage.total", 1_450, 20);
     let endless = Cluster {
         down_ms: END_MS,
         failover_ms: END_MS,
@@ -215,31 +209,33 @@ fn an_outage_is_followed_beyond_the_load_and_is_a_lower_bound_if_it_never_ends()
 
 #[test]
 fn a_stalled_connection_is_reported_by_itself() {
-    let (mut recorded, supplement) = LEADER_KILL.records();
+    let mut recorded = LEADER_KILL.records();
     let mut stalled = LEADER_KILL.probe("n2", FAULT_MS + 5, true, Connection::Kept);
     stalled.done = (FAULT_MS + 6_000) * MS;
     recorded.probes.push(stalled);
-    let results = measure_with(&recorded, &supplement);
+    let results = measure(&recorded);
     assert_near(&results, "outage.total", 1_450, 20);
     assert_near(&results, "outage.stalled", 6_000 - 1_450, 100);
 }
 
 #[test]
 fn a_catch_up_without_indexes_is_timed_by_a_marker_and_is_otherwise_not_measured() {
-    let (recorded, mut supplement) = Cluster {
+    let mut recorded = Cluster {
         killed: "n3",
         ..LEADER_KILL
     }
     .records();
-    let restart = |supplement: &Supplement| {
-        let results = measure_with(&recorded, supplement);
-        Observation::new(Fault::KillFollower, &recorded, &results).recoveries[0].catch_up_s
+    let restart = |recorded: &Recorded| {
+        let results = measure(recorded);
+        Observation::new(Fault::KillFollower, recorded, &results).recoveries[0].catch_up_s
     };
-    assert_eq!(restart(&supplement), None);
-    supplement
-        .catch_ups
-        .push(CatchUpProbe::new(1, "n3".into(), Some(9_100 * MS)));
-    assert_eq!(restart(&supplement), Some(Measurement::Measured(1.1)));
+    assert_eq!(restart(&recorded), None);
+    recorded.catch_ups.push(CatchUpProbe {
+        fault: 1,
+        node: "n3".into(),
+        caught_up: Some(9_100 * MS),
+    });
+    assert_eq!(restart(&recorded), Some(Measurement::Measured(1.1)));
 }
 
 /// Measures one client that is to send 200 writes a second, and waits for each response.
@@ -263,13 +259,8 @@ fn closed_loop(latency_ms: impl Fn(u64) -> u64) -> Results {
         }
         now = done.max(now + 5);
     }
-    measure_with(
-        &recorded,
-        &Supplement {
-            rate: Some(200.0),
-            ..Supplement::default()
-        },
-    )
+    recorded.rate = Some(200.0);
+    measure(&recorded)
 }
 
 #[test]
@@ -307,7 +298,7 @@ fn a_request_that_timed_out_counts_with_at_least_its_deadline() {
                 });
             }
         }
-        measure_with(&recorded, &Supplement::default())
+        measure(&recorded)
     };
     for (error, after_ms, expected_ms) in [
         ("timeout", 1_200, 1_200.0),

@@ -38,7 +38,7 @@ impl RunDir {
     }
 
     /// Loads the records of an earlier run, completed from its results, so that it can be plotted or measured again.
-    /// The caller supplies the `history` and may replace the verdicts.
+    /// The caller supplies the `history`, and may set the rate and replace the verdicts.
     pub fn recorded(&self, results: &Results, history: History) -> Result<Recorded> {
         let mut samples = self.read_status()?.items;
         samples.sort_by_key(|sample| sample.time);
@@ -47,6 +47,9 @@ impl RunDir {
             history,
             faults: self.read_faults()?.items,
             probes: self.read_probes()?.items,
+            write_probes: self.read_write_probes()?.items,
+            catch_ups: self.read_catch_ups()?.items,
+            rate: None,
             samples,
             marks: results.marks,
             verdicts: results.checks.clone(),

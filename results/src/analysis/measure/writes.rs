@@ -8,7 +8,7 @@ use super::faults::FaultLifecycle;
 use super::latency::completions;
 use super::restoration::Restoration;
 use crate::records::recorded::{Method, Recorded};
-use crate::records::supplement::Supplement;
+
 use checker::Phase;
 use checker::history::observed::Probe;
 use itertools::Itertools;
@@ -51,13 +51,13 @@ pub(super) struct Writes<'a> {
 }
 
 impl<'a> Writes<'a> {
-    pub fn from_run(recorded: &'a Recorded, supplement: &'a Supplement) -> Self {
+    pub fn from_run(recorded: &'a Recorded) -> Self {
         // The probes of an interval of a run end with it.
         let Range { start, end } = match recorded.marks.end {
             0 => 0..u64::MAX,
             end => recorded.marks.load_start..end,
         };
-        let extra = supplement.write_probes.iter();
+        let extra = recorded.write_probes.iter();
         let extra = extra.filter(|probe| (start..end).contains(&probe.intended));
         let operations = completions(recorded).filter(|completion| completion.is_write);
         let operations = operations.map(|completion| Write {

@@ -4,6 +4,7 @@ use crate::records::explore::Finding;
 use crate::records::story::{FaultEffect, ViolationKind};
 use checker::history::faults::FaultRecord;
 use checker::history::observed::Sample;
+use checker::{Anomaly, Culprit, LostAppend, Outage};
 use checker::{Event, Key, Op, Phase, ProcessId, Ret, Value, Verdict};
 use itertools::Itertools;
 use serde_json::{Value as Json, json};
@@ -65,9 +66,25 @@ fn complete(run: &mut Recorded, process: u64, op: Op, ret: Ret, ms: u64) -> u64 
 pub(crate) fn lose_write(run: &mut Recorded, process: u64, ms: u64) {
     let (key, value) = (Key::Int(3), 17);
     let index = complete(run, process, Op::Append { key, value }, Ret::Done, ms);
-    let verdict = Verdict::invalid("lost").with("lost", 4);
-    let verdict = verdict.with("first_lost", json!([{"index": index}]));
+    let mut verdict = Verdict::invalid("lost");
+    verdict.counts.lost = Some(4);
+    verdict.witness.lost_appends.push(LostAppend {
+        process,
+        key: Key::Int(3),
+        value: value.into(),
+        acknowledged_ms: ms as f64,
+        index,
+    });
     run.verdicts.insert("ledger".into(), verdict);
+}
+
+fn not_linearizable(completion: u64) -> Verdict {
+    let mut verdict = Verdict::invalid("no order");
+    verdict.witness.culprit = Some(Culprit {
+        index: Some(completion),
+        ..Culprit::default()
+    });
+    verdict
 }
 
 fn killed_once() -> Recorded {
@@ -200,7 +217,7 @@ fn a_distant_violation_does_not_stretch_the_interval() {
     for time in [1_000, 90_000] {
         let mut run = killed_once();
         let mut verdict = Verdict::invalid("stuck");
-        Suspect::new("n3", "is stuck", 0, time * MS).attach_to(&mut verdict);
+        verdict.attach(&Suspect::new("n3", "is stuck", 0, time * MS));
         run.verdicts.insert("recovery".into(), verdict);
         let story = Story::new(&run, 1).unwrap();
         assert_eq!((story.from_ms, story.to_ms), (9_000.0, 13_000.0));
@@ -216,7 +233,7 @@ fn a_read_is_stale_only_if_its_value_had_been_written() {
         let read = Op::Read { key: key.clone() };
         complete(&mut run, 0, Op::Write { key, value }, Ret::Done, 9_000);
         let index = complete(&mut run, 2, read, Ret::Value(Value::Int(returned)), 11_000);
-        let verdict = Verdict::invalid("no order").with("operation", json!({"index": index}));
+        let verdict = not_linearizable(index);
         run.verdicts.insert("linearizable".into(), verdict);
         let (found, text) = violation(&run);
         assert_eq!(found, kind);
@@ -227,15 +244,14 @@ fn a_read_is_stale_only_if_its_value_had_been_written() {
 #[test]
 fn a_read_of_an_unacknowledged_write_is_stale_only_if_the_checker_says_so() {
     for (anomaly, kind) in [
-        ("stale-read", ViolationKind::StaleRead),
-        ("linearizability-violation", ViolationKind::Other),
+        (Anomaly::StaleRead, ViolationKind::StaleRead),
+        (Anomaly::LinearizabilityViolation, ViolationKind::Other),
     ] {
         let mut run = killed_once();
         let read = Op::Read { key: Key::Int(0) };
         let index = complete(&mut run, 2, read, Ret::Value(Value::Int(7)), 11_000);
-        let verdict = Verdict::invalid("no order")
-            .with("operation", json!({"index": index}))
-            .with("violation", json!({"anomaly": anomaly, "description": ""}));
+        let mut verdict = not_linearizable(index);
+        verdict.violation = Some(anomaly.seen(String::new()));
         run.verdicts.insert("linearizable".into(), verdict);
         assert_eq!(violation(&run).0, kind, "{anomaly}");
     }
@@ -244,7 +260,11 @@ fn a_read_of_an_unacknowledged_write_is_stale_only_if_the_checker_says_so() {
 #[test]
 fn an_outage_belongs_to_no_server() {
     let mut run = killed_once();
-    let verdict = Verdict::invalid("outage").with("outages", json!([{"from_ms": 10_020.0}]));
+    let mut verdict = Verdict::invalid("outage");
+    verdict.witness.outages.push(Outage {
+        from_ms: 10_020.0,
+        ..Outage::default()
+    });
     run.verdicts.insert("availability".into(), verdict);
     assert_eq!(violation(&run).1, " 10020 an outage began");
 }

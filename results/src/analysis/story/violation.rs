@@ -1,26 +1,14 @@
-//! Finds the moment of a violation in the details of the verdicts: a lost write, or else a stale read, or else whatever
+//! Finds the moment of a violation in the witnesses of the verdicts: a lost write, or else a stale read, or else whatever
 //! has a time.
 
 use crate::amounts::count;
-use crate::analysis::explore::kinds;
+
 use crate::analysis::measure::{deciding_check, ms};
 use crate::records::diagnosis::Suspect;
 use crate::records::recorded::Recorded;
 use crate::records::story::{Violation, ViolationKind};
-use checker::explain::Explanation;
-use checker::{Event, Op, Phase, Ret, Validity, Value, Verdict};
-use serde::Deserialize;
-use serde_json::Value as Json;
 
-/// The ledger's counts of the violations that it reports ahead of stale reads.
-const WORSE_THAN_STALE: [&str; 6] = [
-    "lost",
-    "failed_survived",
-    "phantom",
-    "duplicated",
-    "out_of_order",
-    "contradicted_reads",
-];
+use checker::{Anomaly, Event, Op, Phase, Ret, Validity, Value, Verdict};
 
 pub(super) fn find(recorded: &Recorded) -> Option<Violation> {
     let deciding = deciding_check(&recorded.verdicts, Validity::Invalid);
@@ -57,8 +45,7 @@ fn first_read_without_lost_write<'r>(
     recorded: &'r Recorded,
     verdict: &Verdict,
 ) -> Option<&'r Event> {
-    let first = verdict.details.get("first_lost")?.get(0)?;
-    let acknowledgement = event(recorded, first["index"].as_u64()?)?;
+    let acknowledgement = event(recorded, verdict.witness.lost_appends.first()?.index)?;
     let Op::Append { key, value } = &acknowledgement.op else {
         return None;
     };
@@ -73,10 +60,9 @@ fn first_read_without_lost_write<'r>(
 }
 
 fn lost_write(recorded: &Recorded, verdict: &Verdict) -> Option<Violation> {
-    let first = verdict.details.get("first_lost")?.get(0)?;
-    let acknowledgement = event(recorded, first["index"].as_u64()?)?;
+    let acknowledgement = event(recorded, verdict.witness.lost_appends.first()?.index)?;
     let mut description = describe(acknowledgement);
-    if let lost @ 2.. = counter(verdict, "lost") {
+    if let Some(lost @ 2..) = verdict.counts.lost {
         description += &format!(", the first of {}", count(lost));
     }
     let kind = ViolationKind::LostWrite;
@@ -85,13 +71,11 @@ fn lost_write(recorded: &Recorded, verdict: &Verdict) -> Option<Violation> {
 
 fn stale_read(recorded: &Recorded, verdict: &Verdict) -> Option<Violation> {
     let read = offending_event(recorded, verdict)?;
-    let is_stale = if verdict.details.contains_key("operation") {
+    let is_stale = if verdict.witness.culprit.is_some() {
         // The checker also recognizes a stale value whose write was never acknowledged.
-        let is_recognized = verdict.anomaly().as_deref() == Some(kinds::STALE_READ);
-        is_recognized || returns_earlier_value(recorded, read)
+        verdict.anomaly() == Some(Anomaly::StaleRead) || returns_earlier_value(recorded, read)
     } else {
-        let is_absent = |name: &&str| counter(verdict, name) == 0;
-        counter(verdict, "stale_reads") > 0 && WORSE_THAN_STALE.iter().all(is_absent)
+        verdict.anomaly() == Some(Anomaly::StaleListRead)
     };
     is_stale.then(|| at_event(recorded, read, ViolationKind::StaleRead, describe(read)))
 }
@@ -120,41 +104,41 @@ fn wrong_result(recorded: &Recorded, check: &str, verdict: &Verdict) -> Option<V
 
 /// Returns the operation that could not be linearized, or else the last one that the verdict names.
 fn offending_event<'r>(recorded: &'r Recorded, verdict: &Verdict) -> Option<&'r Event> {
-    let named = || {
-        let indices = verdict.details.get("operations")?.as_array()?;
-        indices.iter().filter_map(Json::as_u64).max()
-    };
+    let named = || verdict.witness.operations.iter().copied().max();
     let drawn = || {
-        let operations = Explanation::from_verdict(verdict)?.operations;
+        let operations = &verdict.explanation()?.operations;
         Some(operations.iter().max_by_key(|op| (op.stuck, op.to))?.index)
     };
-    let stuck = verdict.details.get("operation");
-    let stuck = stuck.and_then(|operation| operation["index"].as_u64());
+    let stuck = verdict
+        .witness
+        .culprit
+        .as_ref()
+        .and_then(|culprit| culprit.index);
     event(recorded, stuck.or_else(named).or_else(drawn)?)
 }
 
 /// Returns the moment of a violation that was observed on the servers and not in the history.
 fn bad_state(verdict: &Verdict) -> Option<Violation> {
-    let first = |name: &str| verdict.details.get(name)?.get(0);
-    let suspect = verdict.details.get(Suspect::DETAIL);
-    let (node, time_ms, description) =
-        if let Some(suspect) = suspect.and_then(|json| Suspect::deserialize(json).ok()) {
-            (
-                Some(suspect.node),
-                suspect.first_bad_ms,
-                suspect.description,
-            )
-        } else if let Some(crash) = first("crashes") {
-            let node = crash["node"].as_str().map(str::to_owned);
-            (
-                node,
-                crash["time_ms"].as_f64()?,
-                "exited unexpectedly".into(),
-            )
-        } else {
-            let from_ms = first("outages")?["from_ms"].as_f64()?;
-            (None, from_ms, "an outage began".into())
-        };
+    let witness = &verdict.witness;
+    let (node, time_ms, description) = if let Some(suspect) = verdict.attachment::<Suspect>() {
+        (
+            Some(suspect.node),
+            suspect.first_bad_ms,
+            suspect.description,
+        )
+    } else if let Some(crash) = witness.crashes.first() {
+        (
+            Some(crash.node.clone()),
+            crash.time_ms,
+            "exited unexpectedly".into(),
+        )
+    } else {
+        (
+            None,
+            witness.outages.first()?.from_ms,
+            "an outage began".into(),
+        )
+    };
     Some(Violation {
         kind: ViolationKind::Other,
         node,
@@ -197,9 +181,4 @@ fn describe(event: &Event) -> String {
             None => op.name().to_owned(),
         },
     }
-}
-
-fn counter(verdict: &Verdict, name: &str) -> u64 {
-    let value = verdict.details.get(name);
-    value.and_then(Json::as_u64).unwrap_or_default()
 }

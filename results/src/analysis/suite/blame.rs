@@ -52,18 +52,22 @@ impl Blame {
     /// Returns the cause of one check's unknown verdict, if it indicates one.
     pub fn for_unknown_check(check: &str, verdict: &Verdict, results: &Results) -> Option<Self> {
         let run = &results.run;
-        let has = |count: &str| verdict.details.get(count).and_then(|n| n.as_u64()) > Some(0);
+        let counts = &verdict.counts;
+        let has_operations = counts
+            .outcomes
+            .as_ref()
+            .is_some_and(|outcomes| !outcomes.is_empty());
         let cause = match check {
             "helpers" | "history" => Some(Self::Machine),
             "steps" | "simulated-disk" => Some(Self::Test),
             // The check had servers to monitor, so an unknown verdict means that one went down with its host.
-            "crashes" if has("servers") => Some(Self::Machine),
+            "crashes" if counts.servers > Some(0) => Some(Self::Machine),
             "log-patterns" if !run.missing_logs.is_empty() => Some(Self::Machine),
             "availability" if !run.failed_helpers.is_empty() => Some(Self::Machine),
-            "availability" if !has("attempts") => Some(Self::Test),
+            "availability" if counts.attempts.unwrap_or(0) == 0 => Some(Self::Test),
             "availability" => Some(Self::Store),
             // The check saw operations, so an unknown verdict means that one kind of operation never succeeded.
-            "stats" if has("operations") => Some(Self::Store),
+            "stats" if has_operations => Some(Self::Store),
             _ => None,
         };
         Self::for_os_error(&verdict.reason).or(cause)
@@ -125,6 +129,7 @@ mod tests {
     use crate::analysis::measure::measure;
     use crate::records::recorded::Recorded;
     use crate::records::suite::ThresholdResult;
+    use checker::UnknownReason;
 
     #[test]
     fn a_stored_failure_is_attributed_to_the_store_the_test_or_the_machine() {
@@ -187,7 +192,12 @@ mod tests {
     #[test]
     fn an_inconclusive_run_is_attributed_by_its_check_and_not_by_its_wording() {
         use Blame::*;
-        let unknown = || Verdict::unknown("availability: a helper never ever succeeded");
+        let unknown = || {
+            Verdict::unknown(
+                UnknownReason::Other,
+                "availability: a helper never ever succeeded",
+            )
+        };
         for (check, verdict, cause) in [
             ("helpers", unknown(), Some(Machine)),
             ("history", unknown(), Some(Machine)),
@@ -195,13 +205,20 @@ mod tests {
             ("crashes", unknown().with("servers", 0), None),
             ("availability", unknown().with("attempts", 0), Some(Test)),
             ("availability", unknown().with("attempts", 9), Some(Store)),
-            ("stats", unknown().with("operations", 9), Some(Store)),
-            ("stats", unknown().with("operations", 0), None),
+            (
+                "stats",
+                unknown().with(
+                    "by_f",
+                    serde_json::json!({"read": {"ok": 0, "fail": 9, "info": 0}}),
+                ),
+                Some(Store),
+            ),
+            ("stats", unknown().with("by_f", serde_json::json!({})), None),
             ("log-patterns", unknown(), None),
             ("linearizable", unknown(), None),
             (
                 "recovery",
-                Verdict::unknown("n1: Too many open files"),
+                Verdict::unknown(UnknownReason::Other, "n1: Too many open files"),
                 Some(Machine),
             ),
         ] {

@@ -508,9 +508,11 @@ fn a_side_without_its_stores_own_defaults_is_named_once() {
     let mut random = Random::new(3);
     let (base, mut new) = (side(&mut random, 3, 1.0), side(&mut random, 3, 1.0));
     for run in &mut new.runs {
-        let remarks = &mut run.results.run.not_exercised;
-        remarks.push("No clock was changed.".into());
-        remarks.push(format!("{DEFAULTS_REPLACED}tick.ms=500 (stock: 2000)."));
+        run.results.run.deviations.push(crate::Deviation {
+            key: "tick.ms".into(),
+            value: "500".into(),
+            stock: "2000".into(),
+        });
     }
     assert_eq!(
         Context::new(&base, &new).caveats,

@@ -16,6 +16,7 @@ use crate::amounts::{count, duration, optional, percent, pluralize};
 use crate::analysis::measure::{Lane, Pacing, Quantiles, Results, STALLED};
 use crate::analysis::metrics::Metric;
 use crate::records::conclusion::Outcome;
+use crate::records::recorded::Deviation;
 use crate::report::document::{
     Block, Document, Facts, KeyMetric, Rows, Section, Text, code, footer, texts,
 };
@@ -36,8 +37,7 @@ pub fn document(results: &Results, plots: &Plots, spec: &str) -> Document {
         results.valid == Validity::Unknown,
     );
     let mut verdicts = results.checks.values();
-    let has_drawing =
-        verdicts.any(|verdict| verdict.details.contains_key(checker::explain::DETAIL));
+    let has_drawing = verdicts.any(|verdict| verdict.explanation().is_some());
     let checks = || proofs::checks(results);
     let gates = || proofs::gates(results);
     let sections = [
@@ -339,19 +339,23 @@ fn availability(results: &Results) -> Section {
 fn not_exercised(results: &Results) -> Section {
     let bounds = results.conclusion.with_outcome(Outcome::NotTested);
     let bounds = bounds.map(|item| format!("The declared bound, {}: {}.", item.name, item.reason));
-    let left_out = &Vec::from_iter(bounds.chain(results.run.not_exercised.iter().cloned()));
+    let run = &results.run;
+    let gaps = bounds.chain(Deviation::describe_all(&run.deviations));
+    let gaps = Vec::from_iter(gaps.chain(run.not_exercised.iter().cloned()));
+    // The faults that were not asked for are the same long list in most runs, so only the page has them.
+    let mut on_page = gaps.clone();
+    if !run.unplanned_faults.is_empty() {
+        let kinds = run.unplanned_faults.join(", ");
+        on_page.insert(0, format!("Faults: none of these was planned: {kinds}."));
+    }
     let section = Section::new("not-exercised", "Not exercised");
-    if left_out.is_empty() {
+    if on_page.is_empty() {
         section.push_detail("The run exercised everything that shakedown tracks.")
     } else {
-        // The faults that were not asked for are the same long list in most runs, so only the page has them.
-        let mut in_terminal = left_out.clone();
-        in_terminal.retain(|sentence| !sentence.starts_with(super::NONE_PLANNED));
         section
             .explain("This run provides no evidence about the following. These gaps do not change the verdict; mandatory \
             coverage is enforced by the gates.")
-            .push_detail(Block::List(texts(left_out)))
-            .in_terminal([Block::List(texts(in_terminal))])
+            .push_detail(Block::List(texts(on_page))).in_terminal([Block::List(texts(gaps))])
     }
 }
 

@@ -11,7 +11,7 @@ use crate::report::document::{
 };
 use crate::report::explanation;
 use crate::report::plots::Plots;
-use checker::explain::{Explanation, headline};
+use checker::explain::Explanation;
 use checker::history::faults::FaultKind;
 use checker::{Validity, Verdict};
 use itertools::Itertools;
@@ -42,28 +42,17 @@ pub(super) fn checks(results: &Results) -> Section {
 }
 
 fn check(name: &str, verdict: &Verdict, results: &Results) -> Card {
-    let mut details = verdict.details.clone();
-    // These have sections of their own.
-    details.remove(Suspect::DETAIL);
-    details.remove(checker::UnknownReason::DETAIL);
-    details.remove(BackupMetrics::DETAIL);
-    details.remove(headline::DETAIL);
-    details.remove(headline::NODES_DETAIL);
-    details.remove(headline::VIOLATION_DETAIL);
-    if details.remove(ClientError::DETAIL).is_some() {
-        details.remove("errors");
-    }
-    let mut blocks = match Explanation::from_verdict(verdict) {
+    let details = details(verdict);
+    let mut blocks = match verdict.explanation() {
         None => pairs(&details),
         // The diagram presents the details, so the raw values are collapsed.
         Some(explanation) => {
-            details.remove(checker::explain::DETAIL);
-            let nodes = process_nodes(verdict, &explanation, &results.run);
+            let nodes = process_nodes(verdict, explanation, &results.run);
             let contacted = servers(&nodes);
             let contacted =
                 contacted.map(|servers| explained(format!("Nodes contacted: {servers}.")));
             let found = Block::folded("Checker details", pairs(&details));
-            [explanation::block(&explanation, &nodes)]
+            [explanation::block(explanation, &nodes)]
                 .into_iter()
                 .chain(contacted)
                 .chain([found])
@@ -87,11 +76,23 @@ fn check(name: &str, verdict: &Verdict, results: &Results) -> Card {
     }
 }
 
+/// Returns the details of a verdict, except for those that have sections of their own.
+fn details(verdict: &Verdict) -> Map<String, Value> {
+    let mut verdict = verdict.clone();
+    verdict.detach::<Suspect>();
+    verdict.detach::<BackupMetrics>();
+    let has_client_errors = verdict.detach::<Vec<ClientError>>();
+    let mut details = verdict.details();
+    if has_client_errors {
+        details.remove("errors");
+    }
+    details
+}
+
 /// Returns the node that each process in the diagram contacted. Older results do not record this with the verdict.
 fn process_nodes(verdict: &Verdict, explanation: &Explanation, run: &Run) -> BTreeMap<u64, String> {
-    let recorded = headline::process_nodes(verdict);
-    if !recorded.is_empty() {
-        return recorded;
+    if !verdict.process_nodes.is_empty() {
+        return verdict.process_nodes.clone();
     }
     let processes = explanation
         .operations

@@ -25,7 +25,7 @@ use crate::explain::wording::describe;
 use crate::findings::{completions, ms};
 use crate::history::Operation;
 use crate::model::Model;
-use crate::verdict::{Budget, Verdict};
+use crate::verdict::{Budget, Culprit, Verdict};
 use crate::{History, Key, Op, Ret, Validity, Value};
 use serde_json::{Value as Json, json};
 use std::time::{Duration, Instant};
@@ -256,10 +256,11 @@ fn refuted(
     }
     let named = involved.operations.iter().copied().chain([culprit]);
     let named: Vec<u64> = named.map(|operation| operation.invocation.index).collect();
-    Verdict::invalid(reason)
-        .with("key", json!(object.key))
-        .with("operations", named)
-        .with("operation", operation_json(culprit))
+    let mut verdict = Verdict::invalid(reason)
+        .with_key(object.key.clone())
+        .with_operations(named);
+    verdict.witness.culprit = Some(to_culprit(culprit));
+    verdict
 }
 
 /// Describes the range that a counter read could have returned, if its result is outside that range.
@@ -282,15 +283,15 @@ fn counter_range(object: &Object<'_>, culprit: &Operation<'_>) -> Option<String>
     })
 }
 
-fn operation_json(operation: &Operation<'_>) -> Json {
-    json!({
-        "process": operation.invocation.process,
-        "f": operation.op().name(),
-        "text": describe(operation),
-        "invoked_ms": ms(operation.invocation.time),
-        "completed_ms": operation.completion.map(|event| ms(event.time)),
-        "index": operation.completion.map(|event| event.index),
-    })
+fn to_culprit(operation: &Operation<'_>) -> Culprit {
+    Culprit {
+        process: operation.invocation.process.0,
+        f: operation.op().name().to_owned(),
+        text: describe(operation),
+        invoked_ms: ms(operation.invocation.time),
+        completed_ms: operation.completion.map(|event| ms(event.time)),
+        index: operation.completion.map(|event| event.index),
+    }
 }
 
 /// Builds a verdict that only names the conflicting operations, for when a full explanation would take too long.
@@ -303,7 +304,7 @@ fn name_suspects(object: &Object<'_>, near: &[u32]) -> Verdict {
             "{} is not linearizable; the search for a minimal counterexample ran out of time",
             object.name()
         ))
-        .with("key", json!(object.key));
+        .with_key(object.key.clone());
     };
     let mut involved = involved(object, culprit, None);
     let known: Vec<usize> = involved

@@ -13,10 +13,9 @@ mod stream;
 
 use super::second_opinion::Evidence;
 use super::{Linearizable, name};
-use crate::UnknownReason;
 use crate::model::Model;
 use crate::verdict::{Budget, OnlineChecker, Verdict};
-use crate::{Event, Key, Phase, ProcessId};
+use crate::{Event, Key, Phase, ProcessId, UnknownReason};
 use retired::Retired;
 use rustc_hash::FxHashMap;
 use std::time::{Duration, Instant};
@@ -154,12 +153,15 @@ impl<M: Model> OnlineLinearizable<M> {
         let verdict = match (self.end.take(), undecided.first()) {
             (Some(verdict), _) => verdict,
             (None, _) if !self.succeeded => crate::stats::nothing_succeeded(false),
-            (None, Some((key, (reason, why)))) => reason.verdict(format!(
-                "{} of {} objects undecided; {}: {why}",
-                undecided.len(),
-                self.streams.len(),
-                name(key),
-            )),
+            (None, Some((key, (reason, why)))) => Verdict::unknown(
+                *reason,
+                format!(
+                    "{} of {} objects undecided; {}: {why}",
+                    undecided.len(),
+                    self.streams.len(),
+                    name(key),
+                ),
+            ),
             (None, None) => Verdict::valid(),
         };
         verdict
@@ -195,8 +197,8 @@ impl<M: Model> OnlineLinearizable<M> {
     }
 
     fn report_malformed(&mut self, event: &Event, why: &str) {
-        self.end = Some(Verdict::unknown(format!(
-            "not a history: process {} {why} (index {})",
+        self.end = Some(Verdict::malformed(format!(
+            "process {} {why} (index {})",
             event.process, event.index
         )));
     }
@@ -224,9 +226,7 @@ impl<M: Model> OnlineLinearizable<M> {
         let advance = stream.advance(self.events, last, budget, &mut self.configurations, retire);
         self.buffered = self.buffered + stream.buffered() - before;
         if let Advance::Refuted(culprit) = advance {
-            let verdict = culprit
-                .verdict(&name(key))
-                .with("key", serde_json::json!(key));
+            let verdict = culprit.verdict(&name(key)).with_key(key.clone());
             let known = self.retired.operations(slot).chain(stream.operations());
             let mut operations = Vec::from_iter(known.map(|buffered| buffered.operation(0)));
             operations.sort_by_key(|operation| operation.invoked_at);
@@ -239,10 +239,13 @@ impl<M: Model> OnlineLinearizable<M> {
         }
         self.spent += started.elapsed();
         if self.end.is_none() && bytes(self.buffered) > self.budget.memory {
-            self.end = Some(UnknownReason::MemoryLimit.verdict(format!(
-                "memory ran out after {} events: {} operations were still waiting to be checked",
-                self.events, self.buffered
-            )));
+            self.end = Some(Verdict::unknown(
+                UnknownReason::MemoryLimit,
+                format!(
+                    "memory ran out after {} events: {} operations were still waiting to be checked",
+                    self.events, self.buffered
+                ),
+            ));
         }
     }
 }

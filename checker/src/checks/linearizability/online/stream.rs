@@ -1,6 +1,5 @@
 //! The state of the online check for one object.
 
-use crate::UnknownReason;
 use crate::history::Operation;
 use crate::linearizability::breadth::Breadth;
 use crate::linearizability::entries::{Entries, NO_DEADLINE, Segment, Values};
@@ -12,7 +11,7 @@ use crate::linearizability::slots::{Mask, Slots, Span};
 use crate::linearizability::states::{States, Transitions};
 use crate::model::Model;
 use crate::verdict::{Budget, Verdict};
-use crate::{Event, Op, Phase, Value};
+use crate::{Event, Op, Phase, UnknownReason, Value};
 use std::collections::{HashMap, VecDeque};
 use std::mem::take;
 use std::time::Instant;
@@ -127,7 +126,7 @@ impl Culprit {
             invocation.index,
             completed.map_or("the end".to_owned(), |index| index.to_string()),
         ))
-        .with("operations", vec![invocation.index])
+        .with_operations(vec![invocation.index])
     }
 }
 

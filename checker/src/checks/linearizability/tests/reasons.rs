@@ -83,7 +83,7 @@ fn steps<M: Model + 'static>(model: M, kind: Kind, planted: Planted, operations:
     );
     let verdict = checker.explain(&objects[0], found, explain::limits(deadline, memory));
     assert_eq!(verdict.valid, Validity::Invalid, "{planted} in {kind}");
-    assert!(verdict.details.contains_key("operations"), "{verdict:?}");
+    assert!(!verdict.witness.operations.is_empty(), "{verdict:?}");
     steps.load(Ordering::Relaxed)
 }
 

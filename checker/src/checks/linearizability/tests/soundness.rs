@@ -131,7 +131,7 @@ fn assert_never_refused<M: Model>(initial: M, calls: &[(Op, Ret)]) {
         };
         let verdict = evidence.review(
             "key 0",
-            Verdict::invalid("wrong").with("operations", vec![accused]),
+            Verdict::invalid("wrong").with_operations(vec![accused]),
             Duration::MAX,
         );
         assert_eq!(

@@ -17,7 +17,7 @@ use super::{AnomalyKind, Datatype};
 use crate::graph::Rows;
 use crate::meter::{Exhausted, Meter};
 use crate::violation::Anomaly;
-use crate::{Budget, Checker, History, Op, Ret, Verdict};
+use crate::{Budget, Checker, History, Op, Ret, UnknownReason, Verdict};
 use constraints::{Accesses, Names, Violation};
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -63,7 +63,9 @@ impl CommitOrder {
             None if committed == 0 => {
                 Verdict::too_little_data("no rw-register transaction was committed")
             }
-            None if ambiguities.count > 0 => Verdict::unknown(ambiguities.why),
+            None if ambiguities.count > 0 => {
+                Verdict::unknown(UnknownReason::Other, ambiguities.why)
+            }
             None => Verdict::valid(),
         };
         Ok(verdict
@@ -96,7 +98,7 @@ impl CommitOrder {
         let violation = Anomaly::IsolationViolation.seen(reason.clone());
         violation
             .verdict_with_reason(reason)
-            .with("operations", operations)
+            .with_operations(operations)
     }
 }
 
@@ -205,7 +207,7 @@ impl Checker for CommitOrder {
         Datatype::RwRegister.name()
     }
 
-    fn looks_at(&self, op: &Op, ret: Option<&Ret>) -> bool {
+    fn covers(&self, op: &Op, ret: Option<&Ret>) -> bool {
         intern::is_of(Datatype::RwRegister, op, ret)
     }
 

@@ -11,7 +11,7 @@ use super::anomalies::AnomalyKind;
 use super::graph::{Builder, Kinds};
 use super::intern::{KeyId, Transactions, TxnId};
 use super::order::{Read, Versions};
-use super::witness::Anomaly;
+use super::witness::AnomalyWitness;
 use crate::meter::{Exhausted, Meter};
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ pub(super) const SHOWN_PER_NAME: usize = 8;
 #[derive(Debug, Default)]
 pub(super) struct Detected {
     pub counts: BTreeMap<AnomalyKind, u64>,
-    pub shown: Vec<Anomaly>,
+    pub shown: Vec<AnomalyWitness>,
 }
 
 impl Detected {

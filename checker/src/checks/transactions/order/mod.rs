@@ -29,7 +29,7 @@ mod versions;
 
 pub(super) use versions::{INITIAL, Read, Version, VersionId, Versions, number};
 
-use super::Anomaly;
+use super::AnomalyWitness;
 use super::commit_order::CommitOrder;
 use super::infer::Evidence;
 use super::intern::{Transactions, TxnId};
@@ -44,7 +44,7 @@ pub(super) enum SearchResult {
     /// The model allows some version order.
     Allowed,
     /// The model allows no version order.
-    Forbidden(Anomaly),
+    Forbidden(AnomalyWitness),
     /// The search was inconclusive.
     Open(String),
 }

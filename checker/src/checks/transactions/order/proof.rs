@@ -1,7 +1,7 @@
 //! Explains why no version order exists: a cycle with as few transactions as possible, and for each derived dependency
 //! the path that implies it.
 
-use super::super::Anomaly;
+use super::super::AnomalyWitness;
 use super::super::anomalies::{AnomalyKind, CycleClass, Scope};
 use super::super::graph::{EdgeKind, Kinds, LATE_RW, RW, WW};
 use super::super::infer::Evidence;
@@ -71,7 +71,7 @@ pub(super) fn explain(
     data: &impl Evidence,
     versions: &Versions,
     meter: &mut Meter,
-) -> Result<Anomaly, Exhausted> {
+) -> Result<AnomalyWitness, Exhausted> {
     let mut core = mentioned_members(subproblem, refutation);
     let refuted = |members: &[TxnId], meter: &mut Meter| {
         let subproblem = Subproblem::new(
@@ -129,12 +129,12 @@ impl<'p, D: Evidence> ProofBuilder<'p, D> {
         }
     }
 
-    fn anomaly(mut self, refutation: &Refutation) -> Anomaly {
+    fn anomaly(mut self, refutation: &Refutation) -> AnomalyWitness {
         let links = self.links(refutation, &refutation.cycle, 0);
         self.record_cycle_class(&links, None);
         let name = name(self.subproblem.constraints, self.least_severe);
         let sentences: Vec<&str> = links.iter().map(|link| link.why.as_str()).collect();
-        Anomaly {
+        AnomalyWitness {
             name,
             why: sentences.join("; "),
             steps: self.steps(&links, false),

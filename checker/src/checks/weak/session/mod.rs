@@ -27,9 +27,9 @@ use crate::meter::{Exhausted, Meter};
 use crate::model::{Model, Register, is_register_op};
 use crate::verdict::{Budget, Checker, Verdict};
 use crate::violation::Anomaly;
-use crate::{History, Op, Ret, Value};
+use crate::{History, Op, Ret, UnknownReason, Value};
 use graph::{Edge, Graph};
-use serde_json::json;
+
 use std::collections::HashMap;
 use std::fmt;
 use std::str::FromStr;
@@ -223,7 +223,7 @@ impl Checker for Session {
         super::SESSION.name
     }
 
-    fn looks_at(&self, op: &Op, _ret: Option<&Ret>) -> bool {
+    fn covers(&self, op: &Op, _ret: Option<&Ret>) -> bool {
         is_register_op(op)
     }
 
@@ -246,7 +246,7 @@ impl Checker for Session {
                     continue;
                 };
                 let name = object.name();
-                broken.get_or_insert_with(|| found.verdict(&name).with("key", json!(object.key)));
+                broken.get_or_insert_with(|| found.verdict(&name).with_key(object.key.clone()));
                 refuted.push(name);
             }
             let verdict = match broken {
@@ -257,9 +257,12 @@ impl Checker for Session {
                 None if reads == 0 => Verdict::too_little_data(
                     "no register read succeeded, so there is nothing to check",
                 ),
-                None if ambiguous > 0 => Verdict::unknown(format!(
-                    "{ambiguous} of {reads} reads saw values that were written more than once; session guarantees can be checked only for unique values"
-                )),
+                None if ambiguous > 0 => Verdict::unknown(
+                    UnknownReason::Other,
+                    format!(
+                        "{ambiguous} of {reads} reads saw values that were written more than once; session guarantees can be checked only for unique values"
+                    ),
+                ),
                 None => Verdict::valid(),
             };
             Ok(verdict.with("objects", objects.len()).with("reads", reads))
@@ -285,7 +288,7 @@ impl Contradiction {
             .seen(reason.clone())
             .verdict_with_reason(reason)
             .with("guarantees", names)
-            .with("operations", self.operations)
+            .with_operations(self.operations)
     }
 }
 

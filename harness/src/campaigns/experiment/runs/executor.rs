@@ -135,10 +135,7 @@ impl RunExecutor {
         let relative = directory.strip_prefix(&self.directory).unwrap_or(directory);
         let longest_upload_s =
             BucketUsage::read(directory).and_then(|usage| usage.longest_upload_s);
-        let outcomes = planned.outcomes(
-            checked,
-            &crate::run::evaluation::supplement(&checked.folder)?,
-        );
+        let outcomes = planned.outcomes(checked);
         let (mut trials, mut recoveries) = (Vec::new(), 0);
         for (segment, outcome) in planned.segments.iter().zip(outcomes) {
             match outcome {

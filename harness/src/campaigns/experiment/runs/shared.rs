@@ -9,12 +9,12 @@ use super::schedule::{self, MARGIN, RECOVERY, STEADY, Schedule};
 use super::shared_setup::SharedSetup;
 use super::{CellPlan, Pace};
 use crate::campaigns::experiment::queue::Task;
-use crate::run::evaluation::{CheckedRun, ledgers_of, measure_interval_with};
+use crate::run::evaluation::{CheckedRun, ledgers_of, measure_interval};
 use crate::spec::{Span, TestSpec};
 use nemesis::ScheduledFault;
 use rand::RngExt;
 use results::experiment::{Fault, Interval, Observation};
-use results::{Results, RunInterval, Supplement};
+use results::{Results, RunInterval};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -135,7 +135,7 @@ impl<'a> PlannedRun<'a> {
     }
 
     /// Returns what the run shows about each of its cells.
-    pub fn outcomes(&self, checked: &CheckedRun, supplement: &Supplement) -> Vec<SegmentOutcome> {
+    pub fn outcomes(&self, checked: &CheckedRun) -> Vec<SegmentOutcome> {
         let CheckedRun {
             recorded, results, ..
         } = checked;
@@ -149,7 +149,7 @@ impl<'a> PlannedRun<'a> {
             if position > 0 && !segment.was_reached(results) {
                 return SegmentOutcome::NotReached;
             }
-            segment.observe(checked, supplement)
+            segment.observe(checked)
         };
         self.segments.iter().enumerate().map(outcome).collect()
     }
@@ -157,14 +157,14 @@ impl<'a> PlannedRun<'a> {
 
 impl CellSegment<'_> {
     /// Measures the segment as if it were a separate run.
-    fn observe(&self, checked: &CheckedRun, supplement: &Supplement) -> SegmentOutcome {
+    fn observe(&self, checked: &CheckedRun) -> SegmentOutcome {
         let CheckedRun {
             recorded, results, ..
         } = checked;
         let Some(interval) = self.interval(results) else {
             return SegmentOutcome::NotApplied;
         };
-        let (mut part, measured) = measure_interval_with(&interval, recorded, supplement, results);
+        let (mut part, measured) = measure_interval(&interval, recorded, results);
         if let Some(at_stake) = self.at_stake(&interval, results) {
             part.ledgers = ledgers_of(&at_stake, recorded);
         }

@@ -178,7 +178,7 @@ fn simulated(name: &'static str, operations: usize, clients: usize) -> Result<Va
     let mut main = Limit::new(operations as u64, workload.generator(simulation.seed));
     simulation.resume(&mut store, &mut history, &mut main);
     let final_reads_at = history.events.len();
-    let mut final_reads = workload.finale(simulation.seed);
+    let mut final_reads = workload.final_reads(simulation.seed);
     simulation.resume(&mut store, &mut history, &mut final_reads);
     Ok(ValidHistory {
         history,

@@ -125,7 +125,7 @@ fn a_crash_undoes_writes_but_not_what_clients_saw() {
 #[test]
 fn the_excused_operations_are_counted() {
     let excused = |script| {
-        let rpo = &check_register(PER_KEY, script)[CHECK].details[PermittedLosses::DETAIL];
+        let rpo = &check_register(PER_KEY, script)[CHECK].details()["rpo"];
         (rpo["excused_operations"].clone(), rpo["operations"].clone())
     };
     assert_eq!(
@@ -175,7 +175,7 @@ fn check_bank(name: &str, fault: &str, stolen: i64) -> Verdict {
     simulation.resume(&mut Store::default(), &mut load, generator.as_mut());
     load.events.clear();
     simulation.resume(&mut store, &mut load, generator.as_mut());
-    Simulation::default().resume(&mut store, &mut load, workload.finale(1).as_mut());
+    Simulation::default().resume(&mut store, &mut load, workload.final_reads(1).as_mut());
     for mut event in load.events {
         (event.index, event.time) = (history.events.len() as u64, event.time + SECOND);
         history.events.push(event);
@@ -246,7 +246,11 @@ fn simulate(workloads: &str, seed: u64, loses_writes: bool) -> (History, ServerR
             None => on_disk = Some(store.clone()),
         }
     }
-    Simulation::default().resume(&mut store, &mut history, workload.finale(seed).as_mut());
+    Simulation::default().resume(
+        &mut store,
+        &mut history,
+        workload.final_reads(seed).as_mut(),
+    );
     let marker = Key::Int(workloads::keys::PROBES);
     history
         .events

@@ -3,11 +3,11 @@
 use crate::meter::Exhausted;
 use crate::{Validity, Verdict};
 use serde::{Deserialize, Serialize};
+use std::fmt::Display;
 
 /// Why a check was neither valid nor invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum UnknownReason {
     /// The check found nothing wrong, but the history lacks what it needs, such as a final read.
     TooLittleData,
@@ -23,14 +23,6 @@ pub enum UnknownReason {
 }
 
 impl UnknownReason {
-    /// Its key among the details. [`Verdict`] is the return type of a released trait, so it cannot get another field.
-    pub const DETAIL: &str = "unknown_reason";
-
-    /// Returns an unknown verdict with this reason, and a sentence that explains it.
-    pub fn verdict(self, explanation: impl Into<String>) -> Verdict {
-        Verdict::unknown(explanation).with(Self::DETAIL, serde_json::json!(self))
-    }
-
     /// Returns whether the checker stopped before it had an answer, so that the history may hold a violation.
     pub fn is_giving_up(self) -> bool {
         matches!(
@@ -41,26 +33,41 @@ impl UnknownReason {
 }
 
 impl Verdict {
+    /// Returns an unknown verdict with its reason, and a sentence that explains it.
+    pub fn unknown(reason: UnknownReason, explanation: impl Into<String>) -> Self {
+        let mut verdict = Self::valid();
+        verdict.make_unknown(reason, explanation.into());
+        verdict
+    }
+
+    pub fn too_little_data(explanation: impl Into<String>) -> Self {
+        Self::unknown(UnknownReason::TooLittleData, explanation)
+    }
+
+    /// Returns the verdict on events that cannot be paired into operations.
+    pub(crate) fn malformed(error: impl Display) -> Self {
+        Self::unknown(UnknownReason::Other, format!("not a history: {error}"))
+    }
+
+    /// Makes the verdict unknown. It keeps its witness and its statistics, but not the headline of its violation.
+    pub fn make_unknown(&mut self, reason: UnknownReason, explanation: String) {
+        self.valid = Validity::Unknown;
+        self.unknown_reason = Some(reason);
+        self.reason = explanation;
+        self.headline = None;
+    }
+
+    /// Makes the verdict invalid. It keeps its statistics.
+    pub fn make_invalid(&mut self, reason: String) {
+        self.valid = Validity::Invalid;
+        self.unknown_reason = None;
+        self.reason = reason;
+    }
+
     /// Returns why the verdict is unknown, or `None` if it is valid or invalid.
     pub fn unknown_reason(&self) -> Option<UnknownReason> {
-        if self.valid != Validity::Unknown {
-            return None;
-        }
-        let stored = self.details.get(UnknownReason::DETAIL);
-        let stored = stored.and_then(|reason| UnknownReason::deserialize(reason).ok());
-        Some(stored.unwrap_or(UnknownReason::Other))
-    }
-
-    pub(crate) fn too_little_data(explanation: impl Into<String>) -> Self {
-        UnknownReason::TooLittleData.verdict(explanation)
-    }
-
-    /// Makes the verdict unknown, and keeps its details.
-    pub(crate) fn make_unknown(&mut self, reason: UnknownReason, explanation: String) {
-        self.valid = Validity::Unknown;
-        self.reason = explanation;
-        self.details
-            .insert(UnknownReason::DETAIL.into(), serde_json::json!(reason));
+        let reason = self.unknown_reason.unwrap_or(UnknownReason::Other);
+        (self.valid == Validity::Unknown).then_some(reason)
     }
 }
 
@@ -70,7 +77,7 @@ impl Exhausted {
             Self::Time { .. } => UnknownReason::TimeLimit,
             Self::Memory { .. } => UnknownReason::MemoryLimit,
         };
-        reason.verdict(self.to_string())
+        Verdict::unknown(reason, self.to_string())
     }
 }
 
@@ -80,10 +87,12 @@ mod tests {
 
     #[test]
     fn a_reason_survives_storage_and_does_not_depend_on_the_wording() {
-        let stored = serde_json::to_string(&UnknownReason::WorkLimit.verdict("anything")).unwrap();
+        let verdict = Verdict::unknown(UnknownReason::WorkLimit, "anything");
+        let stored = serde_json::to_string(&verdict).unwrap();
         let verdict: Verdict = serde_json::from_str(&stored).unwrap();
         assert_eq!(verdict.unknown_reason(), Some(UnknownReason::WorkLimit));
-        let untyped = Verdict::unknown("time ran out");
+        let untyped = r#"{"valid": "unknown", "reason": "time ran out"}"#;
+        let untyped: Verdict = serde_json::from_str(untyped).unwrap();
         assert_eq!(untyped.unknown_reason(), Some(UnknownReason::Other));
         assert_eq!(Verdict::valid().unknown_reason(), None);
     }
