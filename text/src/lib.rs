@@ -2,7 +2,7 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | [`input`] | decompresses and decodes input to UTF-8, or reports why it is not text |
+//! | [`input`] | reads histories, which may be compressed or UTF-16, and configuration files |
 //! | [`yaml`] | parses configuration files, with errors that give the line, column, field and expected value |
 //! | [`shown`] | escapes text for terminals, XML, Markdown and GitHub workflow commands |
 //! | [`secrets`] | replaces secrets by references, and finds them in what servers write |

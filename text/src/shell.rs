@@ -1,6 +1,6 @@
 //! Splits and quotes command-line arguments.
 
-/// Splits text into arguments at whitespace, honoring quotes. Returns `None` if a quote is not closed.
+/// Splits flags that a user has written into arguments at whitespace, honoring quotes. Returns `None` if a quote is not closed.
 ///
 /// Unlike in a shell, `\` and `#` have no special meaning, so flag values can contain them.
 pub fn split(text: &str) -> Option<Vec<String>> {
@@ -33,12 +33,8 @@ pub fn expand_home(word: &str) -> String {
 
 /// Quotes an argument for a POSIX shell, unless it contains only safe characters.
 pub fn quoted(word: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./=:,+@%".contains(c);
-    if !word.is_empty() && word.chars().all(plain) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', "'\"'\"'"))
-    }
+    let quoted = shlex::Quoter::new().allow_nul(true).quote(word);
+    quoted.expect("only a NUL byte is an error").into_owned()
 }
 
 /// Quotes arguments and joins them into a command line.
@@ -46,9 +42,14 @@ pub fn command<'w>(words: impl IntoIterator<Item = &'w str>) -> String {
     Vec::from_iter(words.into_iter().map(quoted)).join(" ")
 }
 
+/// Returns the arguments of a command line that [`command`] has joined, or `None` if it is malformed.
+pub fn arguments(command: &str) -> Option<Vec<String>> {
+    shlex::split(command)
+}
+
 #[cfg(test)]
 mod tests {
-    use super::{command, quoted, split};
+    use super::{arguments, command, quoted, split};
 
     #[test]
     fn quotes_keep_words_together() {
@@ -64,8 +65,8 @@ mod tests {
 
     #[test]
     fn a_quoted_word_is_one_word() {
-        for word in ["plain", "two words", "it's", "", "a=b;c", "$HOME"] {
-            assert_eq!(split(&quoted(word)).unwrap(), [word]);
+        for word in ["plain", "two words", "it's", "", "a=b;c", "$HOME", "a\\b"] {
+            assert_eq!(arguments(&quoted(word)).unwrap(), [word]);
         }
         assert_eq!(quoted("--set"), "--set");
         assert_eq!(command(["cat", "my file"]), "cat 'my file'");

@@ -113,7 +113,7 @@ impl<'r> Source<'r> {
             Ok(text) => Ok(Some(text)),
             Err(error) if error.error_len().is_none() => Ok(None),
             Err(error) => {
-                let problem = not_utf8(&self.text).unwrap_or_default();
+                let problem = not_utf8(self.text[error.valid_up_to()]);
                 Err(self.error(error.valid_up_to(), problem))
             }
         }

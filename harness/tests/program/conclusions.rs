@@ -14,6 +14,13 @@ use std::time::{Duration, Instant};
 const SUITE: &str = "{name: two, tests: [{name: short}, {name: long, time: 60s}],
     defaults: {system: 'null', nemesis: [], time: 1s, quiet_period: 0s, rate: 200, min_ops: 10, prefill: 0B}}";
 
+/// Returns whether a JUnit file has a test case with this name that ended in an error.
+fn is_error(junit: &str, name: &str) -> bool {
+    let start = format!("name=\"{name}\" ");
+    let mut cases = junit.split("<testcase ");
+    cases.any(|case| case.starts_with(&start) && case.contains("<error "))
+}
+
 fn sandbox_with(suite: &str) -> Sandbox {
     let sandbox = Sandbox::new();
     sandbox.write("two.yaml", suite);
@@ -51,7 +58,7 @@ fn a_test_that_does_not_fit_into_the_budget_is_not_judged() {
         "{stdout}"
     );
     let junit = read(&sandbox, "junit.xml");
-    assert!(junit.contains("name=\"long\">\n      <error"), "{junit}");
+    assert!(is_error(&junit, "long"), "{junit}");
 }
 
 #[test]
@@ -63,7 +70,7 @@ fn a_merge_without_one_part_is_not_judged() {
     assert!(stdout.contains("part 2/2: it is not among"), "{stdout}");
     let junit = read(&sandbox, "junit.xml");
     assert!(
-        junit.contains("name=\"part 2/2\">\n      <error"),
+        is_error(&junit, "part 2/2"),
         "{junit}"
     );
 }
@@ -84,7 +91,7 @@ fn a_terminated_suite_run_is_not_judged_and_neither_is_its_merge() {
         "{stdout}"
     );
     run_unknown(&sandbox, "merge p --runs merged --junit junit.xml");
-    assert!(read(&sandbox, "junit.xml").contains("<error type=\"unfinished\""));
+    assert!(read(&sandbox, "junit.xml").contains(" type=\"unfinished\">"));
 }
 
 #[test]
@@ -150,7 +157,7 @@ fn a_default_fault_that_the_machine_cannot_inject_is_not_judged() {
     let (code, faults) = skipped_faults("");
     assert_eq!(code, Some(UNKNOWN));
     assert!(faults.contains(&"\"partition\"".to_owned()), "{faults:?}");
-    assert!(read(&sandbox, "runs/latest/junit.xml").contains("name=\"partition\">\n      <error"));
+    assert!(is_error(&read(&sandbox, "runs/latest/junit.xml"), "partition"));
     // A user who chooses the environment has also chosen its faults.
     assert_eq!(skipped_faults("--env loopback").1, [""; 0]);
 }

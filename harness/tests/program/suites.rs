@@ -241,7 +241,7 @@ fn a_killed_suite_run_is_resumed() {
 
     let published = fs::read_to_string(&junit).unwrap();
     assert!(
-        published.contains("<error type=\"unfinished\""),
+        published.contains(" type=\"unfinished\">"),
         "{published}"
     );
     // A suite that fails to start also removes the stale JUnit file.
@@ -310,7 +310,7 @@ fn an_interrupted_suite_run_reports_missing_runs_and_how_to_resume() {
     assert_eq!(document(&suite_run.join("results.json"))["finished"], false);
     let junit = fs::read_to_string(suite_run.join("junit.xml")).unwrap();
     assert!(
-        junit.contains("<error type=\"unknown\"") && !junit.contains("<skipped"),
+        junit.contains(" type=\"unknown\">") && !junit.contains("<skipped"),
         "{junit}"
     );
 }
@@ -386,7 +386,7 @@ tests: [{name: reads}]
     assert!(stdout.contains("of 1 reruns"), "{stdout}");
     let suite_run = suite_run(&sandbox, "planted");
     let junit = fs::read_to_string(suite_run.join("junit.xml")).unwrap();
-    assert!(junit.contains("<failure type=\"violation\""), "{junit}");
+    assert!(junit.contains(" type=\"violation\">"), "{junit}");
     let run = suite_run.join(
         lines(&suite_run.join("suite.jsonl"))[0]["run"]
             .as_str()

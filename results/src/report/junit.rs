@@ -1,9 +1,7 @@
 //! Writes `junit.xml` for CI servers, for a single run or a suite run.
 //!
-//! Servers that validate the file against a schema reject all of it if one attribute is unknown. There is therefore a
-//! single writer, which emits only what the strictest schema allows, that of the Jenkins xUnit plugin (`junit-10.xsd`):
-//! `testsuites` has name, tests, failures, errors and time; `testsuite` also has skipped and timestamp; and `testcase`
-//! has classname, name and time.
+//! `quick-junit` writes the XML. Servers that validate the file against a schema reject all of it if one attribute is
+//! unknown, so it has only what the strictest schema allows, that of the Jenkins xUnit plugin (`junit-10.xsd`).
 //!
 //! A single run has one test case for each item of its conclusion. A violation is a failure, and whatever was not judged
 //! is an error.
@@ -11,8 +9,8 @@
 use crate::analysis::measure::Results;
 
 use itertools::Itertools;
-use std::fmt::Write;
-use text::shown::xml as escape;
+use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite, XmlString};
+use std::time::Duration;
 
 /// One JUnit file, with a single group of test cases.
 #[derive(Default)]
@@ -94,88 +92,65 @@ impl Case {
         }
     }
 
-    fn render(&self) -> String {
-        let time = self
-            .seconds
-            .map(|seconds| format!(" time=\"{seconds:.3}\""));
-        let head = format!(
-            "    <testcase classname=\"{}\" name=\"{}\"{}",
-            escape(&self.class),
-            escape(&self.name),
-            time.unwrap_or_default()
-        );
-        let mut inner = Vec::from_iter(self.problem.as_ref().map(Problem::render));
+    fn to_test_case(&self) -> TestCase {
+        let status = match &self.problem {
+            Some(problem) => problem.to_status(),
+            None => TestCaseStatus::success(),
+        };
+        let mut case = TestCase::new(visible(&self.name), status);
+        case.set_classname(visible(&self.class));
+        case.time = self.seconds.map(duration);
         if !self.output.is_empty() {
-            inner.push(format!("<system-out>{}</system-out>", lines(&self.output)));
+            case.set_system_out(visible(&self.output));
         }
-        if inner.is_empty() {
-            format!("{head}/>\n")
-        } else {
-            format!(
-                "{head}>\n      {}\n    </testcase>\n",
-                inner.join("\n      ")
-            )
-        }
+        case
     }
 }
 
 impl Problem {
-    fn render(&self) -> String {
-        let element = match self.severity {
-            Severity::Failure => "failure",
-            Severity::Error => "error",
-            Severity::Skipped => "skipped",
+    fn to_status(&self) -> TestCaseStatus {
+        let mut status = match self.severity {
+            Severity::Failure => TestCaseStatus::non_success(NonSuccessKind::Failure),
+            Severity::Error => TestCaseStatus::non_success(NonSuccessKind::Error),
+            Severity::Skipped => TestCaseStatus::skipped(),
         };
-        let kind = match self.kind {
-            "" => String::new(),
-            kind => format!(" type=\"{kind}\""),
-        };
-        let head = format!("<{element}{kind} message=\"{}\"", escape(&self.message));
-        let text = crate::amounts::or_else(&self.text, &self.message);
-        format!("{head}>{}</{element}>", lines(&text))
+        status.set_message(visible(&self.message));
+        status.set_description(visible(&crate::amounts::or_else(&self.text, &self.message)));
+        if !self.kind.is_empty() {
+            status.set_type(self.kind);
+        }
+        status
     }
-}
-
-fn lines(text: &str) -> String {
-    text.lines().map(escape).join("\n")
 }
 
 impl Document {
     pub fn render(&self) -> String {
-        let count = |severity| {
-            let problems = self.cases.iter().filter_map(|case| case.problem.as_ref());
-            problems
-                .filter(|problem| problem.severity == severity)
-                .count()
-        };
-        let counts = format!(
-            "name=\"{}\" tests=\"{}\" failures=\"{}\" errors=\"{}\"",
-            escape(&self.name),
-            self.cases.len(),
-            count(Severity::Failure),
-            count(Severity::Error),
-        );
-        let time = format!("time=\"{:.3}\"", self.seconds);
-        let started = self.started.as_ref();
-        let started = started.map(|time| format!(" timestamp=\"{}\"", escape(time)));
-        let mut xml = format!(
-            "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {counts} {time}>\n  \
-             <testsuite {counts} skipped=\"{}\" {time}{}>\n    <properties>\n",
-            count(Severity::Skipped),
-            started.unwrap_or_default()
-        );
-        for (name, value) in &self.properties {
-            // Writing to a String can't fail.
-            let _ = writeln!(
-                xml,
-                "      <property name=\"{name}\" value=\"{}\"/>",
-                escape(value)
-            );
+        let mut suite = TestSuite::new(visible(&self.name));
+        suite.set_time(duration(self.seconds));
+        if let Some(started) = &self.started {
+            suite.extra.insert("timestamp".into(), visible(started));
         }
-        xml += "    </properties>\n";
-        xml.extend(self.cases.iter().map(Case::render));
-        xml + "  </testsuite>\n</testsuites>\n"
+        for (name, value) in &self.properties {
+            suite.add_property((XmlString::new(name), visible(value)));
+        }
+        suite.add_test_cases(self.cases.iter().map(Case::to_test_case));
+
+        let mut report = Report::new(visible(&self.name));
+        report.set_time(duration(self.seconds));
+        report.add_test_suite(suite);
+        let xml = report.to_string().expect("writing to memory cannot fail");
+        // The schema does not allow this attribute on the root element.
+        xml.replacen(&format!(" skipped=\"{}\"", report.skipped), "", 1)
     }
+}
+
+/// Makes control characters visible. `quick-junit` would drop them, together with any text that follows an escape.
+fn visible(text: &str) -> XmlString {
+    text.lines().map(text::shown::inline).join("\n").into()
+}
+
+fn duration(seconds: f64) -> Duration {
+    Duration::try_from_secs_f64(seconds).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -255,7 +230,7 @@ pub(crate) mod tests {
         let xml = render(&results);
         assert_matches_schema(&xml);
         assert!(xml.contains("<testsuite name=\"a&lt;b\""), "{xml}");
-        let failed = "<failure message=\"read &quot;x&quot; &amp; \u{fffd}[31m\">read ";
+        let failed = "<failure message=\"read &quot;x&quot; &amp; \\u{1b}[31m\">read ";
         assert!(xml.contains(failed), "{xml}");
         assert!(xml.contains("<error message=\"?\">?</error>"), "{xml}");
         let cases = results.checks.len() + results.gates.len();

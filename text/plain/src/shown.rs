@@ -72,10 +72,10 @@ pub fn page(markup: &str) -> Cow<'_, str> {
     escape_matching(markup, |c| is_hidden(c) && !matches!(c, '\n' | '\r' | '\t'))
 }
 
-/// Returns whether a character is a control character, changes the text direction, or has zero width.
+/// Returns whether a character is a control character, changes the text direction, has zero width, or is not allowed in XML.
 fn is_hidden(c: char) -> bool {
     c.is_control()
-        || matches!(c, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}')
+        || matches!(c, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}')
 }
 
 fn escape_matching(text: &str, needs_escape: impl Fn(char) -> bool) -> Cow<'_, str> {

@@ -18,12 +18,13 @@ const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'_')
     .remove(b'~');
 
-const ESCAPES: [fn(&str) -> String; 9] = [
+const ESCAPES: [fn(&str) -> String; 10] = [
     json,
     ascii_json,
     shown::xml,
     shown::markdown,
     |text| shown::xml(text).replace('\'', "&#x27;"),
+    |text| shown::xml(text).replace('\'', "&apos;"),
     // A single quote in a shell, in YAML or SQL, and in Python.
     |text| text.replace('\'', "'\"'\"'"),
     |text| text.replace('\'', "'\\''"),

@@ -20,6 +20,7 @@ fn a_secret_is_found_in_each_encoding() {
         r#"made up<'\\\"/&9é"#,
         r#"made up<'\"/&9\u00e9"#,
         "made up&lt;'&quot;/&amp;9é",
+        "made up&lt;&apos;&quot;/&amp;9é",
         "made up&lt;''&quot;/&amp;9é",
         r#"made up<'"'"'"/&9é"#,
         "made%20up%3C%27%22%2F%269%C3%A9",

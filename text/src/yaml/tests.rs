@@ -26,6 +26,16 @@ fn refused(text: &str) -> String {
 }
 
 #[test]
+fn a_file_from_windows_has_the_same_content() {
+    let clean = "nodes: 3 # comment\nscript: |\n  a\n  b\nquoted: \"c\n  d\"\n";
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, format!("\u{feff}{}", clean.replace('\n', "\r\n"))).unwrap();
+    let from_windows = crate::input::read_config(file.path()).unwrap();
+    let content = |text| parse::<serde_yaml::Value>(text, "s.yaml").unwrap();
+    assert_eq!(content(&from_windows), content(clean));
+}
+
+#[test]
 fn an_error_includes_the_position_the_field_and_the_expected_value() {
     for (text, expected) in [
         (

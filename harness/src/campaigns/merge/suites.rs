@@ -115,7 +115,7 @@ fn part_of(plan: &Plan) -> Option<Part> {
     if let Some(part) = &plan.part {
         return part.parse().ok();
     }
-    let args = shell::split(&plan.resume)?;
+    let args = shell::arguments(&plan.resume)?;
     let words = args.iter().flat_map(|arg| arg.splitn(2, '='));
     words
         .skip_while(|word| *word != "--part")
@@ -163,7 +163,7 @@ fn merge_exploration(
 
 /// Returns a command whose file is in the directory `run`, for a copy of that in `directory`.
 fn relocated(command: &str, run: &str, directory: &Path) -> String {
-    let mut args = shell::split(command).unwrap_or_default();
+    let mut args = shell::arguments(command).unwrap_or_default();
     let Some((_, file)) = args
         .get(2)
         .and_then(|path| path.split_once(&format!("{run}/")))

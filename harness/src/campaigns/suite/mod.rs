@@ -72,9 +72,9 @@ mod tests {
         let command = resume_command(argv.into_iter().map(String::from));
         assert_eq!(
             command,
-            "shakedown suite 'my suite.yaml' --set a=b --resume"
+            "shakedown suite 'my suite.yaml' --set 'a=b' --resume"
         );
-        let again = shell::split(&command).unwrap();
+        let again = shell::arguments(&command).unwrap();
         assert_eq!(again[2], "my suite.yaml");
         assert_eq!(resume_command(again.into_iter()), command);
     }

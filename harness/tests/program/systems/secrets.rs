@@ -379,7 +379,7 @@ fn a_killed_run_is_shown_only_after_its_secrets_have_been_supplied() {
     }
     let _permit = cluster_permit();
     let project = Project::new();
-    let flags = text::shell::split(&project.write_spec(PIN)).unwrap();
+    let flags = text::shell::arguments(&project.write_spec(PIN)).unwrap();
     let mut command = project
         .0
         .command(&["test", "lost.yaml", "--time", "10m", "-q"]);
@@ -454,7 +454,10 @@ fn no_secret_reaches_the_results_of_two_variants_a_search_or_a_reduction() {
     }
     let (_permit, project) = (cluster_permit(), Project::new());
     let flags = project.write_spec(PIN);
-    let variant = text::shell::quoted(&format!("lost.yaml {flags}"));
+    // The flags of a variant have quotes, but no backslash escapes.
+    let password = PASSWORD.replace('\'', r#"'"'"'"#);
+    let variant = format!("lost.yaml --set 'password={password}' --set upstream={UPSTREAM}");
+    let variant = text::shell::quoted(&variant);
     let compare = format!("shakedown compare --ab {variant} {variant} --repeats 1 --json");
     project.run(&compare, &ENVIRONMENT, &[INVALID]);
     let shrink = "shakedown shrink runs/compare-*/a/2* --repeats 1 --for 1s --out runs/small.yaml";

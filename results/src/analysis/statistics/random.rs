@@ -1,5 +1,8 @@
 //! A seeded random number generator: SplitMix64 (Steele, Lea and Flood, OOPSLA 2014). It is good enough for resampling,
 //! and produces the same numbers on every machine and in every version.
+//!
+//! The seeds and the order of an experiment's trials, and the p-values of a stored comparison, depend on these exact
+//! numbers. That rules out `rand`, whose ranges and shuffles draw differently.
 
 pub struct Random(u64);
 

@@ -144,7 +144,7 @@ impl TestFailure<'_> {
             && self.blame == Blame::Store
             && smallest.is_none_or(|smallest| !smallest.finished);
         let shrink = repeat.filter(|_| can_shrink).and_then(|repeat| {
-            let args = text::shell::split(repeat)?;
+            let args = text::shell::arguments(repeat)?;
             let dir = args.get(2)?.strip_suffix("/spec.yaml")?;
             let binary = args
                 .iter()

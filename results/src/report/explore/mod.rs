@@ -164,7 +164,7 @@ struct Commands<'a> {
 
 impl<'a> Commands<'a> {
     fn new(summary: &Summary, directory: &'a Path) -> Self {
-        let args = shell::split(&summary.exploration.resume).unwrap_or_default();
+        let args = shell::arguments(&summary.exploration.resume).unwrap_or_default();
         let flags = args
             .into_iter()
             .skip(3)

@@ -204,7 +204,7 @@ fn junit_has_a_case_for_each_finding_or_else_for_each_phase() {
     };
     cases(
         &clean(&header()),
-        &["tests=\"2\" failures=\"0\" errors=\"0\" skipped=\"1\""],
+        &["tests=\"2\" failures=\"0\" errors=\"0\"", "skipped=\"1\""],
     );
     cases(
         &with_finding(Finding {

@@ -100,7 +100,7 @@ fn assert_reported_as(summary: &Summary, status: Status, seed: u64) {
     let xml = junit::render(summary);
     let is_green = xml.contains("failures=\"0\" errors=\"0\"");
     assert_eq!(is_green, status == Status::Valid, "seed {seed}: {xml}");
-    let has_violation = xml.contains("<failure type=\"violation\"");
+    let has_violation = xml.contains(" type=\"violation\">");
     assert_eq!(has_violation, status == Status::Invalid, "seed {seed}");
     let json = serde_json::to_value(summary).unwrap();
     assert_eq!(json["conclusion"]["status"], json["outcome"], "seed {seed}");

@@ -158,20 +158,20 @@ mod tests {
     fn violations_and_missed_thresholds_fail_and_unknown_is_an_error() {
         let xml = render(&suite_run());
         assert!(
-            xml.contains("tests=\"6\" failures=\"2\" errors=\"4\" skipped=\"0\" time=\"62.500\""),
+            xml.contains("tests=\"6\" failures=\"2\" errors=\"4\" time=\"62.500\""),
             "{xml}"
         );
         crate::report::junit::tests::assert_matches_schema(&xml);
         assert!(xml.contains(
-            "message=\"[store] invalid because\">[store] invalid because\nseed 2\nfailed again in 1 of 1 reruns"
+            "message=\"[store] invalid because\" type=\"violation\">[store] invalid because\nseed 2\nfailed again in 1 of 1 reruns"
         ));
         assert!(xml.contains("repeat: shakedown test a.yaml --seed 2"));
-        assert!(xml.contains("<failure type=\"threshold\" message=\"[store] rto.steady_p95 is 6.10 s, expected &lt; 5s\">"), "{xml}");
-        assert!(xml.contains("<error type=\"unknown\""));
-        assert!(xml.contains("<error type=\"broken\""));
-        assert!(xml.contains("name=\"e\">\n      <error"));
-        assert!(xml.contains("<error type=\"unfinished\""));
-        assert!(xml.contains("classname=\"nightly.a\" name=\"a\" "));
+        assert!(xml.contains("<failure message=\"[store] rto.steady_p95 is 6.10 s, expected &lt; 5s\" type=\"threshold\">"), "{xml}");
+        assert!(xml.contains(" type=\"unknown\">"));
+        assert!(xml.contains(" type=\"broken\">"));
+        assert!(xml.contains("name=\"e\" classname=\"nightly.e\">\n            <error"));
+        assert!(xml.contains(" type=\"unfinished\">"));
+        assert!(xml.contains("name=\"a\" classname=\"nightly.a\" "));
         assert_eq!(xml.matches("<testcase").count(), 6);
     }
 }

@@ -1,94 +1,60 @@
-//! Decodes input to UTF-8. It may be compressed, have a byte-order mark, and be in UTF-8 or UTF-16.
+//! Reads the files that users provide.
 //!
-//! Input that is not text, such as an archive, an unsupported compression format, a binary file or a directory, is
-//! rejected with an error that identifies it. Histories are streamed ([`Text`]), and configuration files are read whole
-//! ([`read_config`]).
+//! A history is streamed ([`Text`]). It may be compressed, and is UTF-8 unless a byte-order mark declares UTF-16. A
+//! configuration file is UTF-8, and is read whole ([`read_config`]).
 
 mod compression;
-mod line_endings;
-mod signature;
-mod utf16;
 
 #[cfg(test)]
 mod tests;
 
-use compression::Decompressed;
-use line_endings::CrToLf;
+use encoding_rs_io::DecodeReaderBytesBuilder;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::path::Path;
-use utf16::{Order, Utf16};
 
-/// Number of leading bytes that are inspected to detect the format.
-const HEAD_BYTES: u64 = 4096;
+/// Number of leading bytes from which a caller detects the format.
+const BEGINNING_BYTES: u64 = 4096;
 
-/// Size of the file read buffer in bytes.
+/// Size of a read buffer in bytes.
 const BUFFER_BYTES: usize = 64 << 10;
 
 /// Maximum size of a configuration file. No real one is larger, and parsing multiplies the size in memory.
-pub const MAX_CONFIG_BYTES: u64 = 4 << 20;
+const MAX_CONFIG_BYTES: u64 = 4 << 20;
 
 /// A reader that decompresses and decodes its input to UTF-8.
-pub struct Text<R: BufRead> {
-    /// The first bytes of the text, which were already read for format detection.
+pub struct Text<'r> {
+    /// The first bytes of the text, which were read ahead.
     beginning: Cursor<Vec<u8>>,
-    /// Whether the input was truncated within those first bytes.
+    /// Whether compressed input was truncated within those first bytes.
     truncated: bool,
-    compressed: bool,
-    rest: Rest<R>,
+    rest: BufReader<Box<dyn Read + 'r>>,
 }
 
-/// The input with its already consumed first bytes prepended.
-type WithStart<R> = io::Chain<Cursor<Vec<u8>>, Decompressed<R>>;
-
-enum Rest<R: BufRead> {
-    Utf8(Decompressed<R>),
-    Utf16(Box<Utf16<WithStart<R>>>),
-    CrToLf(Box<BufReader<CrToLf<Decompressed<R>>>>),
-}
-
-impl<R: BufRead> Text<R> {
-    /// Detects the compression and encoding. If the input is not text, the error identifies its type.
-    pub fn new(mut input: R) -> io::Result<Self> {
-        let (raw_head, _) = beginning(&mut input)?;
-        let mut decompressed = Decompressed::new(raw_head, input)?;
-        let compressed = decompressed.is_compressed();
-        let (mut head, mut truncated) = beginning(&mut decompressed)?;
-        if let Some(name) = signature::identify(&head) {
-            return Err(invalid_data(format!(
-                "{name}, not text{}",
-                signature::ADVICE
-            )));
-        }
-        let rest = match utf16::order(&head) {
-            None if line_endings::uses_cr_endings(&head) => {
-                line_endings::replace(&mut head);
-                Rest::CrToLf(Box::new(BufReader::new(CrToLf(decompressed))))
-            }
-            None => Rest::Utf8(decompressed),
-            Some(Order::Utf32) => {
-                return Err(invalid_data(
-                    "UTF-32 is not supported; save it as UTF-8".into(),
-                ));
-            }
-            Some(order) => {
-                let full_input = Cursor::new(head).chain(decompressed);
-                let mut decoded = Box::new(Utf16::new(full_input, order));
-                (head, truncated) = beginning(&mut decoded)?;
-                Rest::Utf16(decoded)
-            }
+impl<'r> Text<'r> {
+    /// Detects the compression and the encoding. Returns an error if the input is binary.
+    pub fn new(input: impl BufRead + 'r) -> io::Result<Self> {
+        // Invalid UTF-8 passes through unchanged, so that the parser can report its position.
+        let mut decoded = DecodeReaderBytesBuilder::new()
+            .utf8_passthru(true)
+            .strip_bom(true)
+            .build(compression::decompress(input)?);
+        let mut beginning = Vec::new();
+        let mut first_bytes = decoded.by_ref().take(BEGINNING_BYTES);
+        let truncated = match first_bytes.read_to_end(&mut beginning) {
+            Ok(_) => false,
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => true,
+            Err(error) => return Err(error),
         };
-        if head.contains(&0) {
-            return Err(invalid_data("a binary file, not text".into()));
-        }
-        if head.starts_with(&UTF8_BOM) {
-            head.drain(..UTF8_BOM.len());
+        if beginning.contains(&0) {
+            return Err(invalid_data(
+                "a binary file; expected UTF-8, or UTF-16 with a byte-order mark, which may be compressed with gzip or zstd",
+            ));
         }
         Ok(Self {
-            beginning: Cursor::new(head),
+            beginning: Cursor::new(beginning),
             truncated,
-            compressed,
-            rest,
+            rest: BufReader::with_capacity(BUFFER_BYTES, Box::new(decoded)),
         })
     }
 
@@ -99,69 +65,46 @@ impl<R: BufRead> Text<R> {
 
     /// Returns whether the text is empty.
     pub fn is_empty(&self) -> bool {
-        self.beginning.get_ref().is_empty() && !self.truncated
+        self.beginning().is_empty() && !self.truncated
     }
 
-    pub fn is_compressed(&self) -> bool {
-        self.compressed
-    }
-}
-
-/// The UTF-8 byte-order mark.
-const UTF8_BOM: [u8; 3] = [0xef, 0xbb, 0xbf];
-
-/// Reads the first bytes, and returns whether the input was truncated within them. Bytes before the truncation are
-/// kept.
-fn beginning(input: &mut impl BufRead) -> io::Result<(Vec<u8>, bool)> {
-    let mut head = Vec::new();
-    match input.by_ref().take(HEAD_BYTES).read_to_end(&mut head) {
-        Ok(_) => Ok((head, false)),
-        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok((head, true)),
-        Err(error) => Err(error),
+    fn is_in_beginning(&self) -> bool {
+        self.beginning.position() < self.beginning().len() as u64
     }
 }
 
-fn invalid_data(what: String) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, what)
-}
-
-impl<R: BufRead> BufRead for Text<R> {
+impl BufRead for Text<'_> {
     #[inline]
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
-        if self.beginning.position() < self.beginning.get_ref().len() as u64 {
-            return self.beginning.fill_buf();
-        }
-        if self.truncated {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-        match &mut self.rest {
-            Rest::Utf8(input) => input.fill_buf(),
-            Rest::Utf16(input) => input.fill_buf(),
-            Rest::CrToLf(input) => input.fill_buf(),
+        if self.is_in_beginning() {
+            self.beginning.fill_buf()
+        } else if self.truncated {
+            Err(io::ErrorKind::UnexpectedEof.into())
+        } else {
+            self.rest.fill_buf()
         }
     }
 
     #[inline]
     fn consume(&mut self, amount: usize) {
-        if self.beginning.position() < self.beginning.get_ref().len() as u64 {
-            return self.beginning.consume(amount);
-        }
-        match &mut self.rest {
-            Rest::Utf8(input) => input.consume(amount),
-            Rest::Utf16(input) => input.consume(amount),
-            Rest::CrToLf(input) => input.consume(amount),
+        if self.is_in_beginning() {
+            self.beginning.consume(amount);
+        } else {
+            self.rest.consume(amount);
         }
     }
 }
 
-impl<R: BufRead> Read for Text<R> {
+impl Read for Text<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let ready = self.fill_buf()?;
-        let length = ready.len().min(buffer.len());
-        buffer[..length].copy_from_slice(&ready[..length]);
+        let length = self.fill_buf()?.read(buffer)?;
         self.consume(length);
         Ok(length)
     }
+}
+
+fn invalid_data(problem: impl Into<String>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, problem.into())
 }
 
 /// Opens a file for [`Text::new`].
@@ -176,31 +119,27 @@ pub fn open(path: &Path) -> io::Result<BufReader<File>> {
     Ok(BufReader::with_capacity(BUFFER_BYTES, file))
 }
 
-/// Reads a whole configuration file. Errors do not include the file name.
+/// Reads a whole configuration file, without its byte-order mark. Errors do not include the file name.
 pub fn read_config(path: &Path) -> io::Result<String> {
-    let mut text = Vec::new();
-    Text::new(open(path)?)?
+    let mut bytes = Vec::new();
+    open(path)?
         .take(MAX_CONFIG_BYTES + 1)
-        .read_to_end(&mut text)?;
-    if text.len() as u64 > MAX_CONFIG_BYTES {
+        .read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > MAX_CONFIG_BYTES {
         return Err(invalid_data(format!(
             "the file exceeds the limit of {} MiB for configuration files",
             MAX_CONFIG_BYTES >> 20
         )));
     }
-    String::from_utf8(text).map_err(|error| {
-        let (text, valid) = (error.as_bytes(), error.utf8_error().valid_up_to());
-        let line = text[..valid].iter().filter(|byte| **byte == b'\n').count() + 1;
-        let advice = not_utf8(text).unwrap_or_default();
-        invalid_data(format!("line {line}: {advice}"))
-    })
+    let text = str::from_utf8(&bytes).map_err(|error| {
+        let (valid, invalid) = bytes.split_at(error.valid_up_to());
+        let line = valid.iter().filter(|byte| **byte == b'\n').count() + 1;
+        invalid_data(format!("line {line}: {}", not_utf8(invalid[0])))
+    })?;
+    Ok(text.strip_prefix('\u{feff}').unwrap_or(text).to_owned())
 }
 
-/// Returns an error message with advice if `bytes` is not valid UTF-8.
-pub fn not_utf8(bytes: &[u8]) -> Option<String> {
-    let valid = str::from_utf8(bytes).err()?.valid_up_to();
-    Some(format!(
-        "byte 0x{:02x} is not UTF-8; the file may use a code page such as Windows-1252: save the file as UTF-8",
-        bytes[valid]
-    ))
+/// Returns the error message for a byte at which text stops being valid UTF-8.
+pub fn not_utf8(byte: u8) -> String {
+    format!("byte 0x{byte:02x} is not UTF-8; save the file as UTF-8")
 }

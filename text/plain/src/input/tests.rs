@@ -36,18 +36,12 @@ fn text_is_the_same_in_every_encoding_and_compression() {
     ];
     for (how, bytes) in [
         ("plain", SAMPLE.as_bytes().to_vec()),
-        (
-            "lines that end in returns",
-            SAMPLE.replace('\n', "\r").into_bytes(),
-        ),
         ("with a mark", marked.as_bytes().to_vec()),
         (
             "UTF-16 with a mark, little",
             utf16(&marked, u16::to_le_bytes),
         ),
         ("UTF-16 with a mark, big", utf16(&marked, u16::to_be_bytes)),
-        ("UTF-16, little", utf16(SAMPLE, u16::to_le_bytes)),
-        ("UTF-16, big", utf16(SAMPLE, u16::to_be_bytes)),
         ("gzip", gzip(SAMPLE.as_bytes())),
         ("gzip in parts", parts),
         ("zstd", zstd(SAMPLE.as_bytes())),
@@ -64,8 +58,7 @@ fn long_text_is_read_completely_in_every_form() {
     let text: String = (0..40_000).map(|n| format!("{n} é\n")).collect();
     for bytes in [
         text.as_bytes().to_vec(),
-        text.replace('\n', "\r").into_bytes(),
-        utf16(&text, u16::to_le_bytes),
+        utf16(&format!("\u{feff}{text}"), u16::to_le_bytes),
         gzip(text.as_bytes()),
         zstd(text.as_bytes()),
     ] {
@@ -86,40 +79,29 @@ fn truncated_compressed_text_yields_its_prefix_and_then_an_error() {
         assert!(read.len() >= min_len, "{}", read.len());
         assert!(text.repeat(2).as_bytes().starts_with(&read));
     }
-    let odd = &utf16(SAMPLE, u16::to_be_bytes)[..11];
-    let mut read = Vec::new();
-    let error = Text::new(odd).unwrap().read_to_end(&mut read).unwrap_err();
-    assert_eq!(
-        (&read[..], error.kind()),
-        (&b"nodes"[..], io::ErrorKind::UnexpectedEof)
-    );
 }
 
 #[test]
-fn binary_input_is_identified_in_the_error() {
-    let mut tar = vec![b'x'; 600];
-    tar[257..262].copy_from_slice(b"ustar");
-    for (bytes, expected) in [
-        (
-            b"PK\x03\x04....".to_vec(),
-            "a zip archive, not text; unpack",
-        ),
-        (tar.clone(), "a tar archive"),
-        (gzip(&tar), "a tar archive"),
-        (b"\xfd7zXZ\0..".to_vec(), "compressed by xz"),
-        (b"JEPSEN\0\0".to_vec(), "history.edn next to it"),
-        (b"some\0thing".to_vec(), "a binary file"),
-        (b"\xff\xfe\0\0x\0\0\0".to_vec(), "UTF-32"),
-        (
-            utf16("{}", u16::to_le_bytes)
-                .into_iter()
-                .chain([0, 0xd8, 1, 0])
-                .collect(),
-            "unpaired surrogate",
-        ),
+fn text_that_is_truncated_within_its_first_bytes_is_not_complete() {
+    let bytes = gzip(SAMPLE.as_bytes());
+    let mut input = Text::new(&bytes[..bytes.len() - 4]).unwrap();
+    let mut read = Vec::new();
+    let error = input.read_to_end(&mut read).unwrap_err();
+    assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);
+    assert_eq!(read, SAMPLE.as_bytes());
+}
+
+#[test]
+fn binary_input_is_refused() {
+    for bytes in [
+        b"PK\x03\x04\x14\0".to_vec(),
+        gzip(b"some\0thing"),
+        // UTF-32, and UTF-16 without a byte-order mark.
+        b"\xff\xfe\0\0x\0\0\0".to_vec(),
+        utf16(SAMPLE, u16::to_le_bytes),
     ] {
         let error = read(&bytes).unwrap_err();
-        assert!(error.contains(expected), "{expected}: {error}");
+        assert!(error.starts_with("a binary file; expected"), "{error}");
     }
 }
 
@@ -141,9 +123,13 @@ fn configuration_files_must_be_utf8_and_within_the_size_limit() {
         read_config(&path).unwrap_err().to_string()
     };
     assert!(refused(b"a: 1\nb: Gr\xf6\xdfe\n").starts_with("line 2: byte 0xf6 is not UTF-8"));
+    assert_eq!(
+        refused(&utf16("\u{feff}a: 1", u16::to_le_bytes)),
+        "line 1: byte 0xff is not UTF-8; save the file as UTF-8"
+    );
     let long = " ".repeat(MAX_CONFIG_BYTES as usize + 1);
     assert_eq!(
-        refused(&gzip(long.as_bytes())),
+        refused(long.as_bytes()),
         "the file exceeds the limit of 4 MiB for configuration files"
     );
     let error = read_config(dir.path()).unwrap_err();
