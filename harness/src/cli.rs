@@ -135,10 +135,7 @@ pub fn run(cli: Cli) -> Result<u8> {
         Command::Sim(args) => sim::run(&args),
         Command::Completions(args) => completions::run(&args, Cli::command()),
         Command::Man(args) => man::run(&args, Cli::command()),
-        Command::Strata(args) => Ok(::cluster::cli::run(
-            args.command,
-            &[systems::strata::BUILT_IN.0],
-        )),
+        Command::Strata(args) => Ok(::cluster::cli::run(args.command)),
         Command::MaelstromNode(args) => {
             let node = systems::maelstrom::node::Node {
                 name: args.name,

@@ -9,7 +9,7 @@ pub mod privacy;
 pub mod snapshots;
 pub(crate) mod unfinished;
 
-use crate::bugs::{Bug, planted};
+use crate::bugs::Bug;
 use crate::checkpoint::lazy::BackgroundLoader;
 use crate::checkpoint::{CheckpointError, Checkpoints, Loaded, Manifest, Policy};
 use crate::disk::Disk;
@@ -335,7 +335,7 @@ fn reconcile(
     // The log may disagree with the checkpoint if the checkpoint was a leader's snapshot and the server crashed before
     // marking the log, or if the log lost its unsynced tail (sync policies other than `always`). Term 0 means unknown.
     let known = replayed.term(at.0);
-    let skips_term_check = planted(Bug::LogAndCheckpointApart);
+    let skips_term_check = Bug::LogAndCheckpointApart.is_planted();
     let matches = known.is_some_and(|term| term == at.1 || term == 0) || skips_term_check;
     let (base, entries) = if !matches {
         (at, Vec::new())

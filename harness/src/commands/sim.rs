@@ -5,7 +5,7 @@ use crate::flags::Output;
 use crate::simulated::Simulated;
 use crate::spec::Span;
 use clap::Args;
-use cluster::bugs::{self, PlantedBug};
+use cluster::bugs::Bug;
 use cluster::sim::campaign::{self, Detection, Summary};
 use cluster::sim::{self, Options, Report};
 use results::conclusion::{Conclusion, Outcome, Subject};
@@ -275,72 +275,72 @@ fn print_summary(args: &Sim, summary: &Summary) {
 }
 
 fn list(args: &Sim) -> Result<u8> {
-    let bugs = bugs::ALL.iter();
-    let bugs = bugs.map(|bug| json!({"name": bug.name, "what": bug.what, "source": bug.source}));
+    let bugs = Bug::ALL.iter();
+    let bugs = bugs.map(|bug| json!({"name": bug.name(), "what": bug.description(), "source": bug.source()}));
     args.output.print_line(&Vec::from_iter(bugs), || {
-        for entry in bugs::ALL {
-            println!("{:<32} {} ({})", entry.name, entry.what, entry.source);
+        for bug in Bug::ALL {
+            println!("{:<32} {} ({})", bug.name(), bug.description(), bug.source());
         }
     })?;
     Ok(VALID)
 }
 
 fn hunt(args: &Sim) -> Result<u8> {
-    let selected_bugs: Vec<&PlantedBug> = match &args.bug {
-        None => bugs::ALL.iter().collect(),
+    let selected_bugs: Vec<Bug> = match &args.bug {
+        None => Bug::ALL.to_vec(),
         Some(name) => {
-            let entry = bugs::find(name).ok_or_else(|| {
+            let bug = Bug::from_name(name).ok_or_else(|| {
                 Failure::usage(format!(
                     "no planted bug is named {name:?}; `shakedown sim --list-bugs` shows all"
                 ))
             })?;
-            vec![entry]
+            vec![bug]
         }
     };
     let never_stop = AtomicBool::new(false);
-    let mut detections: Vec<(&PlantedBug, Detection)> = Vec::new();
-    for entry in selected_bugs {
-        let hunt = campaign::detect(entry, args.trials.max(1), args.limit, &never_stop).ok_or_else(|| {
+    let mut detections: Vec<(Bug, Detection)> = Vec::new();
+    for bug in selected_bugs {
+        let hunt = campaign::detect(bug, args.trials.max(1), args.limit, &never_stop).ok_or_else(|| {
             Failure::usage(
                 "this build has no planted bugs; use `cargo run --release -p harness --features bugs -- sim --bugs`",
             )
         })?;
         eprintln!(
             "{}: found in {} of {} trials",
-            entry.name,
+            bug.name(),
             hunt.found(),
             hunt.trials.len()
         );
-        detections.push((entry, hunt));
+        detections.push((bug, hunt));
     }
-    let rows = detections.iter().map(|(entry, hunt)| {
+    let rows = detections.iter().map(|(bug, hunt)| {
         json!({
-            "bug": entry.name, "trials": hunt.trials.len(), "found": hunt.found(),
+            "bug": bug.name(), "trials": hunt.trials.len(), "found": hunt.found(),
             "median_seeds": hunt.median().map(|median| median.0),
             "median_seconds": hunt.median().map(|median| median.1),
-            "limit": args.limit, "seed": hunt.said.as_ref().map(|violation| violation.0),
-            "violation": hunt.said.as_ref().map(|violation| &violation.1),
+            "limit": args.limit, "seed": hunt.first_violation.as_ref().map(|violation| violation.0),
+            "violation": hunt.first_violation.as_ref().map(|violation| &violation.1),
         })
     });
     args.output.print_line(&Vec::from_iter(rows), || {
         println!("| bug | what is wrong | published as | found | median seeds | median seconds |");
         println!("|---|---|---|---|---|---|");
-        for (entry, hunt) in &detections {
+        for (bug, hunt) in &detections {
             let (seeds, seconds) = hunt.median().map_or(
                 (format!("> {}", args.limit), "-".to_owned()),
                 |(seeds, seconds)| (seeds.to_string(), format!("{seconds:.2}")),
             );
             println!(
                 "| `{}` | {} | {} | {} of {} | {seeds} | {seconds} |",
-                entry.name,
-                entry.what,
-                entry.source,
+                bug.name(),
+                bug.description(),
+                bug.source(),
                 hunt.found(),
                 hunt.trials.len()
             );
         }
         if let [(_, hunt)] = detections.as_slice()
-            && let Some((seed, violation)) = &hunt.said
+            && let Some((seed, violation)) = &hunt.first_violation
         {
             println!("\nseed {seed}: {violation}");
         }

@@ -1,12 +1,12 @@
 //! `strata bench archive`: measures how many bytes a small change adds to an archive, and compares a restore with a
 //! plain download of the same objects.
 
+use super::Common;
 use super::engine::Engine;
 use super::report::{Report, Samples, named};
 use super::scratch::{Scratch, read_all};
-use super::{Common, unexpected};
 use crate::amount::{Unit, amount};
-use anyhow::Result;
+use anyhow::{Result, bail};
 use clap::Args;
 use std::io::Write;
 use std::path::Path;
@@ -117,7 +117,7 @@ impl Archive {
                 writer.execute(ArchiveRequest { claim, work }, strata::server::now_ms());
             let seconds = started_at.elapsed().as_secs_f64();
             let ArchiveOutcome::Checkpointed { bytes, .. } = job_report.outcome else {
-                return Err(unexpected("archive", format!("{:?}", job_report.outcome)));
+                bail!("the checkpoint was not archived: {:?}", job_report.outcome);
             };
             record_rate(report, what, bytes, seconds);
             Ok(bytes)

@@ -27,11 +27,11 @@ impl Memory {
             "MiB": self.mib, "changed %": self.percent, "value bytes": self.value_bytes,
         };
         let mut report = Report::new("memory", facts);
-        let before = resident("self")?;
+        let before = resident()?;
         let mut engine = Engine::filled(self.mib, self.value_bytes);
         let live = engine.machine.bytes() as f64;
         let mut record = |moment: &str| -> Result<()> {
-            let bytes = (resident("self")? - before) as f64;
+            let bytes = (resident()? - before) as f64;
             let ratio = bytes / live;
             report.run(named! {
                 "moment": moment, "live MB": live / 1e6, "resident MB": bytes / 1e6, "ratio": ratio,
@@ -49,10 +49,10 @@ impl Memory {
     }
 }
 
-/// Returns the resident memory of a process in bytes. `process` is a process id or `self`.
-pub(super) fn resident(process: &str) -> Result<u64> {
-    let path = format!("/proc/{process}/statm");
-    let text = std::fs::read_to_string(&path).with_context(|| path.clone())?;
+/// Returns the resident memory of this process in bytes.
+fn resident() -> Result<u64> {
+    let path = "/proc/self/statm";
+    let text = std::fs::read_to_string(path).context(path)?;
     let pages = text.split_whitespace().nth(1);
     let pages = pages.and_then(|pages| pages.parse::<u64>().ok());
     Ok(pages.with_context(|| format!("{path}: {text:?}"))? * 4096)

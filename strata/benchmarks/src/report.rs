@@ -1,4 +1,4 @@
-//! The output of a benchmark: every run, the medians with their range, and the ratios of adjacent runs.
+//! The output of a benchmark: every run, and the medians with their range.
 
 use serde_json::{Map, Value, json};
 
@@ -44,12 +44,6 @@ impl Samples {
     fn max(&self) -> f64 {
         self.0.iter().copied().fold(f64::NEG_INFINITY, f64::max)
     }
-
-    /// Returns the ratio to `other` for each run.
-    pub fn over(&self, other: &Samples) -> Samples {
-        let pairs = self.0.iter().zip(&other.0);
-        Samples(pairs.map(|(own, other)| own / other).collect())
-    }
 }
 
 pub struct Report {
@@ -75,29 +69,25 @@ impl Report {
         }
     }
 
-    pub fn fact(&mut self, name: &'static str, value: impl Into<Value>) {
-        self.facts.push((name, value.into()));
-    }
-
     /// Records one run, and prints it to standard error immediately, because a benchmark takes minutes.
     pub fn run(&mut self, metrics: Named) {
         eprintln!("{}", format_inline(&metrics));
         self.runs.push(metrics);
     }
 
-    /// Returns the samples of a metric for each of `systems` systems that ran in turn.
-    pub fn by_system(&self, metric: &str, systems: usize) -> Vec<Samples> {
-        let mut samples = vec![Samples::default(); systems];
+    /// Returns the samples of a metric for each of `variants` variants that ran in turn.
+    pub fn by_variant(&self, metric: &str, variants: usize) -> Vec<Samples> {
+        let mut samples = vec![Samples::default(); variants];
         let metrics = self.runs.iter().flatten();
         for (turn, (_, value)) in metrics.filter(|(name, _)| *name == metric).enumerate() {
-            samples[turn % systems].push(value.as_f64().unwrap_or(f64::NAN));
+            samples[turn % variants].push(value.as_f64().unwrap_or(f64::NAN));
         }
         samples
     }
 
     /// Adds a result that summarizes a metric over all runs.
     pub fn summarize(&mut self, what: &str, metric: &str) {
-        self.result(what, self.by_system(metric, 1).remove(0));
+        self.result(what, self.by_variant(metric, 1).remove(0));
     }
 
     /// Adds a result, which is shown with its median and range.
@@ -206,9 +196,9 @@ mod tests {
     }
 
     #[test]
-    fn a_ratio_is_the_median_of_the_ratios_of_neighbouring_runs() {
-        let ratio = samples(&[10.0, 30.0, 20.0]).over(&samples(&[5.0, 10.0, 20.0]));
-        assert_eq!((ratio.median(), ratio.min(), ratio.max()), (2.0, 1.0, 3.0));
+    fn samples_have_a_median_and_a_range() {
+        let odd = samples(&[2.0, 3.0, 1.0]);
+        assert_eq!((odd.median(), odd.min(), odd.max()), (2.0, 1.0, 3.0));
         assert_eq!(samples(&[4.0, 1.0]).median(), 2.5);
         assert!(samples(&[]).median().is_nan());
     }

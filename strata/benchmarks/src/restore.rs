@@ -71,7 +71,7 @@ impl Restore {
                 });
             }
         }
-        let rates = report.by_system("GB/s", self.threads.len());
+        let rates = report.by_variant("GB/s", self.threads.len());
         for (threads, rates) in self.threads.iter().zip(rates) {
             report.result(format!("GB of pages per second, {threads} threads"), rates);
         }

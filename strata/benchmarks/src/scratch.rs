@@ -2,23 +2,12 @@
 
 use anyhow::{Context, Result};
 use std::fs::File;
-use std::io::Write;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-/// Removes the directory when it reads a line, or when its input closes because the benchmark was killed. In the latter
-/// case, servers that were just starting may recreate the directory before they exit, so it keeps removing it for a few
-/// seconds.
-const REMOVE: &str = r#"
-trap '' HUP INT TERM
-read -r line && exec rm -rf -- "$1"
-for _ in 1 2 3 4 5 6 7 8 9 10; do
-    rm -rf -- "$1" 2> /dev/null
-    sleep 0.3
-done
-exec rm -rf -- "$1"
-"#;
+/// Removes the directory when its input closes.
+const REMOVE: &str = r#"trap '' HUP INT TERM; read -r line; exec rm -rf -- "$1""#;
 
 pub struct Scratch {
     dir: PathBuf,
@@ -57,8 +46,8 @@ impl Scratch {
 
 impl Drop for Scratch {
     fn drop(&mut self) {
-        let notified = self.remover.stdin.take().map(|mut input| writeln!(input));
-        if let Err(error) = notified.transpose().and_then(|_| self.remover.wait()) {
+        // Waiting closes the input first.
+        if let Err(error) = self.remover.wait() {
             eprintln!("strata bench: {}: {error}", self.dir.display());
         }
     }
@@ -86,25 +75,6 @@ fn each_file(dir: &Path, visit: &mut dyn FnMut(File) -> std::io::Result<()>) -> 
         }
     }
     Ok(())
-}
-
-/// Copies a directory recursively, so that many runs can start from the same state.
-pub fn copy_dir(from: &Path, to: &Path) -> Result<()> {
-    std::fs::create_dir_all(to).with_context(path_context(to))?;
-    for source in entries(from)? {
-        let target = to.join(source.file_name().unwrap_or_default());
-        if source.is_dir() {
-            copy_dir(&source, &target)?;
-        } else {
-            std::fs::copy(&source, &target).with_context(path_context(&source))?;
-        }
-    }
-    Ok(())
-}
-
-/// Syncs all files under a directory, so that writeback does not slow down the next measurement.
-pub fn settle(dir: &Path) -> Result<()> {
-    each_file(dir, &mut |file| file.sync_all())
 }
 
 /// Reads all files under a directory into the page cache, and returns their total size.

@@ -11,7 +11,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     match Cli::try_parse() {
-        Ok(cli) => ExitCode::from(cli::run(cli.command, &[])),
+        Ok(cli) => ExitCode::from(cli::run(cli.command)),
         Err(error) => {
             // Printing can only fail if the output is closed.
             let _ = error.print();

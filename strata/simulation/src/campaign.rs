@@ -4,7 +4,7 @@ use super::{Coverage, Options, Report, run};
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
-use strata::bugs::{self, Bug, PlantedBug};
+use strata::bugs::Bug;
 
 /// The combined results of many seeds.
 #[derive(Clone, Debug, Default)]
@@ -76,7 +76,7 @@ pub struct Detection {
     /// The seeds and seconds that each trial needed, or `None` if it reached the limit.
     pub trials: Vec<Option<(u64, f64)>>,
     /// The seed and the violation of the first trial that found the bug.
-    pub said: Option<(u64, String)>,
+    pub first_violation: Option<(u64, String)>,
 }
 
 impl Detection {
@@ -87,29 +87,23 @@ impl Detection {
 
     /// Returns the median seeds and seconds. A trial that did not find the bug counts as slower than all others.
     pub fn median(&self) -> Option<(u64, f64)> {
-        median(&self.trials)
+        let mut found: Vec<_> = self.trials.iter().flatten().copied().collect();
+        found.sort_by_key(|(seeds, _)| *seeds);
+        found.get(self.trials.len() / 2).copied()
     }
-}
-
-fn median(trials: &[Option<(u64, f64)>]) -> Option<(u64, f64)> {
-    let mut found: Vec<_> = trials.iter().flatten().copied().collect();
-    found.sort_by_key(|(seeds, _)| *seeds);
-    found.get(trials.len() / 2).copied()
 }
 
 /// Plants a bug and looks for it in `trials` disjoint ranges of at most `limit` seeds. Returns `None` if this build has no
 /// planted bugs.
 pub fn detect(
-    bug: &PlantedBug,
+    bug: Bug,
     trials: u64,
     limit: u64,
     interrupted: &AtomicBool,
 ) -> Option<Detection> {
-    bug.plant().then(|| run_trials(trials, limit, interrupted))
-}
-
-/// Searches for the currently planted bug, and then removes it.
-fn run_trials(trials: u64, limit: u64, interrupted: &AtomicBool) -> Detection {
+    if !bug.plant() {
+        return None;
+    }
     let mut detection = Detection::default();
     for trial in 0..trials {
         let started_at = Instant::now();
@@ -129,45 +123,15 @@ fn run_trials(trials: u64, limit: u64, interrupted: &AtomicBool) -> Detection {
         let found = summary.violations.into_iter().next();
         let found = found.and_then(|report| Some((report.seed - first + 1, report.violation?)));
         if let Some((seeds, violation)) = &found
-            && detection.said.is_none()
+            && detection.first_violation.is_none()
         {
-            detection.said = Some((first + seeds - 1, violation.0.clone()));
+            detection.first_violation = Some((first + seeds - 1, violation.0.clone()));
         }
         let seconds = started_at.elapsed().as_secs_f64();
         detection
             .trials
             .push(found.map(|(seeds, _)| (seeds, seconds)));
     }
-    bugs::plant(None);
-    detection
-}
-
-/// A [`Detection`] of a variant of [`Bug`].
-#[derive(Clone, Debug)]
-pub struct Hunt {
-    pub bug: Bug,
-    /// See [`Detection::trials`].
-    pub trials: Vec<Option<(u64, f64)>>,
-    /// See [`Detection::said`].
-    pub said: Option<(u64, String)>,
-}
-
-impl Hunt {
-    /// See [`Detection::found`].
-    pub fn found(&self) -> usize {
-        self.trials.iter().flatten().count()
-    }
-
-    /// See [`Detection::median`].
-    pub fn median(&self) -> Option<(u64, f64)> {
-        median(&self.trials)
-    }
-}
-
-/// Like [`detect`], for a variant of [`Bug`].
-pub fn hunt(bug: Bug, trials: u64, limit: u64, interrupted: &AtomicBool) -> Option<Hunt> {
-    bugs::plant(Some(bug)).then(|| {
-        let Detection { trials, said } = run_trials(trials, limit, interrupted);
-        Hunt { bug, trials, said }
-    })
+    bug.remove();
+    Some(detection)
 }

@@ -11,7 +11,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use strata::api::{ApiError, ApiResponse};
 use strata::archive::ArchiveRequest;
-use strata::bugs::{Bug, planted};
+use strata::bugs::Bug;
 use strata::checkpoint::chain::Mode;
 use strata::checkpoint::lazy::BackgroundLoader;
 use strata::checkpoint::{CheckpointError, Checkpoints, Policy};
@@ -155,7 +155,7 @@ impl Host {
             } else {
                 Reads::Linearizable
             },
-            ack: if planted(Bug::AckBeforeReplication) {
+            ack: if Bug::AckBeforeReplication.is_planted() {
                 Ack::Leader
             } else {
                 Ack::Quorum

@@ -14,7 +14,7 @@
 use super::blocks::{Block, Blocks};
 use super::rate_limit::Throttle;
 use super::{CheckpointError, Lineage, RateLimit, StateChecksum, corrupt, io_error, refused};
-use crate::bugs::{Bug, planted};
+use crate::bugs::Bug;
 use crate::disk::{Disk, DiskFile, found};
 use crate::pages::{Key, Leaf, Lsn, Page, PageSelection};
 use crate::types::{Index, SnapshotMeta};
@@ -237,7 +237,7 @@ impl Writer<'_> {
         let mut end = std::mem::take(&mut self.index);
         end.extend_from_slice(&footer);
         self.put(self.at, &end)?;
-        if !planted(Bug::CheckpointNotSynced) {
+        if !Bug::CheckpointNotSynced.is_planted() {
             self.sync()?;
         }
         Ok(Written {

@@ -12,7 +12,7 @@ use super::file::Reader;
 use super::last_read::{LastRead, Read};
 use super::restore::{follows, has_root, open_named};
 use super::{Block, Blocks, CheckpointError, FileRef, Lineage, StateChecksum, corrupt, machine_of};
-use crate::bugs::{Bug, planted};
+use crate::bugs::Bug;
 use crate::disk::Disk;
 use crate::machine::Machine;
 use crate::pages::overlay::{covers, overlay};
@@ -353,7 +353,7 @@ impl Files {
 
     fn read(&self, low: &Key, high: Option<&Key>) -> Result<Vec<Page>, CheckpointError> {
         let mut found = Vec::new();
-        let skip_increments = planted(Bug::PartWithoutIncrements);
+        let skip_increments = Bug::PartWithoutIncrements.is_planted();
         for increment in self.increments.iter().filter(|_| !skip_increments) {
             let newer = increment.within(low, high, &self.bytes_read)?;
             found = overlay(found, newer);

@@ -6,7 +6,7 @@
 use super::chain::Plan;
 use super::file::FileHeader;
 use super::{CheckpointError, DIR, Lineage, StateChecksum, corrupt, io_error};
-use crate::bugs::{Bug, planted};
+use crate::bugs::Bug;
 use crate::disk::{Disk, found, line};
 use crate::log;
 use crate::pages::Size;
@@ -176,7 +176,7 @@ impl Manifest {
         let needed: BTreeSet<Index> = points
             .iter()
             .flat_map(|point| {
-                if planted(Bug::ReachableBaseRemoved) {
+                if Bug::ReachableBaseRemoved.is_planted() {
                     vec![(*point).clone()]
                 } else {
                     self.chain_to(point.meta.index)
@@ -238,7 +238,7 @@ impl Manifest {
             ..self.clone()
         };
         let json = serde_json::to_string(&manifest).expect("a manifest is plain data");
-        line::replace(disk, NAME, &json, !planted(Bug::ManifestNotSynced)).map_err(io_error(NAME))
+        line::replace(disk, NAME, &json, !Bug::ManifestNotSynced.is_planted()).map_err(io_error(NAME))
     }
 }
 

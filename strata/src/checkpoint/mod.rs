@@ -34,7 +34,7 @@ pub use manifest::{FileRef, Manifest, RetentionPolicy, leftover};
 pub use rate_limit::{LastWrite, RateLimit};
 pub use restore::Loaded;
 
-use crate::bugs::{Bug, planted};
+use crate::bugs::Bug;
 use crate::disk::Disk;
 use crate::machine::{Capture, Machine, StateError};
 use crate::pages::{Page, PageSelection, PageSource, Pages, Size};
@@ -102,7 +102,7 @@ impl Captured {
     pub(crate) fn pages(&self, base: Index) -> PageSelection<'_> {
         match &self.source {
             Source::State(capture) => {
-                let late = u64::from(base > 0 && planted(Bug::DeltaMissesFirstIndex));
+                let late = u64::from(base > 0 && Bug::DeltaMissesFirstIndex.is_planted());
                 PageSelection::Since(&capture.pages, base + late)
             }
             Source::Changed(pages) => PageSelection::Picked(pages),
@@ -349,7 +349,7 @@ impl Checkpoints {
         manifest.files.push(file);
         manifest.installed_total += installed;
         manifest.retain(self.policy.keep);
-        if planted(Bug::InputsRemovedBeforeManifest) {
+        if Bug::InputsRemovedBeforeManifest.is_planted() {
             let before = std::mem::replace(&mut self.manifest, manifest.clone());
             self.remove_unreferenced()?;
             self.manifest = before;

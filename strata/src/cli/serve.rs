@@ -2,7 +2,7 @@
 
 use super::threads;
 use crate::archive;
-use crate::bugs::{self, PlantedBug};
+use crate::bugs::{self, Bug};
 use crate::checkpoint::RetentionPolicy;
 use crate::checkpoint::chain::Mode;
 use crate::replica::{Ack, CaptureBy, Reads, Retention, Trigger};
@@ -171,18 +171,17 @@ pub struct Serve {
     threads: usize,
     /// Enable this planted bug, to prove that tests find it; needs a debug build or the feature `bugs`
     #[arg(long, value_name = "NAME", value_parser = bug, hide = true)]
-    pub(super) bug: Option<PlantedBug>,
+    pub(super) bug: Option<Bug>,
     /// Stop when standard input is closed, so that the server does not outlive its parent
     #[arg(long)]
     exit_with_stdin: bool,
 }
 
-fn bug(name: &str) -> Result<PlantedBug, String> {
+fn bug(name: &str) -> Result<Bug, String> {
     if !bugs::ARE_BUILT {
         return Err("this build has no planted bugs; build it with --features bugs".into());
     }
-    bugs::find(name)
-        .copied()
+    Bug::from_name(name)
         .ok_or_else(|| format!("{name}: no such bug; `shakedown sim --list-bugs` lists them"))
 }
 

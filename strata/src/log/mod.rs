@@ -19,7 +19,7 @@ mod segment;
 pub use reach::NAME as REACH;
 pub use replay::{Replayed, SegmentInfo, inspect, replay, replay_shards};
 
-use crate::bugs::{Bug, planted};
+use crate::bugs::Bug;
 use crate::disk::{Disk, found};
 use crate::types::{Entry, HardState, Index, ShardId, Term};
 use reach::{DurableEnd, EndMarker};
@@ -449,7 +449,7 @@ fn rewrite_unsynced_tail(disk: &dyn Disk, replayed: &Replayed) -> Result<(), Log
     let failed = LogError::for_segment(number);
     let unsynced = replayed.unsynced.clone();
     let mut file = disk.open(&name(number)).map_err(failed)?;
-    if !planted(Bug::FailedSyncTrusted) {
+    if !Bug::FailedSyncTrusted.is_planted() {
         let mut chunk = vec![0; (unsynced.end - unsynced.start).min(1 << 20) as usize];
         for at in unsynced.clone().step_by(chunk.len().max(1)) {
             chunk.truncate((unsynced.end - at) as usize);

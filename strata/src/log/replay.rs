@@ -4,7 +4,7 @@ use super::reach::DurableEnd;
 use super::record::{Framed, HEADER_LEN, Header, Record};
 use super::segment::Closed;
 use super::{DIR, LogError};
-use crate::bugs::{Bug, planted};
+use crate::bugs::Bug;
 use crate::disk::{Disk, read_all};
 use crate::parallel::in_parallel;
 use crate::types::{ClusterId, Entry, EntryKind, HardState, Index, Membership, ShardId, Term};
@@ -277,7 +277,7 @@ fn decode(disk: &dyn Disk, file: &File) -> Result<Decoded, LogError> {
                     "a record that had been synced fails its checksum",
                 ));
             }
-            if planted(Bug::TornTailTrusted) {
+            if Bug::TornTailTrusted.is_planted() {
                 return Err(corrupt(&file.name, at as u64, "the last record is torn"));
             }
             decoded.torn_at = Some(at);

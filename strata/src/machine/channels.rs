@@ -13,7 +13,7 @@
 
 use super::command::Input;
 use super::{Applied, Machine, Refusal, stored, transaction};
-use crate::bugs::{Bug, planted};
+use crate::bugs::Bug;
 use crate::types::{Index, ShardId};
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, RangeInclusive};
@@ -173,7 +173,7 @@ impl Machine {
                 for (number, message) in (*first..).zip(messages) {
                     // Skip duplicates, and messages after a gap. The latter will be offered again.
                     let apply_duplicate =
-                        number <= numbers.taken && planted(Bug::MessageTakenTwice);
+                        number <= numbers.taken && Bug::MessageTakenTwice.is_planted();
                     if number == numbers.taken + 1 || apply_duplicate {
                         numbers.taken = number.max(numbers.taken);
                         self.store_numbers(index, *from, numbers);

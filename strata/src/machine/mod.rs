@@ -22,7 +22,7 @@ pub use stored::StateError;
 
 use crate::api::limits::MAX_STORED;
 use crate::api::{Entry, KvOp, Scan};
-use crate::bugs::{Bug, planted};
+use crate::bugs::Bug;
 use crate::pages::{Corruption, Counters, Page, Pages};
 use crate::types::{Index, Membership};
 use session::Origins;
@@ -214,7 +214,7 @@ impl Machine {
         self.prepare_to_settle();
         if let Some(origin) = &command.origin
             && !self.origins.admit(origin)
-            && !planted(Bug::RetryAppliedTwice)
+            && !Bug::RetryAppliedTwice.is_planted()
         {
             return Applied::Duplicate;
         }

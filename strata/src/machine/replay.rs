@@ -8,7 +8,7 @@
 use super::command::BlindWrite;
 use super::{ChannelOp, Command, EntryOutcome, Machine, ReplayError, stored};
 use crate::api::KvOp;
-use crate::bugs::{Bug, planted};
+use crate::bugs::Bug;
 use crate::pages::Change;
 use crate::parallel::in_parallel;
 use crate::types::{Entry, EntryKind, Index};
@@ -138,7 +138,7 @@ impl Machine {
         buffered: &mut BufferedWrites<'_>,
         threads: usize,
     ) {
-        if planted(Bug::WritesWaitTooLong) {
+        if Bug::WritesWaitTooLong.is_planted() {
             return;
         }
         // Messages may touch any key.

@@ -20,7 +20,7 @@ use super::command::{Input, put_count, put_option, put_text};
 use super::session::{self, Origins, Seen, SessionRecord};
 use super::{Applied, Capture, CommandError, Machine, Refusal, Totals};
 use crate::api::ClientId;
-use crate::bugs::{Bug, planted};
+use crate::bugs::Bug;
 use crate::pages::Pages;
 use crate::types::{Index, ServerId, ShardId};
 use bytes::BufMut;
@@ -292,7 +292,7 @@ impl Machine {
     pub(super) fn settle(&mut self) {
         self.apply_all_deferred();
         for server in std::mem::take(&mut self.origins.changed) {
-            if planted(Bug::DedupNotInImage) {
+            if Bug::DedupNotInImage.is_planted() {
                 continue;
             }
             let key = numbered(ORIGIN, &[server.0]);

@@ -7,7 +7,7 @@
 use super::tree::{Child, Node};
 use super::unloaded::{Absent, PageSource, Unloaded};
 use super::{Key, Lsn, Pages};
-use crate::bugs::{Bug, planted};
+use crate::bugs::Bug;
 use std::sync::Arc;
 
 /// The checkpoint files that back a state, and the eviction cursor.
@@ -134,7 +134,7 @@ impl Sweep<'_> {
             child.node = loaded;
             return;
         }
-        if child.lsn > files.lsn && !planted(Bug::ChangedPageLetGo) {
+        if child.lsn > files.lsn && !Bug::ChangedPageLetGo.is_planted() {
             return;
         }
         let bytes = match &*child.node {

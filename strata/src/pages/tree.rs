@@ -8,7 +8,7 @@ use super::leaf::Put;
 use super::overlay::Page;
 use super::unloaded::Unloaded;
 use super::{Counters, Key, Leaf, Lsn, PAGE_BYTES};
-use crate::bugs::{Bug, planted};
+use crate::bugs::Bug;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -268,7 +268,7 @@ pub fn put(
             }
             let split = split.map(|(low, second)| Child {
                 low: low.into(),
-                lsn: if planted(Bug::NewPagesMissing) {
+                lsn: if Bug::NewPagesMissing.is_planted() {
                     0
                 } else {
                     lsn

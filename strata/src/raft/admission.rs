@@ -43,7 +43,7 @@
 //! other case lies beyond the end of the log.
 
 use super::{AdmissionMessage, InvariantViolation, Message, Raft, RecoveredLog, Role};
-use crate::bugs::InternalBug;
+use crate::bugs::Bug;
 use crate::types::{EntryKind, HardState, Index, ServerId, Term};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -85,7 +85,7 @@ impl Standing {
         let last = log.base.0 + log.entries.len() as u64;
         let is_empty = last == 0 && log.hard_state == HardState::default();
         let is_alone = members.iter().eq([&id]);
-        if InternalBug::EmptyServerVotes.is_planted() {
+        if Bug::EmptyServerVotes.is_planted() {
             Standing::Full
         } else if is_empty && !is_alone {
             let others = members.iter().copied().filter(|member| *member != id);
@@ -235,7 +235,7 @@ impl Raft {
             return;
         }
         *term = reported_term.max(*term);
-        let is_confirmed = if InternalBug::MajorityFoundsCluster.is_planted() {
+        let is_confirmed = if Bug::MajorityFoundsCluster.is_planted() {
             2 * unconfirmed.len() < self.config.members.len()
         } else {
             unconfirmed.is_empty()

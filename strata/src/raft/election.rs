@@ -1,7 +1,7 @@
 //! Leader election, pre-vote and check-quorum (Raft, sections 5.2 and 5.4.1; thesis 6.2, 9.6).
 
 use super::{ChangeOutcome, InvariantViolation, Message, Progress, Raft, Role, lease, read};
-use crate::bugs::{Bug, planted};
+use crate::bugs::Bug;
 use crate::types::{EntryKind, Membership, ServerId, Term};
 use std::sync::Arc;
 
@@ -237,7 +237,7 @@ impl Raft {
         };
         let last = (last_term, last_index);
         let is_as_long =
-            planted(Bug::VoteForShorterLog) || last >= (self.log.last_term(), self.log.last());
+            Bug::VoteForShorterLog.is_planted() || last >= (self.log.last_term(), self.log.last());
         // The log of an abstaining server proves nothing, because it may lack entries that the server once acknowledged.
         let up_to_date = is_as_long && !self.abstains();
         if pre {
@@ -247,7 +247,7 @@ impl Raft {
             return;
         }
         let lease_blocks_vote = !transfer && self.is_bound_by_lease();
-        let votes_twice = planted(Bug::SecondVoteInHaste) && self.leaderless.is_some();
+        let votes_twice = Bug::SecondVoteInHaste.is_planted() && self.leaderless.is_some();
         let vote_available = votes_twice || self.vote.is_none_or(|vote| vote == from);
         let may_vote = vote_available && self.leader.is_none() && !lease_blocks_vote;
         let granted = may_vote && up_to_date;
@@ -263,7 +263,7 @@ impl Raft {
             }
         }
         let reply = Message::VoteReply { term, pre, granted };
-        if planted(Bug::VoteNotStored) {
+        if Bug::VoteNotStored.is_planted() {
             self.hard_state_changed = false;
             self.send(from, reply);
             return;

@@ -1,13 +1,13 @@
 //! Accepting a leader's entries (Raft, section 5.3).
 
 use super::{AppendResult, InvariantViolation, Message, Raft};
-use crate::bugs::{Bug, InternalBug, planted};
+use crate::bugs::Bug;
 use crate::types::{Entry, Index, ServerId, Term};
 
 /// Limits the leader's commit index to the part of a follower's log that is known to match the leader's. What follows may be
 /// left over from an earlier leader.
 pub(super) fn commit_within(commit: Index, matched: Index) -> Index {
-    if InternalBug::CommitBeyondMatchIndex.is_planted() {
+    if Bug::CommitBeyondMatchIndex.is_planted() {
         return commit;
     }
     commit.min(matched)
@@ -37,7 +37,7 @@ impl Raft {
             }
             prev_index += committed_count;
         } else if self.log.term(prev_index) != Some(prev_term)
-            && !(planted(Bug::UnknownTermMatches) && self.log.term(prev_index).is_none())
+            && !(Bug::UnknownTermMatches.is_planted() && self.log.term(prev_index).is_none())
         {
             let last = self
                 .log
@@ -50,7 +50,7 @@ impl Raft {
         let matched = prev_index + entries.len() as u64;
         for entry in entries {
             match self.log.term(entry.index) {
-                Some(term) if term == entry.term && !planted(Bug::TruncateWithoutConflict) => {}
+                Some(term) if term == entry.term && !Bug::TruncateWithoutConflict.is_planted() => {}
                 Some(_) => {
                     self.truncate_log(entry.index)?;
                     self.put(entry)?;

@@ -2,7 +2,7 @@
 
 use super::follower::commit_within;
 use super::{AppendResult, Flow, InvariantViolation, Message, Raft, Role};
-use crate::bugs::InternalBug;
+use crate::bugs::Bug;
 use crate::types::{Entry, EntryKind, Index, ServerId};
 use std::sync::Arc;
 
@@ -235,13 +235,13 @@ impl Raft {
             }
         };
         let mut index = self.members().agreed(stored);
-        if InternalBug::LearnerCountsAsVoter.is_planted() {
+        if Bug::LearnerCountsAsVoter.is_planted() {
             let mut members = self.members().clone();
             members.voters.append(&mut members.learners);
             index = index.max(members.agreed(stored));
         }
         let is_current_term = self.log.term(index) == Some(self.term)
-            || InternalBug::EarlierTermCommitted.is_planted();
+            || Bug::EarlierTermCommitted.is_planted();
         if index > self.log.commit && is_current_term {
             let previous_commit = self.log.commit;
             self.commit_to(index);

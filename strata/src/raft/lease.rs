@@ -11,7 +11,7 @@
 //! for the rest of its term.
 
 use super::{Raft, Role};
-use crate::bugs::InternalBug;
+use crate::bugs::Bug;
 use std::collections::VecDeque;
 
 /// The send times of recent heartbeat rounds.
@@ -55,7 +55,7 @@ impl Raft {
         if self.role != Role::Leader || self.lease.given_up {
             return false;
         }
-        if InternalBug::LeaseNeverExpires.is_planted()
+        if Bug::LeaseNeverExpires.is_planted()
             && self.log.term(self.log.commit) == Some(self.term)
         {
             return true;

@@ -1,7 +1,7 @@
 //! Raft's in-memory log: the entries after the compacted prefix, and the stable, commit and applied indexes.
 
 use super::InvariantViolation;
-use crate::bugs::InternalBug;
+use crate::bugs::Bug;
 use crate::types::{Entry, Index, Term};
 use std::collections::VecDeque;
 
@@ -147,8 +147,8 @@ impl Log {
     /// (Raft, figure 13, step 6).
     pub fn restore(&mut self, index: Index, term: Term) {
         let matches = self.term(index) == Some(term)
-            || (InternalBug::ConflictingSuffixKept.is_planted() && self.last() >= index);
-        if matches && !InternalBug::MatchingSuffixDropped.is_planted() {
+            || (Bug::ConflictingSuffixKept.is_planted() && self.last() >= index);
+        if matches && !Bug::MatchingSuffixDropped.is_planted() {
             self.commit = self.commit.max(index);
             self.applied = self.applied.max(index);
             // The entries up to the snapshot's index may not have been durable, but the snapshot is.

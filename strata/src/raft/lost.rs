@@ -7,7 +7,7 @@
 
 use super::snapshot::Receiving;
 use super::{InvariantViolation, Raft, TransferResult};
-use crate::bugs::InternalBug;
+use crate::bugs::Bug;
 use crate::pages::Key;
 use crate::types::{EntryKind, Index, ServerId};
 use std::sync::Arc;
@@ -60,7 +60,7 @@ impl Raft {
     pub(super) fn needs_snapshot(&self, index: Index) -> bool {
         match &self.lost {
             Some(lost) => index > lost.reached,
-            None => index > self.log.commit || InternalBug::StaleSnapshotInstalled.is_planted(),
+            None => index > self.log.commit || Bug::StaleSnapshotInstalled.is_planted(),
         }
     }
 

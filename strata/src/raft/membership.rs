@@ -4,7 +4,7 @@
 //! new ones. This module only does set arithmetic; [`super::change`] decides when the sets change.
 
 use super::InvariantViolation;
-use crate::bugs::InternalBug;
+use crate::bugs::Bug;
 use crate::types::{Entry, Index, Membership, ServerId};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -49,7 +49,7 @@ impl Membership {
     /// Returns the sets that must each have a majority. Without voters there is never a quorum.
     fn sets(&self) -> impl Iterator<Item = &BTreeSet<ServerId>> {
         let outgoing = Some(&self.outgoing).filter(|set| {
-            !set.is_empty() && !InternalBug::JointQuorumIgnoresOldVoters.is_planted()
+            !set.is_empty() && !Bug::JointQuorumIgnoresOldVoters.is_planted()
         });
         std::iter::once(&self.voters).chain(outgoing)
     }

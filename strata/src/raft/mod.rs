@@ -35,7 +35,7 @@ pub use change::{Change, ChangeOutcome, MAX_LAG, Refused};
 pub use message::{AdmissionMessage, AppendResult, Message, TransferResult};
 pub use snapshot::{ChunkData, ChunkRequest, SnapshotChunk, TransferStats};
 
-use crate::bugs::{Bug, planted};
+use crate::bugs::Bug;
 use crate::types::{
     ClusterId, Entry, EntryKind, HardState, Index, Lineage, Membership, ServerId, SnapshotMeta,
     Term,
@@ -533,7 +533,7 @@ impl Raft {
 
     /// Sends a message once all state changes made so far are durable.
     fn send_when_durable(&mut self, to: ServerId, message: Message) {
-        if planted(Bug::AckBeforeSync)
+        if Bug::AckBeforeSync.is_planted()
             && to != self.config.id
             && matches!(message, Message::AppendReply { .. })
         {

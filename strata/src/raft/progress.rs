@@ -2,7 +2,7 @@
 
 use super::admission::Admission;
 use super::snapshot::SnapshotFlow;
-use crate::bugs::{Bug, planted};
+use crate::bugs::Bug;
 use crate::types::Index;
 use std::collections::VecDeque;
 
@@ -142,7 +142,7 @@ impl Progress {
         match &mut self.flow {
             Flow::Probe { waiting } => *waiting = false,
             Flow::Replicate { inflight }
-                if is_full && (inflight.len() >= max_messages || !planted(Bug::FullWindowKept)) =>
+                if is_full && (inflight.len() >= max_messages || !Bug::FullWindowKept.is_planted()) =>
             {
                 inflight.pop_front();
             }

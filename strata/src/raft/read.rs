@@ -5,7 +5,7 @@
 //! next one.
 
 use super::{Message, Raft, Role};
-use crate::bugs::{Bug, planted};
+use crate::bugs::Bug;
 use crate::types::{Index, ServerId};
 
 #[derive(Clone, Debug, Default)]
@@ -49,13 +49,13 @@ impl Raft {
         if self.role != Role::Leader {
             return;
         }
-        if self.log.term(self.log.commit) != Some(self.term) && !planted(Bug::ReadBeforeFirstCommit)
+        if self.log.term(self.log.commit) != Some(self.term) && !Bug::ReadBeforeFirstCommit.is_planted()
         {
             // A leader does not know the latest commit index until it has committed an entry in its own term.
             self.reads.before_first_commit.push((from, id));
             return;
         }
-        if self.holds_lease() || planted(Bug::ReadWithoutRound) {
+        if self.holds_lease() || Bug::ReadWithoutRound.is_planted() {
             self.admit_read(from, id, self.log.commit);
             return;
         }

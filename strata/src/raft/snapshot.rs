@@ -11,7 +11,7 @@
 
 use super::lost::NOT_OFFERED;
 use super::{Flow, InvariantViolation, Message, Progress, Raft, Role, TransferResult};
-use crate::bugs::{Bug, InternalBug, planted};
+use crate::bugs::Bug;
 use crate::types::{Index, Lineage, ServerId, SnapshotMeta, StateChecksum};
 use std::collections::VecDeque;
 
@@ -170,7 +170,7 @@ impl Raft {
         let Some(follower) = self.progress.get_mut(&to) else {
             return;
         };
-        let purged = InternalBug::PurgedLeaderSendsNoSnapshot.is_planted()
+        let purged = Bug::PurgedLeaderSendsNoSnapshot.is_planted()
             && self.log.first() > self.log.last();
         if self.log.applied == 0 || !follower.active || self.lost.is_some() || purged {
             // There is nothing to send, or the follower is inactive. Its next response triggers a retry.
@@ -255,7 +255,7 @@ impl Raft {
             };
             transfer.idle_heartbeats += 1;
             let idle_heartbeats = transfer.idle_heartbeats;
-            if planted(Bug::OfferNeverRepeated) {
+            if Bug::OfferNeverRepeated.is_planted() {
                 continue;
             }
             if idle_heartbeats.is_multiple_of(OFFER_RETRY_HEARTBEATS) {
@@ -578,7 +578,7 @@ impl Raft {
     /// Returns the lineage that this server will have once the snapshot is installed.
     pub fn snapshot_lineage(&self) -> Lineage {
         let offered = self.receiving.lineage;
-        if offered.is_restored() && !planted(Bug::LineageNotTakenOver) {
+        if offered.is_restored() && !Bug::LineageNotTakenOver.is_planted() {
             offered
         } else {
             self.lineage
@@ -598,7 +598,7 @@ impl Raft {
         self.lineage = self.snapshot_lineage();
         let received = std::mem::take(&mut self.receiving);
         let transfer = received.current.map_or(0, |(_, number, _)| number);
-        let stale = InternalBug::StaleSnapshotInstalled.is_planted() && self.lost.is_none();
+        let stale = Bug::StaleSnapshotInstalled.is_planted() && self.lost.is_none();
         if meta.index > self.log.commit || stale {
             self.unsaved.retain(|entry| entry.index > meta.index);
             let log_matches = self.log.term(meta.index) == Some(meta.term);

@@ -2,7 +2,7 @@
 
 use super::Replica;
 use crate::api::KvOp;
-use crate::bugs::{Bug, planted};
+use crate::bugs::Bug;
 use crate::machine::{Applied, Command, EntryOutcome};
 use crate::raft::InvariantViolation;
 use crate::types::{Entry, EntryKind, Index};
@@ -14,7 +14,7 @@ impl Replica {
     pub(super) fn apply(&mut self, entries: Vec<Entry>) -> Result<(), InvariantViolation> {
         for entry in self.replay_in_bulk(entries)? {
             self.checkpointing.count(entry.data.len() as u64);
-            if planted(Bug::EntrySkipped)
+            if Bug::EntrySkipped.is_planted()
                 && self.raft.id().0 == 2
                 && entry.index.is_multiple_of(13)
                 && entry.kind == EntryKind::Command

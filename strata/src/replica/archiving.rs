@@ -15,7 +15,7 @@ use super::snapshots::Snapshots;
 use crate::api::ArchiveStatus;
 use crate::archive::writer::{ArchiveOutcome, Lane, Position};
 use crate::archive::{ArchiveReport, ArchiveRequest, ArchiveWork, Claim};
-use crate::bugs::{Bug, planted};
+use crate::bugs::Bug;
 use crate::raft::Role;
 use crate::types::{ClusterId, Index, ShardId, Term};
 use std::collections::VecDeque;
@@ -289,7 +289,7 @@ impl Replica {
         let first = self.raft.first_index();
         if archiving.next < first {
             let gap = (archiving.next, applied);
-            if planted(Bug::LogGapUnnoticed) {
+            if Bug::LogGapUnnoticed.is_planted() {
                 archiving.next = first;
             } else {
                 // Entries were compacted before they were archived. Later ones count once a checkpoint has closed the

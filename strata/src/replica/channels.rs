@@ -11,7 +11,7 @@
 
 use super::{Effect, Input, Replica};
 use crate::api::KvOp;
-use crate::bugs::{Bug, planted};
+use crate::bugs::Bug;
 use crate::machine::{ChannelOp, Command, MAX_MESSAGES_PER_ENTRY, Message};
 use crate::raft::{InvariantViolation, Role};
 use crate::types::ShardId;
@@ -79,7 +79,7 @@ impl Replica {
                 from: self.config.shard.unwrap_or_default(),
                 first: from,
                 messages,
-                snapshot: if planted(Bug::SnapshotOvertaken) {
+                snapshot: if Bug::SnapshotOvertaken.is_planted() {
                     0
                 } else {
                     self.machine.cut().snapshot
@@ -146,13 +146,13 @@ impl Replica {
         let waiting: Vec<_> = self.machine.outbox().collect();
         for (by, first, _) in waiting {
             let mut taken = self.channels.taken.get(&by).copied();
-            if planted(Bug::MessageForgottenEarly) {
+            if Bug::MessageForgottenEarly.is_planted() {
                 let offered = self.channels.offered.get(&by);
                 taken = offered.map(|offered| (offered.last, 0));
             }
             if let Some((up_to, snapshot)) = taken.filter(|(up_to, _)| *up_to >= first) {
                 self.channels.last_removal_ms = self.now_ms;
-                let snapshot = if planted(Bug::ForgottenBeforeSnapshot) {
+                let snapshot = if Bug::ForgottenBeforeSnapshot.is_planted() {
                     0
                 } else {
                     snapshot

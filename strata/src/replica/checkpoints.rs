@@ -3,7 +3,7 @@
 
 use super::{CaptureBy, Effect, Replica, Retention};
 use crate::api::{CheckpointStatus, InstallStatus};
-use crate::bugs::{Bug, InternalBug, planted};
+use crate::bugs::Bug;
 use crate::checkpoint::chain::{self, Mode, Plan};
 use crate::checkpoint::{Captured, FileRef, Source};
 use crate::log;
@@ -163,7 +163,7 @@ impl Replica {
         self.checkpointing.record_start(applied, self.now_ms);
         self.checkpointing.checkpoint.bytes_changed += changed;
         self.machine.mark_captured();
-        if planted(Bug::TruncateBeforeManifest) {
+        if Bug::TruncateBeforeManifest.is_planted() {
             self.effects.push(Effect::TruncateLog {
                 first: applied + 1,
                 covered: 0,
@@ -196,7 +196,7 @@ impl Replica {
         Some(SnapshotMeta {
             index,
             term: self.raft.term_at(index)?,
-            members: if planted(Bug::MembersNotInImage) {
+            members: if Bug::MembersNotInImage.is_planted() {
                 crate::types::Membership::from_voters(self.config.raft.members.iter().copied())
             } else {
                 self.raft.members_at(index)
@@ -300,7 +300,7 @@ impl Replica {
         let Some(mut meta) = self.current_meta() else {
             return;
         };
-        if planted(Bug::ImageNewerThanItsIndex)
+        if Bug::ImageNewerThanItsIndex.is_planted()
             && let Some(term) = self.raft.term_at(meta.index - 1)
         {
             (meta.index, meta.term) = (meta.index - 1, term);
@@ -363,8 +363,8 @@ impl Replica {
                 machine.applied()
             )));
         }
-        if meta.index > self.machine.applied() || InternalBug::StaleSnapshotInstalled.is_planted() {
-            if planted(Bug::ImageWithoutData) {
+        if meta.index > self.machine.applied() || Bug::StaleSnapshotInstalled.is_planted() {
+            if Bug::ImageWithoutData.is_planted() {
                 self.machine.skip(meta.index);
             } else {
                 self.machine = machine;

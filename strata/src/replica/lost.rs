@@ -5,7 +5,7 @@
 //! its vote are intact, so it keeps storing entries and voting. If no server sends a snapshot, it exits.
 
 use super::{Effect, Input, Replica, spread};
-use crate::bugs::{Bug, planted};
+use crate::bugs::Bug;
 use crate::pages::{Corruption, Key};
 use crate::raft::{InvariantViolation, Role};
 
@@ -30,7 +30,7 @@ impl Replica {
         let Some(Corruption { what, range }) = self.machine.corruption().cloned() else {
             return Ok(());
         };
-        if planted(Bug::BrokenPartServed) {
+        if Bug::BrokenPartServed.is_planted() {
             return Ok(());
         }
         let message = "a part of this server's state is corrupt";

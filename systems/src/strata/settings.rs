@@ -476,7 +476,7 @@ impl Form {
             Form::Archive => {
                 [OWN_ARCHIVE, BUCKET_ARCHIVE].contains(&value) || value.contains("://")
             }
-            Form::Bug => strata::bugs::find(value).is_some(),
+            Form::Bug => strata::bugs::Bug::from_name(value).is_some(),
         }
     }
 }
