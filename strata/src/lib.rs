@@ -15,7 +15,7 @@ pub mod disk;
 pub mod log;
 pub mod machine;
 pub mod offline;
-pub mod pages;
+mod pages;
 pub mod parallel;
 pub mod raft;
 pub mod replica;

@@ -5,7 +5,7 @@
 //! which server owns the directory, and [`crate::shards::data_dir`] records its shards.
 
 pub mod owner;
-pub mod privacy;
+pub(crate) mod privacy;
 pub mod snapshots;
 pub(crate) mod unfinished;
 

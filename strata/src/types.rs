@@ -183,7 +183,7 @@ impl Lineage {
 
     /// Returns whether both can belong to the same history. Odd values were assigned by earlier versions, in which a
     /// joining server kept 0.
-    pub fn fits(self, other: Self) -> bool {
+    pub(crate) fn fits(self, other: Self) -> bool {
         self == other
             || matches!((self.0, other.0), (0, assigned) | (assigned, 0) if assigned % 2 == 1)
     }

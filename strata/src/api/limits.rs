@@ -4,30 +4,30 @@ use super::{Condition, KvOp, Step, Transaction};
 use std::fmt::Display;
 
 /// Maximum bytes of a request body. Two maximal unescaped values fit, but a heavily escaped one may not.
-pub const MAX_BODY: usize = 2 << 20;
+pub(crate) const MAX_BODY: usize = 2 << 20;
 /// Maximum bytes of memory for all request bodies together, apart from small ones.
-pub const MAX_ALL_BODIES: usize = 256 << 20;
+pub(crate) const MAX_ALL_BODIES: usize = 256 << 20;
 /// Maximum bytes of a body that does not count towards [`MAX_ALL_BODIES`]. A connection's own buffer is as large.
-pub const SMALL_BODY: usize = 8 << 10;
+pub(crate) const SMALL_BODY: usize = 8 << 10;
 /// Maximum bytes of a key, so that several fit in a checkpoint block and the block index stays small.
 pub const MAX_KEY: usize = 4 << 10;
 /// Maximum bytes of a value in a request, so that a log entry can be sent between two heartbeats.
 pub const MAX_VALUE: usize = 1 << 20;
 /// Maximum bytes that a value can reach through `append`. A value is stored in one page and sent in one chunk.
-pub const MAX_STORED: usize = 16 << 20;
+pub(crate) const MAX_STORED: usize = 16 << 20;
 /// Maximum number of steps, and of conditions, in a transaction, so that one log entry does not delay the others.
-pub const MAX_STEPS: usize = 128;
+pub(crate) const MAX_STEPS: usize = 128;
 /// Maximum number of entries in a scan.
 pub const MAX_SCAN: u64 = 1_000;
 /// Default number of entries in a scan.
-pub const DEFAULT_SCAN: u64 = 100;
+pub(crate) const DEFAULT_SCAN: u64 = 100;
 /// Maximum bytes of values that a writing transaction may read, because its response is stored in its session.
-pub const MAX_READ: usize = 64 << 10;
+pub(crate) const MAX_READ: usize = 64 << 10;
 /// Maximum bytes of keys and values in a scan, or of values in a read-only transaction. A scan stops at this limit but
 /// returns at least one entry.
 pub const MAX_RESPONSE_BYTES: usize = 2 << 20;
 /// Maximum number of requests waiting for the replica.
-pub const MAX_WAITING: u64 = 20_000;
+pub(crate) const MAX_WAITING: u64 = 20_000;
 
 /// A field that exceeds its limit, identified by its path in the request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -233,7 +233,7 @@ impl Request {
     }
 
     /// Parses a request whose URL path names the operation, so that the body need not.
-    pub fn read_as(name: OpName, body: &[u8]) -> Result<Self, RequestError> {
+    pub(crate) fn read_as(name: OpName, body: &[u8]) -> Result<Self, RequestError> {
         let mut fields: Fields = serde_json::from_slice(body)?;
         match fields.op.replace(name) {
             Some(other) if other != name => Err(RequestError::OtherOp { path: name, other }),

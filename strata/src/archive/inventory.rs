@@ -89,7 +89,7 @@ impl Inventory {
 
     /// Lists the merged objects. This happens after listing the chunks, so that a concurrently merged chunk is not
     /// missed.
-    pub fn list_merged(&mut self, objects: &dyn Objects) -> Result<()> {
+    pub(crate) fn list_merged(&mut self, objects: &dyn Objects) -> Result<()> {
         let directories = joined::directories(objects, &self.shard)?;
         let listed = in_parallel(&directories, MAX_CONCURRENT_FETCHES, |directory| {
             joined::list(objects, directory)
@@ -169,7 +169,7 @@ impl Inventory {
     }
 
     /// Returns the gaps in the log after `index`, as inclusive ranges.
-    pub fn gaps_after(&self, mut index: Index) -> Vec<(Index, Index)> {
+    pub(crate) fn gaps_after(&self, mut index: Index) -> Vec<(Index, Index)> {
         let mut gaps = Vec::new();
         for (first, last) in self.spans() {
             if first > index + 1 {

@@ -50,7 +50,7 @@ impl LogObject {
         }
     }
 
-    pub fn parse_joined(directory: &str, name: &str) -> Option<Self> {
+    pub(crate) fn parse_joined(directory: &str, name: &str) -> Option<Self> {
         let (span, latest_ms) = name.rsplit_once('.')?;
         Some(Self::joined(
             directory,
@@ -65,7 +65,7 @@ impl Shard {
         Self(format!("{cluster}/shard-{shard:04}"))
     }
 
-    pub fn manifests(&self) -> String {
+    pub(crate) fn manifests(&self) -> String {
         format!("{}/manifest", self.0)
     }
 
@@ -114,7 +114,7 @@ pub fn parts(file: &str, term: Term) -> String {
 }
 
 /// The term in which a part was archived.
-pub fn term_of_part(name: &str) -> Option<Term> {
+pub(crate) fn term_of_part(name: &str) -> Option<Term> {
     name.rsplit('.').nth(1)?.parse().ok()
 }
 

@@ -134,7 +134,7 @@ impl Manifest {
     }
 
     /// Returns the index of the newest restore point, or 0 if there is none.
-    pub fn tip(&self) -> Index {
+    pub(crate) fn tip(&self) -> Index {
         self.files.last().map_or(0, |item| item.file.meta.index)
     }
 

@@ -19,26 +19,26 @@
 //!   the objects for a restore.
 //! - [`named`] manages named restore points, and [`running`] checks whether an archived cluster is still running.
 
-pub mod catalog;
-pub mod entries;
-pub mod inventory;
+pub(crate) mod catalog;
+pub(crate) mod entries;
+pub(crate) mod inventory;
 pub mod joined;
 pub mod layout;
 pub mod location;
-pub mod manifest;
-pub mod named;
-pub mod objects;
+pub(crate) mod manifest;
+pub(crate) mod named;
+pub(crate) mod objects;
 mod plan;
 mod remote;
 pub mod restore;
 mod retention;
-pub mod running;
+pub(crate) mod running;
 #[cfg(test)]
 mod storage_tests;
 #[cfg(test)]
 mod tests;
 mod upload;
-pub mod verify;
+pub(crate) mod verify;
 mod webhdfs;
 pub mod writer;
 

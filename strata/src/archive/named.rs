@@ -65,7 +65,7 @@ fn ensure_exists(objects: &dyn Objects, name: &str) -> Result<()> {
 }
 
 /// Saves a state under an unused name. Also returns the damaged objects that were skipped.
-pub fn save(
+pub(crate) fn save(
     objects: &dyn Objects,
     name: &str,
     target: &RestoreTarget,

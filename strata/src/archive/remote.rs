@@ -46,7 +46,7 @@ impl fmt::Debug for Bucket {
 
 impl Bucket {
     /// Reads the region, endpoint and keys from the standard AWS environment variables.
-    pub fn from_environment(
+    pub(crate) fn from_environment(
         name: &str,
         directory: &str,
         environment: &dyn Fn(&str) -> Option<String>,

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use std::io;
 use std::time::{Duration, Instant};
 
-pub const PART_BYTES: usize = 16 << 20;
+pub(crate) const PART_BYTES: usize = 16 << 20;
 const MIN_BACKOFF: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
 
@@ -56,7 +56,7 @@ impl<'a> Upload<'a> {
 }
 
 /// Retries failed storage requests with exponential backoff, until the timeout has passed.
-pub fn with_retries<T>(
+pub(crate) fn with_retries<T>(
     retry_timeout: Duration,
     mut attempt: impl FnMut() -> Result<T>,
 ) -> Result<T> {

@@ -149,7 +149,7 @@ impl Writer {
     }
 
     /// Sets the peer addresses to record in the archive.
-    pub fn with_servers(mut self, servers: &Servers) -> Self {
+    pub(crate) fn with_servers(mut self, servers: &Servers) -> Self {
         self.servers = servers.clone();
         self
     }
@@ -472,7 +472,7 @@ fn supersedes(manifest: &Manifest, claim: &Claim) -> Option<String> {
 }
 
 /// Lists all unmerged log chunks.
-pub fn list_chunks(objects: &dyn Objects, shard: &Shard) -> Result<Vec<LogChunk>> {
+pub(crate) fn list_chunks(objects: &dyn Objects, shard: &Shard) -> Result<Vec<LogChunk>> {
     let listed = objects.list(&shard.log())?;
     let chunks = listed
         .iter()

@@ -68,7 +68,7 @@ impl Blocks {
     }
 
     /// Returns the number of leading blocks that satisfy the predicate, like [`slice::partition_point`].
-    pub fn partition_point(&self, predicate: impl Fn(Block<'_>) -> bool) -> usize {
+    pub(crate) fn partition_point(&self, predicate: impl Fn(Block<'_>) -> bool) -> usize {
         let (mut from, mut to) = (0, self.len());
         while from < to {
             let middle = from + (to - from) / 2;

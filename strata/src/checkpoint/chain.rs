@@ -17,18 +17,18 @@ use super::FileRef;
 use crate::types::Index;
 
 /// Number of levels with their own slots in a chain: L0, L1, and all older increments together.
-pub const LEVELS: u8 = 3;
+pub(crate) const LEVELS: u8 = 3;
 /// The level recorded in a full file. Increments can reach this level too, so a full file is identified by having no
 /// base.
 pub const FULL: u8 = LEVELS;
 /// Number of files that one file of the next level replaces.
-pub const FAN_IN: usize = 6;
+pub(crate) const FAN_IN: usize = 6;
 /// Maximum number of files in a chain.
-pub const MAX_CHAIN: usize = 1 + LEVELS as usize * (FAN_IN - 1);
+pub(crate) const MAX_CHAIN: usize = 1 + LEVELS as usize * (FAN_IN - 1);
 /// The lowest level of the increments that are older than L1.
 const OLDER: u8 = LEVELS - 1;
 /// An increment is always worth writing if it is at least the size of the state divided by this number.
-pub const MIN_INCREMENT_DIVISOR: u64 = 216;
+pub(crate) const MIN_INCREMENT_DIVISOR: u64 = 216;
 
 /// The checkpoint strategy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -120,7 +120,7 @@ fn count_newest_at_level(files: &[FileRef], level: u8) -> usize {
 }
 
 /// Returns whether enough has changed to justify a checkpoint, regardless of how much log it frees.
-pub fn worth_it(state_bytes: u64, changed_bytes: u64) -> bool {
+pub(crate) fn worth_it(state_bytes: u64, changed_bytes: u64) -> bool {
     changed_bytes.saturating_mul(MIN_INCREMENT_DIVISOR) >= state_bytes
 }
 

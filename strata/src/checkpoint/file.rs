@@ -82,7 +82,7 @@ pub fn write(
 }
 
 /// Like [`write()`], into an existing file. Writes strictly sequentially.
-pub fn write_to(
+pub(crate) fn write_to(
     file: &mut dyn DiskFile,
     name: &str,
     header: &FileHeader,
@@ -249,7 +249,7 @@ impl Writer<'_> {
 }
 
 /// Reads back a file that was just written, and compares it with the pages.
-pub fn read_back(
+pub(crate) fn read_back(
     disk: &dyn Disk,
     name: &str,
     pages: PageSelection<'_>,
@@ -305,7 +305,7 @@ fn head(version: u32, json: &[u8]) -> Vec<u8> {
 
 /// Replaces the header in `begin`, the first bytes of a file. The new header is padded with spaces so that no offsets
 /// change. Fails if it is longer than the old one.
-pub fn replace_header(
+pub(crate) fn replace_header(
     name: &str,
     begin: &mut [u8],
     header: &FileHeader,
@@ -411,7 +411,7 @@ impl Reader {
 }
 
 /// Reads and verifies one block of an open file.
-pub fn read_block(
+pub(crate) fn read_block(
     file: &dyn DiskFile,
     name: &str,
     block: Block<'_>,
@@ -431,7 +431,7 @@ pub fn read_block(
 }
 
 /// Decodes the pages in `bytes`, starting at offset `from`. The pages share the buffer.
-pub fn decode_pages(bytes: Arc<Vec<u8>>, from: usize) -> Result<Vec<Page>, String> {
+pub(crate) fn decode_pages(bytes: Arc<Vec<u8>>, from: usize) -> Result<Vec<Page>, String> {
     let mut pages = Vec::new();
     let mut at = from;
     let truncated = || "a page is truncated".to_owned();
@@ -461,11 +461,11 @@ pub fn decode_pages(bytes: Arc<Vec<u8>>, from: usize) -> Result<Vec<Page>, Strin
 }
 
 /// Appends a page in the encoding used by blocks and snapshot chunks.
-pub fn put_page(out: &mut Vec<u8>, page: &Page) {
+pub(crate) fn put_page(out: &mut Vec<u8>, page: &Page) {
     put_page_parts(out, &page.low, page.high.as_ref(), page.leaf());
 }
 
-pub fn put_page_parts(out: &mut Vec<u8>, low: &Key, high: Option<&Key>, leaf: &Leaf) {
+pub(crate) fn put_page_parts(out: &mut Vec<u8>, low: &Key, high: Option<&Key>, leaf: &Leaf) {
     put_lengths(out, low, high);
     out.put_u64_le(leaf.lsn);
     out.put_u32_le(leaf.bytes().len() as u32);

@@ -41,7 +41,7 @@ impl Checkpoints {
     }
 
     /// Like [`Self::install`], and atomically switches the data directory to `lineage`.
-    pub fn install_as(
+    pub(crate) fn install_as(
         &mut self,
         lineage: Lineage,
         meta: &SnapshotMeta,

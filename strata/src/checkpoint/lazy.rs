@@ -104,7 +104,7 @@ pub fn open(
 }
 
 /// Opens the state at the end of a chain, treating unreadable ranges as empty.
-pub fn readable(
+pub(crate) fn readable(
     disk: &dyn Disk,
     lineage: Lineage,
     chain: &[FileRef],

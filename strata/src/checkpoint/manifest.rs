@@ -57,7 +57,7 @@ pub struct FileRef {
 
 impl FileRef {
     /// Describes a file that is about to be written. Its name is unique even across diverged histories.
-    pub fn planned(plan: Plan, meta: SnapshotMeta, root: StateChecksum, time_ms: u64) -> Self {
+    pub(crate) fn planned(plan: Plan, meta: SnapshotMeta, root: StateChecksum, time_ms: u64) -> Self {
         let Plan { level, base } = plan;
         let kind = match base {
             0 => "F".to_owned(),
@@ -98,7 +98,7 @@ impl FileRef {
     }
 
     #[cfg(test)]
-    pub fn for_tests(level: u8, base: Index, index: Index, bytes: u64) -> Self {
+    pub(crate) fn for_tests(level: u8, base: Index, index: Index, bytes: u64) -> Self {
         let meta = SnapshotMeta {
             index,
             ..SnapshotMeta::default()
@@ -145,7 +145,7 @@ impl Manifest {
     }
 
     /// Returns the files that make up the state at `target`, or none if it is not a restore point.
-    pub fn chain_to(&self, target: Index) -> Vec<FileRef> {
+    pub(crate) fn chain_to(&self, target: Index) -> Vec<FileRef> {
         let mut chain = Vec::new();
         let mut next_index = target;
         while next_index > 0 {
@@ -202,7 +202,7 @@ impl Manifest {
 
     /// Reads the manifest at server startup. Fails if the directory has data but no manifest, because it is then
     /// unknown which files make up the state.
-    pub fn read_or_begin(disk: &dyn Disk) -> Result<Self, CheckpointError> {
+    pub(crate) fn read_or_begin(disk: &dyn Disk) -> Result<Self, CheckpointError> {
         match Self::find(disk)? {
             Some(manifest) => Ok(manifest),
             None => Self::begin(disk),

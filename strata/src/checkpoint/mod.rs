@@ -160,7 +160,7 @@ impl Checkpoints {
 
     /// Opens the checkpoints of all shards of a server. Only the first shard persists the boot counter, because a sync
     /// per shard would slow down startup.
-    pub fn open_shards(
+    pub(crate) fn open_shards(
         disks: Vec<Arc<dyn Disk>>,
         min_boot: u64,
         policy: Policy,
@@ -207,20 +207,20 @@ impl Checkpoints {
 
     /// Sets whether files are verified by reading them back. A state can be loaded lazily only if all its files were
     /// verified.
-    pub fn set_verify_writes(&mut self, enabled: bool) {
+    pub(crate) fn set_verify_writes(&mut self, enabled: bool) {
         self.verify_writes = enabled;
     }
 
     /// Limits the state in memory to `memory` bytes, with evicted pages served from the newest checkpoint. `rest` is
     /// the state's background loader, if any.
-    pub fn serve_cold(&mut self, memory: u64, rest: Option<&lazy::BackgroundLoader>) {
+    pub(crate) fn serve_cold(&mut self, memory: u64, rest: Option<&lazy::BackgroundLoader>) {
         self.memory = Some(memory);
         self.open = rest.map(|rest| rest.chain().clone());
     }
 
     /// Opens the newest checkpoint to serve evicted pages, and returns it with its index. Returns `None` if memory is
     /// unlimited or the files cannot be trusted, in which case the previous files stay in use.
-    pub fn cold_files(&mut self) -> Option<(Arc<dyn PageSource>, Index)> {
+    pub(crate) fn cold_files(&mut self) -> Option<(Arc<dyn PageSource>, Index)> {
         self.memory?;
         let (disk, manifest) = (self.disk.as_ref(), &self.manifest);
         let before = self.open.as_ref();
@@ -252,7 +252,7 @@ impl Checkpoints {
     }
 
     /// Like [`Self::load`], but loads lazily if possible and keeps at most `memory` bytes loaded.
-    pub fn load_later(&self, threads: usize, memory: Option<u64>) -> Result<Loaded> {
+    pub(crate) fn load_later(&self, threads: usize, memory: Option<u64>) -> Result<Loaded> {
         let manifest = &self.manifest;
         let started_at = Instant::now();
         let (disk, lineage) = (self.disk.as_ref(), manifest.lineage);
@@ -281,7 +281,7 @@ impl Checkpoints {
     }
 
     /// Like [`Self::write`], throttled by `rate_limit`.
-    pub fn write_at(
+    pub(crate) fn write_at(
         &mut self,
         meta: &SnapshotMeta,
         captured: &Captured,

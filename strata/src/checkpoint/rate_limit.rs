@@ -55,7 +55,7 @@ impl LastWrite {
         self.since.elapsed().as_millis() as u64 + 1
     }
 
-    pub fn is_now(&self) {
+    pub(crate) fn is_now(&self) {
         self.at_ms.store(self.now_ms(), Ordering::Relaxed);
     }
 
@@ -90,7 +90,7 @@ impl RateLimit {
     }
 
     /// Returns a copy with its own flag for suspending the limit.
-    pub fn with_own_urgency(&self) -> Self {
+    pub(crate) fn with_own_urgency(&self) -> Self {
         Self {
             is_urgent: Arc::default(),
             ..self.clone()
@@ -98,13 +98,13 @@ impl RateLimit {
     }
 
     /// Applies the base rate only while `others` shows recent writes, and a higher rate otherwise.
-    pub fn yielding_to(mut self, others: LastWrite) -> Self {
+    pub(crate) fn yielding_to(mut self, others: LastWrite) -> Self {
         self.others = Some(others);
         self
     }
 
     /// Suspends or resumes throttling.
-    pub fn set_urgent(&self, urgent: bool) {
+    pub(crate) fn set_urgent(&self, urgent: bool) {
         self.is_urgent.store(urgent, Ordering::Relaxed);
     }
 

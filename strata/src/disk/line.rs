@@ -21,7 +21,7 @@ pub fn read(disk: &dyn Disk, name: &str) -> io::Result<Option<String>> {
 
 /// Reads the line as JSON whose `version` field must be in `versions`. I/O errors are mapped with `failed`, and invalid
 /// contents with `corrupt`.
-pub fn read_json<T: DeserializeOwned, E>(
+pub(crate) fn read_json<T: DeserializeOwned, E>(
     disk: &dyn Disk,
     name: &str,
     versions: RangeInclusive<u32>,

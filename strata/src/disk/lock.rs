@@ -11,12 +11,12 @@ use std::path::Path;
 pub const NAME: &str = "LOCK";
 
 /// Returns whether the directory has no lock file yet.
-pub fn is_new(dir: &Path) -> bool {
+pub(crate) fn is_new(dir: &Path) -> bool {
     !dir.join(NAME).exists()
 }
 
 /// Takes the exclusive lock, which is held while the returned file is open.
-pub fn exclusive(dir: &Path) -> io::Result<File> {
+pub(crate) fn exclusive(dir: &Path) -> io::Result<File> {
     let file = OpenOptions::new()
         .read(true)
         .write(true)

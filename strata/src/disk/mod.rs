@@ -3,7 +3,7 @@
 //! All of strata's persistent data goes through [`Disk`], so that a simulated disk can lose, tear and fail writes as a
 //! real one would. File names are paths relative to the data directory.
 
-pub mod line;
+pub(crate) mod line;
 mod lock;
 mod power_loss;
 mod real;

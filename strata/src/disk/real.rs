@@ -38,7 +38,7 @@ impl RealDisk {
     }
 
     /// Opens an existing directory for reading. Fails if a server is using it.
-    pub fn open_shared(root: &Path) -> io::Result<Self> {
+    pub(crate) fn open_shared(root: &Path) -> io::Result<Self> {
         Ok(Self {
             root: root.to_owned(),
             _lock: lock::shared(root)?,

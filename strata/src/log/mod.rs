@@ -94,7 +94,7 @@ impl LogError {
 }
 
 /// Bytes that an entry occupies in addition to its data.
-pub const ENTRY_OVERHEAD: u64 = record::RECORD_LEN as u64;
+pub(crate) const ENTRY_OVERHEAD: u64 = record::RECORD_LEN as u64;
 
 /// Maximum number of segments of a shared log that are retained only for followers. Startup reads all of them.
 const MAX_SEGMENTS_FOR_FOLLOWERS: u64 = 2;
@@ -140,7 +140,7 @@ impl DeltaLog {
     }
 
     /// Like [`DeltaLog::open`], for several shards. Returns the contents of each.
-    pub fn open_shards(
+    pub(crate) fn open_shards(
         disk: Arc<dyn Disk>,
         segments: Segments,
         shards: usize,
@@ -239,7 +239,7 @@ impl DeltaLog {
     /// Records that a shard's entries up to `index` are committed, if that is not recorded yet. The commit index is
     /// normally saved with later entries, so it lags for the last ones. The log must hold the committed versions of
     /// these entries.
-    pub fn note_commit(&mut self, shard: ShardId, index: Index) -> Result<(), LogError> {
+    pub(crate) fn note_commit(&mut self, shard: ShardId, index: Index) -> Result<(), LogError> {
         let stream = &mut self.streams[shard.index()];
         let commit = index.min(stream.last.0);
         if commit <= stream.hard_state.commit {
@@ -262,7 +262,7 @@ impl DeltaLog {
 
     /// Appends a record stating that everything before it was synced, if that is true and not yet recorded. The record
     /// itself need not be synced: without it, a corrupt tail is merely treated as torn.
-    pub fn mark_synced(&mut self) -> Result<(), LogError> {
+    pub(crate) fn mark_synced(&mut self) -> Result<(), LogError> {
         if self.current.synced < self.current.len || self.current.marked == self.current.len {
             return Ok(());
         }
@@ -275,7 +275,7 @@ impl DeltaLog {
 
     /// Removes or archives the segments that hold only entries before `first`. Also removes archived segments that hold
     /// only entries up to `oldest`, the oldest restore point.
-    pub fn remove_before(&mut self, first: Index, oldest: Index) -> Result<(), LogError> {
+    pub(crate) fn remove_before(&mut self, first: Index, oldest: Index) -> Result<(), LogError> {
         self.release(ShardId::default(), first, oldest);
         self.remove_released()
     }
@@ -463,7 +463,7 @@ fn rewrite_unsynced_tail(disk: &dyn Disk, replayed: &Replayed) -> Result<(), Log
 
 /// Returns whether there are no segments, other than ones whose creation was interrupted by a crash. Every start
 /// creates a segment before removing older ones, so this should only hold for a new directory.
-pub fn is_gone(disk: &dyn Disk) -> Result<bool, LogError> {
+pub(crate) fn is_gone(disk: &dyn Disk) -> Result<bool, LogError> {
     let failed = LogError::in_file(DIR);
     let files = found(disk.list(DIR)).map_err(failed)?;
     for file in files.unwrap_or_default() {

@@ -14,15 +14,15 @@ use std::sync::Arc;
 
 /// The format version that is written. Version 2 added the add and transaction commands. Version 3 added registered
 /// sessions, and sessions that outlive their cached responses.
-pub const VERSION: u32 = 3;
+pub(crate) const VERSION: u32 = 3;
 /// The format version of a log with several shards. Version 5 added global snapshots.
-pub const SHARDED_VERSION: u32 = 5;
+pub(crate) const SHARDED_VERSION: u32 = 5;
 const OLDEST_SHARDED_VERSION: u32 = 4;
 /// The oldest readable version. Its records have the same meaning in all later versions.
-pub const OLDEST_VERSION: u32 = 1;
+pub(crate) const OLDEST_VERSION: u32 = 1;
 const MAGIC: &[u8; 8] = b"STRATLOG";
-pub const HEADER_LEN: usize = 24;
-pub const RECORD_LEN: usize = 41;
+pub(crate) const HEADER_LEN: usize = 24;
+pub(crate) const RECORD_LEN: usize = 41;
 /// Maximum payload length. A longer one is treated as corrupt.
 const MAX_PAYLOAD: usize = 64 << 20;
 

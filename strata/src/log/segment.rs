@@ -54,7 +54,7 @@ impl Segment {
 
 impl Closed {
     /// Returns whether each shard's entries all precede that shard's index in `firsts`.
-    pub fn is_before(&self, mut firsts: impl Iterator<Item = Index>) -> bool {
+    pub(crate) fn is_before(&self, mut firsts: impl Iterator<Item = Index>) -> bool {
         self.ends.iter().all(|end| {
             let first = firsts.next().unwrap_or(0);
             *end == 0 || *end < first

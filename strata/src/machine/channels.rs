@@ -96,7 +96,7 @@ impl Machine {
 
     /// Returns the values that [`Machine::taken_from`] can have in shard `to` at a consistent cut. That shard has taken
     /// all messages that have left the outbox, and none that was not sent.
-    pub fn expected_taken(&self, to: ShardId) -> RangeInclusive<u64> {
+    pub(crate) fn expected_taken(&self, to: ShardId) -> RangeInclusive<u64> {
         let sent = self.numbers(to).sent;
         let removed = self.outbox.get(&to).map_or(sent, |(first, _)| first - 1);
         removed..=sent

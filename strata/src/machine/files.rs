@@ -12,7 +12,7 @@ impl Machine {
     }
 
     /// Applies the deferred changes of up to `max_parts` parts that have been loaded.
-    pub fn apply_deferred(&mut self, max_parts: usize) {
+    pub(crate) fn apply_deferred(&mut self, max_parts: usize) {
         self.pages.apply_deferred(max_parts);
         self.count_late();
     }
@@ -23,7 +23,7 @@ impl Machine {
     }
 
     /// Declares that `files` hold the state as of entry `index`.
-    pub fn set_backing_files(&mut self, files: Arc<dyn PageSource>, index: Index) {
+    pub(crate) fn set_backing_files(&mut self, files: Arc<dyn PageSource>, index: Index) {
         self.pages.set_source(files, index);
     }
 
@@ -34,7 +34,7 @@ impl Machine {
 
     /// Evicts pages that are on disk and were not used recently, aiming for `bytes` in memory. Examines at most
     /// `max_subtrees`.
-    pub fn evict_to(&mut self, bytes: u64, max_subtrees: usize) {
+    pub(crate) fn evict_to(&mut self, bytes: u64, max_subtrees: usize) {
         self.pages.evict_to(bytes, max_subtrees);
     }
 

@@ -134,7 +134,7 @@ impl Machine {
     }
 
     /// Returns the pages changed after `base`, for checkpoint strategies that do not hold the whole state.
-    pub fn capture_changed(&mut self, base: Index) -> Vec<Page> {
+    pub(crate) fn capture_changed(&mut self, base: Index) -> Vec<Page> {
         self.settle();
         self.pages.changed_since(base, base == 0)
     }
@@ -242,7 +242,7 @@ impl Machine {
 
     /// Returns the result of a command that this state already includes, or `None` if it has not been applied yet. The
     /// result is [`Applied::Duplicate`] if no session has recorded it.
-    pub fn recall(&self, command: &Command) -> Option<Applied> {
+    pub(crate) fn recall(&self, command: &Command) -> Option<Applied> {
         self.origins.is_past(&command.origin?).then(|| {
             let result = command
                 .session
@@ -252,7 +252,7 @@ impl Machine {
     }
 
     /// Returns the result that an operation would have now, without applying it.
-    pub fn evaluate(&self, index: Index, op: &KvOp) -> Applied {
+    pub(crate) fn evaluate(&self, index: Index, op: &KvOp) -> Applied {
         match op {
             KvOp::Cas { key, from, .. } => {
                 let found = self.get(key);

@@ -190,7 +190,7 @@ pub(super) struct Seen {
 
 impl Origins {
     /// Returns whether the origin would be rejected as a duplicate or as too old.
-    pub fn is_past(&self, origin: &super::Origin) -> bool {
+    pub(crate) fn is_past(&self, origin: &super::Origin) -> bool {
         self.seen.get(&origin.server).is_some_and(|seen| {
             let same_boot = origin.boot == seen.boot
                 && (origin.sequence <= seen.floor || seen.after.contains(&origin.sequence));

@@ -26,9 +26,9 @@ use crate::types::{Index, ServerId, ShardId};
 use bytes::BufMut;
 use std::ops::ControlFlow;
 
-pub const USER: u8 = b'k';
+pub(crate) const USER: u8 = b'k';
 pub const MEMBERS: &[u8] = b"mmembers";
-pub const CUT: &[u8] = b"mcut";
+pub(crate) const CUT: &[u8] = b"mcut";
 const TOTALS: &[u8] = b"mtotals";
 const ORIGIN: u8 = b'o';
 const MESSAGE: u8 = b'c';
@@ -59,7 +59,7 @@ pub enum StateError {
     },
 }
 
-pub fn user(key: &str) -> Vec<u8> {
+pub(crate) fn user(key: &str) -> Vec<u8> {
     let mut stored = Vec::with_capacity(key.len() + 1);
     stored.push(USER);
     stored.extend_from_slice(key.as_bytes());
@@ -87,11 +87,11 @@ pub fn used(index: Index, client: ClientId) -> Vec<u8> {
 }
 
 /// Returns a key that sorts before all uses at `index` and after all earlier ones.
-pub fn used_since(index: Index) -> Vec<u8> {
+pub(crate) fn used_since(index: Index) -> Vec<u8> {
     numbered(USED, &[index])
 }
 
-pub fn used_from(key: &[u8]) -> Option<(Index, ClientId)> {
+pub(crate) fn used_from(key: &[u8]) -> Option<(Index, ClientId)> {
     let index = key.get(1..9)?.try_into().ok()?;
     let number = u64::from_be_bytes(key.get(9..17)?.try_into().ok()?);
     let client = match key.get(17) {
@@ -115,7 +115,7 @@ pub fn message(shard: ShardId, number: u64) -> Vec<u8> {
     key
 }
 
-pub fn is_message_to(key: &[u8], shard: ShardId) -> bool {
+pub(crate) fn is_message_to(key: &[u8], shard: ShardId) -> bool {
     key.starts_with(&channel_key(MESSAGE, shard))
 }
 
@@ -128,16 +128,16 @@ fn channel_key(kind: u8, shard: ShardId) -> Vec<u8> {
     vec![kind, high, low]
 }
 
-pub fn encode_pair(first: u64, second: u64) -> Vec<u8> {
+pub(crate) fn encode_pair(first: u64, second: u64) -> Vec<u8> {
     [first.to_le_bytes(), second.to_le_bytes()].concat()
 }
 
-pub fn decode_pair(bytes: &[u8]) -> Result<(u64, u64), CommandError> {
+pub(crate) fn decode_pair(bytes: &[u8]) -> Result<(u64, u64), CommandError> {
     let mut input = Input(bytes);
     Ok((input.u64()?, input.u64()?))
 }
 
-pub fn put_message(out: &mut Vec<u8>, message: &Message) {
+pub(crate) fn put_message(out: &mut Vec<u8>, message: &Message) {
     let Message::Credit { from, to, amount } = message;
     out.push(0);
     put_text(out, from);
@@ -145,7 +145,7 @@ pub fn put_message(out: &mut Vec<u8>, message: &Message) {
     out.put_u64_le(amount.cast_unsigned());
 }
 
-pub fn read_message(input: &mut Input<'_>) -> Result<Message, CommandError> {
+pub(crate) fn read_message(input: &mut Input<'_>) -> Result<Message, CommandError> {
     match input.u8()? {
         0 => Ok(Message::Credit {
             from: input.text()?,
@@ -175,7 +175,7 @@ fn parse_message_key(key: &[u8]) -> Option<(ShardId, u64)> {
     (key[0] == MESSAGE).then_some((ShardId(shard), number))
 }
 
-pub fn remembered(remembered: &SessionRecord) -> Vec<u8> {
+pub(crate) fn remembered(remembered: &SessionRecord) -> Vec<u8> {
     let mut out = Vec::new();
     out.put_u64_le(remembered.sequence);
     out.put_u64_le(remembered.used);
@@ -216,7 +216,7 @@ pub fn remembered(remembered: &SessionRecord) -> Vec<u8> {
     out
 }
 
-pub fn decode_session(bytes: &[u8]) -> Result<SessionRecord, CommandError> {
+pub(crate) fn decode_session(bytes: &[u8]) -> Result<SessionRecord, CommandError> {
     let mut input = Input(bytes);
     let (sequence, used) = (input.u64()?, input.u64()?);
     let result = match input.u8()? {
@@ -324,7 +324,7 @@ impl Machine {
     }
 
     /// Creates a machine from pages that hold its state as of entry `applied`.
-    pub fn from_pages(pages: Pages, applied: Index) -> Result<Self, StateError> {
+    pub(crate) fn from_pages(pages: Pages, applied: Index) -> Result<Self, StateError> {
         let part = |part| move |source| StateError::Part { part, source };
         let totals = pages.get(TOTALS).ok_or(StateError::NoTotals)?;
         let mut input = Input(totals);
@@ -383,7 +383,7 @@ impl Machine {
     }
 
     /// Creates a machine from a capture.
-    pub fn from_capture(capture: Capture) -> Result<Self, StateError> {
+    pub(crate) fn from_capture(capture: Capture) -> Result<Self, StateError> {
         Self::from_pages(capture.pages, capture.applied)
     }
 }

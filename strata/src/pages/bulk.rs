@@ -81,7 +81,7 @@ impl Counters {
 impl Pages {
     /// Applies changes to distinct keys, sorted by key, on up to `threads` threads. Their LSNs may be older than those
     /// of earlier changes, except to the same keys. Changes to parts that are about to be loaded are deferred.
-    pub fn change_all(&mut self, changes: &[Change<'_>], threads: usize) -> Growth {
+    pub(crate) fn change_all(&mut self, changes: &[Change<'_>], threads: usize) -> Growth {
         let Some(newest) = changes.iter().map(|change| change.lsn).max() else {
             return Growth::default();
         };

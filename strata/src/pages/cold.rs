@@ -45,11 +45,11 @@ struct Sweep<'a> {
 
 impl Pages {
     /// Declares that `source` holds all pages that last changed at or before `lsn`.
-    pub fn set_source(&mut self, source: Arc<dyn PageSource>, lsn: Lsn) {
+    pub(crate) fn set_source(&mut self, source: Arc<dyn PageSource>, lsn: Lsn) {
         self.files = Some(Files::new(source, lsn));
     }
 
-    pub fn absent(&self) -> &Arc<Absent> {
+    pub(crate) fn absent(&self) -> &Arc<Absent> {
         &self.absent
     }
 
@@ -59,7 +59,7 @@ impl Pages {
     }
 
     /// Evicts pages in excess of `bytes`. Examines at most `max_subtrees`; the next call continues from there.
-    pub fn evict_to(&mut self, bytes: u64, max_subtrees: usize) {
+    pub(crate) fn evict_to(&mut self, bytes: u64, max_subtrees: usize) {
         let surplus_bytes = self.bytes_in_memory().saturating_sub(bytes);
         let Some(files) = self
             .files

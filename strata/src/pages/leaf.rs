@@ -298,14 +298,14 @@ impl Leaf {
     }
 
     /// Appends the entries of the following page.
-    pub fn absorb(&mut self, lsn: Lsn, next: &Leaf) {
+    pub(crate) fn absorb(&mut self, lsn: Lsn, next: &Leaf) {
         self.lsn = lsn;
         self.entries += next.entries;
         self.bytes_mut().extend_from_slice(next.bytes());
     }
 
     /// Returns the entries within `[low, high)` as a page with the same LSN.
-    pub fn clip(&self, low: &[u8], high: Option<&[u8]>) -> Leaf {
+    pub(crate) fn clip(&self, low: &[u8], high: Option<&[u8]>) -> Leaf {
         let mut bytes = Vec::new();
         let mut entries = 0;
         for entry in self.encoded_entries() {
@@ -319,7 +319,7 @@ impl Leaf {
     }
 
     /// Copies the page into its own buffer, so that the block it was read from can be freed.
-    pub fn detached(&self) -> Leaf {
+    pub(crate) fn detached(&self) -> Leaf {
         Leaf {
             bytes: Bytes::Own(self.bytes().to_vec()),
             ..self.clone()

@@ -13,7 +13,7 @@
 mod bulk;
 mod cold;
 mod leaf;
-pub mod overlay;
+pub(crate) mod overlay;
 mod selection;
 #[cfg(test)]
 mod tests;
@@ -37,7 +37,7 @@ pub type Lsn = u64;
 pub type Key = Arc<[u8]>;
 
 /// A page that grows beyond this size is split, unless it holds a single entry.
-pub const PAGE_BYTES: usize = 4096;
+pub(crate) const PAGE_BYTES: usize = 4096;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PageError {
@@ -148,7 +148,7 @@ impl Pages {
     }
 
     /// The LSN of the last change.
-    pub fn lsn(&self) -> Lsn {
+    pub(crate) fn lsn(&self) -> Lsn {
         self.lsn
     }
 
@@ -181,7 +181,7 @@ impl Pages {
 
     /// Copies the shared nodes on the path to `key`, so that its next change copies nothing. The contents do not
     /// change.
-    pub fn unshare(&mut self, key: &[u8]) {
+    pub(crate) fn unshare(&mut self, key: &[u8]) {
         tree::unshare(&mut self.root, key, &mut self.counters);
     }
 
@@ -191,7 +191,7 @@ impl Pages {
     }
 
     /// Requests that parts with deferred changes be loaded first.
-    pub fn prioritize_deferred(&mut self) {
+    pub(crate) fn prioritize_deferred(&mut self) {
         let Some(files) = &self.files else {
             return;
         };
@@ -205,7 +205,7 @@ impl Pages {
     }
 
     /// Applies the deferred changes of up to `max_parts` parts, stopping at one that is still being loaded.
-    pub fn apply_deferred(&mut self, max_parts: usize) {
+    pub(crate) fn apply_deferred(&mut self, max_parts: usize) {
         for _ in 0..max_parts {
             let Some(low) = self.deferred_parts.last() else {
                 return;
@@ -220,14 +220,14 @@ impl Pages {
     }
 
     /// Applies all deferred changes, loading parts as necessary.
-    pub fn apply_all_deferred(&mut self) {
+    pub(crate) fn apply_all_deferred(&mut self) {
         for low in std::mem::take(&mut self.deferred_parts) {
             tree::load(&mut self.root, &low, &mut self.counters);
         }
     }
 
     /// Returns the effect of deferred changes on the number and size of entries since the last call.
-    pub fn take_late(&mut self) -> DeferredDelta {
+    pub(crate) fn take_late(&mut self) -> DeferredDelta {
         std::mem::take(&mut self.counters.deferred_delta)
     }
 
@@ -273,7 +273,7 @@ impl Pages {
     }
 
     /// Returns the pages changed after `base` in key order, or every page if `all` is set.
-    pub fn changed_since(&self, base: Lsn, all: bool) -> Vec<Page> {
+    pub(crate) fn changed_since(&self, base: Lsn, all: bool) -> Vec<Page> {
         let mut pages = Vec::new();
         self.walk::<()>(
             &[],

@@ -28,7 +28,7 @@ impl Page {
         }
     }
 
-    pub fn leaf(&self) -> &Leaf {
+    pub(crate) fn leaf(&self) -> &Leaf {
         match &*self.node {
             Node::Leaf(leaf) => leaf,
             Node::Inner(_) | Node::Unloaded(_) => unreachable!("a page is a leaf"),
@@ -36,7 +36,7 @@ impl Page {
     }
 
     /// Copies the page into its own buffer, so that the block it was read from can be freed.
-    pub fn detached(&self) -> Self {
+    pub(crate) fn detached(&self) -> Self {
         Self::new(self.low.clone(), self.high.clone(), self.leaf().detached())
     }
 
@@ -151,7 +151,7 @@ pub fn overlay(over: Vec<Page>, under: Vec<Page>) -> Vec<Page> {
 }
 
 /// Whether all of `[low, high)` is hidden by `pages`.
-pub fn covers(pages: &[Page], low: &[u8], high: Option<&[u8]>) -> bool {
+pub(crate) fn covers(pages: &[Page], low: &[u8], high: Option<&[u8]>) -> bool {
     let first = pages.partition_point(|page| ends_by(page.high.as_ref(), low));
     let mut reached = low;
     for page in &pages[first..] {
@@ -200,7 +200,7 @@ impl Pages {
 
     /// Builds a tree of parts that are loaded on demand. `lows` gives each part's first key and its relative share of
     /// the bytes. `size` and `sum` are not verified.
-    pub fn from_parts(
+    pub(crate) fn from_parts(
         lows: Vec<(Key, u64)>,
         source: Arc<dyn PageSource>,
         lsn: Lsn,

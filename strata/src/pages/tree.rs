@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Maximum number of children of an inner node.
-pub const FAN: usize = 64;
+pub(crate) const FAN: usize = 64;
 
 #[derive(Clone, Debug)]
 pub enum Node {
@@ -114,7 +114,7 @@ impl Node {
     }
 
     /// Returns the LSN of the last change in the subtree. Loads an unloaded node.
-    pub fn lsn(&self) -> Lsn {
+    pub(crate) fn lsn(&self) -> Lsn {
         match self {
             Node::Leaf(leaf) => leaf.lsn,
             Node::Inner(inner) => highest(&inner.children),
@@ -231,7 +231,7 @@ pub fn load(mut node: &mut Arc<Node>, key: &[u8], counters: &mut Counters) {
 }
 
 /// Copies the nodes on the path to `key` that a capture still holds, so that the next change there copies nothing.
-pub fn unshare(mut node: &mut Arc<Node>, key: &[u8], counters: &mut Counters) {
+pub(crate) fn unshare(mut node: &mut Arc<Node>, key: &[u8], counters: &mut Counters) {
     loop {
         match own(node, |growth| counters.grow_deferred(growth)) {
             Node::Leaf(_) | Node::Unloaded(_) => return,
@@ -325,7 +325,7 @@ pub fn remove(
     }
 }
 
-pub fn highest(children: &[Child]) -> Lsn {
+pub(crate) fn highest(children: &[Child]) -> Lsn {
     children.iter().map(|child| child.lsn).max().unwrap_or(0)
 }
 
@@ -338,7 +338,7 @@ pub struct Range<'a> {
 
 /// Visits, in order, the pages whose range ends after `from` and that `should_visit` accepts. It first sees the range
 /// and highest LSN of each subtree, so that it can skip it. If `keep` is set, loaded pages stay in memory.
-pub fn walk<B>(
+pub(crate) fn walk<B>(
     node: &Arc<Node>,
     range: Range<'_>,
     from: &[u8],

@@ -176,11 +176,11 @@ impl Unloaded {
     }
 
     /// Returns whether the background loader has yet to load this part.
-    pub fn is_coming(&self) -> bool {
+    pub(crate) fn is_coming(&self) -> bool {
         !self.is_loaded() && self.stored.source.is_loading()
     }
 
-    pub fn is_from(&self, source: &Arc<dyn PageSource>) -> bool {
+    pub(crate) fn is_from(&self, source: &Arc<dyn PageSource>) -> bool {
         Arc::ptr_eq(&self.stored.source, source)
     }
 

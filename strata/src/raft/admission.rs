@@ -81,7 +81,7 @@ pub struct Admission {
 }
 
 impl Standing {
-    pub fn from_recovered(id: ServerId, members: &BTreeSet<ServerId>, log: &RecoveredLog) -> Self {
+    pub(crate) fn from_recovered(id: ServerId, members: &BTreeSet<ServerId>, log: &RecoveredLog) -> Self {
         let last = log.base.0 + log.entries.len() as u64;
         let is_empty = last == 0 && log.hard_state == HardState::default();
         let is_alone = members.iter().eq([&id]);
@@ -103,7 +103,7 @@ impl Standing {
     }
 
     /// Returns the committed index that the log must reach before the server votes, or 0 if there is none.
-    pub fn required_index(&self) -> Index {
+    pub(crate) fn required_index(&self) -> Index {
         match self {
             Standing::Storing { index, .. } | Standing::CatchingUp { index } => *index,
             Standing::Empty { .. } | Standing::Unadmitted | Standing::Full => 0,
@@ -111,7 +111,7 @@ impl Standing {
     }
 
     /// Returns whether the server takes part in replication.
-    pub fn replicates(&self) -> bool {
+    pub(crate) fn replicates(&self) -> bool {
         matches!(self, Standing::CatchingUp { .. } | Standing::Full)
     }
 }

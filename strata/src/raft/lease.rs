@@ -23,7 +23,7 @@ pub(super) struct Lease {
 }
 
 impl Lease {
-    pub fn give_up(&mut self) {
+    pub(crate) fn give_up(&mut self) {
         self.given_up = true;
     }
 
@@ -37,7 +37,7 @@ impl Lease {
     }
 
     /// Returns when a round was sent, or `None` if it is too old to matter.
-    pub fn sent_ms(&self, round: u64) -> Option<u64> {
+    pub(crate) fn sent_ms(&self, round: u64) -> Option<u64> {
         let found = self
             .sent
             .binary_search_by_key(&round, |(round, _)| *round)

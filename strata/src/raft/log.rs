@@ -98,7 +98,7 @@ impl Log {
     }
 
     /// Returns the lowest index such that the entries after it, up to `to`, total at most `bytes`.
-    pub fn lowest_within(&self, to: Index, bytes: u64) -> Index {
+    pub(crate) fn lowest_within(&self, to: Index, bytes: u64) -> Index {
         let (mut index, mut sum) = (to.min(self.last()), 0);
         while index > self.base_index {
             let at = (index - self.base_index - 1) as usize;
@@ -163,7 +163,7 @@ impl Log {
 
     /// Returns the last index up to `last` whose term is at most `term`. Two logs that conflict after it may still
     /// match there.
-    pub fn last_not_after(&self, last: Index, term: Term) -> Index {
+    pub(crate) fn last_not_after(&self, last: Index, term: Term) -> Index {
         let mut index = last.min(self.last());
         while index > self.base_index
             && self.term(index).is_some_and(|entry_term| entry_term > term)

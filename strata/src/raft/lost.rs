@@ -44,7 +44,7 @@ impl Lost {
 
 impl Raft {
     /// Declares the applied state unusable. No entries are returned for applying until a snapshot is installed.
-    pub fn lose_state(&mut self, range: Option<(Key, Option<Key>)>) {
+    pub(crate) fn lose_state(&mut self, range: Option<(Key, Option<Key>)>) {
         // A snapshot at the checkpoint's own index could not replace it on disk.
         let reached = self.log.applied.saturating_sub(1).max(self.snapshot.index);
         self.lost = Some(Lost {

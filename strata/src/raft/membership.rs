@@ -31,13 +31,13 @@ impl Membership {
     }
 
     /// Returns whether the servers that satisfy `predicate` are a majority of each set of voters.
-    pub fn has_quorum(&self, predicate: impl Fn(ServerId) -> bool) -> bool {
+    pub(crate) fn has_quorum(&self, predicate: impl Fn(ServerId) -> bool) -> bool {
         self.sets()
             .all(|set| set.iter().filter(|&&id| predicate(id)).count() > set.len() / 2)
     }
 
     /// Returns the highest value, such as a match index, that a majority of each set of voters has reached.
-    pub fn agreed(&self, reached: impl Fn(ServerId) -> u64) -> u64 {
+    pub(crate) fn agreed(&self, reached: impl Fn(ServerId) -> u64) -> u64 {
         let majority_value = |set: &BTreeSet<ServerId>| {
             let mut numbers: Vec<u64> = set.iter().map(|&id| reached(id)).collect();
             numbers.sort_unstable_by(|a, b| b.cmp(a));
@@ -146,7 +146,7 @@ impl Configs {
     }
 
     /// Discards the memberships that were superseded at or before `index`.
-    pub fn forget_before(&mut self, index: Index) {
+    pub(crate) fn forget_before(&mut self, index: Index) {
         while self.list.len() > 1 && self.list[1].0 <= index {
             self.list.pop_front();
         }
@@ -170,7 +170,7 @@ impl Configs {
     /// Returns whether a server may campaign: it is a voter, or was one before a change that may not be committed yet.
     /// If only the removed server has that change, it has the longest log and no other server could win (Raft thesis,
     /// 4.2.2).
-    pub fn may_campaign(&self, id: ServerId, commit: Index) -> bool {
+    pub(crate) fn may_campaign(&self, id: ServerId, commit: Index) -> bool {
         self.since(commit).any(|members| members.is_voter(id))
     }
 

@@ -154,7 +154,7 @@ impl Message {
     }
 
     /// Returns whether the sender claims to be the leader of the message's term.
-    pub fn claims_to_lead(&self) -> bool {
+    pub(crate) fn claims_to_lead(&self) -> bool {
         matches!(
             self,
             Message::Append { .. }
@@ -166,7 +166,7 @@ impl Message {
 
     /// Returns whether only a leader sends this message. Such messages are accepted from any server, because a receiver
     /// that is being added, or that missed a membership change, does not know the current members.
-    pub fn is_leader_only(&self) -> bool {
+    pub(crate) fn is_leader_only(&self) -> bool {
         matches!(
             self,
             Message::Append { .. }

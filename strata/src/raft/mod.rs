@@ -351,7 +351,7 @@ impl Raft {
 
     /// Remembers the cluster ID. If a leader running an earlier version drops it in a membership change, this server
     /// assigns the same ID again.
-    pub fn remember_cluster(&mut self, name: ClusterId) {
+    pub(crate) fn remember_cluster(&mut self, name: ClusterId) {
         self.config.cluster = Some(name);
     }
 
@@ -516,12 +516,12 @@ impl Raft {
     }
 
     /// Returns the lowest index such that the entries after it, up to `to`, total at most `bytes`.
-    pub fn lowest_within(&self, to: Index, bytes: u64) -> Index {
+    pub(crate) fn lowest_within(&self, to: Index, bytes: u64) -> Index {
         self.log.lowest_within(to, bytes)
     }
 
     /// Returns the lowest match index of all followers, or `None` if this server is not the leader.
-    pub fn matched_by_all(&self) -> Option<Index> {
+    pub(crate) fn matched_by_all(&self) -> Option<Index> {
         let matched = self.progress.values().map(|follower| follower.matched);
         matched.min().filter(|_| self.role == Role::Leader)
     }

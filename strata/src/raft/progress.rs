@@ -65,31 +65,31 @@ impl Progress {
 
     /// Returns whether the follower has responded recently. `active` alone is not enough: a quorum check clears it
     /// until the next heartbeat response.
-    pub fn is_responsive(&self) -> bool {
+    pub(crate) fn is_responsive(&self) -> bool {
         self.active || self.was_active
     }
 
-    pub fn probe(&mut self) {
+    pub(crate) fn probe(&mut self) {
         self.next = self.matched + 1;
         self.flow = Flow::Probe { waiting: false };
     }
 
     /// Ends the snapshot transfer, whether it completed or became useless.
-    pub fn end_snapshot(&mut self) {
+    pub(crate) fn end_snapshot(&mut self) {
         if self.snapshot_flow.take().is_none() {
             self.probe();
         }
     }
 
     /// Returns the snapshot transfer in progress, if any.
-    pub fn snapshot_flow(&self) -> Option<&SnapshotFlow> {
+    pub(crate) fn snapshot_flow(&self) -> Option<&SnapshotFlow> {
         match &self.flow {
             Flow::Snapshot(snapshot_flow) => Some(snapshot_flow),
             _ => self.snapshot_flow.as_deref(),
         }
     }
 
-    pub fn replicate(&mut self) {
+    pub(crate) fn replicate(&mut self) {
         self.next = self.matched + 1;
         self.flow = Flow::Replicate {
             inflight: VecDeque::new(),
@@ -97,7 +97,7 @@ impl Progress {
     }
 
     /// Whether entries may be sent now.
-    pub fn is_open(&self, max_messages: usize, max_bytes: usize) -> bool {
+    pub(crate) fn is_open(&self, max_messages: usize, max_bytes: usize) -> bool {
         match &self.flow {
             Flow::Probe { waiting } => !waiting,
             Flow::Replicate { inflight } => {
@@ -123,7 +123,7 @@ impl Progress {
     }
 
     /// Records that the logs match up to `index`. Returns true if the match index advanced.
-    pub fn acknowledge(&mut self, index: Index) -> bool {
+    pub(crate) fn acknowledge(&mut self, index: Index) -> bool {
         let advanced = index > self.matched;
         self.matched = self.matched.max(index);
         self.next = self.next.max(index + 1);
@@ -137,7 +137,7 @@ impl Progress {
 
     /// Allows another message after a heartbeat response has shown that the link works. The window may be full of
     /// messages that were sent to a crashed process and will never be acknowledged.
-    pub fn unblock(&mut self, max_messages: usize, max_bytes: usize) {
+    pub(crate) fn unblock(&mut self, max_messages: usize, max_bytes: usize) {
         let is_full = !self.is_open(max_messages, max_bytes);
         match &mut self.flow {
             Flow::Probe { waiting } => *waiting = false,

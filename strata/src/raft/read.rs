@@ -23,7 +23,7 @@ impl Reads {
         self.latest_round
     }
 
-    pub fn next_round(&mut self) {
+    pub(crate) fn next_round(&mut self) {
         self.latest_round += 1;
     }
 }

@@ -143,7 +143,7 @@ pub struct Receiving {
 
 impl Receiving {
     /// Discards the received data if its base is no longer the newest checkpoint.
-    pub fn rebase(&mut self, newest: Index) {
+    pub(crate) fn rebase(&mut self, newest: Index) {
         if self.installing.is_none() && self.base != newest {
             *self = Self {
                 needs_full_snapshot: self.needs_full_snapshot,
@@ -153,7 +153,7 @@ impl Receiving {
     }
 
     /// Returns whether a snapshot has arrived completely but is not installed yet.
-    pub fn is_complete(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         self.final_checksum.is_some() || self.installing.is_some()
     }
 
@@ -566,7 +566,7 @@ impl Raft {
     }
 
     /// Returns whether a snapshot is being received. Taking a local checkpoint would invalidate its base.
-    pub fn is_receiving(&self) -> bool {
+    pub(crate) fn is_receiving(&self) -> bool {
         self.receiving.current.is_some()
     }
 
@@ -576,7 +576,7 @@ impl Raft {
     }
 
     /// Returns the lineage that this server will have once the snapshot is installed.
-    pub fn snapshot_lineage(&self) -> Lineage {
+    pub(crate) fn snapshot_lineage(&self) -> Lineage {
         let offered = self.receiving.lineage;
         if offered.is_restored() && !Bug::LineageNotTakenOver.is_planted() {
             offered
@@ -626,7 +626,7 @@ impl Raft {
     }
 
     /// Reports that the snapshot was invalid. The follower then requests a full snapshot.
-    pub fn install_failed(&mut self) {
+    pub(crate) fn install_failed(&mut self) {
         self.receiving = Receiving {
             needs_full_snapshot: true,
             ..Receiving::default()

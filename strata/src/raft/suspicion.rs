@@ -52,7 +52,7 @@ impl Raft {
 
     /// Reports that `server` accepts connections, for the first time or after a crash. If there was no majority, there
     /// may be one now. An existing leader is not disturbed, because its followers reject the pre-vote.
-    pub fn returned(&mut self, server: ServerId) -> Result<(), InvariantViolation> {
+    pub(crate) fn returned(&mut self, server: ServerId) -> Result<(), InvariantViolation> {
         self.query_if_unconfirmed(server);
         let can_campaign = matches!(self.role, Role::Follower | Role::PreCandidate);
         let Some(leaderless) = self
@@ -96,7 +96,7 @@ impl Raft {
     }
 
     /// Returns whether a new leader is expected soon because the last one was heard recently. Requests may wait for it.
-    pub fn expects_leader(&self) -> bool {
+    pub(crate) fn expects_leader(&self) -> bool {
         self.leader.is_none()
             && self.has_leader_contact
             && self.ticks_since_leader_contact < self.config.election_ticks

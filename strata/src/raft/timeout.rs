@@ -38,13 +38,13 @@ impl Silences {
     }
 
     /// Records a message from the leader.
-    pub fn record_leader_contact(&mut self) {
+    pub(crate) fn record_leader_contact(&mut self) {
         self.current_window = self.current_window.max(self.current_silence);
         self.current_silence = 0;
     }
 
     /// Discards the current silence after a leader change, which says nothing about a healthy leader's timing.
-    pub fn forget(&mut self) {
+    pub(crate) fn forget(&mut self) {
         self.current_silence = 0;
     }
 

@@ -66,7 +66,7 @@ impl CheckpointState {
     }
 
     /// Returns whether a capture of the state is held. Evicting pages would free no memory in that case.
-    pub fn holds_captures(&self) -> bool {
+    pub(crate) fn holds_captures(&self) -> bool {
         self.writing || self.installing || !self.held.is_empty()
     }
 

@@ -89,7 +89,7 @@ impl Replica {
     }
 
     /// Creates a replica whose log and vote were recovered but whose checkpoint is corrupt.
-    pub fn without_state(
+    pub(crate) fn without_state(
         config: Config,
         restored: raft::RecoveredLog,
         chain: Vec<FileRef>,
@@ -254,7 +254,7 @@ impl Replica {
     }
 
     /// Returns whether the backlog exceeds half its limit, in which case checkpoint writes should not be throttled.
-    pub fn checkpoints_fall_behind(&self) -> bool {
+    pub(crate) fn checkpoints_fall_behind(&self) -> bool {
         self.checkpointing.backlog > self.config.backlog_bytes / 2
     }
 

@@ -67,12 +67,12 @@ impl Requests {
     }
 
     /// Returns whether a local client is waiting for a write.
-    pub fn awaits_writes(&self) -> bool {
+    pub(crate) fn awaits_writes(&self) -> bool {
         !self.writes.is_empty()
     }
 
     /// Drops these requests without responding to them or retrying them.
-    pub fn forget(&mut self, tickets: &BTreeSet<Ticket>) {
+    pub(crate) fn forget(&mut self, tickets: &BTreeSet<Ticket>) {
         let should_keep = |pending: &Pending| !tickets.contains(&pending.ticket);
         self.writes.retain(|_, pending| should_keep(pending));
         self.reads.retain(|_, pending| should_keep(pending));

@@ -33,7 +33,7 @@ impl Snapshots {
 
     /// Returns whether the newest snapshot is not archived yet, given that `next` is the first unarchived entry. It is
     /// the state to restore if all servers are lost.
-    pub fn has_unarchived(&self, next: Index) -> bool {
+    pub(crate) fn has_unarchived(&self, next: Index) -> bool {
         let newest = self.passed.back();
         newest.is_some_and(|(cut, _)| next <= cut.index + 1)
     }
@@ -41,7 +41,7 @@ impl Snapshots {
     /// Returns whether to request a new snapshot because none is known to be restorable. That happens if this shard's
     /// gapless archive (from `gapless_from`) starts after the newest snapshot, or if another leader archived that
     /// snapshot.
-    pub fn should_request(&mut self, next: Index, gapless_from: Index, now_ms: u64) -> bool {
+    pub(crate) fn should_request(&mut self, next: Index, gapless_from: Index, now_ms: u64) -> bool {
         let newest = self.passed.back().map(|(cut, _)| *cut);
         let known = self.archived.map(|(cut, _)| cut);
         let none_restorable =
@@ -60,7 +60,7 @@ impl Snapshots {
     }
 
     /// Returns the last index that a log chunk starting at `first` may contain.
-    pub fn end_of_chunk(&self, first: Index) -> Index {
+    pub(crate) fn end_of_chunk(&self, first: Index) -> Index {
         let mut passed = self.passed.iter();
         passed
             .find(|(cut, _)| cut.index >= first)
@@ -75,7 +75,7 @@ impl Snapshots {
 
     /// Returns this shard's newest restorable snapshot and when this server passed it. The snapshot number is 0 if none
     /// is known.
-    pub fn newest_archived(&self) -> (Cut, u64) {
+    pub(crate) fn newest_archived(&self) -> (Cut, u64) {
         self.archived.unwrap_or_default()
     }
 }

@@ -24,14 +24,14 @@ impl Join {
         }
     }
 
-    pub fn advance(&mut self, applied: Index, is_leader: bool) {
+    pub(crate) fn advance(&mut self, applied: Index, is_leader: bool) {
         self.done = self.done || is_leader || self.target.is_some_and(|target| applied >= target);
     }
 }
 
 impl Replica {
     /// Whether the server has caught up since its start.
-    pub fn has_joined(&self) -> bool {
+    pub(crate) fn has_joined(&self) -> bool {
         self.join.done
     }
 
@@ -41,7 +41,7 @@ impl Replica {
     }
 
     /// Returns the number of client requests that await a response.
-    pub fn pending_requests(&self) -> usize {
+    pub(crate) fn pending_requests(&self) -> usize {
         self.requests.waiting()
     }
 

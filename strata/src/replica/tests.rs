@@ -81,7 +81,7 @@ fn start_with_log(cluster: Option<ClusterId>, entries: Vec<Entry>) -> Replica {
 }
 
 /// Processes an input, acknowledges all writes immediately, and returns the other effects.
-pub fn run_step(replica: &mut Replica, input: Input) -> Vec<Effect> {
+pub(crate) fn run_step(replica: &mut Replica, input: Input) -> Vec<Effect> {
     let (mut inputs, mut other_effects) = (vec![input], Vec::new());
     while let Some(input) = inputs.pop() {
         let mut effects = replica.step(input).unwrap();

@@ -34,7 +34,7 @@ pub struct ArchiveThreads {
 }
 
 impl ArchiveThreads {
-    pub fn submit(&self, shard: ShardId, request: Box<ArchiveRequest>) {
+    pub(crate) fn submit(&self, shard: ShardId, request: Box<ArchiveRequest>) {
         let threads = match request.work.lane() {
             Lane::Log => &self.log,
             Lane::Checkpoints => &self.checkpoints,

@@ -61,12 +61,12 @@ impl BodyBudget {
         })
     }
 
-    pub fn used_bytes(&self) -> usize {
+    pub(crate) fn used_bytes(&self) -> usize {
         self.usage.lock().bytes
     }
 
     /// Starts to account for a new body.
-    pub fn share(self: &Arc<Self>) -> Share {
+    pub(crate) fn share(self: &Arc<Self>) -> Share {
         Share {
             budget: self.clone(),
             state: State::Uncounted,
@@ -76,7 +76,7 @@ impl BodyBudget {
 
 impl Share {
     /// Records that the incomplete body now occupies `bytes`, and cancels stalled uploads if that needs room.
-    pub fn grow_to(&mut self, bytes: usize) -> Result<(), NoRoom> {
+    pub(crate) fn grow_to(&mut self, bytes: usize) -> Result<(), NoRoom> {
         if bytes <= SMALL_BODY {
             return Ok(());
         }
@@ -108,7 +108,7 @@ impl Share {
     }
 
     /// Completes when the upload has been cancelled.
-    pub async fn cancelled(&self) {
+    pub(crate) async fn cancelled(&self) {
         match &self.state {
             State::Uploading { cancelled, .. } => cancelled.notified().await,
             State::Uncounted | State::Complete { .. } => std::future::pending().await,

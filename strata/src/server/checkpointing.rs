@@ -56,7 +56,7 @@ impl CheckpointThreads {
     }
 
     /// Disables or re-enables the throttling of a shard's checkpoints.
-    pub fn set_urgent(&self, shard: ShardId, is_urgent: bool) {
+    pub(crate) fn set_urgent(&self, shard: ShardId, is_urgent: bool) {
         self.limiters[shard.index()].set_urgent(is_urgent);
     }
 }

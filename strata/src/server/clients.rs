@@ -209,7 +209,7 @@ impl Slots {
     }
 
     #[cfg(test)]
-    pub fn has_idle_connection(&self) -> bool {
+    pub(crate) fn has_idle_connection(&self) -> bool {
         let taken = self.taken.lock();
         let mut slots = taken.connections.values();
         slots.any(|slot| slot.activity.waiting_since().is_some())

@@ -15,7 +15,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 /// Duration of one replica tick.
-pub const TICK: Duration = Duration::from_millis(10);
+pub(crate) const TICK: Duration = Duration::from_millis(10);
 
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -93,7 +93,7 @@ pub enum DiskKind {
 }
 
 /// Maximum difference between the servers' clock rates, in percent, for which `--reads lease` is safe.
-pub const CLOCK_DRIFT: u32 = 10;
+pub(crate) const CLOCK_DRIFT: u32 = 10;
 
 impl Config {
     /// Returns the duration of a leader's lease: the election timeout, minus clock drift, minus three ticks. The ticks
@@ -105,13 +105,13 @@ impl Config {
     }
 
     /// Returns this server's peer address, if it is known.
-    pub fn own_address(&self) -> Option<String> {
+    pub(crate) fn own_address(&self) -> Option<String> {
         let listen_addr = Some(self.peer_listen).filter(|addr| !addr.ip().is_unspecified());
         let configured = self.peers.get(&self.id).cloned();
         configured.or_else(|| listen_addr.map(|addr| addr.to_string()))
     }
 
-    pub fn memory_of_shard(&self) -> Option<u64> {
+    pub(crate) fn memory_of_shard(&self) -> Option<u64> {
         self.memory.map(|bytes| bytes / self.layout.shards() as u64)
     }
 
@@ -181,7 +181,7 @@ impl Config {
         }
     }
 
-    pub fn checkpoint_policy(&self) -> Policy {
+    pub(crate) fn checkpoint_policy(&self) -> Policy {
         Policy {
             mode: self.mode,
             keep: self.keep,
@@ -231,7 +231,7 @@ pub fn peers(text: &str) -> Result<BTreeMap<ServerId, String>, String> {
 }
 
 /// Whether a text has the form HOST:PORT.
-pub fn is_address(text: &str) -> bool {
+pub(crate) fn is_address(text: &str) -> bool {
     text.rsplit_once(':')
         .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
 }

@@ -36,7 +36,7 @@ pub(super) struct AppState {
 }
 
 impl AppState {
-    pub fn ensure_ready(&self) -> Result<(), ApiError> {
+    pub(crate) fn ensure_ready(&self) -> Result<(), ApiError> {
         if self.shared.is_ready() {
             Ok(())
         } else {

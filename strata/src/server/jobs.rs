@@ -44,13 +44,13 @@ impl Jobs {
     }
 
     /// Sends an input to every shard.
-    pub fn to_all(&self, input: impl Fn() -> Input) -> Result<(), Stopped> {
+    pub(crate) fn to_all(&self, input: impl Fn() -> Input) -> Result<(), Stopped> {
         let mut shards = (0..self.shards as u16).map(ShardId);
         shards.try_for_each(|shard| self.input(shard, input()))
     }
 
     /// Sends a job to every thread.
-    pub fn to_threads(&self, job: impl Fn() -> Job) -> Result<(), Stopped> {
+    pub(crate) fn to_threads(&self, job: impl Fn() -> Job) -> Result<(), Stopped> {
         let mut threads = self.threads.iter();
         threads.try_for_each(|thread| thread.send((ShardId(0), job())).map_err(|_| Stopped))
     }

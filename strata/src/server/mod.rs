@@ -13,7 +13,7 @@ mod archive;
 mod bodies;
 mod checkpointing;
 mod clients;
-pub mod config;
+pub(crate) mod config;
 mod core;
 mod http;
 mod jobs;

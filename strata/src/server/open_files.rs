@@ -18,7 +18,7 @@ pub struct ConnectionLimits {
 }
 
 /// Raises the process's descriptor limit as far as permitted, and divides it.
-pub fn connection_limits_for_process() -> ConnectionLimits {
+pub(crate) fn connection_limits_for_process() -> ConnectionLimits {
     let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap_or((1_024, 1_024));
     let raised = soft < hard && setrlimit(Resource::RLIMIT_NOFILE, hard, hard).is_ok();
     let limit = if raised { hard } else { soft };

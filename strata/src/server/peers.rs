@@ -307,7 +307,7 @@ async fn dial(
 }
 
 /// Returns the cluster ID of the server at this peer address, or `None` if there is no response.
-pub async fn cluster_at(addr: &str) -> Option<ClusterId> {
+pub(crate) async fn cluster_at(addr: &str) -> Option<ClusterId> {
     let hello = Hello {
         from: NO_SERVER,
         to: NO_SERVER,

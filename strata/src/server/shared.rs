@@ -60,7 +60,7 @@ impl Shared {
     }
 
     /// Whether this server leads the first shard.
-    pub fn leads_first(&self) -> bool {
+    pub(crate) fn leads_first(&self) -> bool {
         self.lock(ShardId(0)).role == "leader"
     }
 
@@ -82,13 +82,13 @@ impl Shared {
     }
 
     /// Returns whether the server accepts requests.
-    pub fn is_ready(&self) -> bool {
+    pub(crate) fn is_ready(&self) -> bool {
         // All shards recover together, so checking the first is enough.
         let status = self.lock(ShardId::default());
         matches!(status.phase.as_str(), "join" | "serving")
     }
 
-    pub fn phase_done(&self, phase: &str, began: Instant, next: &str) {
+    pub(crate) fn phase_done(&self, phase: &str, began: Instant, next: &str) {
         let took = millis(began);
         for shard in &self.shards {
             let mut status = shard.lock();

@@ -26,7 +26,7 @@ pub(super) fn begin(jobs: &Jobs, after: u64) -> Result<u64, Stopped> {
 }
 
 /// Starts a snapshot at each interval in which something was written.
-pub async fn take_periodically(every: Duration, shared: Arc<Shared>, jobs: Jobs) {
+pub(crate) async fn take_periodically(every: Duration, shared: Arc<Shared>, jobs: Jobs) {
     let mut previous: Vec<u64> = Vec::new();
     let mut started = false;
     loop {

@@ -65,7 +65,7 @@ impl Reply {
     }
 
     /// Returns whether the client has stopped waiting.
-    pub fn is_abandoned(&self) -> bool {
+    pub(crate) fn is_abandoned(&self) -> bool {
         self.sender.is_closed()
     }
 }

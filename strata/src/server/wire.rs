@@ -66,7 +66,7 @@ pub fn hello(hello: &Hello) -> Vec<u8> {
     bytes
 }
 
-pub async fn read_hello(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Hello> {
+pub(crate) async fn read_hello(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Hello> {
     let mut magic = [0; 8];
     stream.read_exact(&mut magic).await?;
     if &magic != MAGIC && &magic != SHARDED_MAGIC {
@@ -118,11 +118,11 @@ pub fn encode(shard: ShardId, message: &Message, out: &mut Vec<u8>) {
 }
 
 /// Appends a frame with the sender's cluster ID.
-pub fn encode_cluster(cluster: ClusterId, out: &mut Vec<u8>) {
+pub(crate) fn encode_cluster(cluster: ClusterId, out: &mut Vec<u8>) {
     encode_with(&Message::NOTHING, &cluster.0.to_le_bytes(), out);
 }
 
-pub fn encode_sender_info(shard: ShardId, sender_info: SenderInfo, out: &mut Vec<u8>) {
+pub(crate) fn encode_sender_info(shard: ShardId, sender_info: SenderInfo, out: &mut Vec<u8>) {
     let SenderInfo {
         lineage,
         cluster,

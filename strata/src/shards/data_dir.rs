@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 pub const NAME: &str = "SHARDS";
 /// The start of the name of a shard's subdirectory.
-pub const SHARD_PREFIX: &str = "shard-";
+pub(crate) const SHARD_PREFIX: &str = "shard-";
 const VERSION: u32 = 1;
 
 #[derive(Serialize, Deserialize)]
@@ -72,7 +72,7 @@ pub fn divide(disk: &dyn Disk, wanted: &Layout, is_new: bool) -> Result<(), Shar
 }
 
 /// Opens the directory that holds a shard's checkpoints, creating it if necessary.
-pub fn open_shard(disk: &Arc<dyn Disk>, shard: ShardId) -> io::Result<Arc<dyn Disk>> {
+pub(crate) fn open_shard(disk: &Arc<dyn Disk>, shard: ShardId) -> io::Result<Arc<dyn Disk>> {
     match name(shard) {
         None => Ok(disk.clone()),
         Some(name) => Ok(Arc::new(Subdirectory::open(disk.clone(), &name)?)),
@@ -80,7 +80,7 @@ pub fn open_shard(disk: &Arc<dyn Disk>, shard: ShardId) -> io::Result<Arc<dyn Di
 }
 
 /// Like [`open_shard`], but does not create the directory.
-pub fn view_shard(disk: &dyn Disk, shard: ShardId) -> Subdirectory<&dyn Disk> {
+pub(crate) fn view_shard(disk: &dyn Disk, shard: ShardId) -> Subdirectory<&dyn Disk> {
     Subdirectory::new(disk, &name(shard).unwrap_or_default())
 }
 

@@ -81,12 +81,12 @@ impl Layout {
     }
 
     /// Returns the first key of the next shard, or `None` for the last shard.
-    pub fn end_of(&self, shard: ShardId) -> Option<&str> {
+    pub(crate) fn end_of(&self, shard: ShardId) -> Option<&str> {
         self.bounds.get(shard.index()).map(String::as_str)
     }
 
     /// Returns a hash of the layout.
-    pub fn fingerprint(&self) -> u64 {
+    pub(crate) fn fingerprint(&self) -> u64 {
         let crc = self.bounds.iter().fold(0, |crc, bound| {
             let crc = crc32c::crc32c_append(crc, &(bound.len() as u32).to_le_bytes());
             crc32c::crc32c_append(crc, bound.as_bytes())
@@ -109,7 +109,7 @@ impl Layout {
     }
 
     /// Limits a scan to its shard. Returns the key to continue from if the scan extended further.
-    pub fn clip(&self, scan: &mut Scan) -> Option<String> {
+    pub(crate) fn clip(&self, scan: &mut Scan) -> Option<String> {
         let end = self.end_of(self.shard_of(&scan.from))?;
         if scan.to.as_deref().is_some_and(|to| to <= end) {
             return None;

@@ -13,13 +13,13 @@ const OTHERS: Mode = Mode::S_IRWXG.union(Mode::S_IRWXO);
 
 /// Makes everything private that this process creates from now on. The mask also covers the files of an archive, which
 /// a library creates.
-pub fn create_private_files() {
+pub(crate) fn create_private_files() {
     umask(OTHERS);
 }
 
 /// Closes a data directory to other users, if the operator or an earlier release created it. A directory with any
 /// foreign content is left as it is, because others may need that.
-pub fn close_directory(directory: &Path) -> io::Result<()> {
+pub(crate) fn close_directory(directory: &Path) -> io::Result<()> {
     let mode = fs::metadata(directory)?.permissions().mode();
     if mode & OTHERS.bits() == 0 {
         return Ok(());

@@ -10,7 +10,7 @@ use std::io;
 
 pub const NAME: &str = "RESTORING";
 
-pub fn is_marked(disk: &dyn Disk) -> bool {
+pub(crate) fn is_marked(disk: &dyn Disk) -> bool {
     let files = disk.list("").unwrap_or_default();
     let has = |name| files.iter().any(|file| file == name);
     has(NAME) && !has(checkpoint::MANIFEST) && !has(owner::NAME)

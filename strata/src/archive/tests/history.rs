@@ -21,12 +21,12 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use std::sync::Arc;
 
-pub const EAGER_MERGE: MergeSettings = MergeSettings {
+pub(crate) const EAGER_MERGE: MergeSettings = MergeSettings {
     pieces: 4,
     per_folder: 3,
     at_once: 1,
 };
-pub const NEVER_MERGE: MergeSettings = MergeSettings {
+pub(crate) const NEVER_MERGE: MergeSettings = MergeSettings {
     pieces: usize::MAX,
     ..EAGER_MERGE
 };
@@ -138,7 +138,7 @@ impl Counter {
                 }))
     }
 
-    pub fn count_to(&mut self, index: u64) {
+    pub(crate) fn count_to(&mut self, index: u64) {
         while self.machine.applied() < index {
             assert!(self.count());
         }
@@ -146,7 +146,7 @@ impl Counter {
 }
 
 /// Returns the time of an entry if the clock is correct.
-pub fn entry_time_ms(index: u64) -> u64 {
+pub(crate) fn entry_time_ms(index: u64) -> u64 {
     1_000_000 + index * 1_000
 }
 
@@ -159,7 +159,7 @@ pub fn count(objects: &dyn Objects, target: &RestoreTarget) -> std::result::Resu
     Ok(value(&replica, "count").unwrap().parse().unwrap())
 }
 
-pub fn verify_errors(objects: &dyn Objects) -> String {
+pub(crate) fn verify_errors(objects: &dyn Objects) -> String {
     let findings = verify(objects).unwrap().into_iter();
     findings
         .filter_map(|finding| finding.state.err())
