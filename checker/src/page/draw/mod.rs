@@ -1,9 +1,7 @@
 //! SVG drawing primitives for all plots and diagrams. [`Plot::draw`] provides a [`Canvas`] with lines, bars, dots
 //! and text, as well as legends and grid lines for an [`Axis`].
 //!
-//! The `plotters` crate renders each shape, and only this file depends on it. It takes fixed RGB colors, but plots must
-//! follow the reader's light or dark theme. Each shape is therefore rendered in black, and the color attribute is then
-//! replaced by the CSS class of its [`Color`].
+//! Each shape is a `maud` template. Its [`Color`] is a CSS class, so that it follows the reader's light or dark theme.
 
 mod axis;
 mod colors;
@@ -11,14 +9,8 @@ mod colors;
 pub use axis::Axis;
 pub use colors::Color;
 pub use colors::STYLE;
-/// The horizontal alignment of text relative to its anchor point.
-pub use plotters::style::text_anchor::HPos as Side;
 
-use maud::{PreEscaped, html};
-use plotters::prelude::{BLACK, DrawingBackend, FontStyle, IntoFont, SVGBackend, ShapeStyle};
-use plotters::style::Color as _;
-use plotters::style::text_anchor::{Pos, VPos};
-use std::fmt::Debug;
+use maud::{Markup, PreEscaped, html};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Plot {
@@ -78,22 +70,12 @@ impl Plot {
             body: String::new(),
         };
         draw(&mut canvas);
-        // Drop attributes that are SVG defaults or are set on the root element.
-        let defaults = [
-            " opacity=\"1\"",
-            " stroke=\"none\"",
-            " stroke-width=\"1\"",
-            " font-family=\"sans-serif\"",
-        ];
-        let body = defaults
-            .into_iter()
-            .fold(canvas.body, |body, attribute| body.replace(attribute, ""));
         Self {
             name: name.into(),
             title: title.into(),
             width: frame.width,
             height: frame.height,
-            body,
+            body: canvas.body,
         }
     }
 
@@ -192,6 +174,31 @@ pub enum Line {
     Dotted(u32),
 }
 
+impl Line {
+    fn class(self, color: Color) -> String {
+        let pattern = match self {
+            Line::Solid(_) => "",
+            Line::Dashed(_) => " dashed",
+            Line::Dotted(_) => " dotted",
+        };
+        format!("s-{}{pattern}", color.name())
+    }
+
+    /// Returns the width, unless it is the default of SVG.
+    fn width(self) -> Option<u32> {
+        let (Line::Solid(width) | Line::Dashed(width) | Line::Dotted(width)) = self;
+        (width != 1).then_some(width)
+    }
+}
+
+/// The horizontal alignment of text: which of its sides is at the anchor point.
+#[derive(Clone, Copy, Debug)]
+pub enum Side {
+    Left,
+    Center,
+    Right,
+}
+
 /// An (x, y) position in pixels from the top left corner.
 pub type Point = (i32, i32);
 
@@ -212,26 +219,27 @@ impl Canvas {
         match points[..] {
             [] => {}
             [at] => self.dot(at, 2, color, 1.0),
-            [from, to] => self.stroked(color, line, |plotters, style| {
-                plotters.draw_line(from, to, style)
+            [(x1, y1), (x2, y2)] => self.push(html! {
+                line class=(line.class(color)) stroke-width=[line.width()] x1=(x1) y1=(y1) x2=(x2) y2=(y2) {}
             }),
-            _ => self.stroked(color, line, |plotters, style| {
-                plotters.draw_path(points, style)
+            _ => self.push(html! {
+                polyline class=(line.class(color)) stroke-width=[line.width()] fill="none" points=(point_list(points)) {}
             }),
         }
     }
 
     /// Draws the outline of a rectangle.
     pub fn outline(&mut self, x: (i32, i32), y: (i32, i32), color: Color, line: Line) {
-        self.stroked(color, line, |plotters, style| {
-            plotters.draw_rect((x.0, y.0), (x.1, y.1), style, false)
+        self.push(html! {
+            rect class=(line.class(color)) stroke-width=[line.width()] fill="none"
+                x=(x.0) y=(y.0) width=(x.1 - x.0) height=(y.1 - y.0) {}
         });
     }
 
     /// Fills a polygon.
     pub fn area(&mut self, outline: impl IntoIterator<Item = Point>, color: Color, opacity: f64) {
-        self.filled(color, opacity, |plotters, style| {
-            plotters.fill_polygon(outline, style)
+        self.push(html! {
+            polygon class=(fill_class(color)) opacity=[unless_opaque(opacity)] points=(point_list(outline)) {}
         });
     }
 
@@ -245,15 +253,15 @@ impl Canvas {
 
     /// Fills a rectangle that is at least one pixel wide.
     pub fn bar(&mut self, x: (i32, i32), y: (i32, i32), color: Color, opacity: f64) {
-        let corners = ((x.0, y.0), (x.1.max(x.0 + 1), y.1));
-        self.filled(color, opacity, |plotters, style| {
-            plotters.draw_rect(corners.0, corners.1, style, true)
+        self.push(html! {
+            rect class=(fill_class(color)) opacity=[unless_opaque(opacity)]
+                x=(x.0) y=(y.0) width=((x.1 - x.0).max(1)) height=(y.1 - y.0) {}
         });
     }
 
-    pub fn dot(&mut self, at: Point, radius: u32, color: Color, opacity: f64) {
-        self.filled(color, opacity, |plotters, style| {
-            plotters.draw_circle(at, radius, style, true)
+    pub fn dot(&mut self, (x, y): Point, radius: u32, color: Color, opacity: f64) {
+        self.push(html! {
+            circle class=(fill_class(color)) opacity=[unless_opaque(opacity)] cx=(x) cy=(y) r=(radius) {}
         });
     }
 
@@ -264,17 +272,14 @@ impl Canvas {
 
     /// Draws text that is vertically centered on `at` and horizontally aligned by `side`.
     pub fn label(&mut self, text: impl AsRef<str>, at: Point, font: Font, side: Side) {
-        // Plotters measures font sizes in units of 1/1.24 pixels.
-        let family = ("sans-serif", font.size * 1.24).into_font();
-        let weight = if font.bold {
-            FontStyle::Bold
-        } else {
-            FontStyle::Normal
+        let anchor = match side {
+            Side::Left => "start",
+            Side::Center => "middle",
+            Side::Right => "end",
         };
-        let style = family.style(weight).color(&BLACK);
-        let style = style.pos(Pos::new(side, VPos::Center));
-        self.shape("fill", &format!("f-{}", font.color.name()), |plotters| {
-            plotters.draw_text(text.as_ref(), &style, at)
+        self.push(html! {
+            text class=(fill_class(font.color)) font-size=(font.size) font-weight=[font.bold.then_some("bold")]
+                x=(at.0) y=(at.1) dy="0.5ex" text-anchor=(anchor) { (text.as_ref()) }
         });
     }
 
@@ -342,64 +347,32 @@ impl Canvas {
         let shapes = std::mem::replace(&mut self.body, before);
         let name = (!class.is_empty()).then_some(class);
         let focusable_label = (!class.is_empty() && !tooltip.is_empty()).then_some(tooltip);
-        let group = html! {
+        self.push(html! {
             g class=[name] tabindex=[focusable_label.map(|_| "0")] role=[focusable_label.map(|_| "img")] aria-label=[focusable_label] {
                 @if !tooltip.is_empty() { title { (tooltip) } }
                 (PreEscaped(shapes))
             }
-        };
-        self.body.push_str(&group.into_string());
-    }
-
-    fn stroked<E: Debug>(
-        &mut self,
-        color: Color,
-        line: Line,
-        draw: impl FnOnce(&mut SVGBackend<'_>, &ShapeStyle) -> Result<(), E>,
-    ) {
-        let (width, line_class) = match line {
-            Line::Solid(width) => (width, ""),
-            Line::Dashed(width) => (width, " dashed"),
-            Line::Dotted(width) => (width, " dotted"),
-        };
-        let style = BLACK.stroke_width(width);
-        self.shape(
-            "stroke",
-            &format!("s-{}{line_class}", color.name()),
-            |plotters| draw(plotters, &style),
-        );
-    }
-
-    fn filled<E: Debug>(
-        &mut self,
-        color: Color,
-        opacity: f64,
-        draw: impl FnOnce(&mut SVGBackend<'_>, &ShapeStyle) -> Result<(), E>,
-    ) {
-        let style = BLACK.mix(opacity).filled();
-        self.shape("fill", &format!("f-{}", color.name()), |plotters| {
-            draw(plotters, &style)
         });
     }
 
-    /// Appends a shape, stripping the root element that plotters adds and replacing the color by a CSS class.
-    fn shape<E: Debug>(
-        &mut self,
-        color_attribute: &str,
-        class: &str,
-        draw: impl FnOnce(&mut SVGBackend<'_>) -> Result<(), E>,
-    ) {
-        let mut text = String::new();
-        draw(&mut SVGBackend::with_string(&mut text, (0, 0)))
-            .expect("writing to a string cannot fail");
-        let (_, shape) = text.split_once('\n').unwrap_or_default();
-        let shape = shape.trim_end().trim_end_matches("</svg>");
-        let (black, class) = (
-            format!("{color_attribute}=\"#000000\""),
-            format!("class=\"{class}\""),
-        );
-        self.body.push_str(&shape.replacen(&black, &class, 1));
+    fn push(&mut self, element: Markup) {
+        self.body.push_str(&element.into_string());
+        self.body.push('\n');
     }
+}
+
+fn fill_class(color: Color) -> String {
+    format!("f-{}", color.name())
+}
+
+/// Returns an opacity, unless it is the default of SVG.
+fn unless_opaque(opacity: f64) -> Option<f64> {
+    (opacity < 1.0).then_some(opacity)
+}
+
+fn point_list(points: impl IntoIterator<Item = Point>) -> String {
+    let pairs = points.into_iter().map(|(x, y)| format!("{x},{y}"));
+    Vec::from_iter(pairs).join(" ")
 }
 
 #[cfg(test)]
